@@ -10,18 +10,19 @@ mod report;
 mod rsync;
 mod stream;
 mod syncthing;
+mod tiny;
 mod together;
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 
 use crate::harness::{
-    Binaries, Random, SourceTree, Tree, Written, count_entries, fill_file, wait_closely, wait_until,
+    Binaries, Random, SourceTree, Tree, Usage, Written, fill_file, wait_closely, wait_evenly, wait_until,
 };
-use contender::Contender;
+use contender::{Contender, sum};
 pub use report::{Report, Row};
 
 /// What to measure.
@@ -31,9 +32,12 @@ pub struct Options {
     /// Do less: 1 GiB, 20 000 files, 20 rounds, instead of 4 GiB, 50 000 files, 200 rounds
     #[arg(long)]
     pub quick: bool,
-    /// Measure only this; can be given more than once. `tiny`, `locks` and `together` are measured only if they are given
+    /// Measure only this; can be given more than once. `tiny`, `start`, `locks` and `together` are measured only if they are given
     #[arg(long, value_enum, value_name = "WORK")]
     pub work: Vec<Work>,
+    /// Measure so many times, with the programs in turns, and show the run with the median time
+    #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
+    pub runs: u16,
     /// Write a picture of the times, as SVG
     #[arg(long, value_name = "FILE")]
     pub svg: Option<PathBuf>,
@@ -50,6 +54,9 @@ pub struct Options {
     /// Measure rsync with its daemon too (`rsync` in PATH)
     #[arg(long)]
     pub with_rsync: bool,
+    /// Measure `rsync --fsync` too, whose files are on the disk when it ends, as those of p2p-sync are
+    #[arg(long)]
+    pub with_rsync_fsync: bool,
     /// Measure a bare stream too, with the same network, hashes and writes and nothing else
     #[arg(long)]
     pub with_stream: bool,
@@ -72,6 +79,8 @@ pub enum Work {
     Latency,
     /// A million files of a few bytes (`--quick`: 100 000)
     Tiny,
+    /// A folder that has as many: its first scan, a device that joins, a restart, one edit
+    Start,
     /// Changes in a file of 256 MiB
     Changes,
     /// Locks, and edits of files that are locked for them
@@ -80,15 +89,14 @@ pub enum Work {
     Together,
 }
 
+/// What is measured if nothing is named.
+const USUAL: [Work; 4] = [Work::Large, Work::Tree, Work::Latency, Work::Changes];
+
 /// A guard; no piece of work comes near it on a sane machine.
 const PATIENCE: Duration = Duration::from_secs(300);
 
-/// The same for a million files.
-const LONG_PATIENCE: Duration = Duration::from_secs(3_600);
 /// How long after a piece of work its memory is looked at.
 const SETTLING: Duration = Duration::from_secs(4);
-/// Files in one directory of tiny ones.
-const TINY_IN_DIR: usize = 1_000;
 
 /// The amount of work.
 #[derive(Debug, Clone, Copy)]
@@ -119,76 +127,78 @@ const QUICK: Scale = Scale {
 pub fn run(options: &Options) -> Result<Report> {
     let scale = if options.quick { QUICK } else { FULL };
     let below = options.work_dir.clone().unwrap_or_else(std::env::temp_dir);
+    fs::create_dir_all(&below).with_context(|| format!("Making {}", below.display()))?;
     let mut rows = Vec::new();
     let binaries = match &options.bin_dir {
         Some(dir) => Binaries::in_dir(dir)?,
         None => Binaries::get()?.clone(),
     };
-    measure(
-        &mut p2p_sync::start(&binaries, &below)?,
-        scale,
-        options,
-        &mut rows,
-    )
-    .context("p2p-sync")?;
-    if options.work.contains(&Work::Locks) {
-        rows.extend(locks::rows(&binaries, &below, scale.rounds).context("Locks")?);
+    let works = if options.work.is_empty() {
+        &USUAL[..]
+    } else {
+        &options.work
+    };
+    for work in works {
+        for _ in 0..options.runs {
+            rows.extend(match work {
+                Work::Locks => locks::rows(&binaries, &below, scale.rounds).context("Locks")?,
+                Work::Together => {
+                    together::rows(&binaries, &below, scale.large_bytes).context("One file for several")?
+                }
+                Work::Start => tiny::from_the_start(&binaries, &below, scale).context("A full folder")?,
+                _ => in_turns(*work, scale, options, &binaries, &below)?,
+            });
+        }
     }
-    if options.work.contains(&Work::Together) {
-        rows.extend(together::rows(&binaries, &below, scale.large_bytes).context("One file for several")?);
-    }
-    if options.with_roles {
-        let mut group = p2p_sync::start_with_roles(&binaries, &below)?;
-        measure(&mut group, scale, options, &mut rows).context("p2p-sync with roles")?;
-    }
-    if options.with_syncthing {
-        measure(&mut syncthing::start(&below)?, scale, options, &mut rows).context("Syncthing")?;
-    }
-    if options.with_rsync {
-        measure(&mut rsync::start(&below)?, scale, options, &mut rows).context("rsync")?;
-    }
-    if options.with_stream {
-        rows.push(stream::row(&below, scale.large_bytes).context("The bare stream")?);
-    }
-    Ok(Report { rows })
+    Ok(Report::of_medians(rows))
 }
 
-fn measure(
-    contender: &mut impl Contender,
+/// Has each program do a piece of work once, in folders that hold nothing else.
+fn in_turns(
+    work: Work,
     scale: Scale,
     options: &Options,
-    rows: &mut Vec<Row>,
-) -> Result<()> {
-    let wanted = |work| options.work.is_empty() || options.work.contains(&work);
-    let folders = contender.folders();
-    if wanted(Work::Large) {
-        let row = large_file(contender, &folders, scale)?;
-        rows.push(settled(contender, row)?);
+    binaries: &Binaries,
+    below: &Path,
+) -> Result<Vec<Row>> {
+    let mut rows = measure(p2p_sync::start(binaries, below)?, work, scale)?;
+    if options.with_roles {
+        rows.extend(measure(
+            p2p_sync::start_with_roles(binaries, below)?,
+            work,
+            scale,
+        )?);
     }
-    if wanted(Work::Tree) {
-        let row = small_files(contender, &folders, scale)?;
-        rows.push(settled(contender, row)?);
+    if options.with_stream && work == Work::Large {
+        rows.push(stream::row(below, scale.large_bytes).context("The bare stream")?);
     }
-    if wanted(Work::Latency) && contender.is_continuous() {
-        rows.push(latency(contender, &folders, scale)?);
+    for (is_wanted, syncs) in [(options.with_rsync, false), (options.with_rsync_fsync, true)] {
+        if is_wanted {
+            rows.extend(measure(rsync::start(below, syncs)?, work, scale)?);
+        }
     }
-    if wanted(Work::Changes) {
-        rows.extend(changes::rows(contender, &folders)?);
+    if options.with_syncthing {
+        rows.extend(measure(syncthing::start(below)?, work, scale)?);
     }
-    if options.work.contains(&Work::Tiny) {
-        let row = tiny_files(contender, &folders, scale)?;
-        rows.push(settled(contender, row)?);
-    }
-    Ok(())
+    Ok(rows)
 }
 
-/// Waits a while, as long as programs keep what they may need again, and notes the memory that is left in use.
-fn settled(contender: &impl Contender, row: Row) -> Result<Row> {
-    pass(SETTLING)?;
-    Ok(Row {
-        rss_after_bytes: Some(contender.usage()?.rss_bytes),
-        ..row
-    })
+fn measure(mut contender: impl Contender, work: Work, scale: Scale) -> Result<Vec<Row>> {
+    let (name, folders) = (contender.name(), contender.folders());
+    let row = match work {
+        Work::Large => large_file(&mut contender, &folders, scale),
+        Work::Tree => small_files(&mut contender, &folders, scale),
+        Work::Tiny => tiny::moved_in(&mut contender, &folders, scale),
+        Work::Latency if contender.is_continuous() => latency(&mut contender, &folders, scale),
+        Work::Changes => return changes::rows(&mut contender, &folders).context(name),
+        Work::Latency | Work::Start | Work::Locks | Work::Together => return Ok(Vec::new()),
+    };
+    let mut row = row.context(name)?;
+    if matches!(work, Work::Tree | Work::Tiny) && contender.is_continuous() {
+        pass(SETTLING)?;
+        row.rss_after = contender.usages()?.iter().map(|usage| usage.rss_bytes).collect();
+    }
+    Ok(vec![row])
 }
 
 /// A large file appears by rename in the first folder, until it is whole in the second.
@@ -198,15 +208,7 @@ fn large_file(contender: &mut impl Contender, folders: &[PathBuf; 2], scale: Sca
     let target = folders[1].join("large.bin");
     let timed = timed(contender, |contender| {
         fs::rename(&staged, folders[0].join("large.bin")).context("Moving the large file in")?;
-        contender.push()?;
-        wait_until("the large file", PATIENCE, || {
-            let done = fs::metadata(&target).is_ok_and(|meta| meta.len() == scale.large_bytes);
-            Ok(if done {
-                Ok(())
-            } else {
-                Err("it is not whole".to_owned())
-            })
-        })
+        bring(contender, "the large file", [target], PATIENCE)
     })?;
     verify(folders)?;
     Ok(timed.row(contender.name(), "large file", scale.large_bytes, 1))
@@ -222,18 +224,15 @@ fn small_files(contender: &mut impl Contender, folders: &[PathBuf; 2], scale: Sc
     }
     .write_to(&staged)?;
     let target = folders[1].join("tree");
-    let entries = written.files + written.dirs + written.links;
+    let entries = Tree::read(&staged)?.items.into_keys();
     let timed = timed(contender, |contender| {
         fs::rename(&staged, folders[0].join("tree")).context("Moving the tree in")?;
-        contender.push()?;
-        wait_until("the tree", PATIENCE, || {
-            let there = count_entries(&target);
-            Ok(if there >= entries {
-                Ok(())
-            } else {
-                Err(format!("{there} of {entries}"))
-            })
-        })
+        bring(
+            contender,
+            "the tree",
+            entries.map(|path| target.join(path)),
+            PATIENCE,
+        )
     })?;
     // Programs that set times after the rename may still be at it.
     wait_until("equal trees", PATIENCE, || {
@@ -242,40 +241,28 @@ fn small_files(contender: &mut impl Contender, folders: &[PathBuf; 2], scale: Sc
     Ok(timed.row(contender.name(), "source tree", written.bytes, written.files))
 }
 
-/// Directories full of files of a few bytes appear by rename in the first folder, until all are in the second.
-fn tiny_files(contender: &mut impl Contender, folders: &[PathBuf; 2], scale: Scale) -> Result<Row> {
-    let staged = contender.staging().join("tiny");
-    let mut bytes = 0;
-    for dir in 0..scale.tiny_dirs {
-        let dir = staged.join(dir.to_string());
-        fs::create_dir_all(&dir).context("Making a directory of tiny files")?;
-        for number in 0..TINY_IN_DIR {
-            let text = dir.join(number.to_string()).display().to_string();
-            bytes += text.len() as u64;
-            fs::write(dir.join(number.to_string()), text).context("Writing a tiny file")?;
-        }
+/// Has a program bring these entries: all give a file its name when it is whole.
+fn bring(
+    contender: &mut impl Contender,
+    what: &str,
+    paths: impl IntoIterator<Item = PathBuf>,
+    limit: Duration,
+) -> Result<()> {
+    if !contender.is_continuous() {
+        return contender.push();
     }
-    let target = folders[1].join("tiny");
-    let timed = timed(contender, |contender| {
-        fs::rename(&staged, folders[0].join("tiny")).context("Moving the tiny files in")?;
-        contender.push()?;
-        let mut whole = 0;
-        wait_until("the tiny files", LONG_PATIENCE, || {
-            while whole < scale.tiny_dirs && count_entries(&target.join(whole.to_string())) >= TINY_IN_DIR {
-                whole += 1;
-            }
-            Ok(if whole == scale.tiny_dirs {
-                Ok(())
-            } else {
-                Err(format!("{whole} of {} directories", scale.tiny_dirs))
-            })
-        })
-    })?;
-    wait_until("equal trees", LONG_PATIENCE, || {
-        Ok(verify(folders).map_err(|error| error.to_string()))
-    })?;
-    let files = scale.tiny_dirs * TINY_IN_DIR;
-    Ok(timed.row(contender.name(), "tiny files", bytes, files))
+    wait_for_all(what, paths, limit)
+}
+
+/// Waits until all these entries are there. Each is found once, since looking takes processor time from what is measured.
+fn wait_for_all(what: &str, paths: impl IntoIterator<Item = PathBuf>, limit: Duration) -> Result<()> {
+    let mut missing = paths.into_iter().peekable();
+    wait_evenly(what, limit, || {
+        while missing.next_if(|path| path.symlink_metadata().is_ok()).is_some() {}
+        Ok(missing
+            .peek()
+            .map_or(Ok(()), |path| Err(format!("{} is missing", path.display()))))
+    })
 }
 
 /// Creates small files one after the other and measures when each is visible on the other side.
@@ -356,21 +343,31 @@ fn traffic() -> Result<u64> {
 }
 
 fn timed<C: Contender>(contender: &mut C, work: impl FnOnce(&mut C) -> Result<()>) -> Result<Timed> {
-    let before = contender.usage()?;
-    let traffic_before = traffic()?;
-    let began = Instant::now();
-    work(contender)?;
-    let wall = began.elapsed();
-    let after = contender.usage()?;
-    Ok(Timed {
-        wall,
-        cpu: after.cpu.saturating_sub(before.cpu),
-        rss_peak_bytes: after.rss_peak_bytes,
-        traffic_bytes: traffic()?.saturating_sub(traffic_before),
-    })
+    // Whoever syncs would otherwise write what was prepared for it, and what others have left in memory.
+    rustix::fs::syncfs(fs::File::open(contender.staging())?).context("Syncing the disk")?;
+    Timed::of(contender, |contender| Ok(sum(&contender.usages()?)), work)
 }
 
 impl Timed {
+    fn of<T>(
+        programs: &mut T,
+        usage: impl Fn(&T) -> Result<Usage>,
+        work: impl FnOnce(&mut T) -> Result<()>,
+    ) -> Result<Self> {
+        let before = usage(programs)?;
+        let traffic_before = traffic()?;
+        let began = Instant::now();
+        work(programs)?;
+        let wall = began.elapsed();
+        let after = usage(programs)?;
+        Ok(Self {
+            wall,
+            cpu: after.cpu.saturating_sub(before.cpu),
+            rss_peak_bytes: after.rss_peak_bytes,
+            traffic_bytes: traffic()?.saturating_sub(traffic_before),
+        })
+    }
+
     fn row(&self, program: &str, work: &str, bytes: u64, files: usize) -> Row {
         Row {
             program: program.to_owned(),
@@ -380,7 +377,7 @@ impl Timed {
             wall: self.wall,
             cpu: self.cpu,
             rss_peak_bytes: self.rss_peak_bytes,
-            rss_after_bytes: None,
+            rss_after: Vec::new(),
             traffic_bytes: Some(self.traffic_bytes),
             latency: None,
         }

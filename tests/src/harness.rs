@@ -39,6 +39,9 @@ const POLL_FIRST: Duration = Duration::from_millis(20);
 /// the daemons under test need.
 const POLL_MOST: Duration = Duration::from_millis(160);
 
+/// Pause between two looks at something that is timed.
+const POLL_EVENLY: Duration = Duration::from_millis(10);
+
 /// Pause between two looks at a condition that costs next to nothing.
 const POLL_CLOSELY: Duration = Duration::from_millis(1);
 
@@ -55,6 +58,18 @@ pub fn wait_until<T>(
     mut condition: impl FnMut() -> Result<Result<T, String>>,
 ) -> Result<T> {
     poll(what, limit, POLL_FIRST, POLL_MOST, &mut condition)
+}
+
+/// As [`wait_until`], with a look every 10 ms: to measure what takes seconds.
+///
+/// # Errors
+/// As there.
+pub fn wait_evenly<T>(
+    what: &str,
+    limit: Duration,
+    mut condition: impl FnMut() -> Result<Result<T, String>>,
+) -> Result<T> {
+    poll(what, limit, POLL_EVENLY, POLL_EVENLY, &mut condition)
 }
 
 /// Looks at a cheap `condition` every millisecond until it holds: to catch a moment that passes quickly, or to measure

@@ -1,44 +1,48 @@
 //! Changes in a large file: what they cost on the wire, and how long they take.
 
 use std::fs::{self, File};
-use std::io::{Seek, SeekFrom, Write};
-use std::path::{Path, PathBuf};
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::PathBuf;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 
 use super::contender::Contender;
-use super::{PATIENCE, Row, timed, verify};
-use crate::harness::{Random, fill_file, wait_until};
+use super::{PATIENCE, Row, pass, timed, verify};
+use crate::harness::{Random, fill_file, wait_evenly};
 
 /// Bytes of the file.
 const SIZE: u64 = 256 << 20;
 
-/// An edit, by its name in the report.
-type Edit = (&'static str, fn(&Path, &Path) -> Result<()>);
+/// How a file is changed.
+enum Edit {
+    /// By writing to it.
+    InPlace(fn(&mut File) -> io::Result<()>),
+    /// As editors save: a new file takes the place of the old one. Writing that is not timed.
+    Anew(fn(&mut Vec<u8>)),
+}
 
-const EDITS: [Edit; 4] = [
-    ("1 byte changed", |file, _| {
-        let mut file = File::options().write(true).open(file)?;
-        file.seek(SeekFrom::Start(SIZE / 3))?;
-        Ok(file.write_all(b"x")?)
-    }),
-    ("1 MiB appended", |file, _| {
-        Ok(File::options()
-            .append(true)
-            .open(file)?
-            .write_all(&random_bytes(99, 1 << 20))?)
-    }),
-    ("1 byte in front", |file, staging| {
-        rewrite(file, staging, |bytes| bytes.insert(0, b'x'))
-    }),
-    ("10 x 100 inserted", |file, staging| {
-        rewrite(file, staging, |bytes| {
+/// The edits, by their names in the report.
+const EDITS: [(&str, Edit); 4] = [
+    (
+        "1 byte changed",
+        Edit::InPlace(|file| file.write_all_at(b"x", SIZE / 3)),
+    ),
+    (
+        "1 MiB appended",
+        Edit::InPlace(|file| file.write_all_at(&random_bytes(99, 1 << 20), SIZE)),
+    ),
+    ("1 byte in front", Edit::Anew(|bytes| bytes.insert(0, b'x'))),
+    (
+        "10 x 100 inserted",
+        Edit::Anew(|bytes| {
             for number in 0..10 {
                 let at = bytes.len() / 10 * number + 12_345;
                 bytes.splice(at..at, random_bytes(5 + number as u64, 100));
             }
-        })
-    }),
+        }),
+    ),
 ];
 
 /// Edits a file that both sides have, in several ways, and waits each time until the other side has it, too.
@@ -51,8 +55,19 @@ pub(super) fn rows(contender: &mut impl Contender, folders: &[PathBuf; 2]) -> Re
     wait_equal(&files)?;
     let mut rows = Vec::new();
     for (name, edit) in EDITS {
+        // rsync takes a file of the same length and the same second for unchanged.
+        pass(Duration::from_secs(1))?;
+        if let Edit::Anew(edit) = edit {
+            let mut bytes = fs::read(&files[0])?;
+            edit(&mut bytes);
+            fs::write(&staged, bytes)?;
+        }
         let timed = timed(contender, |contender| {
-            edit(&files[0], &staged).with_context(|| name.to_owned())?;
+            let edited = match edit {
+                Edit::InPlace(edit) => edit(&mut File::options().write(true).open(&files[0])?),
+                Edit::Anew(_) => fs::rename(&staged, &files[0]),
+            };
+            edited.context(name)?;
             contender.push()?;
             wait_equal(&files)
         })?;
@@ -60,14 +75,6 @@ pub(super) fn rows(contender: &mut impl Contender, folders: &[PathBuf; 2]) -> Re
         rows.push(timed.row(contender.name(), name, fs::metadata(&files[0])?.len(), 1));
     }
     Ok(rows)
-}
-
-/// Saves as editors do: a new file takes the place of the old one.
-fn rewrite(file: &Path, staging: &Path, edit: impl FnOnce(&mut Vec<u8>)) -> Result<()> {
-    let mut bytes = fs::read(file)?;
-    edit(&mut bytes);
-    fs::write(staging, bytes)?;
-    Ok(fs::rename(staging, file)?)
 }
 
 fn random_bytes(seed: u64, len: usize) -> Vec<u8> {
@@ -78,7 +85,7 @@ fn random_bytes(seed: u64, len: usize) -> Vec<u8> {
 
 /// All programs here set a file's time before they put it in its place.
 fn wait_equal(files: &[PathBuf; 2]) -> Result<()> {
-    wait_until("the changed file", PATIENCE, || {
+    wait_evenly("the changed file", PATIENCE, || {
         let [here, there] = files.each_ref().map(|file| {
             let meta = fs::metadata(file);
             meta.and_then(|meta| Ok((meta.len(), meta.modified()?)))

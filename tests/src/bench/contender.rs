@@ -18,8 +18,8 @@ pub(crate) trait Contender {
     /// A directory on the folders' file system, from which files are moved in.
     fn staging(&self) -> &Path;
 
-    /// What both ends together have used so far.
-    fn usage(&self) -> Result<Usage>;
+    /// What each end has used so far.
+    fn usages(&self) -> Result<[Usage; 2]>;
 
     /// Says whether it notices changes by itself.
     fn is_continuous(&self) -> bool {

@@ -1,12 +1,11 @@
 //! Two of our own daemons.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use tempfile::TempDir;
 
-use super::contender::{Contender, sum};
+use super::contender::Contender;
 use crate::harness::{Binaries, DeviceOptions, Group, Usage};
 
 /// How often the role of a device changes that is measured with roles.
@@ -25,12 +24,7 @@ pub(crate) struct P2pSync {
 
 /// Starts and pairs two daemons.
 pub(crate) fn start(binaries: &Binaries, below: &Path) -> Result<P2pSync> {
-    fs::create_dir_all(below).with_context(|| format!("Making {}", below.display()))?;
-    let options = DeviceOptions {
-        binaries: Some(binaries.clone()),
-        below: Some(below.to_owned()),
-        ..DeviceOptions::default()
-    };
+    let options = DeviceOptions::of(binaries, below);
     let group = Group::with_options(2, &options)?;
     group.settle()?;
     Ok(P2pSync {
@@ -77,7 +71,10 @@ impl Contender for P2pSync {
         self.staging.path()
     }
 
-    fn usage(&self) -> Result<Usage> {
-        Ok(sum(&[self.group[0].usage()?, self.group[1].usage()?]))
+    fn usages(&self) -> Result<[Usage; 2]> {
+        Ok([
+            self.group[self.order[0]].usage()?,
+            self.group[self.order[1]].usage()?,
+        ])
     }
 }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
-use std::time::Duration;
 
 use super::Row;
 
@@ -13,11 +12,6 @@ const BAR: f64 = 18.0;
 const GAP: f64 = 4.0;
 const HEAD: f64 = 30.0;
 const COLOURS: [&str; 6] = ["#2563eb", "#d97706", "#059669", "#7c3aed", "#db2777", "#475569"];
-
-/// Returns the time to show: of single changes that of half of them, without the pauses between them.
-fn time_of(row: &Row) -> Duration {
-    row.latency.map_or(row.wall, |times| times[0])
-}
 
 /// Draws rows. The bars of one piece of work are to scale with each other, and with no others.
 pub(super) fn draw(rows: &[Row]) -> String {
@@ -34,7 +28,7 @@ pub(super) fn draw(rows: &[Row]) -> String {
     for work in works {
         let group = || rows.iter().filter(|row| row.work == work);
         let longest = group()
-            .map(|row| time_of(row).as_secs_f64())
+            .map(|row| row.time().as_secs_f64())
             .fold(f64::MIN_POSITIVE, f64::max);
         let _ = writeln!(
             body,
@@ -43,7 +37,7 @@ pub(super) fn draw(rows: &[Row]) -> String {
         );
         top += HEAD - GAP;
         for row in group() {
-            let seconds = time_of(row).as_secs_f64();
+            let seconds = row.time().as_secs_f64();
             let length = (BARS * seconds / longest).max(1.0);
             let _ = writeln!(
                 body,

@@ -24,8 +24,8 @@ pub struct Row {
     pub cpu: Duration,
     /// Most resident memory of each end so far, added up, in bytes.
     pub rss_peak_bytes: u64,
-    /// Resident memory of both ends some seconds later, in bytes; `None` if nobody waited for it.
-    pub rss_after_bytes: Option<u64>,
+    /// Resident memory of each end some seconds later, in bytes; empty if nobody waited for it.
+    pub rss_after: Vec<u64>,
     /// Bytes that passed the loopback interface meanwhile, whoever sent them.
     pub traffic_bytes: Option<u64>,
     /// What half, 95 % and 99 % of the single changes took at most.
@@ -40,14 +40,37 @@ pub struct Report {
 }
 
 impl Report {
+    /// Keeps one row of each program for each piece of work: that of the run with the median time.
+    pub(super) fn of_medians(mut runs: Vec<Row>) -> Self {
+        let mut rows = Vec::new();
+        while let Some(first) = runs.first().cloned() {
+            let is_alike = |row: &mut Row| row.program == first.program && row.work == first.work;
+            let mut alike: Vec<Row> = runs.extract_if(.., is_alike).collect();
+            alike.sort_by_key(Row::time);
+            let last = rows.iter().rposition(|row: &Row| row.work == first.work);
+            rows.insert(
+                last.map_or(rows.len(), |last| last + 1),
+                alike.swap_remove(alike.len() / 2),
+            );
+        }
+        Self { rows }
+    }
+
+    /// Returns how many times as long a row took as the first one of its work, which is ours.
+    fn ratio(&self, row: &Row) -> f64 {
+        let ours = self.rows.iter().find(|ours| ours.work == row.work);
+        row.time().div_duration_f64(ours.unwrap_or(row).time())
+    }
+
     /// Returns a table for people.
     #[must_use]
     pub fn to_table(&self) -> String {
         let mut table = format!(
-            "{:<14}{:<19}{:>9}{:>9}{:>10}{:>8}{:>9}{:>7}{:>10}{:>8}{:>8}{:>8}\n",
+            "{:<14}{:<19}{:>9}{:>8}{:>9}{:>10}{:>8}{:>9}{:>9}{:>10}{:>8}{:>8}{:>8}\n",
             "program",
             "work",
             "seconds",
+            "x ours",
             "MB/s",
             "files/s",
             "CPU-s",
@@ -63,19 +86,30 @@ impl Report {
                 let time = row.latency.map(|times| times[share]);
                 time.map_or_else(|| "-".to_owned(), |time| number(time.as_secs_f64() * 1e3))
             };
+            let after: Vec<String> = row
+                .rss_after
+                .iter()
+                .map(|bytes| (bytes >> 20).to_string())
+                .collect();
             // Writing to a string cannot fail.
             let _ = writeln!(
                 table,
-                "{:<14}{:<19}{:>9.2}{:>9}{:>10}{:>8.2}{:>9}{:>7}{:>10}{:>8}{:>8}{:>8}",
+                "{:<14}{:<19}{:>9.2}{:>8.2}{:>9}{:>10}{:>8.2}{:>9}{:>9}{:>10}{:>8}{:>8}{:>8}",
                 row.program,
                 row.work,
                 row.wall.as_secs_f64(),
+                self.ratio(row),
                 number(row.megabytes_per_second()),
                 number(row.files_per_second()),
                 row.cpu.as_secs_f64(),
                 row.rss_peak_bytes >> 20,
-                shifted(row.rss_after_bytes, 20),
-                shifted(row.traffic_bytes, 10),
+                if after.is_empty() {
+                    "-".to_owned()
+                } else {
+                    after.join("+")
+                },
+                row.traffic_bytes
+                    .map_or_else(|| "-".to_owned(), |bytes| (bytes >> 10).to_string()),
                 ms(0),
                 ms(1),
                 ms(2),
@@ -93,12 +127,17 @@ impl Report {
     /// Returns JSON for programs: one object with a list of rows.
     #[must_use]
     pub fn to_json(&self) -> String {
-        let rows: Vec<Value> = self.rows.iter().map(Row::to_json).collect();
+        let rows: Vec<Value> = self.rows.iter().map(|row| row.to_json(self.ratio(row))).collect();
         format!("{:#}\n", json!({ "schema": "p2psync.bench/1", "rows": rows }))
     }
 }
 
 impl Row {
+    /// Returns the time to compare: of single changes that of half of them, without the pauses between them.
+    pub(super) fn time(&self) -> Duration {
+        self.latency.map_or(self.wall, |times| times[0])
+    }
+
     fn megabytes_per_second(&self) -> f64 {
         self.bytes as f64 / 1e6 / self.wall.as_secs_f64()
     }
@@ -107,7 +146,7 @@ impl Row {
         self.files as f64 / self.wall.as_secs_f64()
     }
 
-    fn to_json(&self) -> Value {
+    fn to_json(&self, ratio: f64) -> Value {
         let ms = |time: Duration| time.as_secs_f64() * 1e3;
         json!({
             "program": self.program,
@@ -115,9 +154,11 @@ impl Row {
             "bytes": self.bytes,
             "files": self.files,
             "wall_ms": ms(self.wall),
+            "times_ours": ratio,
             "cpu_ms": ms(self.cpu),
             "rss_peak_bytes": self.rss_peak_bytes,
-            "rss_after_bytes": self.rss_after_bytes,
+            "rss_after_bytes": self.rss_after.iter().copied().reduce(u64::saturating_add),
+            "rss_after_bytes_each": self.rss_after,
             "traffic_bytes": self.traffic_bytes,
             "mb_per_s": self.megabytes_per_second(),
             "files_per_s": self.files_per_second(),
@@ -126,10 +167,6 @@ impl Row {
             "latency_p99_ms": self.latency.map(|times| ms(times[2])),
         })
     }
-}
-
-fn shifted(bytes: Option<u64>, by: u32) -> String {
-    bytes.map_or_else(|| "-".to_owned(), |bytes| (bytes >> by).to_string())
 }
 
 fn number(value: f64) -> String {
@@ -144,27 +181,44 @@ fn number(value: f64) -> String {
 mod tests {
     use super::*;
 
-    #[test]
-    fn report_shows_rates_and_leaves_no_key_out() {
-        let row = Row {
-            program: "p2p-sync".to_owned(),
+    fn row(program: &str, ms: u64) -> Row {
+        Row {
+            program: program.to_owned(),
             work: "large file".to_owned(),
             bytes: 100_000_000,
             files: 1,
-            wall: Duration::from_millis(500),
+            wall: Duration::from_millis(ms),
             cpu: Duration::from_millis(250),
             rss_peak_bytes: 64 << 20,
-            rss_after_bytes: Some(32 << 20),
+            rss_after: vec![12 << 20, 20 << 20],
             traffic_bytes: Some(5 << 10),
             latency: None,
+        }
+    }
+
+    #[test]
+    fn of_several_runs_the_medians_are_compared() {
+        let runs = [(900, 1000), (100, 50), (500, 4000)];
+        let rows = runs.map(|(ours, theirs)| [row("p2p-sync", ours), row("other", theirs)]);
+        let report = Report::of_medians(rows.concat());
+        let ratios: Vec<f64> = report.rows.iter().map(|row| report.ratio(row)).collect();
+        assert_eq!(ratios, [1.0, 2.0]);
+    }
+
+    #[test]
+    fn report_shows_rates_and_leaves_no_key_out() {
+        let report = Report {
+            rows: vec![row("p2p-sync", 500)],
         };
-        let report = Report { rows: vec![row] };
         let lines: Vec<String> = report
             .to_table()
             .lines()
             .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "))
             .collect();
-        assert_eq!(lines[1], "p2p-sync large file 0.50 200 2.0 0.25 64 32 5 - - -");
+        assert_eq!(
+            lines[1],
+            "p2p-sync large file 0.50 1.00 200 2.0 0.25 64 12+20 5 - - -"
+        );
         let json: Value = serde_json::from_str(&report.to_json()).unwrap();
         assert_eq!(json["rows"][0]["mb_per_s"], 200.0);
         assert!(json["rows"][0]["latency_p50_ms"].is_null());

@@ -9,20 +9,22 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use tempfile::TempDir;
 
-use super::contender::{Contender, sum};
-use crate::harness::{Usage, free_port, wait_until};
+use super::contender::Contender;
+use crate::harness::{PATIENCE, Usage, free_port, wait_until};
 
 /// An rsync daemon that serves the second folder.
 pub(crate) struct Rsync {
     home: TempDir,
     port: u16,
+    /// Whether each file is synced.
+    syncs: bool,
     daemon: Child,
     /// What this process's children had used before.
     before: Usage,
 }
 
 /// Starts the daemon.
-pub(crate) fn start(below: &Path) -> Result<Rsync> {
+pub(crate) fn start(below: &Path, syncs: bool) -> Result<Rsync> {
     let home = TempDir::new_in(below).context("Making a directory")?;
     for dir in ["a", "b"] {
         fs::create_dir(home.path().join(dir)).context("Making a directory")?;
@@ -51,6 +53,7 @@ pub(crate) fn start(below: &Path) -> Result<Rsync> {
     let rsync = Rsync {
         home,
         port,
+        syncs,
         daemon,
         before: Usage::of(std::process::id())?,
     };
@@ -62,7 +65,11 @@ pub(crate) fn start(below: &Path) -> Result<Rsync> {
 
 impl Contender for Rsync {
     fn name(&self) -> &'static str {
-        "rsync daemon"
+        if self.syncs {
+            "rsync --fsync"
+        } else {
+            "rsync daemon"
+        }
     }
 
     fn folders(&self) -> [PathBuf; 2] {
@@ -73,13 +80,20 @@ impl Contender for Rsync {
         self.home.path()
     }
 
-    fn usage(&self) -> Result<Usage> {
+    fn usages(&self) -> Result<[Usage; 2]> {
+        // The time of a connection's process counts as the daemon's only when that has ended.
+        let daemon = self.daemon.id();
+        wait_until("rsync's connection to end", PATIENCE, || {
+            let children = fs::read_to_string(format!("/proc/{daemon}/task/{daemon}/children"));
+            let children = children.unwrap_or_default();
+            Ok(children.is_empty().then_some(()).ok_or(children))
+        })?;
         let here = Usage::of(std::process::id())?;
         let clients = Usage {
             cpu_children: here.cpu_children.saturating_sub(self.before.cpu_children),
             ..Usage::default()
         };
-        Ok(sum(&[Usage::of(self.daemon.id())?, clients]))
+        Ok([clients, Usage::of(daemon)?])
     }
 
     fn is_continuous(&self) -> bool {
@@ -90,6 +104,7 @@ impl Contender for Rsync {
         let source = format!("{}/", self.home.path().join("a").display());
         let target = format!("rsync://127.0.0.1:{}/b/", self.port);
         let status = Command::new("rsync")
+            .args(self.syncs.then_some("--fsync"))
             .args(["-a", &source, &target])
             .status()
             .context("Running rsync")?;

@@ -21,10 +21,10 @@ const AHEAD: usize = 4;
 
 /// Sends a file from one end to the other within this process.
 pub(super) fn row(below: &Path, size: u64) -> Result<Row> {
-    fs::create_dir_all(below).with_context(|| format!("Making {}", below.display()))?;
     let dir = TempDir::new_in(below).context("Making a directory")?;
     let [from, to] = ["from", "to"].map(|name| dir.path().join(name));
     fill_file(&from, size, 1)?;
+    File::open(&from)?.sync_all()?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let (first, mut second) = runtime.block_on(connect())?;
     let (before, traffic_before) = (Usage::of(std::process::id())?, traffic()?);
@@ -53,7 +53,7 @@ pub(super) fn row(below: &Path, size: u64) -> Result<Row> {
         wall,
         cpu: after.cpu.saturating_sub(before.cpu),
         rss_peak_bytes: after.rss_peak_bytes,
-        rss_after_bytes: None,
+        rss_after: Vec::new(),
         traffic_bytes: Some(traffic()?.saturating_sub(traffic_before)),
         latency: None,
     })

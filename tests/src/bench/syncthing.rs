@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::contender::{Contender, sum};
+use super::contender::Contender;
 use crate::harness::{Usage, free_port, wait_until};
 
 /// The key for the local HTTP interface.
@@ -81,11 +81,9 @@ impl Contender for Syncthing {
         self.home.path()
     }
 
-    fn usage(&self) -> Result<Usage> {
-        let processes = self.ends.iter().filter_map(|end| end.process.as_ref());
-        Ok(sum(&processes
-            .map(|process| Usage::of(process.id()))
-            .collect::<Result<Vec<_>>>()?))
+    fn usages(&self) -> Result<[Usage; 2]> {
+        let of = |end: &End| Usage::of(end.process.as_ref().context("Syncthing does not run")?.id());
+        Ok([of(&self.ends[0])?, of(&self.ends[1])?])
     }
 }
 

@@ -6,25 +6,37 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 
-use super::PATIENCE;
 use super::report::Row;
+use super::{PATIENCE, wait_for_all};
 use crate::harness::{Binaries, Device, DeviceOptions, Group, fill_file, wait_until};
 
-/// Measures a file of so many bytes for one other device, and for four.
+/// Measures a file of so many bytes for one other device, and for four. On one machine the processors decide that, so once
+/// more with a limit on what each device sends, which stands for its line.
 pub(super) fn rows(binaries: &Binaries, below: &Path, bytes: u64) -> Result<Vec<Row>> {
-    let works = [(1, "for one other"), (4, "for four others")];
-    let rows = works.map(|(others, work)| row(binaries, below, bytes, others, work));
+    let works = [
+        (1, None, "for one other"),
+        (4, None, "for four others"),
+        (1, Some("40MB/s"), "for one, 40 MB/s"),
+        (4, Some("40MB/s"), "for four, 40 MB/s"),
+    ];
+    let rows = works.map(|(others, limit, work)| row(binaries, below, bytes, others, limit, work));
     rows.into_iter().collect()
 }
 
-fn row(binaries: &Binaries, below: &Path, bytes: u64, others: usize, work: &str) -> Result<Row> {
-    let options = DeviceOptions {
-        binaries: Some(binaries.clone()),
-        below: Some(below.to_owned()),
-        ..DeviceOptions::default()
-    };
+fn row(
+    binaries: &Binaries,
+    below: &Path,
+    bytes: u64,
+    others: usize,
+    limit: Option<&str>,
+    work: &str,
+) -> Result<Row> {
+    let options = DeviceOptions::of(binaries, below);
     let group = Group::with_options(others + 1, &options)?;
     for device in &group.devices {
+        if let Some(limit) = limit {
+            device.ctl_ok(["limit", "--up", limit])?;
+        }
         wait_until("the other devices", PATIENCE, || {
             let connected = device.status()?.connected();
             let are_all = connected == others as u64;
@@ -39,13 +51,8 @@ fn row(binaries: &Binaries, below: &Path, bytes: u64, others: usize, work: &str)
     let sent_before = sent(author)?;
     let began = Instant::now();
     fs::rename(&staged, author.path("large.bin")).context("Moving the large file in")?;
-    for device in &group.devices {
-        let target = device.path("large.bin");
-        wait_until("the large file", PATIENCE, || {
-            let is_whole = fs::metadata(&target).is_ok_and(|meta| meta.len() == bytes);
-            Ok(is_whole.then_some(()).ok_or_else(|| "it is not whole".to_owned()))
-        })?;
-    }
+    let targets = group.devices.iter().map(|device| device.path("large.bin"));
+    wait_for_all("the large file", targets, PATIENCE)?;
     let wall = began.elapsed();
     Ok(Row {
         program: "p2p-sync".to_owned(),
@@ -55,7 +62,7 @@ fn row(binaries: &Binaries, below: &Path, bytes: u64, others: usize, work: &str)
         wall,
         cpu: Duration::ZERO,
         rss_peak_bytes: 0,
-        rss_after_bytes: None,
+        rss_after: Vec::new(),
         traffic_bytes: Some(sent(author)? - sent_before),
         latency: None,
     })

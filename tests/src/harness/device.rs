@@ -45,6 +45,18 @@ pub struct DeviceOptions {
     pub wrapper: Vec<String>,
 }
 
+impl DeviceOptions {
+    /// Returns the options for these programs, with their files below this directory.
+    #[must_use]
+    pub fn of(binaries: &Binaries, below: &std::path::Path) -> Self {
+        Self {
+            binaries: Some(binaries.clone()),
+            below: Some(below.to_owned()),
+            ..Self::default()
+        }
+    }
+}
+
 /// A device of the folder. Dropping it kills its daemon and removes its directories.
 #[derive(Debug)]
 pub struct Device {

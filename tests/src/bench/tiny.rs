@@ -1,0 +1,108 @@
+//! Up to a million files of a few bytes: what a file costs apart from its content.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+
+use super::contender::{Contender, sum};
+use super::{Row, SETTLING, Scale, Timed, bring, pass, timed, verify, wait_for_all};
+use crate::harness::{Binaries, Device, DeviceOptions, Usage, wait_closely, wait_until};
+
+/// A guard, for a million files.
+const PATIENCE: Duration = Duration::from_secs(3_600);
+/// Files in one directory.
+const IN_DIR: usize = 1_000;
+
+fn paths(top: &Path, scale: Scale) -> impl Iterator<Item = PathBuf> {
+    (0..scale.tiny_dirs * IN_DIR)
+        .map(|number| top.join(format!("{:03}/{}", number / IN_DIR, number % IN_DIR)))
+}
+
+/// Writes the files, each with its path in it; returns their bytes.
+fn write(top: &Path, scale: Scale) -> Result<u64> {
+    let mut bytes = 0;
+    for (number, path) in paths(top, scale).enumerate() {
+        if let Some(dir) = path.parent().filter(|_| number % IN_DIR == 0) {
+            fs::create_dir_all(dir).context("Making a directory of tiny files")?;
+        }
+        let text = path.display().to_string();
+        bytes += text.len() as u64;
+        fs::write(path, text).context("Writing a tiny file")?;
+    }
+    Ok(bytes)
+}
+
+/// The files appear by rename in the first folder, until all are in the second.
+pub(super) fn moved_in(contender: &mut impl Contender, folders: &[PathBuf; 2], scale: Scale) -> Result<Row> {
+    let staged = contender.staging().join("tiny");
+    let bytes = write(&staged, scale)?;
+    let timed = timed(contender, |contender| {
+        fs::rename(&staged, folders[0].join("tiny")).context("Moving the tiny files in")?;
+        bring(
+            contender,
+            "the tiny files",
+            paths(&folders[1].join("tiny"), scale),
+            PATIENCE,
+        )
+    })?;
+    wait_until("equal trees", PATIENCE, || {
+        Ok(verify(folders).map_err(|error| error.to_string()))
+    })?;
+    Ok(timed.row(contender.name(), "tiny files", bytes, scale.tiny_dirs * IN_DIR))
+}
+
+/// A daemon starts in a folder that has the files, another one joins, both start again, and one file is edited.
+pub(super) fn from_the_start(binaries: &Binaries, below: &Path, scale: Scale) -> Result<Vec<Row>> {
+    let device = |name| Device::with_options(name, DeviceOptions::of(binaries, below));
+    let mut devices = [device("first")?, device("second")?];
+    let (bytes, files) = (write(&devices[0].folder(), scale)?, scale.tiny_dirs * IN_DIR);
+    let mut ticket = String::new();
+    let scanned = step(&mut devices, ("first scan", bytes, files), |[first, _]| {
+        first.start()?;
+        ticket = first.invite()?;
+        wait_in_sync(first)
+    })?;
+    let joined = step(&mut devices, ("another joins", bytes, files), |[_, second]| {
+        second.start()?;
+        second.ctl_ok(["join", &ticket, "--timeout", "1h"])?;
+        wait_for_all("the tiny files", paths(&second.folder(), scale), PATIENCE)?;
+        wait_in_sync(second)
+    })?;
+    devices.iter_mut().try_for_each(Device::stop)?;
+    let restarted = step(&mut devices, ("both restart", bytes, files), |devices| {
+        devices.iter_mut().try_for_each(Device::start)?;
+        devices.iter().try_for_each(wait_in_sync)
+    })?;
+    let edited = step(&mut devices, ("one edit", 6, 1), |[first, second]| {
+        first.write("050/500", "edited")?;
+        wait_closely("the edit", PATIENCE, || {
+            Ok(fs::read(second.path("050/500"))? == b"edited")
+        })
+    })?;
+    verify(&devices.each_ref().map(Device::folder))?;
+    Ok(vec![scanned, joined, restarted, edited])
+}
+
+fn wait_in_sync(device: &Device) -> Result<()> {
+    device
+        .ctl_ok(["wait", "--for", "in-sync", "--timeout", "1h"])
+        .map(drop)
+}
+
+/// Measures work during which daemons may start.
+fn step(
+    devices: &mut [Device; 2],
+    (name, bytes, files): (&str, u64, usize),
+    work: impl FnOnce(&mut [Device; 2]) -> Result<()>,
+) -> Result<Row> {
+    let usages = |devices: &[Device; 2]| -> Vec<Usage> { devices.iter().flat_map(Device::usage).collect() };
+    let timed =
+        Timed::of(devices, |devices| Ok(sum(&usages(devices))), work).with_context(|| name.to_owned())?;
+    pass(SETTLING)?;
+    Ok(Row {
+        rss_after: usages(devices).iter().map(|usage| usage.rss_bytes).collect(),
+        ..timed.row("p2p-sync", name, bytes, files)
+    })
+}
