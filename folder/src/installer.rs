@@ -126,6 +126,7 @@ pub trait Believed: Send + Sync {
 /// Points of an install at which tests can intervene.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Step {
+    Flushed,
     Staged,
     Logged,
     Checked,
@@ -160,6 +161,9 @@ pub struct Installer {
     /// Simulates a disk that refuses to change modes and times in the folder.
     #[cfg(test)]
     refuses_meta: bool,
+    /// Simulates a disk that fails to write temporary files.
+    #[cfg(test)]
+    refuses_sync: bool,
 }
 
 impl std::fmt::Debug for Installer {
@@ -207,6 +211,8 @@ impl Installer {
             plain: false,
             #[cfg(test)]
             refuses_meta: false,
+            #[cfg(test)]
+            refuses_sync: false,
         })
     }
 
@@ -454,7 +460,9 @@ impl Installer {
             let why = crate::error_chain(&error);
             return vec![Err(InstallOutcome::Failed(why)); jobs.len()];
         }
-        let mut staged: Vec<_> = jobs.iter().map(|job| self.stage(job, put)).collect();
+        let flushed: Vec<_> = jobs.iter().map(|job| self.flush_content(job)).collect();
+        let stage = |(job, flushed): (_, Result<(), _>)| flushed.and_then(|()| self.stage(job, put));
+        let mut staged: Vec<_> = jobs.iter().zip(flushed).map(stage).collect();
         self.sync_slots(&mut staged);
         jobs.iter().for_each(|job| self.at(Step::Staged, &job.path));
         let intents: Vec<_> = staged.iter().flatten().cloned().collect();

@@ -10,7 +10,7 @@ use rustix::fs::{FileType, Mode, OFlags};
 use rustix::io::Errno;
 
 use super::session::{sync, sync_many};
-use super::{Installer, meta, slots};
+use super::{Installer, Step, meta, slots};
 use crate::journal::{Intent, IntentAction};
 use crate::vfs::{Handle, is_dir_fingerprint, lstat_at};
 
@@ -18,7 +18,54 @@ use crate::vfs::{Handle, is_dir_fingerprint, lstat_at};
 const NO_LINKS: &str = "This file system has no links; ignore the path on this device, or move the folder to another disk; see \
                         docs/disks.md";
 
+/// The size from which on the disk takes longer for a file than for one more sync.
+pub(super) const LARGE: u64 = 8 << 20;
+
 impl Installer {
+    /// Writes a large content to disk while it still has its name. That can take minutes, and a slot without an intent is
+    /// removed after a crash: all of it would be fetched again.
+    pub(super) fn flush_content(&self, job: &InstallJob) -> Result<(), InstallOutcome> {
+        let InstallAction::Put { entry, keep: false } = &job.action else {
+            return Ok(());
+        };
+        let Node::File {
+            content,
+            size: LARGE..,
+        } = &entry.node
+        else {
+            return Ok(());
+        };
+        let name = content.to_hex();
+        // Staging says what is wrong with one that cannot be opened.
+        if let Ok(file) = self.own.tmp.open_file(&name) {
+            self.sync_temporary(&file)
+                .map_err(|e| self.not_taken(&name, &e))?;
+            self.at(Step::Flushed, &job.path);
+        }
+        Ok(())
+    }
+
+    fn sync_temporary(&self, file: &Handle) -> io::Result<()> {
+        #[cfg(test)]
+        if self.refuses_sync {
+            return Err(Errno::IO.into());
+        }
+        Ok(sync(file, &self.root)?)
+    }
+
+    /// Removes a temporary file whose sync failed. The kernel reports that once: the file would read well from memory, and a
+    /// second sync would succeed without writing it.
+    fn not_taken(&self, name: &str, error: &io::Error) -> InstallOutcome {
+        self.discard(name);
+        InstallOutcome::Failed(format!("The disk did not take the file: {error}"))
+    }
+
+    fn discard(&self, name: &str) {
+        if let Err(error) = remove_tmp(&self.own.tmp, name.as_bytes()) {
+            tracing::debug!(%error, "Cannot remove a temporary file");
+        }
+    }
+
     /// Creates the slot of a job, if it needs one, and its intent; `put` is the journal action of a `Put` job.
     pub(super) fn stage(&self, job: &InstallJob, put: IntentAction) -> Result<Intent, InstallOutcome> {
         check_place(&job.path)?;
@@ -159,17 +206,14 @@ impl Installer {
         }
         for (slot, result) in slots.iter_mut().zip(results) {
             if let (Ok(intent), Err(e)) = (slot.as_ref(), result) {
-                self.unstage(intent);
-                **slot = Err(InstallOutcome::Failed(format!(
-                    "The disk did not take the file: {e}"
-                )));
+                **slot = Err(self.not_taken(&intent.tx.slot(), &e));
             }
         }
     }
 
     fn sync_slot(&self, slot: &str) -> io::Result<()> {
         match self.own.tmp.open_file(slot) {
-            Ok(file) => Ok(sync(&file, &self.root)?),
+            Ok(file) => self.sync_temporary(&file),
             // A link has no contents to sync; a file may be unreadable with its new mode.
             Err(Errno::LOOP) => Ok(()),
             Err(Errno::ACCESS) => Ok(self.root.dir().sync_all()?),
@@ -191,9 +235,7 @@ impl Installer {
                 return;
             }
         }
-        if let Err(error) = remove_tmp(tmp, slot.as_bytes()) {
-            tracing::debug!(%error, "Cannot remove a temporary file");
-        }
+        self.discard(&slot);
     }
 }
 

@@ -444,3 +444,20 @@ fn a_path_is_its_users_again_once_the_store_knows_of_the_install() {
         }
     }
 }
+
+#[test]
+fn a_large_content_outlasts_a_crash_while_the_disk_takes_it() {
+    quiet_panics();
+    let mut rig = Rig::new();
+    let texts = ["a", "b"].map(|letter| letter.repeat(stage::LARGE as usize));
+    let jobs = [rig.put_bytes("a", &texts[0]), rig.put_bytes("b", &texts[1])];
+    rig.hook(|step, path| assert!(step != Step::Flushed || *path != rel("b"), "killed"));
+    std::panic::catch_unwind(AssertUnwindSafe(|| rig.wt().install(&jobs))).unwrap_err();
+    rig.start();
+    assert!(rig.wt().recover().unwrap().installs.is_empty());
+    assert_eq!(rig.wt().sweep_tmp().unwrap().len(), 2);
+    for job in jobs {
+        rig.install_one(job);
+    }
+    assert!([rig.read("a"), rig.read("b")] == texts);
+}

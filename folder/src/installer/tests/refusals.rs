@@ -80,3 +80,15 @@ fn no_room_in_the_journal_fails_the_group_and_the_next_try_succeeds() {
     assert_eq!((rig.read("a"), rig.read("b")), ("first".into(), "second".into()));
     rig.wt().finish(batch.token).unwrap();
 }
+
+#[test]
+fn a_content_that_the_disk_did_not_take_is_not_installed_at_the_next_attempt() {
+    for size in [3, stage::LARGE as usize] {
+        let mut rig = Rig::new();
+        let job = rig.put_bytes("f", &"x".repeat(size));
+        rig.installer.as_mut().unwrap().refuses_sync = true;
+        assert!(matches!(rig.install_one(job.clone()), InstallOutcome::Failed(_)));
+        rig.installer.as_mut().unwrap().refuses_sync = false;
+        assert_eq!(rig.install_one(job), InstallOutcome::ContentMissing, "{size}");
+    }
+}
