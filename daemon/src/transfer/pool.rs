@@ -9,6 +9,10 @@ use super::wire::{HEADER_LEN, MAX_PAYLOAD};
 /// Bytes of a buffer: one answer of the greatest length with its header.
 pub(super) const BUFFER_LEN: usize = HEADER_LEN + MAX_PAYLOAD;
 
+/// Bytes before a buffer that are not used. Its memory begins at a page, as the chunks of a file do, and AMD's Zen 3 copies at a
+/// fraction of its speed to a place that lies 1 to 31 bytes further in its page than the source: the length of a header.
+const LEAD: usize = 1024;
+
 /// Buffers that stay while none is in use: enough for what comes now and then.
 const KEPT: usize = 2;
 
@@ -45,19 +49,20 @@ impl BufferPool {
         free.used += 1;
         let free = free.buffers.pop();
         Buffer {
-            bytes: free.unwrap_or_else(|| vec![0; BUFFER_LEN].into_boxed_slice()),
-            len: 0,
+            bytes: free.unwrap_or_else(|| vec![0; LEAD + BUFFER_LEN].into_boxed_slice()),
+            end: LEAD,
             pool: Arc::clone(self),
             _permit: permit.ok(),
         }
     }
 }
 
-/// A buffer of [`BUFFER_LEN`] bytes, of which the first `len` are in use. Goes back to its pool when dropped.
+/// A buffer of [`BUFFER_LEN`] bytes, of which the first are in use. Goes back to its pool when dropped.
 #[derive(Debug)]
 pub(super) struct Buffer {
     bytes: Box<[u8]>,
-    len: usize,
+    /// Where the bytes in use end.
+    end: usize,
     pool: Arc<BufferPool>,
     _permit: Option<OwnedSemaphorePermit>,
 }
@@ -65,22 +70,22 @@ pub(super) struct Buffer {
 impl Buffer {
     /// Returns the bytes in use.
     pub(super) fn filled(&self) -> &[u8] {
-        &self.bytes[..self.len]
+        &self.bytes[LEAD..self.end]
     }
 
     /// Returns the bytes not in use.
     pub(super) fn spare(&mut self) -> &mut [u8] {
-        &mut self.bytes[self.len..]
+        &mut self.bytes[self.end..]
     }
 
     /// Returns how many bytes are not in use.
     pub(super) fn room(&self) -> usize {
-        self.bytes.len() - self.len
+        self.bytes.len() - self.end
     }
 
     /// Takes `count` bytes of [`spare`](Self::spare) into use.
     pub(super) fn advance(&mut self, count: usize) {
-        self.len = (self.len + count).min(self.bytes.len());
+        self.end = (self.end + count).min(self.bytes.len());
     }
 }
 

@@ -184,7 +184,7 @@ impl<C: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Channel<C> {
         if this.outgoing.filled().len() >= MAX_WRITE {
             ready!(this.poll_send(cx))?;
         }
-        let write = &buf[..buf.len().min(MAX_WRITE)];
+        let write = portion(buf);
         loop {
             match this.advance(Write::Bytes(write), &mut [])?.0 {
                 Next::Again | Next::Urgent => {}
@@ -209,6 +209,17 @@ impl<C: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Channel<C> {
         ready!(this.poll_send(cx))?;
         Pin::new(&mut this.line).poll_close(cx)
     }
+}
+
+/// Returns the first of these bytes, as many as are encrypted at once.
+///
+/// rustls copies each record behind a header of five bytes at the beginning of a page. From the beginning of another page, where
+/// long frames lie, AMD's Zen 3 takes twenty times as long for that. After one short record the others begin elsewhere.
+fn portion(bytes: &[u8]) -> &[u8] {
+    const PAGE: usize = 4096;
+    const SHORT: usize = 512;
+    let is_slow = bytes.len() > PAGE && bytes.as_ptr().addr().is_multiple_of(PAGE);
+    &bytes[..bytes.len().min(if is_slow { SHORT } else { MAX_WRITE })]
 }
 
 /// Bytes that come in at one end and go out at the other.
