@@ -33,12 +33,14 @@ mod line;
 mod links;
 mod muxer;
 mod own;
+mod pace;
 mod pending;
 mod port;
 mod relays;
 mod router;
 mod secure;
 mod service;
+mod short_queue;
 mod sockets;
 mod streams;
 #[cfg(test)]

@@ -8,8 +8,7 @@
 //! while closing it in the ordinary way waits until all that is queued is sent: on a dead line a quarter of an hour, in
 //! which the peer counts as connected, is not dialled, and swallows requests.
 //!
-//! Two things are left to the kernel. It ends a line on which bytes arrive but are not acknowledged any more. And it
-//! queues little more than the bytes in flight, so that a ping or a question does not wait for megabytes.
+//! A line on which bytes arrive but are not acknowledged any more is left to the kernel to end.
 
 use std::io;
 use std::net::SocketAddr;
@@ -32,6 +31,7 @@ use super::forwarded::{Forwarding, With};
 use super::identity::device_of;
 use super::muxer::Yamux;
 use super::secure::Secure;
+use super::short_queue::ShortQueue;
 use super::sockets::{Cut, Sockets};
 
 /// How long a line may give no sign of life: some pings long, and longer than a radio link takes to repeat what it lost.
@@ -39,9 +39,6 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(20);
 /// How long sent bytes may stay unacknowledged, whatever arrives. Longer than [`PATIENCE`], since the kernel counts from the
 /// first repetition on, and a line that loses much repeats for a while.
 const UNACKNOWLEDGED: Duration = Duration::from_secs(30);
-/// Bytes that the kernel queues in addition to those in flight: a few seconds of a line of 30 kB/s, a millisecond of a
-/// fast one.
-const QUEUED: u32 = 128 << 10;
 /// How long dialling and the handshakes may take.
 const HANDSHAKE: Duration = Duration::from_secs(10);
 
@@ -63,7 +60,7 @@ pub(super) fn transport(
             tracing::debug!(%error, "Cannot set a socket's options");
         }
         let cut = sockets.take(ends_of(&stream.0));
-        Line::new(stream, patience, cut)
+        Line::new(ShortQueue::new(stream), patience, cut)
     });
     let transport = circuits
         .or_transport(tcp)
@@ -85,9 +82,7 @@ fn ends_of(socket: &tokio::net::TcpStream) -> io::Result<(SocketAddr, SocketAddr
 }
 
 fn set_options(socket: &tokio::net::TcpStream) -> io::Result<()> {
-    let socket = SockRef::from(socket);
-    socket.set_tcp_user_timeout(Some(UNACKNOWLEDGED))?;
-    socket.set_tcp_notsent_lowat(QUEUED)
+    SockRef::from(socket).set_tcp_user_timeout(Some(UNACKNOWLEDGED))
 }
 
 /// A stream that fails when its line is dead, or was cut.

@@ -1,7 +1,7 @@
-//! Several streams over one connection: yamux, with frames four times as long as libp2p lets it make.
+//! Several streams over one connection: yamux, with frames as long as the [pace](Pace) of the line allows.
 //!
-//! Each frame costs a wake-up, an allocation and a call of the kernel on either side. Longer ones would make a ping wait on
-//! a slow line, where what is queued below a frame takes seconds already.
+//! Each frame costs a wake-up, an allocation and a call of the kernel on either side, so on a fast line they are four times as
+//! long as libp2p lets yamux make them. But a message waits for the frames before it, so on a slow line they are short.
 //!
 //! When this side closes a connection, yamux forgets whoever waits on one of its streams. So they are woken here: a transfer
 //! would otherwise take 20 s to see that its connection is gone, and that another one can be used.
@@ -10,8 +10,9 @@ use std::collections::VecDeque;
 use std::future::{Ready, ready};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::task::{Context, Poll, Waker};
+use std::time::Instant;
 use std::{io, iter};
 
 use futures::task::AtomicWaker;
@@ -21,9 +22,10 @@ use libp2p::core::upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade,
 use yamux::{Connection, ConnectionError, Mode};
 
 use super::forwarded::{Watched, With};
+use super::pace::{MAX_PORTION, Pace};
 
-/// Bytes of a frame: together with its header of 12 bytes, four full records of TLS.
-const FRAME: usize = (64 << 10) - 12;
+/// Bytes of the header of a frame.
+const HEADER: usize = 12;
 /// Streams of the other side that nobody has taken yet; further ones are closed. The other side opens no more before it
 /// hears that these were taken.
 const MAX_WAITING: usize = 256;
@@ -72,18 +74,21 @@ pub(super) struct Muxer<C> {
     ends: Vec<Weak<End>>,
     /// How streams are found that this device forwards.
     with: Option<With>,
+    /// Of all streams together.
+    pace: Arc<Mutex<Pace>>,
 }
 
 impl<C: AsyncRead + AsyncWrite + Unpin> Muxer<C> {
     fn new(connection: C, mode: Mode) -> Self {
         let mut config = yamux::Config::default();
-        config.set_split_send_size(FRAME);
+        config.set_split_send_size(MAX_PORTION - HEADER);
         Self {
             connection: Connection::new(connection, config, mode),
             waiting: VecDeque::new(),
             taker: None,
             ends: Vec::new(),
             with: None,
+            pace: Arc::new(Mutex::new(Pace::new(Instant::now()))),
         }
     }
 
@@ -100,7 +105,8 @@ impl<C: AsyncRead + AsyncWrite + Unpin> Muxer<C> {
         }
         let end = Arc::default();
         self.ends.push(Arc::downgrade(&end));
-        Stream { stream, end }
+        let pace = Arc::clone(&self.pace);
+        Stream { stream, end, pace }
     }
 
     fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Result<Stream, ConnectionError>> {
@@ -168,6 +174,7 @@ impl<C: AsyncRead + AsyncWrite + Unpin> StreamMuxer for Muxer<C> {
 pub(super) struct Stream {
     stream: yamux::Stream,
     end: Arc<End>,
+    pace: Arc<Mutex<Pace>>,
 }
 
 /// Whether the connection of a stream was closed, and who waits on the stream: reader and writer may be different tasks.
@@ -204,7 +211,13 @@ impl AsyncRead for Stream {
 
 impl AsyncWrite for Stream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        let written = Pin::new(&mut self.stream).poll_write(cx, buf);
+        let Self { stream, pace, .. } = &mut *self;
+        let pace = || pace.lock().unwrap_or_else(PoisonError::into_inner);
+        let frame = &buf[..buf.len().min(pace().portion(Instant::now()) - HEADER)];
+        let written = Pin::new(stream).poll_write(cx, frame);
+        if let Poll::Ready(Ok(count)) = written {
+            pace().sent(count);
+        }
         if written.is_pending() && self.end.is_reached(&self.end.writer, cx) {
             return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
         }
@@ -228,6 +241,25 @@ mod tests {
     use tokio_util::compat::TokioAsyncReadCompatExt as _;
 
     use super::*;
+
+    #[tokio::test]
+    async fn on_a_slow_line_a_message_waits_for_little_of_a_file() {
+        let (near, far) = tokio::io::duplex(100);
+        let mut muxer = Muxer::new(near.compat(), Mode::Client);
+        let mut file = poll_fn(|cx| Pin::new(&mut muxer).poll_outbound(cx))
+            .await
+            .unwrap();
+        let mut message = poll_fn(|cx| Pin::new(&mut muxer).poll_outbound(cx))
+            .await
+            .unwrap();
+        tokio::spawn(async move { file.write_all(&vec![0; 1 << 20]).await });
+        tokio::spawn(poll_fn(move |cx| Pin::new(&mut muxer).poll(cx)));
+        let (mut far, mut passed) = (far.compat(), vec![0; 10 << 10]);
+        far.read_exact(&mut passed).await.unwrap();
+        message.write_all(b"lock").await.unwrap();
+        far.read_exact(&mut passed).await.unwrap();
+        assert!(passed.windows(4).any(|bytes| bytes == b"lock"));
+    }
 
     #[tokio::test]
     async fn who_waits_on_a_stream_learns_that_this_side_closes_the_connection() {

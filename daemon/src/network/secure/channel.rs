@@ -33,6 +33,8 @@ pub(in crate::network) struct Channel<C> {
     plain: Window,
     /// The session itself has something to say, such as a new key.
     is_urgent: bool,
+    /// The line has not taken all that it was offered. Until it has, nothing more is queued behind that.
+    is_blocked: bool,
     /// The other side said that nothing follows.
     is_ended: bool,
     /// This side said so.
@@ -55,6 +57,7 @@ impl<C: AsyncRead + AsyncWrite + Unpin> Channel<C> {
             outgoing: Window::new(0),
             plain: Window::new(0),
             is_urgent: false,
+            is_blocked: false,
             is_ended: false,
             is_closed: false,
         };
@@ -132,6 +135,7 @@ impl<C: AsyncRead + AsyncWrite + Unpin> Channel<C> {
     }
 
     fn poll_send(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.is_blocked = true;
         while !self.outgoing.is_empty() {
             let count = ready!(Pin::new(&mut self.line).poll_write(cx, self.outgoing.filled()))?;
             if count == 0 {
@@ -139,7 +143,7 @@ impl<C: AsyncRead + AsyncWrite + Unpin> Channel<C> {
             }
             self.outgoing.take(count);
         }
-        self.is_urgent = false;
+        (self.is_blocked, self.is_urgent) = (false, false);
         Poll::Ready(Ok(()))
     }
 }
@@ -181,7 +185,7 @@ impl<C: AsyncRead + AsyncWrite + Unpin> AsyncRead for Channel<C> {
 impl<C: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Channel<C> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         let this = &mut *self;
-        if this.outgoing.filled().len() >= MAX_WRITE {
+        if this.is_blocked || this.outgoing.filled().len() >= MAX_WRITE {
             ready!(this.poll_send(cx))?;
         }
         let write = portion(buf);

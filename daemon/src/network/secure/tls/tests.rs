@@ -1,4 +1,4 @@
-use futures::{AsyncReadExt, AsyncWriteExt};
+use futures::{AsyncReadExt, AsyncWriteExt, FutureExt};
 use rustls::crypto::CipherSuiteCommon;
 use rustls::{CipherSuite, Tls13CipherSuite};
 use tokio::io::DuplexStream;
@@ -102,6 +102,26 @@ async fn exchange(near: Channel<Pipe>, far: Channel<Pipe>) {
         receive(near_reader),
     );
     assert!(at_far == there && at_near == back);
+}
+
+#[tokio::test]
+async fn nothing_is_queued_behind_what_the_line_has_not_taken() {
+    let (mut near, mut far) = connected(700).await;
+    near.write_all(&[1; 2000]).await.unwrap();
+    assert!(near.flush().now_or_never().is_none());
+    assert!(near.write(&[2]).now_or_never().is_none());
+    let mut received = [0; 2000];
+    tokio::try_join!(near.write_all(&[2]), far.read_exact(&mut received)).unwrap();
+}
+
+#[tokio::test]
+async fn bytes_arrive_whole_from_the_beginning_of_a_page() {
+    let (mut near, far) = connected(1 << 20).await;
+    let bytes = some_bytes(70_000);
+    let bytes = &bytes[bytes.as_ptr().align_offset(4096)..];
+    near.write_all(bytes).await.unwrap();
+    near.close().await.unwrap();
+    assert!(receive(far).await == bytes);
 }
 
 #[tokio::test]
