@@ -2,15 +2,19 @@
 
 use std::fs::File;
 use std::io;
+use std::num::NonZeroU64;
 use std::os::unix::fs::FileExt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use p2p_sync_core::content::{CHUNK_SIZE, Manifest, hash_chunk};
-use rustix::fs::{FallocateFlags, SeekFrom};
+use rustix::fs::{Advice, FallocateFlags, SeekFrom};
 
 use super::ContentIndex;
 use super::disk::{CHUNK, DiskError, Folder, Promise, TempKind, chunks_of, is_zero, read_chunk, zeros};
+
+/// Chunks that are handed to the disk together.
+const WRITE_BEHIND: u64 = 16;
 
 /// Which chunks of a content are had: bit `i % 8` of byte `i / 8` for chunk `i`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -108,6 +112,8 @@ pub(super) struct Part {
     fresh: bool,
     /// Room for the chunks that are still missing.
     promise: OnceLock<Promise>,
+    /// The kernel lets one thread write to a file at a time, and has the others spin meanwhile. Here they sleep.
+    writing: Mutex<()>,
     /// Set when the bitmap in the store is no longer wanted, so that a late save does not bring it back.
     closed: Mutex<bool>,
 }
@@ -146,6 +152,7 @@ impl Part {
             manifest,
             file,
             fresh: false,
+            writing: Mutex::default(),
             promise: OnceLock::new(),
             closed: Mutex::new(false),
         };
@@ -169,6 +176,7 @@ impl Part {
             manifest,
             file,
             fresh: true,
+            writing: Mutex::default(),
             promise: OnceLock::new(),
             closed: Mutex::new(false),
         })
@@ -302,10 +310,12 @@ impl Part {
         }
         if !is_zero(bytes) {
             self.folder.check_write(bytes.len())?;
-            return self
-                .file
-                .write_all_at(bytes, offset)
-                .map_err(|e| self.fail("write", e));
+            let turn = self.writing.lock();
+            let written = self.file.write_all_at(bytes, offset);
+            drop(turn);
+            written.map_err(|e| self.fail("write", e))?;
+            self.write_behind(index);
+            return Ok(());
         }
         if self.fresh {
             return Ok(());
@@ -317,6 +327,15 @@ impl Part {
         self.file
             .write_all_at(zeros(bytes.len().min(CHUNK)), offset)
             .map_err(|e| self.fail("write", e))
+    }
+
+    /// Has the disk begin with the chunks up to this one while further ones arrive, or the install would wait for all of them.
+    /// This advice starts that without waiting, and leaves an error of the disk for the installer's sync to find.
+    fn write_behind(&self, index: u64) {
+        if (index + 1).is_multiple_of(WRITE_BEHIND) {
+            let (from, len) = ((index + 1 - WRITE_BEHIND) * CHUNK_SIZE, WRITE_BEHIND * CHUNK_SIZE);
+            let _ = rustix::fs::fadvise(&self.file, from, NonZeroU64::new(len), Advice::DontNeed);
+        }
     }
 
     fn fail(&self, act: &'static str, source: io::Error) -> DiskError {

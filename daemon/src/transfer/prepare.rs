@@ -43,6 +43,7 @@ pub(super) struct Prepared {
 pub(super) struct Preparer<'a> {
     pub(super) folder: &'a Arc<Folder>,
     pub(super) index: &'a dyn ContentIndex,
+    /// Grows when something is read: of most small contents nothing is found.
     buffer: Vec<u8>,
     stale: Vec<RelPath>,
     places: Places,
@@ -53,7 +54,7 @@ impl<'a> Preparer<'a> {
         Self {
             folder,
             index,
-            buffer: vec![0; CHUNK],
+            buffer: Vec::new(),
             stale: Vec::new(),
             places: Places::default(),
         }
@@ -234,7 +235,8 @@ impl<'a> Preparer<'a> {
         let mut offset = 0;
         while offset < size && !cancelled.load(Ordering::Relaxed) {
             let len = usize::try_from((size - offset).min(CHUNK_SIZE)).ok()?;
-            let bytes = &mut self.buffer[..len];
+            self.buffer.resize(len, 0);
+            let bytes = &mut self.buffer[..];
             file.read_exact_at(bytes, offset).ok()?;
             hasher.update(bytes);
             offset += len as u64;
@@ -249,6 +251,7 @@ impl<'a> Preparer<'a> {
         cancelled: &AtomicBool,
     ) -> Result<Found, DiskError> {
         let (content, size) = (manifest.content(), manifest.size());
+        self.buffer.resize(CHUNK, 0);
         let (mut part, mut have) =
             Part::open(self.folder, self.index, manifest, &mut self.buffer, cancelled)?;
         for (path, _) in self.index.files(&content) {
@@ -331,8 +334,8 @@ pub(super) fn open_copies(
     temporary.chain(elsewhere.map(|path| folder.open_user(&path)))
 }
 
-fn read_all<'a>(file: &File, size: u64, buffer: &'a mut [u8]) -> Option<&'a [u8]> {
-    let bytes = buffer.get_mut(..usize::try_from(size).ok()?)?;
-    file.read_exact_at(bytes, 0).ok()?;
-    Some(bytes)
+fn read_all<'a>(file: &File, size: u64, buffer: &'a mut Vec<u8>) -> Option<&'a [u8]> {
+    buffer.resize(usize::try_from(size).ok().filter(|len| *len <= CHUNK)?, 0);
+    file.read_exact_at(buffer, 0).ok()?;
+    Some(buffer)
 }
