@@ -17,6 +17,7 @@ use std::fs::File;
 use std::io::{self, Read as _};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 
 use ignore::Match;
 use ignore::gitignore::{Gitignore, GitignoreBuilder, Glob};
@@ -108,6 +109,8 @@ pub struct Rules {
     patterns: Vec<Pattern>,
     id: [u8; 32],
     problems: Vec<String>,
+    /// The last path that was found to lie in no ignored directory. The next one mostly lies in the same directories.
+    last_clear: Mutex<Option<RelPath>>,
 }
 
 impl RuleSource {
@@ -191,6 +194,23 @@ impl Rules {
         self.matches_bytes(path.as_bytes(), is_dir)
     }
 
+    fn is_in_ignored_dir(&self, path: &RelPath) -> bool {
+        let mut last_clear = self.last_clear.lock().unwrap_or_else(PoisonError::into_inner);
+        let clear = last_clear.as_ref().map_or(&[][..], RelPath::as_bytes);
+        let shared = clear
+            .iter()
+            .zip(path.as_bytes())
+            .take_while(|(a, b)| a == b)
+            .count();
+        // A directory is one of both if they share its name and the slash behind it.
+        let mut others = above(path.as_bytes()).filter(|dir| dir.len() >= shared);
+        let is_ignored = others.any(|dir| self.matches_bytes(dir, true));
+        if !is_ignored {
+            *last_clear = Some(path.clone());
+        }
+        is_ignored
+    }
+
     fn matches_bytes(&self, path: &[u8], is_dir: bool) -> bool {
         self.matched(path, is_dir).is_ignore()
     }
@@ -241,8 +261,7 @@ fn is_group_file(path: &[u8]) -> bool {
 impl IgnoreRules for Rules {
     fn is_ignored(&self, path: &RelPath, is_dir: bool) -> bool {
         let bytes = path.as_bytes();
-        let is_ignored =
-            above(bytes).any(|dir| self.matches_bytes(dir, true)) || self.matches_bytes(bytes, is_dir);
+        let is_ignored = self.is_in_ignored_dir(path) || self.matches_bytes(bytes, is_dir);
         is_ignored && !is_group_file(bytes)
     }
 
@@ -372,6 +391,7 @@ impl Building {
             patterns: self.patterns,
             id: *self.hasher.finalize().as_bytes(),
             problems: self.problems,
+            last_clear: Mutex::default(),
         })
     }
 }

@@ -281,3 +281,17 @@ fn patterns_hold_however_their_file_was_saved() {
         check_all(&rules, &["a.tmp", "priv\u{e9}/"], &["keep.tmp", "x/priv\u{e9}/"]);
     }
 }
+
+#[test]
+fn an_answer_does_not_depend_on_the_path_that_was_asked_about_before() {
+    let rules = Rules::of("out/").unwrap();
+    let clear = ["out", "outer/f", "ou/f", "a/out", "a/outer/f", "a/f"].map(|path| (path, false));
+    let ignored = ["out/f", "out/a/f", "a/out/f", "outer/out/f"].map(|path| (path, true));
+    let all = [&clear[..], &ignored].concat();
+    for first in &all {
+        for (path, is_ignored) in all.iter().flat_map(|second| [first, second]) {
+            let answer = rules.is_ignored(&RelPath::parse(*path).unwrap(), false);
+            assert_eq!(answer, *is_ignored, "{path} beside {first:?}");
+        }
+    }
+}
