@@ -43,20 +43,24 @@ impl Way {
 
 impl History {
     /// Keeps copies of the files at these paths that can be put together, if they were changed before: such a file is worked on.
-    pub(crate) async fn keep_texts(self: &Arc<Self>, paths: BTreeSet<RelPath>) -> Result<(), ControlError> {
+    pub(crate) async fn keep_texts(
+        self: &Arc<Self>,
+        mut paths: BTreeSet<RelPath>,
+    ) -> Result<(), ControlError> {
         self.blocking(move |this| {
+            this.read(|view| {
+                view.together(|view| paths.retain(|path| view.has_several_versions(path)));
+                Ok(())
+            })?;
             for path in paths {
                 let has_program = this.mergers.program(&path).is_some();
                 if !has_program && !this.mergers.lines {
                     continue;
                 }
                 let max_size = if has_program { MAX_FILE } else { MAX_TEXT };
-                let is_worked_on = this.read(|view| {
-                    let size = view.installed(&path).map(|have| have.entry.node.size());
-                    let fits = size.is_some_and(|size| (1..=max_size).contains(&size));
-                    Ok(fits && view.versions_of(&path).len() > 1)
-                })?;
-                if is_worked_on && let Err(error) = this.keep_text(&path, max_size, has_program) {
+                let have = this.read(|view| Ok(view.installed(&path)))?;
+                let fits = have.is_some_and(|have| (1..=max_size).contains(&have.entry.node.size()));
+                if fits && let Err(error) = this.keep_text(&path, max_size, has_program) {
                     tracing::debug!(%path, %error, "Cannot keep a text");
                 }
             }

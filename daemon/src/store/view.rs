@@ -135,6 +135,15 @@ impl StoreView {
         })
     }
 
+    /// Returns whether a path has more than one version.
+    #[must_use]
+    pub fn has_several_versions(&self, path: &RelPath) -> bool {
+        self.read("a path's history", |c| {
+            let sql = "SELECT 1 FROM versions WHERE path = ?1 LIMIT 1 OFFSET 1";
+            Ok(c.prepare_cached(sql)?.exists([path.as_bytes()])?)
+        })
+    }
+
     /// Returns at most `limit` paths that have conflict copies, in byte order, after `after`.
     #[must_use]
     pub fn paths_with_copies(&self, after: Option<&RelPath>, limit: usize) -> Vec<RelPath> {
