@@ -9,6 +9,9 @@ use super::pending::{Pending, Store};
 use super::{BatchNo, Notification, Output, StateView};
 use crate::time::Now;
 
+/// Outputs for which an empty outbox keeps room. Those of one large event take megabytes.
+const ROOM_KEPT: usize = 1024;
+
 /// The context of one input.
 pub(super) struct Context<'a> {
     pub(super) now: Now,
@@ -77,7 +80,13 @@ impl Outbox {
     }
 
     pub(super) fn pop(&mut self) -> Option<Output> {
-        self.ready.pop_front()
+        let output = self.ready.pop_front();
+        if output.is_none() && self.gated.is_empty() {
+            self.staged.shrink_to(ROOM_KEPT);
+            self.gated.shrink_to(ROOM_KEPT);
+            self.ready.shrink_to(ROOM_KEPT);
+        }
+        output
     }
 }
 

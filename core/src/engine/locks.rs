@@ -449,8 +449,8 @@ impl Parts {
                 let tree = self.merge.locks.trees.get_mut(path);
                 tree.into_iter()
                     .for_each(|fences| before.end(fences, ended.place));
-            } else if cx.store().path_state(path).is_some() {
-                let mut state = cx.store().path_state_to_change(path);
+            } else if let Some(state) = cx.store().path_state(path) {
+                let mut state = std::sync::Arc::unwrap_or_clone(state);
                 before.end(&mut state.fences, ended.place);
                 cx.pending.set_path_state(path, Some(state));
             }

@@ -293,7 +293,7 @@ impl Folder {
         let need = self.find_need(path, merge, cx);
         let is_settled = need.is_none();
         let needed = self.work.needs(path);
-        let have = cx.store().installed(path).filter(|_| need.is_some());
+        let have = need.and_then(|_| cx.store().installed(path));
         match have {
             Some(have) if merge.may_claim(path, Some(&have), cx.store()) => {
                 self.wait_to_claim(path, have, cx);

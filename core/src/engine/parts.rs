@@ -245,9 +245,9 @@ pub(super) fn below<'m, V>(
     map: &'m BTreeMap<RelPath, V>,
     path: &'m RelPath,
 ) -> impl Iterator<Item = (&'m RelPath, &'m V)> {
-    let from = first_below(path)
-        .into_iter()
-        .flat_map(move |first| map.range(first..));
+    // Most of these maps are empty most of the time.
+    let first = if map.is_empty() { None } else { first_below(path) };
+    let from = first.into_iter().flat_map(move |first| map.range(first..));
     from.take_while(move |(other, _)| other.is_below(path))
 }
 

@@ -32,6 +32,9 @@ enum Key {
     Setting(&'static str),
 }
 
+/// The versions of a path. They are boxed because the smallest tree has room for eleven, and most paths have one.
+type Versions = BTreeMap<Dot, (BatchNo, Option<Box<Version>>)>;
+
 /// The writes that are not durable yet, each with the batch that it belongs to.
 #[derive(Debug, Default)]
 pub(super) struct Pending {
@@ -40,7 +43,7 @@ pub(super) struct Pending {
     installed: OrderedPathMap<(BatchNo, Option<Installed>)>,
     copy_names: PathMap<(BatchNo, Option<RelPath>)>,
     replaced: PathMap<BTreeMap<Node, (BatchNo, Option<WriteOrder>)>>,
-    versions: PathMap<BTreeMap<Dot, (BatchNo, Option<Version>)>>,
+    versions: PathMap<Versions>,
     mentions: PathMap<BTreeMap<Dot, (BatchNo, bool)>>,
     events: BTreeMap<(ShortId, u64), (BatchNo, StoredEvent)>,
     /// Whether paths need something. Like `logs` and `settings`, this is only written, never read: the engine has these values in
@@ -84,7 +87,11 @@ impl Pending {
         };
     }
 
-    pub(super) fn set_path_state(&mut self, path: &RelPath, state: Option<PathState>) {
+    pub(super) fn set_path_state(&mut self, path: &RelPath, mut state: Option<PathState>) {
+        if let Some(state) = &mut state {
+            // Thousands are kept at once, most with one head in the room for four.
+            state.heads.shrink_to_fit();
+        }
         let is_live = state.as_ref().is_some_and(|state| state.is_live(path));
         self.recent.path_written(path, is_live);
         self.paths.insert(path, (self.open, state.map(Arc::new)));
@@ -113,7 +120,7 @@ impl Pending {
         self.touched.push(Key::Version(path.clone(), dot));
         self.versions
             .get_or_default(path)
-            .insert(dot, (self.open, version));
+            .insert(dot, (self.open, version.map(Box::new)));
     }
 
     pub(super) fn set_mention(&mut self, path: &RelPath, dot: Dot, there: bool) {
@@ -233,9 +240,11 @@ impl Pending {
             Key::Replaced(path, node) => {
                 Write::Replaced(path.clone(), node.clone(), self.replaced.get(path)?.get(node)?.1)
             }
-            Key::Version(path, dot) => {
-                Write::Version(path.clone(), *dot, self.versions.get(path)?.get(dot)?.1.clone())
-            }
+            Key::Version(path, dot) => Write::Version(
+                path.clone(),
+                *dot,
+                self.versions.get(path)?.get(dot)?.1.as_deref().cloned(),
+            ),
             Key::Mention(path, dot) => {
                 Write::Mention(path.clone(), *dot, self.mentions.get(path)?.get(dot)?.1)
             }
@@ -291,7 +300,7 @@ impl Store<'_> {
 
     pub(super) fn version(self, path: &RelPath, dot: Dot) -> Option<Version> {
         match self.pending.versions.get(path).and_then(|dots| dots.get(&dot)) {
-            Some((_, version)) => version.clone(),
+            Some((_, version)) => version.as_deref().cloned(),
             None => self.ask(|v| v.version(path, dot)),
         }
     }
@@ -302,7 +311,7 @@ impl Store<'_> {
         let mut all: BTreeMap<Dot, Version> = stored.into_iter().map(|v| (v.dot, v)).collect();
         for (dot, (_, version)) in self.pending.versions.get(path).into_iter().flatten() {
             match version {
-                Some(version) => drop(all.insert(*dot, version.clone())),
+                Some(version) => drop(all.insert(*dot, Version::clone(version))),
                 None => drop(all.remove(dot)),
             }
         }
@@ -331,7 +340,7 @@ impl Store<'_> {
         };
         for (dot, (_, version)) in self.pending.versions.get(path).into_iter().flatten() {
             dots.retain(|known| known != dot);
-            if version.as_ref().and_then(Version::node) == Some(node) {
+            if version.as_deref().and_then(Version::node) == Some(node) {
                 dots.push(*dot);
             }
         }

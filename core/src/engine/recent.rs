@@ -11,8 +11,8 @@ use crate::fold::PathState;
 use crate::rel_path::RelPath;
 use crate::tree::Installed;
 
-/// The number of rows after which the older ones are dropped; twice as many are kept at most. As many paths can be fetched at
-/// once.
+/// The number of rows after which the older ones are dropped; twice as many are kept at most. No more paths are on their way
+/// from fetch to install.
 const GENERATION: usize = 4096;
 
 /// The rows that were read or saved lately. Paths with unsaved writes are not looked up here.

@@ -29,11 +29,12 @@ use crate::time::{BootInstant, Now};
 /// The number of installs in one group: large enough to spread the cost of making them durable, small enough to show progress.
 const INSTALL_GROUP: usize = 512;
 /// The maximum number of contents that are fetched at once; bounds the fetcher's queue.
-const MAX_FETCHING: usize = 4096;
+const MAX_FETCHING: usize = 2048;
 /// The maximum bytes that are fetched at once (a single larger content may be fetched alone).
 const MAX_FETCHING_BYTES: u64 = 256 << 20;
-/// The maximum number of paths that wait for an install group; bounds the contents in the temporary directory.
-const MAX_QUEUED: usize = 4096;
+/// The number of paths that wait for an install group from which on nothing more is fetched; bounds the contents in the temporary
+/// directory.
+const MAX_QUEUED: usize = 2 * INSTALL_GROUP;
 /// The first delay before a failed path is retried; doubles up to [`RETRY_MAX`].
 const RETRY_MIN: Duration = Duration::from_millis(200);
 /// The longest delay before a failed path is retried.

@@ -5,12 +5,15 @@
 //! file, because the path here has the only other copy of the content: a file and a directory that swap places would wait for
 //! each other forever. So a path waits here, and retains its temporary file.
 
-use super::{MAX_QUEUED, Need, Queued, Work};
+use super::{Need, Queued, Work};
 use crate::engine::merge::Want;
 use crate::engine::{Folder, Store, below};
 use crate::lock::Resource;
 use crate::rel_path::RelPath;
 use crate::tree::Installed;
+
+/// The maximum number of paths that wait, each with its temporary file.
+const MAX_WAITING: usize = 4096;
 
 impl Work {
     /// Returns a path that a resource covers and that needs something.
@@ -60,7 +63,7 @@ impl Folder {
         have: Option<&Installed>,
         store: Store<'_>,
     ) -> bool {
-        if queued.move_from.is_some() || self.work.waiting.len() >= MAX_QUEUED {
+        if queued.move_from.is_some() || self.work.waiting.len() >= MAX_WAITING {
             return false;
         }
         let path = &queued.path;
@@ -71,8 +74,7 @@ impl Folder {
         let mut above = path.ancestors();
         above.any(|above| {
             let changes = self.work.needs(&above) && !self.work.is_busy(&above);
-            let there = store.installed(&above).filter(|_| changes);
-            there.is_some_and(|there| !is_dir(&there))
+            changes && store.installed(&above).is_some_and(|there| !is_dir(&there))
         })
     }
 }

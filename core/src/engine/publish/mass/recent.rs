@@ -70,7 +70,9 @@ impl Recent {
         } else if self.discarded.contains(&content) {
             self.moved.insert(path.clone());
         } else {
-            self.came.entry(content).or_default().push(path.clone());
+            // Nearly always it stays the only one.
+            let paths = self.came.entry(content).or_insert_with(|| Vec::with_capacity(1));
+            paths.push(path.clone());
         }
     }
 
