@@ -2,7 +2,7 @@
 //!
 //! `notify` watches each directory by itself; the scanner names them as it walks ([`FileWatcher::watch`]). Its handler
 //! only puts names into a coalescing set (`watcher/coalesce.rs` has their delays), from which [`Hints::next`] takes.
-//! Opens and reads are dropped, so are the daemon's own directory and everything that is no path of the folder.
+//! The daemon's own directory and everything that is no path of the folder are dropped.
 //!
 //! When the kernel drops events, or too many paths wait, [`Hint::Overflow`] asks for a full scan. When it gives no more
 //! watches, or no inotify instance at all, [`FileWatcher::degraded`] names the limit to raise; full scans carry on,
@@ -19,10 +19,10 @@ use std::fs::File;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use notify::event::{AccessKind, AccessMode, CreateKind, ModifyKind, RenameMode};
-use notify::{Config, ErrorKind, Event, EventKind, INotifyWatcher, RecursiveMode, Watcher};
+use notify::{Config, ErrorKind, Event, EventKind, EventKindMask, INotifyWatcher, RecursiveMode, Watcher};
 use p2p_sync_core::rel_path::RelPath;
 use tokio::sync::Notify;
 
@@ -30,6 +30,11 @@ use self::catching_up::{CatchingUp, Mark};
 pub(crate) use self::coalesce::GONE_DELAY;
 use self::coalesce::{Coalescer, Due, Kind};
 use self::open_files::Filled;
+
+/// What the kernel is to report. Without opens: each would wake a thread, and a backup or a search would overflow its queue.
+const REPORTED: EventKindMask = EventKindMask::CORE.union(EventKindMask::ACCESS_CLOSE);
+/// The shortest time between two hints at paths: a stream of changes wakes its reader once for many of them.
+const GATHER: Duration = Duration::from_millis(3);
 
 /// Something that may have changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -57,6 +62,8 @@ pub struct FileWatcher {
 pub struct Hints {
     shared: Arc<Shared>,
     root: PathBuf,
+    /// Until when changes gather after the last hint.
+    gathering: Option<Instant>,
 }
 
 #[derive(Debug, Default)]
@@ -98,8 +105,12 @@ impl FileWatcher {
             mark: Arc::new(Mark::new()),
         };
         watcher.connect();
-        let root = root.to_owned();
-        (watcher, Hints { shared, root })
+        let hints = Hints {
+            shared,
+            root: root.to_owned(),
+            gathering: None,
+        };
+        (watcher, hints)
     }
 
     /// Asks the kernel for an inotify instance if there is none.
@@ -110,7 +121,9 @@ impl FileWatcher {
         }
         let (into, base) = (Arc::clone(&self.shared), self.root.clone());
         let handler = move |event: notify::Result<Event>| into.take(event, &base);
-        let config = Config::default().with_follow_symlinks(false);
+        let config = Config::default()
+            .with_follow_symlinks(false)
+            .with_event_kinds(REPORTED);
         let mut made = INotifyWatcher::new(handler, config);
         let mark = self.mark.as_ref().as_ref().map(|mark| &mark.path);
         let mark = mark.filter(|path| {
@@ -136,7 +149,7 @@ impl FileWatcher {
         };
         let Some(mark) = mark else { return false };
         // If it fails, the wait ends by itself.
-        let _opened = File::open(mark);
+        drop(File::options().write(true).open(mark));
         self.shared.changed.notify_one();
         true
     }
@@ -250,6 +263,10 @@ impl Hints {
     /// # Cancel safety
     /// Nothing is lost if the future is dropped.
     pub async fn next(&mut self) -> Hint {
+        if let Some(until) = self.gathering {
+            tokio::time::sleep_until(until.into()).await;
+            self.gathering = None;
+        }
         loop {
             let notified = self.shared.changed.notified();
             let due = {
@@ -264,7 +281,10 @@ impl Hints {
                 })
             };
             match due {
-                Ok(Due::Paths(paths)) => return Hint::Paths(paths),
+                Ok(Due::Paths(paths)) => {
+                    self.gathering = Some(Instant::now() + GATHER);
+                    return Hint::Paths(paths);
+                }
                 Ok(Due::Overflow) => return Hint::Overflow,
                 Ok(Due::Look(files)) => self.look_for_holes(files).await,
                 Err(Some(at)) => {
@@ -342,9 +362,9 @@ impl State {
             self.lost(now);
             return true;
         }
-        if let EventKind::Access(AccessKind::Open(_)) = event.kind {
-            let mark = self.mark.as_deref();
-            return self.catching_up.note_opened(event.paths.first(), mark, now);
+        if self.mark.as_ref().is_some_and(|mark| event.paths.contains(mark)) {
+            self.catching_up.end(now);
+            return true;
         }
         let paths: Vec<_> = event.paths.iter().filter_map(|p| relative(p, root)).collect();
         let kind = match event.kind {
@@ -469,6 +489,25 @@ mod tests {
             assert!(is_known(&rel(&i.to_string())), "{i}");
         }
         drop(state);
+    }
+
+    #[tokio::test]
+    async fn reading_files_does_not_overflow_the_queue_of_the_kernel() {
+        let dir = tempfile::tempdir().unwrap();
+        let files = ["a", "b"].map(|name| dir.path().join(name));
+        files.iter().for_each(|file| fs::write(file, "f").unwrap());
+        let (watcher, mut hints) = FileWatcher::start(dir.path());
+        watcher.watch(Path::new(""), 1);
+        {
+            // Nothing is taken from the queue meanwhile, which holds 16 384 reports unless it is told otherwise.
+            let _busy = watcher.shared.lock();
+            for file in files.iter().cycle().take(20_000) {
+                File::open(file).unwrap();
+            }
+        }
+        fs::write(&files[0], "changed").unwrap();
+        assert_eq!(hints.next().await, Hint::Paths(vec![rel("a")]));
+        assert_eq!(watcher.watched(), 1);
     }
 
     #[tokio::test]

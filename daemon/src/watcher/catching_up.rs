@@ -1,11 +1,11 @@
 //! Whether the watcher knows of everything that changed before a moment.
 //!
 //! The kernel reports in the order in which things happen, whatever they happen to. So a file is watched that nobody else has, in
-//! memory; once its opening is reported, everything before it was.
+//! memory; once its closing is reported, everything before it was.
 
 use std::fs::File;
 use std::os::fd::AsRawFd as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use rustix::fs::{MemfdFlags, memfd_create};
@@ -13,7 +13,7 @@ use rustix::fs::{MemfdFlags, memfd_create};
 /// How long a report may take. A kernel that makes none must not keep callers waiting.
 const PATIENCE: Duration = Duration::from_millis(500);
 
-/// The file that is opened.
+/// The file that is opened for writing, and closed.
 #[derive(Debug)]
 pub(super) struct Mark {
     _file: File,
@@ -39,13 +39,9 @@ impl CatchingUp {
         self.until = Some(now + PATIENCE);
     }
 
-    /// Notes that something was opened; returns whether it was the mark.
-    pub(super) fn note_opened(&mut self, path: Option<&PathBuf>, mark: Option<&Path>, now: Instant) -> bool {
-        let is_it = mark.is_some() && path.map(PathBuf::as_path) == mark;
-        if is_it && self.until.is_some() {
-            self.until = Some(now);
-        }
-        is_it
+    /// Notes that the mark was reported.
+    pub(super) fn end(&mut self, now: Instant) {
+        self.until = self.until.map(|_| now);
     }
 
     /// Returns whether a wait is over, once.
