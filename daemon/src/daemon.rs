@@ -9,6 +9,7 @@
 
 mod binding;
 mod network;
+mod opened;
 mod options;
 mod socket;
 mod unasked;
@@ -17,35 +18,35 @@ pub use socket::refuse_callers;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
-use p2p_sync_core::engine::{DELETE_GUARD, EngineConfig, Input, Notification, RecoveredInstall, SyncEngine};
-use p2p_sync_core::ids::{ContentHash, DeviceId};
+use p2p_sync_core::engine::{DELETE_GUARD, EngineConfig, Input, Notification, SyncEngine};
+use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::ticket::Ticket;
 use tokio::sync::{broadcast, mpsc, watch};
 use tokio::task::JoinHandle;
-use tracing::{error, info, warn};
+use tracing::{error, info};
 
 use self::binding::Bound;
+use self::opened::Opened;
 pub use self::options::Options;
 use self::unasked::Unasked;
-use crate::content_index::{SharedStore, StoreBeliefs, StreamLimits, SwarmStreams};
+use crate::checksums::Checksums;
+use crate::content_index::{SharedStore, StreamLimits, SwarmStreams};
 use crate::control::{
     Backend, COMMAND_QUEUE, ControlCommand, NOTIFICATION_QUEUE, SocketError, StatusSnapshot,
 };
 pub use crate::event_loop::changing::{Changeable, Changer};
 use crate::event_loop::changing::{Changes, Changing};
 use crate::event_loop::{Activity, Channels, EventLoop, LoopError, Services};
-use crate::free_space::SharedReserve;
 use crate::history::{History, LastTexts, Mergers};
 use crate::identity::{self, IdentityError};
 use crate::ignore_rules::{IgnoreError, Rules};
-use crate::in_use::InUse;
 use crate::install_task;
-use crate::installer::{InstallToken, Installer, InstallerError};
-use crate::journal::{FolderStamp, JournalError, JournalService, Renewal, StampError};
+use crate::installer::{InstallToken, InstallerError};
+use crate::journal::{FolderStamp, JournalError, Renewal, StampError};
 use crate::ledger::Ledger;
 use crate::network::{NetworkCommand, NetworkError, peer_of};
 use crate::scan_task::{self, CHANGE_BATCHES, ScanTask};
@@ -284,60 +285,6 @@ impl Daemon {
     }
 }
 
-/// Folder, journal and store, opened and recovered.
-struct Opened {
-    reserve: SharedReserve,
-    journal: Arc<JournalService>,
-    in_use: InUse,
-    journal_recovered: Vec<PathBuf>,
-    installer: Arc<Installer>,
-    store: Store,
-    stamp: FolderStamp,
-    bound: Bound,
-    installs: Vec<RecoveredInstall>,
-    recovery_token: InstallToken,
-    /// Contents that an earlier run had fetched, or begun to.
-    left: Vec<ContentHash>,
-}
-
-impl Opened {
-    fn open(options: &Options) -> Result<Self, DaemonError> {
-        let journal = Arc::new(JournalService::new(&options.folder)?);
-        let mut journal_recovered: Vec<PathBuf> = journal.check_for_recovery()?.into_iter().collect();
-        journal_recovered.sort();
-        let reserve = SharedReserve::from(options.min_free);
-        let in_use = InUse::default();
-        let installer = Installer::new(&options.folder, journal.clone(), options.modes)?
-            .with_reserve(reserve.clone())
-            .with_leftovers(options.ignore.has_built_in())
-            .with_in_use(in_use.clone());
-        let installer = Arc::new(installer);
-        let mut store = Store::open(&options.state_dir.join(STORE))?;
-        let stamp = FolderStamp::new(&options.state_dir, journal.clone());
-        let bound = binding::bind(options, installer.root_id(), &stamp, &mut store)?;
-        installer.set_believed(Box::new(StoreBeliefs(Mutex::new(store.view()?))));
-        let recovery = installer.recover()?;
-        for displaced in &recovery.displaced {
-            warn!(kept_at = %displaced.kept_at, "A program wrote to a file after it was replaced");
-        }
-        // The event loop drops those that turn out not to be wanted.
-        let left = installer.sweep_tmp()?;
-        Ok(Self {
-            reserve,
-            journal,
-            in_use,
-            journal_recovered,
-            installer,
-            store,
-            stamp,
-            bound,
-            installs: recovery.installs,
-            recovery_token: recovery.token,
-            left,
-        })
-    }
-}
-
 /// The ends of channels that the loop takes.
 struct Ends {
     control: mpsc::WeakSender<ControlCommand>,
@@ -398,8 +345,10 @@ impl Running {
         let (stale_sender, stale) = mpsc::unbounded_channel();
         let stats = Arc::new(TransferStats::default());
         let on_stale = Arc::new(move |path| drop(stale_sender.send(path)));
+        let checksums = Checksums::default();
         let provider = Provider::new(&options.folder, shared(&opened.store)?, on_stale, stats.clone())?
-            .with_in_use(opened.in_use.clone());
+            .with_in_use(opened.in_use.clone())
+            .with_checksums(checksums.clone());
         let (fetch_sender, fetch) = mpsc::channel(FETCH_EVENTS);
         let (fetch_task, fetcher) = Fetcher::new(
             &options.folder,
@@ -425,6 +374,7 @@ impl Running {
             rules.clone(),
         )?
         .with_in_use(opened.in_use.clone())
+        .with_checksums(checksums)
         .with_volume(opened.installer.volume());
         let activity = Activity::new(opened.in_use, opened.journal_recovered);
         let (scan_sender, scan_events) = mpsc::channel(CHANGE_BATCHES);

@@ -38,5 +38,6 @@ pub mod watcher;
 
 use p2p_sync_folder::{acl, clock, lock_files, saved_text, word_file};
 pub use p2p_sync_folder::{
-    error_chain, free_space, ignore_rules, in_use, installer, journal, root_dir, scanner, vfs, volume,
+    checksums, error_chain, free_space, ignore_rules, in_use, installer, journal, root_dir, scanner, vfs,
+    volume,
 };

@@ -6,7 +6,7 @@
 //! verified bytes into `.p2p-sync/tmp`. Both are independent of the transport ([`StreamSource`]) and of the store
 //! ([`ContentIndex`]). The wire format is described in `transfer/wire.rs`.
 //!
-//! * **Nothing unverified passes.** A provider hashes what it read before it sends it (a file may have changed or
+//! * **Nothing unverified passes.** A provider checks what it read before it sends it (a file may have changed or
 //!   rotted); a fetcher hashes what it got before it writes it, and what it finds on its own disk before it counts it.
 //! * **Names in `.p2p-sync/tmp`.** `<hash in hex>` is a complete verified content, ready to install; `<hash>.part` a
 //!   content of more than one chunk under way. Contents of at most one chunk are written under their final name in one

@@ -4,6 +4,7 @@
 //! on the network, the store or an async runtime.
 
 pub mod acl;
+pub mod checksums;
 pub mod clock;
 pub mod file_lock;
 pub mod free_space;

@@ -38,6 +38,7 @@ use p2p_sync_core::tree::{Fingerprint, Installed};
 
 use self::durable::Disk;
 use self::walk::Walk;
+use crate::checksums::Checksums;
 use crate::ignore_rules::Rules;
 use crate::in_use::InUse;
 pub use crate::vfs::Modes;
@@ -137,6 +138,7 @@ pub struct Scanner {
     rules: Arc<Rules>,
     disk: Disk,
     in_use: InUse,
+    checksums: Checksums,
     /// Recently reported files with their fingerprints at that time; the index may not contain them yet.
     reported: BTreeMap<RelPath, Fingerprint>,
 }
@@ -185,6 +187,7 @@ impl Scanner {
             rules,
             disk: Disk::default(),
             in_use: InUse::default(),
+            checksums: Checksums::default(),
             reported: BTreeMap::new(),
         })
     }
@@ -193,6 +196,12 @@ impl Scanner {
     #[must_use]
     pub fn with_in_use(self, in_use: InUse) -> Self {
         Self { in_use, ..self }
+    }
+
+    /// Sets where the checksums of the chunks of large files are kept.
+    #[must_use]
+    pub fn with_checksums(self, checksums: Checksums) -> Self {
+        Self { checksums, ..self }
     }
 
     /// Sets the detected properties of the folder's file system.

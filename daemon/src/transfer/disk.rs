@@ -273,15 +273,24 @@ pub(super) fn read_chunk<'a>(
     expected: &ChunkHash,
     buffer: &'a mut [u8],
 ) -> io::Result<Option<&'a [u8]>> {
+    let bytes = read_unchecked(file, size, index, buffer)?;
+    Ok(bytes.filter(|bytes| hash_chunk(size, index, bytes) == *expected))
+}
+
+/// Reads what stands at the place of a chunk into the start of `buffer`; `None` if the file is shorter.
+pub(super) fn read_unchecked<'a>(
+    file: &File,
+    size: u64,
+    index: u64,
+    buffer: &'a mut [u8],
+) -> io::Result<Option<&'a [u8]>> {
     let len = usize::try_from(chunk_len(size, index)).unwrap_or(CHUNK);
     let bytes = &mut buffer[..len];
     match file.read_exact_at(bytes, index * CHUNK_SIZE) {
-        Ok(()) => {}
-        Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
-        Err(e) => return Err(e),
+        Ok(()) => Ok(Some(bytes)),
+        Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => Ok(None),
+        Err(e) => Err(e),
     }
-    let bytes = &*bytes;
-    Ok((hash_chunk(size, index, bytes) == *expected).then_some(bytes))
 }
 
 /// Returns the chunks of a content as a number that fits memory.

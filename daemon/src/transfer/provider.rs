@@ -26,6 +26,7 @@ use super::disk::Folder;
 use super::pool::{Buffer, BufferPool};
 use super::wire::{HELLO, PREAMBLE, REQUEST_LEN, Request, Want, WireError, delta};
 use super::{ContentIndex, OpenFolderError, TransferStats};
+use crate::checksums::Checksums;
 use crate::in_use::InUse;
 
 /// Buffers of 1 MiB for all streams together: the memory that serving may take. A stream uses up to four.
@@ -73,6 +74,7 @@ pub struct Provider {
     stats: Arc<TransferStats>,
     streams: Arc<Streams>,
     in_use: InUse,
+    checksums: Checksums,
 }
 
 impl fmt::Debug for Provider {
@@ -99,6 +101,7 @@ impl Provider {
             stats,
             streams: Arc::default(),
             in_use: InUse::default(),
+            checksums: Checksums::default(),
         })
     }
 
@@ -106,6 +109,20 @@ impl Provider {
     #[must_use]
     pub fn with_in_use(self, in_use: InUse) -> Self {
         Self { in_use, ..self }
+    }
+
+    /// Has it recognise chunks by these checksums, where there are any.
+    #[must_use]
+    pub fn with_checksums(self, checksums: Checksums) -> Self {
+        Self { checksums, ..self }
+    }
+
+    fn answerer(&self) -> Answerer {
+        Answerer::new(
+            Arc::clone(&self.source),
+            self.in_use.clone(),
+            self.checksums.clone(),
+        )
     }
 
     /// Serves a stream that a member opened, until the member closes it. Whether `from` is a member is the caller's
@@ -154,7 +171,7 @@ impl Provider {
         mut requests: mpsc::Receiver<Request>,
         filled: mpsc::Sender<Buffer>,
     ) -> Result<(), ServeError> {
-        let mut answerer = Answerer::new(Arc::clone(&self.source), self.in_use.clone());
+        let mut answerer = self.answerer();
         let mut queue = VecDeque::new();
         loop {
             if queue.is_empty() {

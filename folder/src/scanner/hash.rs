@@ -14,8 +14,9 @@ use rustix::fs::FileType;
 
 use self::large::{MIN_CHUNKS, hash_large};
 use super::durable::Disk;
+use crate::checksums::Checksums;
 use crate::in_use::{InUse, Purpose};
-use crate::vfs::{Handle, Root, times};
+use crate::vfs::{Handle, Root, Stat, times};
 
 /// The number of threads that hash at the same time; more would slow down the user's own programs.
 const HASH_THREADS: usize = 2;
@@ -42,6 +43,7 @@ pub(super) fn hash_all(
     root: &Root,
     paths: &[&RelPath],
     in_use: &InUse,
+    checksums: &Checksums,
     stop: &AtomicBool,
     disk: Option<&Disk>,
 ) -> Vec<Hashed> {
@@ -53,6 +55,7 @@ pub(super) fn hash_all(
         let mut reader = Reader {
             root,
             disk,
+            checksums,
             stop,
             threads: if is_single { threads } else { 1 },
             buffer: Vec::new(),
@@ -89,6 +92,7 @@ pub(super) fn hash_all(
 struct Reader<'a> {
     root: &'a Root,
     disk: Option<&'a Disk>,
+    checksums: &'a Checksums,
     stop: &'a AtomicBool,
     /// The number of threads for one file.
     threads: usize,
@@ -112,8 +116,7 @@ impl Reader<'_> {
     fn read_stable(&mut self, path: &RelPath) -> io::Result<Hashed> {
         let root = self.root;
         let file = root.open_file(path)?;
-        let looked_at = times::now_ns(root);
-        let before = file.stat()?;
+        let (looked_at, before) = self.look_at(&file)?;
         if before.file_type() != FileType::RegularFile {
             return Ok(Hashed::Unstable);
         }
@@ -121,8 +124,8 @@ impl Reader<'_> {
         if let Some(error) = self.disk.and_then(|disk| disk.sync(&file, root).err()) {
             return Ok(Hashed::Refused(error));
         }
-        let manifest = if self.threads > 1 && chunk_count(before.size) >= MIN_CHUNKS {
-            hash_large(&file, before.size, self.threads, self.stop)?
+        let manifest = if is_large(before.size) {
+            hash_large(&file, before.size, self.threads, self.checksums, self.stop)?
         } else {
             self.read(&file, before.size)?
         };
@@ -134,6 +137,19 @@ impl Reader<'_> {
         Ok(manifest.map_or(Hashed::Unstable, |manifest| {
             Hashed::Stable(manifest, times::remembered(before, looked_at))
         }))
+    }
+
+    /// Returns the time, and then the status of a file. One that was changed in this tick of the clock has to be read once more
+    /// later, so for a large one the next tick is waited for. Not if it was synced already: a write through a mapping since then
+    /// would leave a page open to further ones, which change no time.
+    fn look_at(&self, file: &Handle) -> io::Result<(i64, Stat)> {
+        let (now, stat) = (times::now_ns(self.root), file.stat()?);
+        let may_wait = is_large(stat.size) && self.disk.is_some() && file.kernel().is_some();
+        let Some(wait) = times::until_next_tick(&stat.fingerprint(), now).filter(|_| may_wait) else {
+            return Ok((now, stat));
+        };
+        std::thread::sleep(wait);
+        Ok((times::now_ns(self.root), file.stat()?))
     }
 
     /// Hashes a file that had this size; it may be another one now. Returns `None` if it was stopped.
@@ -148,7 +164,7 @@ impl Reader<'_> {
         }
         let mut size = 0;
         while !self.stop.load(Ordering::Relaxed) {
-            let filled = fill(file, &mut self.buffer)?;
+            let filled = fill(file, &mut self.buffer, expected - size)?;
             hasher.update(&self.buffer[..filled]);
             size += filled as u64;
             if filled < self.buffer.len() || size > expected {
@@ -159,12 +175,17 @@ impl Reader<'_> {
     }
 }
 
-/// Reads until the buffer is full or the file ends.
-fn fill(mut file: &Handle, buffer: &mut [u8]) -> io::Result<usize> {
+fn is_large(size: u64) -> bool {
+    chunk_count(size) >= MIN_CHUNKS
+}
+
+/// Reads until the buffer is full or the file ends. A read that stops just where the `expected` bytes end has found the end.
+fn fill(mut file: &Handle, buffer: &mut [u8], expected: u64) -> io::Result<usize> {
     let mut filled = 0;
     while filled < buffer.len() {
         match file.read(&mut buffer[filled..]) {
             Ok(0) => break,
+            Ok(n) if (filled + n) as u64 == expected => return Ok(filled + n),
             Ok(n) => filled += n,
             Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
             Err(e) => return Err(e),
@@ -180,6 +201,20 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_large_file_that_was_saved_just_now_need_not_be_read_again() {
+        let dir = tempfile::tempdir().unwrap();
+        let (root, path) = (Root::open(dir.path()).unwrap(), RelPath::parse("large").unwrap());
+        let large = std::fs::File::create(root.full(&path)).unwrap();
+        large.set_len(MIN_CHUNKS << 20).unwrap();
+        let (in_use, checksums, stop, disk) = Default::default();
+        let hashed = hash_all(&root, &[&path], &in_use, &checksums, &stop, Some(&disk));
+        let [Hashed::Stable(_, remembered)] = hashed[..] else {
+            panic!("{hashed:?}")
+        };
+        assert_eq!(remembered, root.lstat(&path).unwrap().unwrap().fingerprint());
+    }
+
+    #[test]
     fn a_file_is_in_use_while_it_is_read() {
         let dir = tempfile::tempdir().unwrap();
         // A sparse file, large enough that hashing is still running when it is checked.
@@ -189,7 +224,8 @@ mod tests {
         let (in_use, stop) = (InUse::default(), AtomicBool::new(false));
         let path = RelPath::parse("large").unwrap();
         let hashed = std::thread::scope(|scope| {
-            let reading = scope.spawn(|| hash_all(&root, &[&path], &in_use, &stop, None));
+            let reading =
+                scope.spawn(|| hash_all(&root, &[&path], &in_use, &Checksums::default(), &stop, None));
             while in_use.now().is_empty() {
                 assert!(!reading.is_finished());
                 std::thread::yield_now();

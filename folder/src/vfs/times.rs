@@ -1,6 +1,6 @@
 //! The limits of file times: two changes within one clock tick cannot be distinguished.
 
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 
 use p2p_sync_core::tree::Fingerprint;
 
@@ -32,6 +32,13 @@ pub(crate) fn remembered(fingerprint: Fingerprint, looked_at_ns: i64) -> Fingerp
         };
     }
     fingerprint
+}
+
+/// Returns how long it takes until a further change of a file shows in its times, if that is only a moment.
+pub(crate) fn until_next_tick(fingerprint: &Fingerprint, now_ns: i64) -> Option<Duration> {
+    let age = u64::try_from(now_ns.checked_sub(fingerprint.mtime_ns)?).ok()?;
+    let left = racy_for(fingerprint).checked_sub(age)?;
+    (left <= RACY_NS).then(|| Duration::from_nanos(left))
 }
 
 /// Like [`remembered`], for a file that was just installed with its own time. A change updates that time, unless the disk
@@ -69,6 +76,18 @@ mod tests {
             ctime_ns,
             ..Fingerprint::default()
         }
+    }
+
+    #[test]
+    fn only_a_moment_is_waited_for_the_next_tick() {
+        let (fine, coarse) = (fingerprint(SECOND + 1, SECOND + 1), fingerprint(SECOND, SECOND));
+        assert_eq!(
+            until_next_tick(&fine, SECOND + 6),
+            Some(Duration::from_nanos(RACY_NS - 5))
+        );
+        assert_eq!(until_next_tick(&fine, 2 * SECOND), None);
+        assert_eq!(until_next_tick(&fine, 0), None, "its time lies ahead");
+        assert_eq!(until_next_tick(&coarse, SECOND + 6), None);
     }
 
     #[test]

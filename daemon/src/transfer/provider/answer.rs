@@ -10,9 +10,10 @@ use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Installed;
 
+use crate::checksums::Checksums;
 use crate::in_use::{InUse, Purpose, Using};
 use crate::transfer::ContentIndex;
-use crate::transfer::disk::{Folder, TempKind, is_zero, read_chunk};
+use crate::transfer::disk::{Folder, TempKind, is_zero, read_unchecked};
 use crate::transfer::places::Places;
 use crate::transfer::pool::Buffer;
 use crate::transfer::wire::{Answer, HEADER_LEN, Request, Want};
@@ -124,6 +125,7 @@ enum Place {
 pub(super) struct Answerer {
     source: Arc<Source>,
     in_use: InUse,
+    checksums: Checksums,
     /// Most recently used last.
     open: Vec<OpenFile>,
     places: Places,
@@ -140,10 +142,11 @@ struct OpenFile {
 }
 
 impl Answerer {
-    pub(super) fn new(source: Arc<Source>, in_use: InUse) -> Self {
+    pub(super) fn new(source: Arc<Source>, in_use: InUse, checksums: Checksums) -> Self {
         Self {
             source,
             in_use,
+            checksums,
             open: Vec::new(),
             places: Places::default(),
         }
@@ -301,7 +304,9 @@ impl Answerer {
         expected: &ChunkHash,
         out: &mut [u8],
     ) -> Option<Answer> {
-        let Ok(Some(bytes)) = read_chunk(&open.file, request.size, index, expected, out) else {
+        let read = read_unchecked(&open.file, request.size, index, out);
+        let is_right = |bytes: &&[u8]| self.checksums.matches(request.size, index, bytes, expected);
+        let Some(bytes) = read.ok().flatten().filter(is_right) else {
             if !std::mem::replace(&mut open.is_reported, true) {
                 self.source.report_stale(&open.place);
             }

@@ -1,7 +1,5 @@
 //! Answers members that compare a content with older versions of theirs. The format is described in `wire/delta.rs`.
 
-use std::sync::Arc;
-
 use futures::io::BufReader;
 use futures::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use p2p_sync_core::content::{CHUNK_SIZE, chunk_len};
@@ -25,7 +23,7 @@ impl Provider {
     {
         let (reader, mut writer) = stream.split();
         let mut reader = BufReader::with_capacity(READ_BUFFER, reader);
-        let mut lister = Lister::new(Answerer::new(Arc::clone(&self.source), self.in_use.clone()));
+        let mut lister = Lister::new(self.answerer());
         let mut answer = Vec::new();
         loop {
             if reader.buffer().is_empty() {

@@ -13,6 +13,7 @@ use tokio::sync::{Notify, mpsc};
 use tokio_util::compat::TokioAsyncReadCompatExt;
 
 use super::{Known, MIB, manifest_of};
+use crate::checksums::Checksums;
 use crate::free_space::Reserve;
 use crate::transfer::{
     BoxStream, FetchEvent, FetchHandle, FetchTiming, Fetcher, OpenError, Provider, StreamSource,
@@ -83,6 +84,12 @@ impl Pair {
         let (told, stale) = mpsc::unbounded_channel();
         let on_stale = Arc::new(move |_| told.send(()).unwrap_or_default());
         let provider = Provider::new(there.path(), known("disk.img"), on_stale, Arc::default()).unwrap();
+        // Some chunks are checked by their checksums, the others by their hashes.
+        let checksums = Checksums::default();
+        for (index, chunk) in (0..10).zip(versions[0].chunks(MIB)) {
+            let _ = checksums.hash(versions[0].len() as u64, index, chunk);
+        }
+        let provider = provider.with_checksums(checksums);
         let (sender, events) = mpsc::channel(8);
         let stats = Arc::<TransferStats>::default();
         let (fetcher, handle) = Fetcher::new(

@@ -4,8 +4,9 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use p2p_sync_core::content::{CHUNK_SIZE, ChunkHash, Manifest, chunk_count, chunk_len, hash_chunk};
+use p2p_sync_core::content::{CHUNK_SIZE, ChunkHash, Manifest, chunk_count, chunk_len};
 
+use crate::checksums::Checksums;
 use crate::vfs::Handle;
 
 /// The number of chunks from which on a file is large: with fewer, starting a thread costs more than it saves.
@@ -17,10 +18,11 @@ pub(super) fn hash_large(
     file: &Handle,
     size: u64,
     threads: usize,
+    checksums: &Checksums,
     stop: &AtomicBool,
 ) -> io::Result<Option<Manifest>> {
     let next = AtomicU64::new(0);
-    let work = || hash_chunks(file, size, &next, stop);
+    let work = || hash_chunks(file, size, &next, checksums, stop);
     let hashed = std::thread::scope(|scope| {
         let others: Vec<_> = (1..threads).map(|_| scope.spawn(work)).collect();
         let mut hashed = vec![work()];
@@ -44,6 +46,7 @@ fn hash_chunks(
     file: &Handle,
     size: u64,
     next: &AtomicU64,
+    checksums: &Checksums,
     stop: &AtomicBool,
 ) -> io::Result<Vec<(u64, ChunkHash)>> {
     let count = chunk_count(size);
@@ -60,7 +63,7 @@ fn hash_chunks(
             let is_shorter = e.kind() == io::ErrorKind::UnexpectedEof;
             return if is_shorter { Ok(hashed) } else { Err(e) };
         }
-        hashed.push((index, hash_chunk(size, index, &buffer[..len])));
+        hashed.push((index, checksums.hash(size, index, &buffer[..len])));
     }
     Ok(hashed)
 }
@@ -79,13 +82,13 @@ mod tests {
         let size = bytes.len() as u64;
         let go_on = AtomicBool::new(false);
         for threads in [1, 2, 9] {
-            let hash = |size| hash_large(&file, size, threads, &go_on).unwrap();
+            let hash = |size| hash_large(&file, size, threads, &Checksums::default(), &go_on).unwrap();
             let manifest = hash(size).unwrap();
             assert_eq!(manifest.content(), ContentHash::of(&bytes));
             assert_eq!(manifest.chunks().len(), 6);
             assert_eq!(hash(size + 1), None, "shorter than it was");
         }
-        let stopped = hash_large(&file, size, 2, &AtomicBool::new(true));
+        let stopped = hash_large(&file, size, 2, &Checksums::default(), &AtomicBool::new(true));
         assert_eq!(stopped.unwrap(), None);
     }
 }

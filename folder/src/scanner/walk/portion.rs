@@ -39,7 +39,8 @@ impl Walk<'_> {
         let (root, disk) = (&self.scanner.root, &self.scanner.disk);
         let mut synced = disk.before_reading(root, to_hash.len());
         let one_by_one = synced.is_one_by_one().then_some(disk);
-        let mut hashed = hash_all(root, &to_hash, &self.scanner.in_use, self.stop, one_by_one).into_iter();
+        let (in_use, checksums) = (&self.scanner.in_use, &self.scanner.checksums);
+        let mut hashed = hash_all(root, &to_hash, in_use, checksums, self.stop, one_by_one).into_iter();
         let mut changes = Vec::with_capacity(part.len());
         for found in part {
             match found {

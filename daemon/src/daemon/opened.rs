@@ -1,0 +1,71 @@
+//! The first step of a start: opens what is on disk, and puts right what a crash left.
+
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+
+use p2p_sync_core::engine::RecoveredInstall;
+use p2p_sync_core::ids::ContentHash;
+use tracing::warn;
+
+use super::binding::{self, Bound};
+use super::{DaemonError, Options, STORE};
+use crate::content_index::StoreBeliefs;
+use crate::free_space::SharedReserve;
+use crate::in_use::InUse;
+use crate::installer::{InstallToken, Installer};
+use crate::journal::{FolderStamp, JournalService};
+use crate::store::Store;
+
+/// Folder, journal and store, opened and recovered.
+pub(super) struct Opened {
+    pub(super) reserve: SharedReserve,
+    pub(super) journal: Arc<JournalService>,
+    pub(super) in_use: InUse,
+    pub(super) journal_recovered: Vec<PathBuf>,
+    pub(super) installer: Arc<Installer>,
+    pub(super) store: Store,
+    pub(super) stamp: FolderStamp,
+    pub(super) bound: Bound,
+    pub(super) installs: Vec<RecoveredInstall>,
+    pub(super) recovery_token: InstallToken,
+    /// Contents that an earlier run had fetched, or begun to.
+    pub(super) left: Vec<ContentHash>,
+}
+
+impl Opened {
+    pub(super) fn open(options: &Options) -> Result<Self, DaemonError> {
+        let journal = Arc::new(JournalService::new(&options.folder)?);
+        let mut journal_recovered: Vec<PathBuf> = journal.check_for_recovery()?.into_iter().collect();
+        journal_recovered.sort();
+        let reserve = SharedReserve::from(options.min_free);
+        let in_use = InUse::default();
+        let installer = Installer::new(&options.folder, journal.clone(), options.modes)?
+            .with_reserve(reserve.clone())
+            .with_leftovers(options.ignore.has_built_in())
+            .with_in_use(in_use.clone());
+        let installer = Arc::new(installer);
+        let mut store = Store::open(&options.state_dir.join(STORE))?;
+        let stamp = FolderStamp::new(&options.state_dir, journal.clone());
+        let bound = binding::bind(options, installer.root_id(), &stamp, &mut store)?;
+        installer.set_believed(Box::new(StoreBeliefs(Mutex::new(store.view()?))));
+        let recovery = installer.recover()?;
+        for displaced in &recovery.displaced {
+            warn!(kept_at = %displaced.kept_at, "A program wrote to a file after it was replaced");
+        }
+        // The event loop drops those that turn out not to be wanted.
+        let left = installer.sweep_tmp()?;
+        Ok(Self {
+            reserve,
+            journal,
+            in_use,
+            journal_recovered,
+            installer,
+            store,
+            stamp,
+            bound,
+            installs: recovery.installs,
+            recovery_token: recovery.token,
+            left,
+        })
+    }
+}
