@@ -210,7 +210,10 @@ impl Daemon {
         let server = socket.map(|socket| socket::serve(socket, backend, &options, stopping));
         info!(device = %device.short(), folder = %options.folder.display(), "Started");
         let join = options.join.clone();
-        let task = tokio::spawn(running.run(join, server, started));
+        // On a thread of its own: a large event keeps no connection waiting, and the engine's memory is not spread over the heaps
+        // of all the runtime's threads.
+        let runtime = tokio::runtime::Handle::current();
+        let task = tokio::task::spawn_blocking(move || runtime.block_on(running.run(join, server, started)));
         Ok(Self {
             device,
             fresh,

@@ -15,6 +15,7 @@ mod failed;
 mod history;
 mod listening;
 mod lock_files;
+mod network;
 mod own_log;
 mod pairing;
 mod refreshing;
@@ -32,19 +33,18 @@ use p2p_sync_core::engine::{
     BatchNo, Cause, CommandId, FolderState, Holders, Input, JoinChoice, LockReply, Notification, Output,
     OwnLogNotes, Reply, ScanNo, StateView, SyncEngine,
 };
-use p2p_sync_core::ids::{ContentHash, DeviceId, GroupId};
+use p2p_sync_core::ids::{ContentHash, GroupId};
 use p2p_sync_core::lock::Resource;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::ticket::Ticket;
 use p2p_sync_core::time::Now;
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
-use tracing::{debug, info, trace, warn};
+use tracing::trace;
 
 pub(crate) use self::activity::Activity;
 use self::echoes::Echoes;
 use self::listening::Listening;
 use self::refreshing::Refreshing;
-use crate::clock;
 use crate::content_index::StreamLimits;
 use crate::control::{ControlCommand, Joined, ReplyTo, StatusSnapshot, WhyAnswer};
 use crate::history::{Ask, History, Wanted};
@@ -58,6 +58,7 @@ use crate::scan_task::{ScanCommand, ScanEvent};
 use crate::store::{StoreError, StoreView, StoreWriter};
 use crate::transfer::{FetchEvent, FetchHandle, Provider, TransferStats};
 use crate::watcher::{Hint, Hints};
+use crate::{clock, memory};
 
 /// Local changes that may wait in the engine before the scanner is held back.
 const MAX_LOCAL_BACKLOG: usize = 8192;
@@ -256,6 +257,8 @@ impl EventLoop {
         measure.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut stale_progress = true;
         let mut alive = crate::service_manager::alive_ticks();
+        let mut rest = tokio::time::interval(memory::REST_AFTER);
+        let mut has_worked = false;
         loop {
             let deadline = self.sleep_until();
             let may_scan =
@@ -297,6 +300,14 @@ impl EventLoop {
                 }
                 hint = channels.hints.next() => self.hint(hint)?,
                 Some(event) = channels.scan.recv(), if may_scan => self.scan(event)?,
+                _ = rest.tick(), if has_worked => {
+                    memory::give_back();
+                    has_worked = false;
+                    continue;
+                }
+            }
+            if !std::mem::replace(&mut has_worked, true) {
+                rest.reset();
             }
             (stale_status, stale_progress) = (true, true);
         }
@@ -526,69 +537,5 @@ impl EventLoop {
                 Ok(())
             }
         }
-    }
-
-    fn network(&mut self, event: NetworkEvent) -> Result<(), LoopError> {
-        match event {
-            NetworkEvent::Listening(address) => {
-                info!(%address, "Listening");
-                self.listening.add(address);
-                Ok(())
-            }
-            NetworkEvent::NotListening(address) => {
-                info!(%address, "An address is lost");
-                self.listening.remove(&address);
-                Ok(())
-            }
-            NetworkEvent::Connected {
-                device,
-                address,
-                local,
-                near,
-                ..
-            } => {
-                self.input(Input::Connected {
-                    device,
-                    address,
-                    local,
-                    near,
-                })?;
-                let peers = self.engine.status().peers;
-                let peer = peers.iter().find(|peer| peer.device == device);
-                if peer.is_some_and(|peer| peer.role.is_some()) {
-                    self.services.fetcher.peer_came(device);
-                }
-                Ok(())
-            }
-            NetworkEvent::Disconnected { device } => {
-                self.services.fetcher.peer_gone(device);
-                self.input(Input::Disconnected { device })
-            }
-            NetworkEvent::Request { from, id, request } => self.input(Input::Request { from, id, request }),
-            NetworkEvent::Response { id, result } => self.input(Input::Response { id, result }),
-            NetworkEvent::Gossip { from, message } => {
-                self.with_engine(|engine, now, view| engine.handle_network_event(from, message, now, view))
-            }
-            NetworkEvent::LanPeer { device, group } => self.input(Input::LanPeer { device, group }),
-            NetworkEvent::Stream { from, stream } => {
-                self.serve(from, stream);
-                Ok(())
-            }
-            NetworkEvent::ListenFailed { address, reason } => {
-                warn!(%address, reason, "Cannot listen");
-                self.listening.remove(&address);
-                Ok(())
-            }
-        }
-    }
-
-    fn serve(&self, from: DeviceId, stream: libp2p::Stream) {
-        let provider = self.services.provider.clone();
-        let stream = self.services.limits.put_around(from, stream);
-        tokio::spawn(async move {
-            if let Err(error) = provider.serve(from, stream).await {
-                debug!(device = %from.short(), error = %crate::error_chain(&error), "A content stream ended");
-            }
-        });
     }
 }

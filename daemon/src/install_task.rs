@@ -149,7 +149,7 @@ fn run(
                     debug!(error = %crate::error_chain(&error), "The next start looks once more at what was in use");
                 }
             }
-            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Timeout) => crate::memory::give_back_now_and_then(),
             Err(RecvTimeoutError::Disconnected) => return,
         }
         if installer.journal_failed() {

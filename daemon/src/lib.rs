@@ -19,6 +19,7 @@ mod ledger;
 pub mod ledger_query;
 pub mod logging;
 pub mod manual;
+pub mod memory;
 mod merging;
 pub mod network;
 pub mod notices;

@@ -4,22 +4,20 @@
 mod signals;
 
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::Parser;
 use p2p_sync_daemon::config::{Cli, EXIT_CONFIG, Settings, Subcommand, print_first_start};
 use p2p_sync_daemon::configured::{Reloader, options};
 use p2p_sync_daemon::daemon::{Daemon, DaemonError, refuse_callers};
 use p2p_sync_daemon::speed_limits::Rule;
-use p2p_sync_daemon::{arrivals, demo, error_chain, logging, manual, notices, relay, user_program};
-use tokio::runtime::Runtime;
+use p2p_sync_daemon::{arrivals, demo, error_chain, logging, manual, memory, notices, relay, user_program};
+use tokio::runtime::{Builder, Runtime};
 
 use crate::signals::Signals;
 
-/// The system's allocator keeps what many threads have freed; this one gives it back soon, its second version also where a thread
-/// rests after that. It serves Rust code only: in place of `malloc` it would hang where a library is preloaded that replaces the
-/// clock.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: memory::Allocator = memory::Allocator;
 
 /// The exit code for wrong arguments (`EX_USAGE`).
 const EXIT_USAGE: u8 = 64;
@@ -67,6 +65,19 @@ fn main() -> ExitCode {
     }
 }
 
+/// Makes the runtime. Each thread keeps memory of its own, so there are few, and those that did blocking work end soon after it.
+fn runtime() -> std::io::Result<Runtime> {
+    /// One thread encrypts a gigabyte a second; files are read, hashed and written on others.
+    const MAX_WORKERS: usize = 4;
+    let processors = std::thread::available_parallelism().map_or(1, usize::from);
+    Builder::new_multi_thread()
+        .worker_threads(processors.min(MAX_WORKERS))
+        .thread_keep_alive(Duration::from_secs(1))
+        .on_thread_park(memory::give_back_now_and_then)
+        .enable_all()
+        .build()
+}
+
 /// Starts the log of a program without a configuration.
 fn start_log(default: &str) -> logging::Log {
     let filter = std::env::var("P2P_SYNC_LOG").ok();
@@ -77,7 +88,7 @@ fn start_log(default: &str) -> logging::Log {
 #[expect(clippy::print_stdout, reason = "the demo is for reading")]
 fn run_demo(source: Option<&std::path::Path>) -> ExitCode {
     let _log = start_log("warn");
-    let runtime = match Runtime::new() {
+    let runtime = match runtime() {
         Ok(runtime) => runtime,
         Err(error) => return fail(&error, EXIT_UNAVAILABLE),
     };
@@ -94,7 +105,7 @@ fn run_relay(
     limit: Option<Rule>,
 ) -> ExitCode {
     let _log = start_log("info");
-    let runtime = match Runtime::new() {
+    let runtime = match runtime() {
         Ok(runtime) => runtime,
         Err(error) => return fail(&error, EXIT_UNAVAILABLE),
     };
@@ -137,7 +148,7 @@ fn run_daemon(cli: &Cli) -> ExitCode {
         Ok(options) => options,
         Err(error) => return fail(&error, EXIT_CONFIG),
     };
-    let runtime = match Runtime::new() {
+    let runtime = match runtime() {
         Ok(runtime) => runtime,
         Err(error) => return fail(&error, EXIT_UNAVAILABLE),
     };

@@ -30,6 +30,7 @@ use self::full::BETWEEN;
 use self::problems::Problems;
 use crate::backoff::next_wait;
 use crate::ignore_rules::{GROUP_FILE, RuleSource, Rules};
+use crate::memory::{REST_AFTER, give_back};
 use crate::scanner::{Below, ScanError, ScanReport, Scanner};
 use crate::watcher::GONE_DELAY;
 
@@ -266,6 +267,7 @@ impl ScanWorker {
     }
 
     fn run(mut self, mut scanner: Scanner, inbox: &Receiver<ScanCommand>) {
+        let mut rest_at: Option<Instant> = None;
         while !self.stop.load(Ordering::Relaxed) {
             let now = Instant::now();
             if let Some((ended, took)) = self.scanned.filter(|_| self.lacks || !scanner.is_watched()) {
@@ -273,6 +275,7 @@ impl ScanWorker {
             }
             let due = self.full_at.min(self.root_at);
             let due = self.again.next().map_or(due, |at| at.min(due));
+            let due = rest_at.map_or(due, |at| due.min(at));
             match inbox.recv_timeout(due.saturating_duration_since(now)) {
                 Ok(command) => {
                     let asked =
@@ -283,9 +286,13 @@ impl ScanWorker {
                     } else {
                         self.look_at(&scanner, asked, FoundBy::Watcher);
                     }
+                    rest_at = Some(Instant::now() + REST_AFTER);
                 }
                 Err(RecvTimeoutError::Disconnected) => return,
                 Err(RecvTimeoutError::Timeout) => {}
+            }
+            if rest_at.take_if(|at| *at <= Instant::now()).is_some() {
+                give_back();
             }
             self.look_again(&scanner);
             self.report_looked();

@@ -30,9 +30,9 @@ const BUSY_WAIT: Duration = Duration::from_secs(10);
 /// The purpose of a connection.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Purpose {
-    /// Writes; 64 MiB of pages are kept, so that random inserts into the content index find theirs.
+    /// Writes; 4 MiB of pages are kept, what a large transaction changes. The system's allocator seldom gives more back.
     Write,
-    /// Reads; 2 MiB of pages are kept. Each write to the store makes them useless.
+    /// Reads; 512 KiB of pages are kept. Each write to the store makes them useless.
     Read,
 }
 
@@ -113,8 +113,8 @@ fn set_up(connection: &Connection, purpose: Purpose) -> rusqlite::Result<()> {
     connection.pragma_update(None, "temp_store", "MEMORY")?;
     connection.pragma_update(None, "trusted_schema", false)?;
     let kib = match purpose {
-        Purpose::Write => 64 << 10,
-        Purpose::Read => 2 << 10,
+        Purpose::Write => 4 << 10,
+        Purpose::Read => 512,
     };
     connection.pragma_update(None, "cache_size", -kib)?;
     connection.pragma_update(None, "query_only", matches!(purpose, Purpose::Read))

@@ -25,6 +25,7 @@ use super::apply::{apply, put_manifest, put_partial, settle};
 use super::lock::LockFile;
 use super::schema::release_memory;
 use super::{StoreError, rows};
+use crate::memory::{REST_AFTER, give_back};
 
 /// Batches in one transaction; the more, the later the first of them is reported.
 const MAX_BATCHES: usize = 64;
@@ -32,12 +33,6 @@ const MAX_BATCHES: usize = 64;
 const MAX_WRITES: usize = 8192;
 /// Batches that may wait before [`StoreWriter::is_behind`] asks for a pause: 16 full transactions.
 const MANY_QUEUED: usize = 1024;
-/// How long after the last transaction the memory of its pages is given back: the next one would soon need them again.
-const REST_AFTER: Duration = Duration::from_secs(2);
-/// How much later it is given back once more: threads that did the work end after ten seconds without any.
-const REST_AGAIN_AFTER: Duration = Duration::from_secs(12);
-/// Bytes that are freed for the allocator to give back what has lain idle: it looks only when something large is freed.
-const LARGE: usize = 2 << 20;
 /// How long a manifest or partial waits for a batch to ride along with. Losing one costs repeating a transfer.
 const LAZY_DELAY: Duration = Duration::from_secs(1);
 
@@ -113,7 +108,6 @@ impl StoreWriter {
             on_persisted,
             lazy_due: None,
             rest_due: None,
-            has_rested: false,
             _lock: lock,
         };
         let thread = thread::Builder::new()
@@ -248,8 +242,6 @@ struct Worker<F> {
     lazy_due: Option<Instant>,
     /// When to give back memory, if nothing is written until then.
     rest_due: Option<Instant>,
-    /// Whether memory was given back since the last write.
-    has_rested: bool,
     _lock: Arc<LockFile>,
 }
 
@@ -323,9 +315,8 @@ impl<F: FnMut(Result<BatchNo, StoreError>)> Worker<F> {
     /// Gives back memory while nothing is written.
     fn rest(&mut self) {
         if self.rest_due.is_some_and(|due| due <= Instant::now()) {
-            self.rest_due = (!self.has_rested).then(|| Instant::now() + REST_AGAIN_AFTER);
-            self.has_rested = true;
-            drop(std::hint::black_box(Vec::<u8>::with_capacity(LARGE)));
+            self.rest_due = None;
+            give_back();
             if let Err(error) = release_memory(&self.connection) {
                 tracing::debug!(%error, "The store keeps its memory");
             }
@@ -381,7 +372,6 @@ impl<F: FnMut(Result<BatchNo, StoreError>)> Worker<F> {
         commit_lazy(&transaction, &locked(&self.shared.lazy).writing).map_err(write)?;
         transaction.commit().map_err(write)?;
         self.rest_due = Some(Instant::now() + REST_AFTER);
-        self.has_rested = false;
         locked(&self.shared.lazy).writing = LazyWrites::default();
         Ok(())
     }

@@ -1,0 +1,74 @@
+//! What the network reports becomes inputs of the engine, and streams go to the provider.
+
+use p2p_sync_core::engine::Input;
+use p2p_sync_core::ids::DeviceId;
+use tracing::{debug, info, warn};
+
+use super::{EventLoop, LoopError};
+use crate::network::NetworkEvent;
+
+impl EventLoop {
+    pub(super) fn network(&mut self, event: NetworkEvent) -> Result<(), LoopError> {
+        match event {
+            NetworkEvent::Listening(address) => {
+                info!(%address, "Listening");
+                self.listening.add(address);
+                Ok(())
+            }
+            NetworkEvent::NotListening(address) => {
+                info!(%address, "An address is lost");
+                self.listening.remove(&address);
+                Ok(())
+            }
+            NetworkEvent::Connected {
+                device,
+                address,
+                local,
+                near,
+                ..
+            } => {
+                self.input(Input::Connected {
+                    device,
+                    address,
+                    local,
+                    near,
+                })?;
+                let peers = self.engine.status().peers;
+                let peer = peers.iter().find(|peer| peer.device == device);
+                if peer.is_some_and(|peer| peer.role.is_some()) {
+                    self.services.fetcher.peer_came(device);
+                }
+                Ok(())
+            }
+            NetworkEvent::Disconnected { device } => {
+                self.services.fetcher.peer_gone(device);
+                self.input(Input::Disconnected { device })
+            }
+            NetworkEvent::Request { from, id, request } => self.input(Input::Request { from, id, request }),
+            NetworkEvent::Response { id, result } => self.input(Input::Response { id, result }),
+            NetworkEvent::Gossip { from, message } => {
+                self.with_engine(|engine, now, view| engine.handle_network_event(from, message, now, view))
+            }
+            NetworkEvent::LanPeer { device, group } => self.input(Input::LanPeer { device, group }),
+            NetworkEvent::Stream { from, stream } => {
+                self.serve(from, stream);
+                Ok(())
+            }
+            NetworkEvent::ListenFailed { address, reason } => {
+                warn!(%address, reason, "Cannot listen");
+                self.listening.remove(&address);
+                Ok(())
+            }
+        }
+    }
+
+    pub(super) fn serve(&self, from: DeviceId, stream: libp2p::Stream) {
+        let provider = self.services.provider.clone();
+        let stream = self.services.limits.put_around(from, stream);
+        tokio::spawn(async move {
+            if let Err(error) = provider.serve(from, stream).await {
+                debug!(device = %from.short(), error = %crate::error_chain(&error), "A content stream ended");
+            }
+        });
+    }
+}
