@@ -57,11 +57,18 @@ impl Grain {
         if end <= min {
             return end;
         }
-        let before = &bytes[min - WINDOW..min];
-        let mut hash = before.iter().fold(0, |hash, byte| roll(hash, *byte));
-        for (at, byte) in bytes[min..end].iter().enumerate() {
+        let mut from = min;
+        // Fine cuts are so close that most stretches have one.
+        while self == Self::Coarse
+            && let Some(stretch) = bytes[from - WINDOW..end].first_chunk()
+            && !has_cut(stretch, bound)
+        {
+            from += STRETCH;
+        }
+        let mut hash = hash_before(bytes, from);
+        for (at, byte) in bytes[from..end].iter().enumerate() {
             if hash < bound {
-                return min + at;
+                return from + at;
             }
             hash = roll(hash, *byte);
         }
@@ -71,6 +78,33 @@ impl Grain {
 
 /// The bytes before a cut on which it depends: each moves the hash of those before it by a bit.
 const WINDOW: usize = 64;
+
+/// Bytes that are passed over at once if there is no cut in them.
+const STRETCH: usize = 2048;
+
+/// Returns whether there is a cut in a stretch, given with the window before it. Each step of a hash waits for the one before, so
+/// both halves are hashed side by side.
+fn has_cut(bytes: &[u8; WINDOW + STRETCH], bound: u64) -> bool {
+    const HALF: usize = STRETCH / 2;
+    let (mut first, mut second) = (hash_before(bytes, WINDOW), hash_before(bytes, WINDOW + HALF));
+    for at in WINDOW..WINDOW + HALF {
+        if first < bound {
+            return true;
+        }
+        first = roll(first, bytes[at]);
+        if second < bound {
+            return true;
+        }
+        second = roll(second, bytes[at + HALF]);
+    }
+    false
+}
+
+fn hash_before(bytes: &[u8], at: usize) -> u64 {
+    bytes[at - WINDOW..at]
+        .iter()
+        .fold(0, |hash, byte| roll(hash, *byte))
+}
 
 fn roll(hash: u64, byte: u8) -> u64 {
     (hash << 1).wrapping_add(GEAR[usize::from(byte)])

@@ -77,6 +77,19 @@ fn cuts_and_pieces_are_the_documented_ones() {
 
 /// A cut in each of many equal bytes would make lists as long as the content.
 #[test]
+fn a_cut_is_found_at_each_place_of_a_stretch() {
+    let (grain, bytes) = (Grain::Coarse, noise(1, 1 << 20));
+    let is_cut = |at: &usize| hash_before(&bytes, *at) < grain.bound();
+    let cuts: Vec<usize> = (grain.min_len()..bytes.len()).filter(is_cut).collect();
+    let apart = cuts.windows(2).find(|pair| pair[1] - pair[0] > 3 * STRETCH);
+    let cut = apart.unwrap()[1];
+    for len in grain.min_len()..grain.min_len() + 3 * STRETCH {
+        assert_eq!(grain.cut(&bytes[cut - len..]), len);
+        assert_eq!(grain.cut(&bytes[cut - len..cut - 1]), len - 1);
+    }
+}
+
+#[test]
 fn equal_bytes_are_cut_as_seldom_as_possible() {
     for byte in 0..=255 {
         for grain in [Grain::Coarse, Grain::Fine] {
