@@ -1,5 +1,6 @@
 //! Events: their contents, encoding and verification (docs/internals/ledger.md).
 
+pub(crate) mod annotation;
 pub mod audit;
 mod event;
 #[cfg(any(test, fuzzing))]
@@ -12,6 +13,8 @@ pub mod proof;
 #[cfg(any(test, fuzzing))]
 mod samples;
 
+pub(crate) use annotation::Annotation;
+pub use annotation::DirMove;
 pub use event::{
     Body, BodyError, EventError, EventKind, FORMAT_VERSION, Header, ItemProof, MAX_BODY, MAX_HEADER,
     MAX_ITEMS, Seen, SignedEvent, VerifiedEvent,
@@ -21,6 +24,6 @@ pub use item::{
     Byline, EndReason, Genesis, Grant, GrantVia, Invite, Item, Keep, LockBreak, LockEnd, LockGrant, LogHead,
     Policy, Put, PutFlags, Revoke, SealedSlots, Voters,
 };
-pub(crate) use item::{MAX_DOTS, MAX_NAME, MAX_NOTE, MAX_REASON, read_dot, write_dot};
+pub(crate) use item::{MAX_DOTS, MAX_NAME, MAX_NOTE, MAX_REASON, read_dot, read_path, write_dot};
 pub use log::{Left, LogError, LogState};
 pub use person::{Person, PersonError};

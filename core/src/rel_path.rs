@@ -122,6 +122,17 @@ impl RelPath {
         self.0.len() > dir.0.len() && self.0.starts_with(&dir.0) && self.0[dir.0.len()] == b'/'
     }
 
+    /// Returns whether this path is `dir` or below it.
+    pub(crate) fn is_within(&self, dir: &Self) -> bool {
+        self == dir || self.is_below(dir)
+    }
+
+    /// Returns this path after `from` was renamed to `to`; `None` if it is not within `from`, or would become too long.
+    pub(crate) fn rebased(&self, from: &Self, to: &Self) -> Option<Self> {
+        let rest = self.is_within(from).then(|| &self.0[from.0.len()..])?;
+        Self::parse([&to.0, rest].concat()).ok()
+    }
+
     /// Returns whether this path is in the daemon's own directory.
     #[must_use]
     pub fn is_own(&self) -> bool {

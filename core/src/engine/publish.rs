@@ -392,7 +392,7 @@ impl Parts {
                 });
             }
         }
-        self.publish(EventKind::Work, draft.items, cx);
+        self.publish_annotated(EventKind::Work, draft.items, draft.annotations, cx);
         self.folder.local.published_at = Some(cx.now.boot);
         self.folder.local.published_in = cx.pending.open();
     }

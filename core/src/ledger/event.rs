@@ -180,8 +180,19 @@ impl SignedEvent {
     ///
     /// A Genesis event is signed for a group id of 32 zero bytes, because the group id is the event's own id.
     #[must_use]
-    pub fn sign(key: &SigningKey, group: &GroupId, mut header: Header, body: &Body) -> (Self, EventId) {
-        let items: Vec<Vec<u8>> = body.items.iter().map(Item::to_bytes).collect();
+    pub fn sign(key: &SigningKey, group: &GroupId, header: Header, body: &Body) -> (Self, EventId) {
+        Self::sign_annotated(key, group, header, body, Vec::new())
+    }
+
+    /// Like [`sign`](Self::sign), with encoded annotations after the items.
+    pub(crate) fn sign_annotated(
+        key: &SigningKey,
+        group: &GroupId,
+        mut header: Header,
+        body: &Body,
+        annotations: Vec<Vec<u8>>,
+    ) -> (Self, EventId) {
+        let items: Vec<Vec<u8>> = body.items.iter().map(Item::to_bytes).chain(annotations).collect();
         let body_bytes = write_body(&body.seed, &items);
         header.n_items = u32::try_from(items.len()).unwrap_or(u32::MAX);
         header.body_len = u32::try_from(body_bytes.len()).unwrap_or(u32::MAX);

@@ -395,7 +395,7 @@ fn read_put(d: &mut Decoder<'_>) -> Result<Put, ShapeError> {
     })
 }
 
-fn read_path(d: &mut Decoder<'_>) -> Result<RelPath, ShapeError> {
+pub(crate) fn read_path(d: &mut Decoder<'_>) -> Result<RelPath, ShapeError> {
     let path = RelPath::parse(d.bytes()?).map_err(|_| ShapeError::new())?;
     if path.is_own() {
         Err(ShapeError::new())

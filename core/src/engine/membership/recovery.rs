@@ -90,7 +90,7 @@ impl Parts {
             flags: GrantFlags::default(),
             person: None,
         };
-        self.publish_as(&key, EventKind::Admin, vec![Item::Grant(grant)], cx);
+        self.publish_as(&key, EventKind::Admin, vec![Item::Grant(grant)], Vec::new(), cx);
         // If the removal is known only from events that other devices sent, nothing in this device's ledger ends it.
         if self.folder.phase == Phase::Removed {
             self.admitted_again(cx);

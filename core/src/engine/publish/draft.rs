@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::engine::Observed;
 use crate::ids::{Dot, ShortId};
-use crate::ledger::{Byline, Item, MAX_ITEMS};
+use crate::ledger::{Annotation, Byline, Item, MAX_ITEMS};
 use crate::rel_path::RelPath;
 use crate::tree::Node;
 
@@ -15,6 +15,8 @@ const MAX_ITEM_BYTES: usize = 900 << 10;
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Draft {
     pub(in crate::engine) items: Vec<Item>,
+    /// Encoded annotations, which follow the items.
+    pub(super) annotations: Vec<Vec<u8>>,
     /// Versions to discard. They are added last, when it is known which are still on disk.
     pub(super) discards: Vec<(RelPath, Vec<Dot>)>,
     /// Versions that were found on disk.
@@ -42,7 +44,8 @@ impl Draft {
 
     pub(super) fn is_full(&self) -> bool {
         // A change adds at most two items, and the other end of a rename comes with it. The last one is the byline.
-        self.items.len() + self.discards.len() + 5 > MAX_ITEMS || self.bytes >= MAX_ITEM_BYTES
+        self.items.len() + self.annotations.len() + self.discards.len() + 5 > MAX_ITEMS
+            || self.bytes >= MAX_ITEM_BYTES
     }
 
     pub(in crate::engine) fn next_dot(&self, device: ShortId) -> Dot {
@@ -80,6 +83,12 @@ impl Draft {
                 utc_offset,
             }));
         }
+    }
+
+    pub(in crate::engine) fn annotate(&mut self, annotation: &impl Annotation) {
+        let encoded = annotation.encode();
+        self.bytes += encoded.len() + 3;
+        self.annotations.push(encoded);
     }
 
     pub(in crate::engine) fn add(&mut self, item: Item) {

@@ -157,6 +157,7 @@ impl Replica {
         own: &LogState,
         kind: EventKind,
         items: Vec<Item>,
+        annotations: Vec<Vec<u8>>,
         cx: &mut Context<'_>,
     ) -> (SignedEvent, EventId) {
         let author = own.author;
@@ -192,7 +193,7 @@ impl Replica {
             .group
             .as_ref()
             .map_or_else(|| crate::ids::GroupId::new([0; 32]), |group| group.id);
-        SignedEvent::sign(key, &group, header, &body)
+        SignedEvent::sign_annotated(key, &group, header, &body, annotations)
     }
 }
 
@@ -314,8 +315,19 @@ impl Parts {
 
     /// Creates and applies an event of this device's log, and sends it to the members once it is durable.
     pub(in crate::engine) fn publish(&mut self, kind: EventKind, items: Vec<Item>, cx: &mut Context<'_>) {
+        self.publish_annotated(kind, items, Vec::new(), cx);
+    }
+
+    /// Like [`Self::publish`], with encoded annotations after the items.
+    pub(in crate::engine) fn publish_annotated(
+        &mut self,
+        kind: EventKind,
+        items: Vec<Item>,
+        annotations: Vec<Vec<u8>>,
+        cx: &mut Context<'_>,
+    ) {
         let key = self.merge.replica.key.clone();
-        self.publish_as(&key, kind, items, cx);
+        self.publish_as(&key, kind, items, annotations, cx);
     }
 
     /// Creates an event in the log of this key, as [`Self::publish`] does for this device's.
@@ -324,6 +336,7 @@ impl Parts {
         key: &SigningKey,
         kind: EventKind,
         items: Vec<Item>,
+        annotations: Vec<Vec<u8>>,
         cx: &mut Context<'_>,
     ) {
         let log = self
@@ -334,7 +347,10 @@ impl Parts {
             .into_iter()
             .map(|item| self.merge.replica.to_wire(item, cx.store()))
             .collect();
-        let (signed, id) = self.merge.replica.sign_event(key, &log, kind, items, cx);
+        let (signed, id) = self
+            .merge
+            .replica
+            .sign_event(key, &log, kind, items, annotations, cx);
         let Ok(verified) = signed.read_new(id) else {
             debug_assert!(false, "an event of our own making is well-formed");
             return;

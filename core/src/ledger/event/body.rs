@@ -136,6 +136,13 @@ impl ItemProof {
     }
 }
 
+impl super::SignedEvent {
+    /// Returns the encoded items; none if the body is damaged.
+    pub(in crate::ledger) fn raw_items(&self) -> Vec<&[u8]> {
+        RawBody::read(&self.body).map(|raw| raw.items).unwrap_or_default()
+    }
+}
+
 pub(super) fn write_body(seed: &[u8; 16], items: &[Vec<u8>]) -> Vec<u8> {
     encoding::to_vec(|e| {
         infallible(e.array(2));
