@@ -6,7 +6,7 @@
 //!
 //! | type | knows | modules |
 //! |---|---|---|
-//! | `Replica` | the local ledger: logs, forks, members and their roles | `forks`, `group`, `replica`, `rollback`, `verdict` |
+//! | `Replica` | the local ledger: logs, forks, members, roles | `forks`, `group`, `replica`, `rollback`, `upgrade`, `verdict` |
 //! | `Merge` | the wanted tree, and the locks that affect it | `merge`, `locks` |
 //! | `Folder` | changes to publish; contents to fetch, versions to install | `publish`, `reconcile`, `ignoring`, `leasing` |
 //! | `Peers` | connected devices, and the exchanges in progress with them | `replication` |
@@ -43,6 +43,7 @@ mod rollback;
 mod state;
 mod taken;
 mod times;
+mod upgrade;
 mod verdict;
 mod view;
 mod voting;
@@ -64,6 +65,7 @@ pub use message::*;
 pub use replication::{Holders, Vouch};
 pub use rollback::{OwnLogName, OwnLogNotes, OwnLogSize};
 pub use taken::Taken;
+pub use upgrade::UpgradeStatus;
 pub use verdict::Verdict;
 pub use view::StateView;
 pub use why::{Cause, WhyReport};

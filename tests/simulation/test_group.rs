@@ -185,7 +185,7 @@ impl TestGroup {
         self.restart_with(index, vec![], |engine| engine.was_in_group(group));
     }
 
-    fn restart_with(
+    pub(crate) fn restart_with(
         &mut self,
         index: usize,
         installs: Vec<RecoveredInstall>,

@@ -14,6 +14,8 @@ pub(super) const PAUSED: &str = "paused";
 pub(super) struct Folder {
     pub(super) phase: Phase,
     pub(super) paused: bool,
+    /// Whether an owner's event needs a newer release (`upgrade`).
+    pub(super) halted: bool,
     /// Whether the daemon is about to stop.
     pub(super) stopping: bool,
     pub(super) local: Local,
@@ -51,6 +53,7 @@ impl Folder {
         Self {
             phase: Phase::NoGroup,
             paused: settings.contains_key(PAUSED),
+            halted: false,
             stopping: false,
             local: Local::new(
                 config.delete_guard,
@@ -83,7 +86,7 @@ impl Folder {
 
     /// Returns whether publishing and installing are suspended.
     pub(super) const fn rests(&self) -> bool {
-        self.paused || self.stopping
+        self.paused || self.halted || self.stopping
     }
 
     /// Requests a full scan. From now on the ends of earlier scans are ignored.

@@ -388,6 +388,11 @@ impl Parts {
         if self.folder.phase == Phase::CatchingUp {
             return Err(CommandError::CatchingUp);
         }
+        if self.folder.halted {
+            return Err(CommandError::Invalid(
+                "Sync is stopped until this device is upgraded; see: syncctl status",
+            ));
+        }
         if self.merge.replica.own_events_missing() > 0 {
             return Err(CommandError::OwnEventsMissing);
         }

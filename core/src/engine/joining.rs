@@ -401,7 +401,8 @@ impl Parts {
         self.joining.lan_found_at = None;
         cx.pending.set_setting(RECOVERY, Some(secret.to_vec()));
         self.joining.recovery = Some(RecoverySecret::new(secret));
-        self.publish(EventKind::Genesis, items, cx);
+        let advertisement = self.merge.replica.upgrades.advertisement();
+        self.publish_annotated(EventKind::Genesis, items, advertisement, cx);
         self.enter_group(cx);
         self.folder.scan(false, cx);
     }

@@ -241,7 +241,12 @@ impl Merge {
 
 impl Folder {
     /// Names the conflict copies of paths whose heads changed, and of all paths that depend on them.
-    fn refresh_touched(&mut self, touched: Vec<(RelPath, bool)>, merge: &Merge, cx: &mut Context<'_>) {
+    pub(super) fn refresh_touched(
+        &mut self,
+        touched: Vec<(RelPath, bool)>,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
         let mut refresh = BTreeSet::new();
         for (path, was_live) in touched {
             let live = cx.store().is_live(&path);

@@ -14,6 +14,7 @@ use super::merge::Merge;
 use super::reconcile::MAX_STUCK;
 use super::replica::Replica;
 use super::replication::{Peers, Place};
+use super::upgrade::Upgrades;
 use super::voting::Voting;
 use super::{EngineConfig, Input, OwnLogSize, Recovered, Status, membership};
 use crate::ids::DeviceId;
@@ -67,6 +68,7 @@ impl Parts {
                     group,
                     forks: Forks::among(&recovered.logs),
                     presented: presented(&recovered.settings),
+                    upgrades: Upgrades::recover(&recovered.settings),
                     logs: recovered.logs,
                     expected_log: OwnLogSize::default(),
                 },
@@ -86,7 +88,10 @@ impl Parts {
     pub(super) fn handle_input(&mut self, input: Input, cx: &mut Context<'_>) {
         match input {
             Input::IgnoreRules(rules) => self.folder.set_ignore_rules(rules, cx),
-            Input::Start { installs } => self.start(installs, cx),
+            Input::Start { installs } => {
+                self.start(installs, cx);
+                self.replay(cx);
+            }
             Input::LocalChanges(changes) => self.folder.local_changes(changes, cx),
             // Only the newest requested scan counts: an older one may have missed what the newest is to find.
             Input::ScanFinished(no) if no < self.folder.scan_no => {}
@@ -206,6 +211,7 @@ impl Parts {
 
     /// Publishes and schedules everything that the last input made possible.
     pub(super) fn settle(&mut self, cx: &mut Context<'_>) {
+        self.advertise(cx);
         self.publish_local(cx);
         self.choose(cx);
         self.hold(cx);

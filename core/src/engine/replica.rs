@@ -7,6 +7,7 @@ use ed25519_dalek::SigningKey;
 use super::OwnLogSize;
 use super::forks::Forks;
 use super::group::Group;
+use super::upgrade::Upgrades;
 use crate::access::Role;
 use crate::ids::{DeviceId, ShortId};
 use crate::ledger::LogState;
@@ -25,6 +26,7 @@ pub(super) struct Replica {
     pub(super) expected_log: OwnLogSize,
     /// Devices that presented a valid admission which the ledger does not contain yet.
     pub(super) presented: BTreeSet<DeviceId>,
+    pub(super) upgrades: Upgrades,
 }
 
 impl Replica {

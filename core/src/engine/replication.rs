@@ -58,6 +58,13 @@ pub(super) struct Peer {
     refusals: u32,
 }
 
+impl Peer {
+    /// Returns whether the peer has reported on this connection that it is in sync, or how much it lacks.
+    pub(super) const fn has_reported(&self) -> bool {
+        self.received_digest.is_some() || self.lacks.is_some()
+    }
+}
+
 /// Whether a connected device is on the local network.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Place {
@@ -270,7 +277,11 @@ impl Peers {
 
     /// Reports to each member, once per digest, that this device holds all content named by its heads.
     pub(super) fn announce_in_sync(&mut self, merge: &Merge, folder: &Folder, cx: &mut Context<'_>) {
-        if folder.phase != Phase::Running || !folder.work.is_empty() || !folder.local.is_empty() {
+        if folder.phase != Phase::Running
+            || folder.halted
+            || !folder.work.is_empty()
+            || !folder.local.is_empty()
+        {
             return;
         }
         let leaves_out = folder.ignoring.leaves_out();

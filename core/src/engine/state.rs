@@ -65,7 +65,7 @@ impl Parts {
         match self.folder.phase {
             Phase::NoGroup | Phase::CatchingUp => FolderState::Starting,
             Phase::Removed => FolderState::Removed,
-            _ if self.folder.paused => FolderState::Paused,
+            _ if self.folder.paused || self.folder.halted => FolderState::Paused,
             Phase::Scanning { .. } => FolderState::Scanning,
             Phase::Running
                 if !self.folder.work.is_empty()

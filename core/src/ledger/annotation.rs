@@ -4,8 +4,10 @@
 //! that does not know its tag still computes the same folder. [`Item`] decodes it as [`Item::Unknown`];
 //! [`VerifiedEvent::annotations`] decodes its fields. A malformed annotation is ignored, because earlier releases accept it.
 
+mod capabilities;
 mod dir_move;
 
+pub(crate) use self::capabilities::Capabilities;
 pub use self::dir_move::DirMove;
 use super::{Item, VerifiedEvent};
 use crate::encoding::{self, Decoder, Encoder, ShapeError, array_of, infallible};

@@ -1,5 +1,7 @@
 //! What is published about the daemon: its status, and how far everything is.
 
+mod upgrades;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -68,9 +70,13 @@ impl EventLoop {
             crate::service_manager::status(&format!("{:?}: {files} files, {needed} to go", engine.state));
         }
         let unreadable = self.scan_problems.iter().take(MAX_UNREADABLE).cloned().collect();
+        let releases = self.engine.upgrade_status();
+        let failure = self.fatal.as_ref().or(self.failure.as_ref()).cloned();
+        let failure = failure.or_else(|| upgrades::failure(&releases, &engine));
         let warnings = self
             .rule_warnings()
             .chain(self.services.is_shared.then(shared))
+            .chain(upgrades::warnings(&releases, &engine))
             .collect();
         let author_bytes = match &self.fatal {
             None => self.services.view.author_bytes(),
@@ -87,7 +93,7 @@ impl EventLoop {
             author_bytes,
             listen: self.listening.all(),
             watcher_degraded: (self.services.degraded)(),
-            failure: self.fatal.as_ref().or(self.failure.as_ref()).cloned(),
+            failure,
             warnings,
             left_out: match &self.fatal {
                 None => self.left_out(),

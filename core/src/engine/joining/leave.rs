@@ -70,6 +70,8 @@ impl Parts {
         self.joining.elsewhere = super::elsewhere::Elsewhere::default();
         self.merge.replica.logs.clear();
         self.merge.replica.forks = Forks::default();
+        self.merge.replica.upgrades.forget_group();
+        self.folder.halted = false;
         self.merge.locks = Locks::default();
         self.holding.forget_holding(&self.merge, &mut self.folder, cx);
         self.choosing.forget_choosing(cx);

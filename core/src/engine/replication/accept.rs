@@ -6,8 +6,7 @@ use super::{MAX_PUSHES, QUIET, Refused};
 use crate::engine::Peers;
 use crate::engine::replication::Asked;
 use crate::engine::{
-    Context, GossipMessage, MAX_PUSH_BYTES, Merge, Notification, Output, Parts, Replica, Request, Store,
-    StoredEvent,
+    Context, GossipMessage, MAX_PUSH_BYTES, Merge, Output, Parts, Replica, Request, Store, StoredEvent,
 };
 use crate::ids::{DeviceId, EventId, ShortId};
 use crate::ledger::{Body, EventKind, Header, Item, LogState, Seen, SignedEvent, VerifiedEvent};
@@ -302,15 +301,7 @@ impl Parts {
         });
         cx.pending.set_log(log.clone());
         self.merge.replica.logs.insert(log.name, log.clone());
-        let critical = event.body.items.iter().any(Item::is_unknown_critical);
-        if critical || event.header.kind.is_unknown_critical() {
-            cx.notify(Notification::UpgradeNeeded { device: author });
-            return;
-        }
-        self.apply_to_group(event, &log, cx);
-        if event.header.kind == EventKind::Work {
-            self.apply_work(event, &log, cx);
-        }
+        self.interpret(event, &log, cx);
     }
 
     /// Creates and applies an event of this device's log, and sends it to the members once it is durable.
