@@ -19,6 +19,7 @@
 //! | strangers learn nothing | `strangers` |
 //! | many deletions that nobody saw are not published unasked | `guarded` |
 //! | no byte of a user's is lost | `users_bytes` |
+//! | a user's last save is the file, a conflict copy, or was knowingly replaced | `intent` |
 
 mod answered;
 mod copy_names;
@@ -30,6 +31,7 @@ mod equal_trees;
 mod forward;
 mod guarded;
 mod idempotent;
+pub(crate) mod intent;
 mod locks;
 mod not_blamed;
 mod nothing_vanishes;
@@ -57,7 +59,8 @@ const AT_REST: [(&str, Check); 6] = [
 ];
 
 /// Checks that it is as the rules say.
-const BY_RULES: [(&str, CheckByRules); 6] = [
+const BY_RULES: [(&str, CheckByRules); 7] = [
+    ("intent", intent::check),
     ("equal states", equal_states::check),
     ("copy names", copy_names::check),
     ("nothing vanishes", nothing_vanishes::check),

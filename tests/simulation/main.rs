@@ -17,6 +17,7 @@ mod hearing;
 mod ignoring;
 mod in_sync;
 mod installing;
+mod intent;
 mod invariants;
 mod joining;
 mod lacking;
@@ -32,6 +33,7 @@ mod recovering_key;
 mod removing;
 mod restored;
 mod test_group;
+mod upgrading;
 mod vouching;
 
 use std::path::Path;

@@ -14,6 +14,7 @@ pub mod disk;
 pub mod oracle;
 pub mod plan;
 pub mod rng;
+pub mod saves;
 pub mod services;
 pub mod store;
 pub mod thread;

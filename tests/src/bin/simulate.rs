@@ -69,6 +69,9 @@ struct Options {
     /// Give devices all kinds of disks: with coarse times, without modes, that ignore case
     #[arg(long)]
     disks: bool,
+    /// Run everyday work instead: directory renames among edits, locks, roles, restarts and offline devices
+    #[arg(long, conflicts_with_all = ["restores", "roles", "twins", "locks", "disks"])]
+    intent: bool,
     /// Print the plan of the first seed, and run nothing
     #[arg(long)]
     show: bool,
@@ -76,6 +79,9 @@ struct Options {
 
 impl Options {
     fn draw(&self, seed: u64) -> Plan {
+        if self.intent {
+            return Plan::intent(seed);
+        }
         Draw {
             restores: self.restores,
             roles: self.roles,

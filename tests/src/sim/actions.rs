@@ -170,7 +170,7 @@ impl Hand<'_> {
         bytes.extend(b" + ");
         bytes.extend(self.fresh(rng));
         self.users.give_up(&old);
-        self.users.remember(&bytes, self.device);
+        self.users.remember(&bytes, self.device, self.disk.spelled(path));
         if path.is_own() {
             self.users.unsynced.insert(ContentHash::of(&bytes));
         }
@@ -218,7 +218,7 @@ impl Hand<'_> {
             return None;
         }
         self.users.give_up(&half);
-        self.users.remember(&whole, self.device);
+        self.users.remember(&whole, self.device, path.clone());
         self.note_save(&path, &whole);
         self.disk.write_open(ino, whole, self.now_ns);
         done(format!("end the copy of {path}"), vec![path])
@@ -355,7 +355,7 @@ impl Hand<'_> {
     }
 
     /// Writes a file in place or, half of the time, into a new inode.
-    fn write_file(&mut self, path: &RelPath, bytes: Vec<u8>, rng: &mut Rng) -> Option<Action> {
+    pub(super) fn write_file(&mut self, path: &RelPath, bytes: Vec<u8>, rng: &mut Rng) -> Option<Action> {
         if !self.make_parents(path) {
             return None;
         }
@@ -364,7 +364,7 @@ impl Hand<'_> {
         match self.disk.lstat(path).map(|inode| inode.kind.clone()) {
             Some(Kind::Dir) => return None,
             Some(Kind::File(old)) => {
-                self.users.remember(&bytes, self.device);
+                self.users.remember(&bytes, self.device, self.disk.spelled(path));
                 if old != bytes {
                     self.users.give_up(&old);
                 }
@@ -374,7 +374,7 @@ impl Hand<'_> {
                     return done(what, vec![path.clone()]);
                 }
             }
-            Some(Kind::Link(_)) | None => self.users.remember(&bytes, self.device),
+            Some(Kind::Link(_)) | None => self.users.remember(&bytes, self.device, self.disk.spelled(path)),
         }
         self.disk
             .create(path, Kind::File(bytes), FILE_MODES[rng.index(2)], self.now_ns);
@@ -429,6 +429,9 @@ impl Hand<'_> {
             let Ok(old) = RelPath::parse([from.as_bytes(), rest].concat()) else {
                 continue;
             };
+            self.users
+                .last_saves
+                .renamed(self.device, old.clone(), path, bytes);
             let (content, old, new) = (ContentHash::of(bytes), shown_name(&old), shown_name(path));
             let renames = &mut self.users.renames;
             // Over a name in between it was renamed all the same.
@@ -450,7 +453,7 @@ impl Hand<'_> {
         true
     }
 
-    fn remove(&mut self, path: &RelPath) -> Option<Action> {
+    pub(super) fn remove(&mut self, path: &RelPath) -> Option<Action> {
         let path = &self.disk.spelled(path);
         let mut gone = self.disk.below(path);
         gone.push(path.clone());
@@ -490,7 +493,7 @@ impl Hand<'_> {
         true
     }
 
-    fn bytes(&self, path: &RelPath) -> Option<Vec<u8>> {
+    pub(super) fn bytes(&self, path: &RelPath) -> Option<Vec<u8>> {
         match self.disk.lstat(path)?.kind {
             Kind::File(bytes) => Some(bytes),
             Kind::Dir | Kind::Link(_) => None,
@@ -507,7 +510,7 @@ impl Hand<'_> {
     }
 
     /// Returns the paths that users touch; the daemon's own directory is not theirs, but for conflict copies in it.
-    fn paths(&self, wanted: impl Fn(&Kind) -> bool) -> Vec<RelPath> {
+    pub(super) fn paths(&self, wanted: impl Fn(&Kind) -> bool) -> Vec<RelPath> {
         let ours = |path: &RelPath| !path.is_own() || is_copy(path);
         let tree = self.disk.tree();
         let all = tree
@@ -516,7 +519,7 @@ impl Hand<'_> {
         all.map(|(path, _)| path.clone()).collect()
     }
 
-    fn fresh(&self, rng: &mut Rng) -> Vec<u8> {
+    pub(super) fn fresh(&self, rng: &mut Rng) -> Vec<u8> {
         format!("{}.{:06x}", self.device, rng.below(1 << 24)).into_bytes()
     }
 }

@@ -6,6 +6,7 @@
 //! take, which are lost) comes from the plan's seed, by a stream of its own for each device and each pair of devices.
 
 mod draw;
+mod intent;
 mod shrink;
 mod text;
 
@@ -88,6 +89,17 @@ pub enum Happening {
         /// The device whose user acts.
         device: usize,
         /// The seed of what he does.
+        seed: u64,
+    },
+    /// A user performs a named action (`world/intent.rs`).
+    Do {
+        /// Milliseconds after the start.
+        at: u64,
+        /// The device whose user acts.
+        device: usize,
+        /// The action's name.
+        action: &'static str,
+        /// The seed of its details.
         seed: u64,
     },
     /// A user does something at the path of an install, between two of its steps.
@@ -230,6 +242,7 @@ impl Happening {
     pub const fn at(&self) -> u64 {
         match self {
             Self::User { at, .. }
+            | Self::Do { at, .. }
             | Self::Admin { at, .. }
             | Self::Lock { at, .. }
             | Self::Rule { at, .. }
@@ -252,6 +265,7 @@ impl Happening {
     pub fn devices(&self) -> BTreeSet<usize> {
         match *self {
             Self::User { device, .. }
+            | Self::Do { device, .. }
             | Self::Admin { device, .. }
             | Self::Lock { device, .. }
             | Self::Rule { device, .. }
@@ -296,7 +310,9 @@ impl Plan {
     #[must_use]
     pub fn locks(&self) -> bool {
         let mut all = self.happenings.iter();
-        self.automatic_locks || all.any(|one| matches!(one, Happening::Lock { .. } | Happening::Rule { .. }))
+        self.automatic_locks
+            || self.has_action("lock")
+            || all.any(|one| matches!(one, Happening::Lock { .. } | Happening::Rule { .. }))
     }
 
     /// Says whether a device loses its state in it.

@@ -5,9 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 
+use super::saves::Saves;
+
 /// All users' memory: what was written, and what somebody replaced or deleted having it before his eyes.
 #[derive(Debug, Default)]
 pub struct Users {
+    /// Each user's last saves.
+    pub last_saves: Saves,
     pub(super) written: Vec<Vec<u8>>,
     /// Contents, with the device on which each was written first.
     pub authors: BTreeMap<ContentHash, usize>,
@@ -28,12 +32,14 @@ pub struct Users {
 }
 
 impl Users {
-    pub(super) fn remember(&mut self, bytes: &[u8], device: usize) {
+    pub(super) fn remember(&mut self, bytes: &[u8], device: usize, path: RelPath) {
+        self.last_saves.saved(device, path, bytes);
         self.authors.entry(ContentHash::of(bytes)).or_insert(device);
         self.written.push(bytes.to_vec());
     }
 
     pub(super) fn give_up(&mut self, bytes: &[u8]) {
+        self.last_saves.replaced(bytes);
         self.given_up.insert(ContentHash::of(bytes));
     }
 

@@ -4,6 +4,7 @@ mod daemon;
 mod disks;
 mod faults;
 mod guarding;
+pub(super) mod intent;
 mod links;
 mod locks;
 mod pairing;
@@ -75,6 +76,7 @@ enum Event {
     Start(usize),
     Fault(Fault),
     User(usize, u64),
+    Do(usize, &'static str, u64),
     EndCopy(usize, Copying),
     Decide(usize, u64),
     Lock(usize, u64),
@@ -395,6 +397,7 @@ impl World {
                 self.end_copy(device, copying);
                 Ok(())
             }
+            Event::Do(device, action, seed) => self.perform_action(device, action, seed),
             Event::Decide(device, seed) => self.decide(device, seed),
             Event::Lock(device, seed) => self.lock(device, seed),
             Event::Rule(device, seed) => self.rule(device, seed),

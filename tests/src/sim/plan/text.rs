@@ -9,6 +9,7 @@ use p2p_sync_core::access::Role;
 
 use super::{DevicePlan, Happening, Plan};
 use crate::sim::disk::Habits;
+use crate::sim::world::intent::ACTIONS;
 
 const ROLES: [(Role, &str); 3] = [
     (Role::Editor, "editor"),
@@ -90,6 +91,12 @@ impl fmt::Display for Happening {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::User { at, device, seed } => write!(f, "user {at} {device} {seed}"),
+            Self::Do {
+                at,
+                device,
+                action,
+                seed,
+            } => write!(f, "do {at} {device} {action} {seed}"),
             Self::Admin { at, device, seed } => write!(f, "admin {at} {device} {seed}"),
             Self::Lock { at, device, seed } => write!(f, "lock {at} {device} {seed}"),
             Self::Rule { at, device, seed } => write!(f, "rule {at} {device} {seed}"),
@@ -156,6 +163,7 @@ fn read_line(plan: &mut Plan, line: &str) -> Result<(), String> {
     match words.word()? {
         "set" => set(plan, words.word()?, words.next()?)?,
         "device" => plan.devices.push(read_device(&mut words)?),
+        "do" => plan.happenings.push(read_action(&mut words)?),
         kind => plan.happenings.push(read_happening(kind, &mut words)?),
     }
     match words.0.next() {
@@ -266,6 +274,20 @@ fn read_happening(kind: &str, words: &mut Words<'_, '_>) -> Result<Happening, St
             by: words.next()?,
         },
         _ => return read_simple(kind, at, words.next()?),
+    })
+}
+
+fn read_action(words: &mut Words<'_, '_>) -> Result<Happening, String> {
+    let (at, device, name, seed) = (words.next()?, words.next()?, words.word()?, words.next()?);
+    let (action, ..) = ACTIONS
+        .iter()
+        .find(|(known, ..)| *known == name)
+        .ok_or("no such action")?;
+    Ok(Happening::Do {
+        at,
+        device,
+        action,
+        seed,
     })
 }
 

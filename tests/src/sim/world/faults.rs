@@ -15,10 +15,15 @@ const STOP_MS: u64 = 500;
 impl World {
     /// Takes into the queue what the plan names.
     pub(super) fn expect(&mut self, happening: Happening) {
-        let span_ms = self.plan.span_ms;
         let mut fault = |at, fault| self.at(at, Event::Fault(fault));
         match happening {
             Happening::User { at, device, seed } => self.at(at, Event::User(device, seed)),
+            Happening::Do {
+                at,
+                device,
+                action,
+                seed,
+            } => self.at(at, Event::Do(device, action, seed)),
             Happening::Admin { at, device, seed } => self.at(at, Event::Decide(device, seed)),
             Happening::Lock { at, device, seed } => self.at(at, Event::Lock(device, seed)),
             Happening::Rule { at, device, seed } => self.at(at, Event::Rule(device, seed)),
@@ -56,16 +61,7 @@ impl World {
                 device,
                 steps: 0,
                 power,
-            } => {
-                // Of daemons that end alone some were told to, and had a moment.
-                let ends_at = until.min(at + STOP_MS);
-                let is_told = !power && at % 4 == 0 && ends_at < span_ms;
-                if is_told {
-                    fault(at, Fault::Stop(device));
-                }
-                fault(if is_told { ends_at } else { at }, Fault::Crash { device, power });
-                self.at(until, Event::Start(device));
-            }
+            } => self.expect_crash(device, at, until, power),
             Happening::Crash {
                 at,
                 until,
@@ -84,6 +80,20 @@ impl World {
             Happening::Backup { at, device } => fault(at, Fault::Backup(device)),
             Happening::Restore { at, device } => fault(at, Fault::Restore(device)),
         }
+    }
+
+    fn expect_crash(&mut self, device: usize, at: u64, until: u64, power: bool) {
+        // Of daemons that end alone some were told to, and had a moment.
+        let ends_at = until.min(at + STOP_MS);
+        let is_told = !power && at % 4 == 0 && ends_at < self.plan.span_ms;
+        if is_told {
+            self.at(at, Event::Fault(Fault::Stop(device)));
+        }
+        self.at(
+            if is_told { ends_at } else { at },
+            Event::Fault(Fault::Crash { device, power }),
+        );
+        self.at(until, Event::Start(device));
     }
 
     pub(super) fn fault(&mut self, fault: Fault) -> Result<(), String> {

@@ -1,0 +1,70 @@
+//! Random intent schedules, and seeded faults that the intent check must catch.
+
+use p2p_sync_core::access::Role;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_tests::sim::disk::Kind;
+use p2p_sync_tests::sim::oracle::Oracle;
+use p2p_sync_tests::sim::plan::Plan;
+use p2p_sync_tests::sim::trace::Sink;
+use p2p_sync_tests::sim::world::World;
+
+use crate::{SEEDS, invariants};
+
+#[test]
+fn intent_schedules_hold_all_invariants() {
+    for seed in 0..SEEDS {
+        let plan = Plan::intent(seed);
+        assert_eq!(plan.to_string().parse().as_ref(), Ok(&plan));
+        if let Err(reason) = invariants::run(plan, Sink::Drop) {
+            panic!("seed {seed}: {reason}\nshrink it with: simulate --intent --shrink {seed}");
+        }
+    }
+}
+
+/// Runs a group in which device 1 edits a file; returns it with the file's path.
+fn after_an_edit(role: Role) -> (World, RelPath) {
+    let text = format!("{}do 0 0 populate 1\ndo 30000 1 edit 2", Plan::quiet(3));
+    let mut plan: Plan = text.parse().expect("a valid plan");
+    plan.devices[1].role = role;
+    // Neither a viewer in the group nor locks may excuse the loss of an editor's save.
+    plan.devices[2].role = Role::Viewer;
+    plan.automatic_locks = true;
+    let world = invariants::run(plan, Sink::Drop).expect("a correct run");
+    let save = world.users.last_saves.outstanding().find(|save| save.device == 1);
+    let path = save.expect("the edit").paths[0].clone();
+    (world, path)
+}
+
+fn check(world: &World) -> Result<(), String> {
+    invariants::intent::check(world, &Oracle::read(world.devices[0].store.durable())?)
+}
+
+#[test]
+fn a_deletion_that_no_user_made_is_caught_although_all_devices_agree() {
+    let (mut world, path) = after_an_edit(Role::Editor);
+    world.devices[0].disk.remove_all(&path);
+    world.devices[0].note_user(std::slice::from_ref(&path));
+    world.restart_with(0, world.devices[0].rules.clone()).unwrap();
+    world.run().unwrap();
+    assert!(
+        world
+            .devices
+            .iter()
+            .all(|device| device.disk.lstat(&path).is_none())
+    );
+    let reason = check(&world).unwrap_err();
+    assert!(reason.contains("only as an old version"), "{reason}");
+}
+
+#[test]
+fn a_refused_save_must_be_kept_as_an_old_version() {
+    let (world, _) = after_an_edit(Role::Viewer);
+    let disk = &world.devices[1].disk;
+    for (path, inode) in disk.aside() {
+        if matches!(inode.kind, Kind::File(_)) {
+            disk.remove_all(&path);
+        }
+    }
+    let reason = check(&world).unwrap_err();
+    assert!(reason.contains("is lost"), "{reason}");
+}

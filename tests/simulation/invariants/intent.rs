@@ -1,0 +1,78 @@
+//! A user's last save is the current file, a named conflict, or was replaced by someone who had seen it. Surviving only as
+//! an old version is a failure. docs/internals/testing.md lists the exceptions and their reasons.
+//!
+//! One member's folder is enough here: `equal_trees` checks that the others have the same.
+
+use p2p_sync_core::ids::ContentHash;
+use p2p_sync_core::tree::Node;
+use p2p_sync_tests::sim::device::Device;
+use p2p_sync_tests::sim::disk::Kind;
+use p2p_sync_tests::sim::oracle::Oracle;
+use p2p_sync_tests::sim::saves::Save;
+use p2p_sync_tests::sim::world::World;
+
+pub(crate) fn check(world: &World, oracle: &Oracle) -> Result<(), String> {
+    let (users, members) = (&world.users, world.insiders());
+    for save in users.last_saves.outstanding() {
+        let content = ContentHash::of(&save.bytes);
+        // `given_up` also has the writes that a power cut lost before they were durable.
+        if users.given_up.contains(&content)
+            || members.iter().any(|device| shows(device, save))
+            || world.devices.iter().any(|device| device.twin_keeps(&content))
+        {
+            continue;
+        }
+        let is_kept = world
+            .devices
+            .iter()
+            .any(|device| shows(device, save) || device.disk.put_aside(&content));
+        let is_exempt = users.undone.contains(&content)
+            || users.unsynced.contains(&content)
+            || is_refused(save, world, oracle)
+            || is_stranded(&content, world, oracle);
+        if !(is_kept && is_exempt) {
+            return Err(format!(
+                "the save {} [{:?} at {:?} on device {}]",
+                if is_kept {
+                    "survives only as an old version"
+                } else {
+                    "is lost"
+                },
+                String::from_utf8_lossy(&save.bytes),
+                save.paths,
+                save.device,
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn shows(device: &Device, save: &Save) -> bool {
+    let tree = device.disk.tree();
+    tree.values()
+        .any(|inode| matches!(&inode.kind, Kind::File(bytes) if save.is_contained_in(bytes)))
+}
+
+/// Returns whether the group never accepted a save because its author's role did not cover the path at some time.
+fn is_refused(save: &Save, world: &World, oracle: &Oracle) -> bool {
+    let content = Some(ContentHash::of(&save.bytes));
+    let mut versions = oracle.paths.values().flat_map(|history| &history.versions);
+    if versions.any(|version| version.node().and_then(Node::content) == content) {
+        return false;
+    }
+    let grants = oracle.rights.grants(&world.devices[save.device].id);
+    grants.is_empty()
+        || grants.iter().any(|grant| {
+            let covers = save.paths.iter().all(|path| grant.scopes.covers(path));
+            !grant.is_current() || !grant.role.may_write() || !covers
+        })
+}
+
+/// Returns whether the members want a content and report it as missing, because only a removed device has it.
+fn is_stranded(content: &ContentHash, world: &World, oracle: &Oracle) -> bool {
+    let mut heads = oracle
+        .states
+        .values()
+        .flat_map(|state| state.heads.iter().chain(&state.fenced));
+    world.is_out_of_reach(content) && heads.any(|head| head.node().and_then(Node::content) == Some(*content))
+}

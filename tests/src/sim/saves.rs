@@ -1,0 +1,79 @@
+//! The saves that the intent check accounts for, recorded from what users do and not from what daemons report.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use p2p_sync_core::rel_path::RelPath;
+
+/// A user's last save of a file.
+#[derive(Debug, Clone)]
+pub struct Save {
+    /// The user's device.
+    pub device: usize,
+    /// Where the file was saved, then each path to which the same user renamed it.
+    pub paths: Vec<RelPath>,
+    /// The saved bytes.
+    pub bytes: Vec<u8>,
+    /// The complete lines that no earlier save had.
+    new_lines: Vec<Vec<u8>>,
+}
+
+impl Save {
+    /// Returns whether a file has these bytes, or is a merge that has all lines which this save introduced.
+    #[must_use]
+    pub fn is_contained_in(&self, file: &[u8]) -> bool {
+        let has = |new: &Vec<u8>| lines(file).any(|line| line == new);
+        file == self.bytes || (!self.new_lines.is_empty() && self.new_lines.iter().all(has))
+    }
+}
+
+/// The last save of each file by each user.
+#[derive(Debug, Default)]
+pub struct Saves {
+    last: BTreeMap<(usize, RelPath), Save>,
+    known_lines: BTreeSet<Vec<u8>>,
+    /// Files that a user overwrote or deleted while having them in the folder.
+    replaced: BTreeSet<Vec<u8>>,
+}
+
+impl Saves {
+    /// Returns the last saves that no user has knowingly replaced.
+    pub fn outstanding(&self) -> impl Iterator<Item = &Save> {
+        let is_replaced = |save: &Save| self.replaced.iter().any(|file| save.is_contained_in(file));
+        self.last.values().filter(move |save| !is_replaced(save))
+    }
+
+    pub(super) fn saved(&mut self, device: usize, path: RelPath, bytes: &[u8]) {
+        let all = lines(bytes).map(<[u8]>::to_vec);
+        let save = Save {
+            device,
+            paths: vec![path.clone()],
+            bytes: bytes.to_vec(),
+            new_lines: all.filter(|line| self.known_lines.insert(line.clone())).collect(),
+        };
+        self.last.insert((device, path), save);
+    }
+
+    /// Moves a user's save along with the file, unless the file has other bytes by now.
+    pub(super) fn renamed(&mut self, device: usize, from: RelPath, to: &RelPath, bytes: &[u8]) {
+        let key = (device, from);
+        if self
+            .last
+            .get(&key)
+            .is_some_and(|save| save.is_contained_in(bytes))
+            && let Some(mut save) = self.last.remove(&key)
+        {
+            save.paths.push(to.clone());
+            self.last.insert((device, to.clone()), save);
+        }
+    }
+
+    pub(super) fn replaced(&mut self, bytes: &[u8]) {
+        self.replaced.insert(bytes.to_vec());
+    }
+}
+
+fn lines(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
+    bytes
+        .split_inclusive(|byte| *byte == b'\n')
+        .filter(|line| line.ends_with(b"\n"))
+}
