@@ -1,19 +1,18 @@
 //! What an earlier release stored is opened whole by the present programs.
 //!
-//! `released/COMMIT.tar.gz` holds three devices as the programs of that commit left them when they were stopped, each with
-//! its `folder` and its `state`, times to the nanosecond: four versions of docs/plan.txt and a lock on it, a conflict copy, a
-//! policy, a person, a removed member, a link, an empty directory, a name that is not UTF-8. `released/COMMIT.json` holds
-//! what they said then, without what differs between the devices or changes by itself. A state that was made once is never
-//! made anew: a release that stores something new adds one.
+//! `released/COMMIT.tar.gz` holds the folders and state directories of three stopped devices, with times to the nanosecond:
+//! versions of docs/plan.txt and a lock on it, a conflict copy, a policy, a removed member, a link, an empty directory and a
+//! name that is not UTF-8. f20f8cf adds a person; a19c34f adds three voters, ignore rules, an excluded directory and a
+//! bandwidth limit. `released/COMMIT.json` holds what the devices reported, without values that change by themselves.
+//! Archives are never regenerated: a release that stores something new adds one.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::io::Cursor;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use flate2::read::GzDecoder;
-use p2p_sync_tests::harness::{Device, Group, Tree};
+use p2p_sync_tests::harness::{Device, PATIENCE, Tree, wait_until};
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps};
 use serde_json::Value;
 
@@ -22,8 +21,41 @@ const NAMES: [&str; 3] = ["atlas", "laptop", "nas"];
 
 #[test]
 fn what_f20f8cf_stored_opens_whole() -> Result<()> {
-    let archive = include_bytes!("released/f20f8cf.tar.gz");
     let said: Value = serde_json::from_str(include_str!("released/f20f8cf.json"))?;
+    let devices = open(include_bytes!("released/f20f8cf.tar.gz"), [&said; 3])?;
+    old_versions_come_back(&devices, &said["history"]["versions"])
+}
+
+#[test]
+fn what_a19c34f_stored_opens_whole() -> Result<()> {
+    const STORED_EVENTS: u64 = 30;
+    let said: Value = serde_json::from_str(include_str!("released/a19c34f.json"))?;
+    let devices = open(
+        include_bytes!("released/a19c34f.tar.gz"),
+        NAMES.map(|name| &said[name]),
+    )?;
+    let events = devices[0]
+        .status()?
+        .events()
+        .context("The status counts events")?;
+    ensure!(
+        events == STORED_EVENTS + 3,
+        "Each device adds only its capabilities: {events} events"
+    );
+    devices[0].write("video/new", "excluded on laptop")?;
+    devices[0].write("ignored.o", "ignored by the group")?;
+    wait_for_content(
+        &devices[2],
+        "video/new",
+        &blake3::hash(b"excluded on laptop").to_hex(),
+    )?;
+    old_versions_come_back(&devices, &said["atlas"]["history"]["versions"])?;
+    ensure!(!devices[1].path("video").exists() && !devices[2].path("ignored.o").exists());
+    Ok(())
+}
+
+/// Starts the devices of an archive, and checks that each keeps its files and reports what it did before.
+fn open(archive: &[u8], said: [&Value; 3]) -> Result<Vec<Device>> {
     let mut devices = Vec::new();
     for name in NAMES {
         let device = Device::new(name)?;
@@ -34,12 +66,16 @@ fn what_f20f8cf_stored_opens_whole() -> Result<()> {
     for device in &mut devices {
         device.start()?;
     }
-    for device in &devices[1..] {
-        device.connect(&devices[0])?;
+    for (one, other) in [(1, 0), (2, 0), (2, 1)] {
+        devices[one].connect(&devices[other])?;
     }
-    let group = Group { devices };
-    group.settle()?;
-    for (device, stored) in group.devices.iter().zip(&stored) {
+    for ((device, stored), said) in devices.iter_mut().zip(&stored).zip(said) {
+        device.wait("all members to advertise the new release", PATIENCE, |device| {
+            let status = device.status()?;
+            let text = status.0.to_string();
+            let is_done = status.in_sync() && status.connected() == 2 && !text.contains("MEMBER_OUTDATED");
+            Ok(is_done.then_some(()).ok_or(text))
+        })?;
         let differences = stored.differences(&device.tree()?);
         ensure!(differences.is_empty(), "{}: {differences:?}", device.name);
         for (what, args) in [
@@ -56,22 +92,33 @@ fn what_f20f8cf_stored_opens_whole() -> Result<()> {
         let journal = device.ctl_json(["journal", "--json"])?;
         ensure!(journal["last_stop_clean"] == true, "{}: {journal}", device.name);
     }
-    old_versions_come_back(&group, &said["history"]["versions"])
+    Ok(devices)
 }
 
-/// Restores each old version on the device that has the lock, which has none of them itself.
-fn old_versions_come_back(group: &Group, versions: &Value) -> Result<()> {
+/// Restores each old version on the device that has the lock.
+fn old_versions_come_back(devices: &[Device], versions: &Value) -> Result<()> {
     let versions = versions.as_array().context("The history has versions")?;
     for version in versions.iter().rev() {
         let id = version["id"].as_str().context("A version has an id")?;
-        group[1].ctl_ok(["restore", "docs/plan.txt", "--version", id])?;
-        group.settle()?;
-        for device in &group.devices {
-            let hash = blake3::hash(&fs::read(device.path("docs/plan.txt"))?).to_hex();
-            ensure!(version["content"] == hash.as_str(), "{}: {version}", device.name);
+        let content = version["content"].as_str().context("A version has a content")?;
+        devices[1].ctl_ok(["restore", "docs/plan.txt", "--version", id])?;
+        for device in devices {
+            wait_for_content(device, "docs/plan.txt", content)?;
+            device.wait_in_sync()?;
         }
     }
     Ok(())
+}
+
+fn wait_for_content(device: &Device, path: &str, content: &str) -> Result<()> {
+    wait_until(
+        &format!("{content} at {path} on {}", device.name),
+        PATIENCE,
+        || {
+            let found = blake3::hash(&fs::read(device.path(path)).unwrap_or_default()).to_hex();
+            Ok((found.as_str() == content).then_some(()).ok_or(found.to_string()))
+        },
+    )
 }
 
 /// Returns what was said once and is not now; what is said besides is no matter.
@@ -100,29 +147,48 @@ fn missing(then: &Value, now: &Value, place: &str) -> Vec<String> {
 /// Puts what the archive has of a device into its directories.
 fn unpack(archive: &[u8], device: &Device) -> Result<()> {
     let mut archive = tar::Archive::new(GzDecoder::new(Cursor::new(archive)));
-    let places = BTreeMap::from([("folder", device.folder()), ("state", device.state())]);
+    let mut times = Vec::new();
     for entry in archive.entries()? {
         let mut entry = entry?;
         let path = entry.path()?.into_owned();
         let Ok(below) = path.strip_prefix(&device.name) else {
             continue;
         };
-        let place = places.iter().find_map(|(name, place)| {
-            let below = below.strip_prefix(name).ok()?;
-            (!below.as_os_str().is_empty()).then(|| place.join(below))
-        });
-        let Some(place) = place else { continue };
+        let Some(place) = destination(below, device) else {
+            continue;
+        };
         entry.set_preserve_permissions(true);
         entry
             .unpack(&place)
             .with_context(|| format!("Unpacking {}", path.display()))?;
-        set_time(&mut entry, &place)?;
+        times.extend(exact_time(&mut entry)?.map(|time| (place, time)));
+    }
+    // Last, because unpacking into a directory changes its time.
+    for (place, time) in times {
+        let times = Timestamps {
+            last_access: time,
+            last_modification: time,
+        };
+        rustix::fs::utimensat(CWD, &place, &times, AtFlags::SYMLINK_NOFOLLOW)
+            .with_context(|| format!("Setting the time of {}", place.display()))?;
     }
     Ok(())
 }
 
-/// Sets the time to the nanosecond: a file with another one was edited.
-fn set_time(entry: &mut tar::Entry<'_, impl std::io::Read>, place: &Path) -> Result<()> {
+/// Returns where an entry belongs. The state is in `state` or `.local/state/p2p-sync/HASH`.
+fn destination(entry: &Path, device: &Device) -> Option<PathBuf> {
+    let (root, depth) = match entry.iter().next()?.to_str()? {
+        "folder" | "sync_folder" => (device.folder(), 1),
+        "state" => (device.state(), 1),
+        ".local" => (device.state(), 4),
+        _ => return None,
+    };
+    let below: PathBuf = entry.iter().skip(depth).collect();
+    (!below.as_os_str().is_empty()).then(|| root.join(below))
+}
+
+/// Returns the time to the nanosecond: a file with another one was edited.
+fn exact_time(entry: &mut tar::Entry<'_, impl std::io::Read>) -> Result<Option<Timespec>> {
     for extension in entry.pax_extensions()?.into_iter().flatten() {
         let extension = extension?;
         if extension.key()? != "mtime" {
@@ -136,12 +202,7 @@ fn set_time(entry: &mut tar::Entry<'_, impl std::io::Read>, place: &Path) -> Res
             tv_sec: seconds.parse()?,
             tv_nsec: format!("{fraction:0<9}").parse()?,
         };
-        let times = Timestamps {
-            last_access: time,
-            last_modification: time,
-        };
-        rustix::fs::utimensat(CWD, place, &times, AtFlags::SYMLINK_NOFOLLOW)
-            .with_context(|| format!("Setting the time of {}", place.display()))?;
+        return Ok(Some(time));
     }
-    Ok(())
+    Ok(None)
 }
