@@ -3,13 +3,15 @@
 //! tests.
 //!
 //! The modules, each of which uses only those before it: [`ids`], [`rel_path`], [`time`], [`encoding`], [`merkle`], [`content`],
-//! [`delta`], [`tree`], [`access`], [`signature`], [`lock`], [`ledger`], [`fold`], [`ticket`], [`ignore`], [`engine`].
+//! [`delta`], [`tree`], [`file_set`], [`access`], [`signature`], [`lock`], [`ledger`], [`fold`], [`ticket`], [`ignore`],
+//! [`engine`].
 
 pub mod access;
 pub mod content;
 pub mod delta;
 pub mod encoding;
 pub mod engine;
+pub mod file_set;
 pub mod fold;
 #[cfg(test)]
 mod golden;

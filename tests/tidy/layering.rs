@@ -87,7 +87,7 @@ const CORE_MUST_NOT_NAME: [&str; 19] = [
 ];
 
 /// Modules of the core, each using only those before it.
-const CORE_ORDER: [&str; 17] = [
+const CORE_ORDER: [&str; 18] = [
     "ids",
     "rel_path",
     "time",
@@ -96,6 +96,7 @@ const CORE_ORDER: [&str; 17] = [
     "content",
     "delta",
     "tree",
+    "file_set",
     "access",
     "signature",
     "lock",

@@ -4,6 +4,7 @@ mod words;
 
 pub use self::words::Words;
 use super::path::{PathState, Version};
+use crate::file_set::git;
 use crate::ids::Dot;
 use crate::rel_path::{OWN_DIR, RelPath};
 
@@ -68,19 +69,19 @@ fn copy_name(path: &RelPath, dot: Dot, suffix: Option<&str>) -> RelPath {
 
 /// Returns the path of a copy with this file name; `None` if it is too long.
 ///
-/// Copies of paths with a `.git` component are placed in the daemon's own directory, because git could take them for branches.
+/// Copies of git's files are placed in the daemon's own directory, because git could take them for branches.
 fn placed(path: &RelPath, name: &[u8]) -> Option<RelPath> {
     let named = path.with_file_name(name).ok()?;
-    if !hides_copies(path) {
+    if !git::misreads_copies(path) {
         return Some(named);
     }
     let hidden = [OWN_DIR, b"/conflicts/", named.as_bytes()].concat();
     Some(RelPath::parse(hidden).unwrap_or(named))
 }
 
-/// Returns whether copies of a path are placed in the daemon's own directory instead of beside it.
+/// Returns whether copies of a path are placed in the daemon's own directory by every release, and so keep no directory alive.
 pub(super) fn hides_copies(path: &RelPath) -> bool {
-    path.components().any(|component| component == b".git")
+    git::is_below_dot_git(path)
 }
 
 /// Returns the possible names of the conflict copy of `path` for version `dot`, in order of preference; the copy gets the first
