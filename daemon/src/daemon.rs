@@ -383,8 +383,16 @@ impl Running {
         let (scan_sender, scan_events) = mpsc::channel(CHANGE_BATCHES);
         let (source, first) = (options.ignore.clone(), activity.first());
         let every = options.scan_interval;
-        let scan = scan_task::spawn(scanner, source, rules.clone(), first, every, scan_sender)
-            .map_err(DaemonError::Thread)?;
+        let scan = scan_task::spawn(
+            scanner,
+            watcher.clone(),
+            source,
+            rules.clone(),
+            first,
+            every,
+            scan_sender,
+        )
+        .map_err(DaemonError::Thread)?;
         let (disk_sender, disk_events) = mpsc::unbounded_channel();
         let (disk, install_thread) = install_task::spawn(
             opened.installer.clone(),

@@ -12,6 +12,7 @@
 
 mod first;
 mod full;
+mod outlet;
 mod problems;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,12 +28,13 @@ use tokio::sync::mpsc;
 use tracing::{debug, error, trace};
 
 use self::full::BETWEEN;
+use self::outlet::Outlet;
 use self::problems::Problems;
 use crate::backoff::next_wait;
 use crate::ignore_rules::{GROUP_FILE, RuleSource, Rules};
 use crate::memory::{REST_AFTER, give_back};
 use crate::scanner::{Below, ScanError, ScanReport, Scanner};
-use crate::watcher::GONE_DELAY;
+use crate::watcher::{FileWatcher, GONE_DELAY};
 
 /// Batches of changes under way to the engine.
 pub(crate) const CHANGE_BATCHES: usize = 4;
@@ -114,6 +116,7 @@ pub(crate) struct ScanTask {
 /// begins with the paths `first`. Where changes may go unheard there is one every `unwatched`, or as often as is cheap.
 pub(crate) fn spawn(
     scanner: Scanner,
+    watcher: Arc<FileWatcher>,
     source: RuleSource,
     rules: Arc<Rules>,
     first: Vec<RelPath>,
@@ -124,6 +127,7 @@ pub(crate) fn spawn(
     let stop = Arc::new(AtomicBool::new(false));
     let mut worker = ScanWorker::new(source, rules, events, stop.clone());
     worker.first = first;
+    worker.watcher = Some(watcher);
     worker.unwatched = unwatched;
     let thread = std::thread::Builder::new()
         .name("scan".to_owned())
@@ -141,6 +145,7 @@ struct ScanWorker {
     rules_failed: Option<String>,
     events: mpsc::Sender<ScanEvent>,
     stop: Arc<AtomicBool>,
+    watcher: Option<Arc<FileWatcher>>,
     again: Again,
     /// Paths that a crash may have left incomplete, until they are scanned.
     first: Vec<RelPath>,
@@ -248,6 +253,7 @@ impl ScanWorker {
             rules_failed: None,
             events,
             stop,
+            watcher: None,
             again: Again::default(),
             first: Vec::new(),
             looks: Vec::new(),
@@ -400,9 +406,9 @@ impl ScanWorker {
             return;
         }
         let paths: Vec<RelPath> = paths.into_iter().collect();
-        let events = self.events.clone();
-        let result = scanner.read_again(&paths, &self.stop, &mut |changes| send(&events, changes));
-        if let Some(report) = self.report(result) {
+        let mut outlet = Outlet::of(self);
+        let result = scanner.read_again(&paths, &self.stop, &mut |changes| outlet.send(changes));
+        if let Some(report) = self.report(result.map(|report| outlet.finish(report))) {
             self.problems.replace(&paths, report.problems);
             self.report_problems();
         }
@@ -447,11 +453,11 @@ impl ScanWorker {
         below: Below,
         hints: &BTreeSet<RelPath>,
     ) -> Option<Vec<(RelPath, String)>> {
-        let events = self.events.clone();
+        let mut outlet = Outlet::of(self);
         let result = scanner.scan_paths(paths, below, &self.stop, &mut |changes| {
-            send(&events, witnessed(changes, hints));
+            outlet.send(witnessed(changes, hints));
         });
-        let report = self.report(result)?;
+        let report = self.report(result.map(|report| outlet.finish(report)))?;
         (!report.stopped).then_some(report.problems)
     }
 

@@ -12,24 +12,29 @@
 mod catching_up;
 mod coalesce;
 mod open_files;
+mod polling;
+mod recent;
+mod replacing;
 
 use std::collections::HashMap;
 use std::ffi::OsStr;
 use std::fs::File;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant, SystemTime};
 
-use notify::event::{AccessKind, AccessMode, CreateKind, ModifyKind, RenameMode};
+use notify::event::{AccessKind, AccessMode, CreateKind, ModifyKind, RemoveKind, RenameMode};
 use notify::{Config, ErrorKind, Event, EventKind, EventKindMask, INotifyWatcher, RecursiveMode, Watcher};
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::time::BootInstant;
 use tokio::sync::Notify;
 
 use self::catching_up::{CatchingUp, Mark};
 pub(crate) use self::coalesce::GONE_DELAY;
-use self::coalesce::{Coalescer, Due, Kind};
+use self::coalesce::{Coalescer, Due, Kind, RENAME_DELAY};
 use self::open_files::Filled;
+use self::recent::Recent;
 
 /// What the kernel is to report. Without opens: each would wake a thread, and a backup or a search would overflow its queue.
 const REPORTED: EventKindMask = EventKindMask::CORE.union(EventKindMask::ACCESS_CLOSE);
@@ -70,6 +75,8 @@ pub struct Hints {
 struct Shared {
     state: Mutex<State>,
     changed: Notify,
+    /// Signals a change of `State::drains`.
+    drained: Condvar,
 }
 
 #[derive(Debug, Default)]
@@ -78,8 +85,14 @@ struct State {
     catching_up: CatchingUp,
     /// The path of the watcher's own mark.
     mark: Option<PathBuf>,
-    /// Watched directories, relative to the folder, with their inodes.
-    watched: HashMap<PathBuf, u64>,
+    /// How often a mode change of the mark was reported.
+    drains: u64,
+    /// Files that vanished, with the time until which they may be in the middle of a save.
+    gaps: Recent<BootInstant>,
+    /// The time of each path's last hint.
+    hinted: Recent<SystemTime>,
+    /// Watched directories, relative to the folder.
+    watched: HashMap<PathBuf, Watch>,
     /// Directories, by inode, that the kernel gave no watch for, with the number of the full scan that found so.
     refused: HashMap<u64, u64>,
     /// Full scans begun.
@@ -90,6 +103,13 @@ struct State {
     missing: Option<String>,
     /// Directories whose parent went elsewhere: the kernel still watches them under their old name.
     stale: Vec<PathBuf>,
+}
+
+#[derive(Debug)]
+struct Watch {
+    ino: u64,
+    /// The last full scan during or after which the directory was found.
+    scan: u64,
 }
 
 impl FileWatcher {
@@ -105,6 +125,7 @@ impl FileWatcher {
             mark: Arc::new(Mark::new()),
         };
         watcher.connect();
+        polling::start(&shared, root);
         let hints = Hints {
             shared,
             root: root.to_owned(),
@@ -162,11 +183,31 @@ impl FileWatcher {
         state.exhausted = false;
     }
 
-    /// Notes that a full scan has named every directory there is.
+    /// Notes that a full scan has named every directory there is, and ends the watches of all others, such as
+    /// newly ignored ones.
     pub fn scan_ended(&self) {
         let mut state = self.shared.lock();
         let now = state.scans;
         state.refused.retain(|_, scan| *scan == now);
+        let mut unused = std::mem::take(&mut state.stale);
+        unused.extend(
+            state
+                .watched
+                .extract_if(|_, watch| watch.scan != now)
+                .map(|(dir, _)| dir),
+        );
+        // `unwatch` waits for notify's thread, which takes this lock for each event.
+        drop(state);
+        if let Some(inotify) = self
+            .inotify
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .as_mut()
+        {
+            for dir in unused {
+                let _already_gone = inotify.unwatch(&self.root.join(dir));
+            }
+        }
     }
 
     /// Watches a directory, relative to the folder, and returns whether it was not watched before. Known ones cost
@@ -275,6 +316,12 @@ impl Hints {
                     return Hint::CaughtUp;
                 }
                 let due = state.coalescer.poll(Instant::now());
+                if let Some(Due::Paths(paths)) = &due {
+                    let now = SystemTime::now();
+                    paths
+                        .iter()
+                        .for_each(|path| state.hinted.insert(path.clone(), now));
+                }
                 due.ok_or_else(|| {
                     let deadlines = [state.coalescer.deadline(), state.catching_up.until];
                     deadlines.into_iter().flatten().min()
@@ -322,6 +369,7 @@ impl Shared {
     fn take(&self, event: notify::Result<Event>, root: &Path) {
         let now = Instant::now();
         let mut state = self.lock();
+        let drains = state.drains;
         let news = match event {
             Ok(event) => state.take_event(&event, root, now),
             Err(error) => {
@@ -330,6 +378,9 @@ impl Shared {
                 true
             }
         };
+        if state.drains != drains {
+            self.drained.notify_all();
+        }
         drop(state);
         if news {
             self.changed.notify_one();
@@ -341,14 +392,16 @@ impl State {
     /// Counts a directory as watched, before the kernel is asked: an event about its removal in between, which ends the
     /// new watch as well, then uncounts it. Returns the names to be forgotten first, `None` if there is nothing to ask.
     fn claim(&mut self, dir: &Path, ino: u64) -> Option<Vec<PathBuf>> {
-        if self.watched.get(dir) == Some(&ino) {
+        let scan = self.scans;
+        if let Some(watch) = self.watched.get_mut(dir).filter(|watch| watch.ino == ino) {
+            watch.scan = scan;
             return None;
         }
         if self.exhausted {
             self.refuse(ino);
             return None;
         }
-        self.watched.insert(dir.to_owned(), ino);
+        self.watched.insert(dir.to_owned(), Watch { ino, scan });
         Some(std::mem::take(&mut self.stale))
     }
 
@@ -363,6 +416,10 @@ impl State {
             return true;
         }
         if self.mark.as_ref().is_some_and(|mark| event.paths.contains(mark)) {
+            if matches!(event.kind, EventKind::Modify(ModifyKind::Metadata(_))) {
+                self.drains += 1;
+                return false;
+            }
             self.catching_up.end(now);
             return true;
         }
@@ -373,18 +430,27 @@ impl State {
             EventKind::Create(CreateKind::Folder) => Kind::NewDir,
             EventKind::Create(_) => Kind::NewFile,
             EventKind::Remove(_) | EventKind::Modify(ModifyKind::Name(RenameMode::From)) => {
-                paths.iter().for_each(|p| self.unwatch(p));
+                for path in &paths {
+                    if !self.unwatch(path) && event.kind != EventKind::Remove(RemoveKind::Folder) {
+                        self.begin_gap(path, GONE_DELAY);
+                    }
+                }
                 Kind::Gone
             }
             EventKind::Modify(ModifyKind::Name(RenameMode::Both)) => {
                 let [from, to] = &paths[..] else { return false };
+                if self.gaps.get(from).is_some() {
+                    self.begin_gap(from, RENAME_DELAY);
+                }
                 self.coalescer.renamed(from.clone(), to.clone(), now);
                 return true;
             }
             // What is moved here may be a directory, so it counts as one. A scan may have found it here already; that
             // watch is the old name's, and ended with it.
             EventKind::Modify(ModifyKind::Name(_)) => {
-                paths.iter().for_each(|p| self.unwatch(p));
+                for path in &paths {
+                    self.unwatch(path);
+                }
                 Kind::NewDir
             }
             EventKind::Modify(ModifyKind::Metadata(_)) => Kind::Touched,
@@ -398,13 +464,15 @@ impl State {
     }
 
     /// A directory that is gone is watched no more, nor is what lies below it; its name may come back with the same
-    /// inode.
-    fn unwatch(&mut self, path: &RelPath) {
+    /// inode. Returns whether the path was a watched directory.
+    fn unwatch(&mut self, path: &RelPath) -> bool {
         let dir = Path::new(OsStr::from_bytes(path.as_bytes()));
-        if self.watched.remove(dir).is_some() {
+        let was_watched = self.watched.remove(dir).is_some();
+        if was_watched {
             let stale = self.watched.extract_if(|watched, _| watched.starts_with(dir));
             self.stale.extend(stale.map(|(path, _)| path));
         }
+        was_watched
     }
 
     fn lost(&mut self, now: Instant) {
@@ -556,7 +624,7 @@ mod tests {
     fn a_removal_during_the_start_of_a_watch_ends_the_new_watch_too() {
         let mut state = State::default();
         let (root, now, dir) = (Path::new("/folder"), Instant::now(), Path::new("d"));
-        let removed = Event::new(EventKind::Remove(notify::event::RemoveKind::Folder));
+        let removed = Event::new(EventKind::Remove(RemoveKind::Folder));
         // Created again with another inode before the removal of the first one was reported.
         assert!(state.claim(dir, 1).is_some() && state.claim(dir, 2).is_some());
         assert!(state.claim(dir, 2).is_none());

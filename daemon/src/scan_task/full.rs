@@ -9,8 +9,8 @@ use p2p_sync_core::ignore::IgnoreRules as _;
 use tracing::{debug, info};
 
 use super::{
-    FULL_SCAN_INTERVAL, FoundBy, MAX_PATHS, RelPath, ScanCommand, ScanError, ScanEvent, ScanReport,
-    ScanWorker, Scanner, send, witnessed,
+    FULL_SCAN_INTERVAL, FoundBy, MAX_PATHS, Outlet, RelPath, ScanCommand, ScanError, ScanEvent, ScanReport,
+    ScanWorker, Scanner, witnessed,
 };
 
 /// The time between two checks for hints: each hands over the findings of the scan, and many small portions cost the
@@ -62,8 +62,8 @@ impl ScanWorker {
         hints: &BTreeSet<RelPath>,
         inbox: &Receiver<ScanCommand>,
     ) -> Result<ScanReport, ScanError> {
-        let (stop, events) = (Arc::clone(&self.stop), self.events.clone());
-        let mut emit = |changes| send(&events, witnessed(changes, hints));
+        let (stop, mut outlet) = (Arc::clone(&self.stop), Outlet::of(self));
+        let mut emit = |changes| outlet.send(witnessed(changes, hints));
         let mut scan = scanner.scan_all(&stop, &mut emit)?;
         let mut last = Instant::now();
         while scan.step()? {
@@ -80,7 +80,8 @@ impl ScanWorker {
             }
             last = Instant::now();
         }
-        scan.finish()
+        let report = scan.finish()?;
+        Ok(outlet.finish(report))
     }
 
     fn look_between(&mut self, scanner: &Scanner, commands: Vec<ScanCommand>) {

@@ -162,7 +162,6 @@ impl Coalescer {
         self.pending.len() + usize::from(self.overflow.is_some())
     }
 
-    #[cfg(test)]
     pub(super) fn is_pending(&self, path: &RelPath) -> bool {
         self.pending.contains_key(path)
     }

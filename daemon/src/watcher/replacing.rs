@@ -1,0 +1,111 @@
+//! Tells a deletion from the gap in a save that removes the old file before the new one is in place.
+//!
+//! The hint for a removal is delayed to skip that gap, but a scan that runs for another reason (a retry, an earlier hint, a full
+//! scan) can fall into it. So every deletion that a scan finds is checked against the time of the removal.
+
+use std::collections::BTreeSet;
+use std::ffi::OsStr;
+use std::fs::Permissions;
+use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+use std::sync::{MutexGuard, PoisonError};
+use std::time::Duration;
+
+use p2p_sync_core::engine::LocalChange;
+use p2p_sync_core::rel_path::RelPath;
+
+use super::catching_up::PATIENCE;
+use super::{FileWatcher, State};
+
+/// A gap ends this much before the hint is due, so that rounding never postpones the scan for that hint.
+const MARGIN: Duration = Duration::from_millis(2);
+
+impl FileWatcher {
+    /// Removes the deletions that were observed too soon after the file vanished, and returns their paths to be scanned again.
+    pub(crate) fn take_early_deletions(&self, changes: &mut Vec<LocalChange>) -> Vec<RelPath> {
+        if changes.iter().all(|change| change.after.is_some()) {
+            return Vec::new();
+        }
+        let state = self.drained();
+        let in_gap = changes.iter().filter(|change| state.is_in_gap(change));
+        let mut files: BTreeSet<RelPath> = in_gap.map(|change| change.path.clone()).collect();
+        drop(state);
+        // Events do not always say that the entry was a directory, which must stay with its contents.
+        files.retain(|path| !changes.iter().any(|change| change.path.is_below(path)));
+        let early = changes.extract_if(.., |change| files.contains(&change.path));
+        early.map(|change| change.path).collect()
+    }
+
+    /// Blocks until all events that the kernel has queued so far are processed.
+    fn drained(&self) -> MutexGuard<'_, State> {
+        let state = self.shared.lock();
+        let before = state.drains;
+        let touch = |mark: &Path| std::fs::set_permissions(mark, Permissions::from_mode(0o600)).is_ok();
+        if !state.mark.as_deref().is_some_and(touch) {
+            return state;
+        }
+        let waited = self
+            .shared
+            .drained
+            .wait_timeout_while(state, PATIENCE, |state| state.drains == before);
+        waited.unwrap_or_else(PoisonError::into_inner).0
+    }
+}
+
+impl State {
+    /// Records that a file vanished and that its hint is due after `delay`.
+    pub(super) fn begin_gap(&mut self, path: &RelPath, delay: Duration) {
+        let end = crate::clock::now().boot.after(delay.saturating_sub(MARGIN));
+        self.gaps.insert(path.clone(), end);
+    }
+
+    fn is_in_gap(&self, change: &LocalChange) -> bool {
+        let parent = Path::new(OsStr::from_bytes(change.path.as_bytes())).parent();
+        change.after.is_none()
+            && self.gaps.get(&change.path).is_some_and(|end| change.seen_at < *end)
+            // The files of a removed directory are reported with it.
+            && parent.is_some_and(|parent| self.watched.contains_key(parent))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use p2p_sync_core::engine::FoundBy;
+
+    use super::super::GONE_DELAY;
+    use super::*;
+
+    #[test]
+    fn a_file_that_vanished_a_moment_before_a_scan_is_not_deleted_yet() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = |name: &str| dir.path().join(name);
+        fs::create_dir(path("d")).unwrap();
+        for name in ["db", "renamed", "d/f"] {
+            fs::write(path(name), name).unwrap();
+        }
+        let (watcher, _hints) = FileWatcher::start(dir.path());
+        watcher.watch(Path::new(""), 1);
+        watcher.watch(Path::new("d"), 2);
+        let start = crate::clock::now().boot;
+        fs::remove_file(path("db")).unwrap();
+        fs::rename(path("renamed"), path("renamed~")).unwrap();
+        fs::remove_dir_all(path("d")).unwrap();
+        let early = |seen_at| {
+            let deletion = |name: &str| LocalChange {
+                path: RelPath::parse(name).unwrap(),
+                seen_at,
+                after: None,
+                found_by: FoundBy::Look,
+            };
+            let mut changes = ["db", "renamed", "d", "d/f", "long gone"].map(deletion).into();
+            let early = watcher.take_early_deletions(&mut changes);
+            early.iter().map(ToString::to_string).collect::<Vec<_>>()
+        };
+        assert_eq!(early(start), ["db", "renamed"]);
+        assert!(early(crate::clock::now().boot.after(GONE_DELAY)).is_empty());
+        assert!(watcher.shared.lock().drains > 0, "the kernel reports the mark");
+    }
+}
