@@ -1,5 +1,6 @@
 //! Serving: accepting connections, finding out who calls, health and reflection, and stopping.
 
+mod listener;
 mod refusing;
 
 use std::convert::Infallible;
@@ -26,7 +27,7 @@ use p2p_sync_proto::v1::progress_service_server::ProgressServiceServer;
 use p2p_sync_proto::v1::quarantine_service_server::QuarantineServiceServer;
 use p2p_sync_proto::v1::recovery_service_server::RecoveryServiceServer;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::{UnixListener, UnixStream};
+use tokio::net::UnixStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch as latest};
 use tokio_stream::Stream;
 use tonic::server::NamedService;
@@ -37,6 +38,7 @@ use tonic_health::server::HealthReporter;
 
 pub use refusing::refuse_waiting;
 
+use self::listener::Listener;
 use super::authority::FixAuthority;
 use super::caller::{Access, Caller, CheckLayer, Reach};
 use super::deadline::DeadlineLayer;
@@ -109,10 +111,7 @@ impl ControlService {
         reach: impl Fn(u32, u32) -> Reach + Send + Sync + 'static,
         shutdown: impl Future<Output = ()> + Send,
     ) -> Result<(), ServeError> {
-        let listener = socket
-            .listener()
-            .and_then(UnixListener::from_std)
-            .map_err(ServeError::Socket)?;
+        let listener = Listener::new(socket, self.access).map_err(ServeError::Socket)?;
         let (stop, stopping) = latest::channel(false);
         let health_of = self.backend.status.clone();
         let rpcs = Rpcs {
@@ -214,12 +213,12 @@ async fn stopped(mut stopping: latest::Receiver<bool>) {
 /// Returns the accepted connections, each with the rights of its caller. It never ends and never fails: a connection
 /// that cannot be accepted or identified is logged and dropped.
 fn incoming(
-    listener: UnixListener,
+    listener: Listener,
     reach: impl Fn(u32, u32) -> Reach + Send + Sync + 'static,
 ) -> impl Stream<Item = io::Result<Connection>> {
     let room = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     let reach = Arc::new(reach);
-    futures::stream::unfold((listener, room), |(listener, room)| async move {
+    futures::stream::unfold((listener, room), |(mut listener, room)| async move {
         // The semaphore is never closed.
         let permit = Arc::clone(&room).acquire_owned().await.ok()?;
         let accepted = listener.accept().await;
@@ -227,7 +226,7 @@ fn incoming(
             // Out of descriptors, as a rule; without a pause this would spin.
             tokio::time::sleep(ACCEPT_PAUSE).await;
         }
-        Some((accepted.map(|(stream, _)| (stream, permit)), (listener, room)))
+        Some((accepted.map(|stream| (stream, permit)), (listener, room)))
     })
     .map(move |accepted| {
         let reach = Arc::clone(&reach);

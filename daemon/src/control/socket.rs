@@ -84,6 +84,8 @@ pub struct ControlSocket {
     listener: UnixListener,
     path: PathBuf,
     files: Vec<(PathBuf, u64)>,
+    /// Where it was bound; `None` if systemd passed it.
+    place: Option<SocketPlace>,
 }
 
 impl ControlSocket {
@@ -114,6 +116,7 @@ impl ControlSocket {
             listener,
             path,
             files: Vec::new(),
+            place: None,
         })
     }
 
@@ -122,6 +125,38 @@ impl ControlSocket {
     /// # Errors
     /// Any [`SocketError`].
     pub fn bind(place: &SocketPlace, access: &Access) -> Result<Self, SocketError> {
+        Self::bind_as(place, access, true)
+    }
+
+    /// Binds the socket again if one of its files was deleted, and returns whether it did. A daemon that did not have the common
+    /// name does not take it now: that would silently change which folder `syncctl` acts on by default.
+    pub(super) fn restore(&mut self, access: &Access) -> Result<bool, SocketError> {
+        let is_deleted = |path: &Path| matches!(path.try_exists(), Ok(false));
+        let Some(place) = &self.place else {
+            return Ok(false);
+        };
+        // The parent of the socket's directory, such as `/run/user/UID`, is not the daemon's to create.
+        let base = self.path.ancestors().nth(2).filter(|base| base.has_root());
+        if !self.files.iter().any(|(path, _)| is_deleted(path)) || base.is_some_and(is_deleted) {
+            return Ok(false);
+        }
+        self.remove_files();
+        let restored = Self::bind_as(place, access, self.path.ends_with(socket_path::COMMON_NAME))?;
+        self.files.clear();
+        *self = restored;
+        Ok(true)
+    }
+
+    fn remove_files(&self) {
+        for (path, ino) in &self.files {
+            // Another daemon's file of this name stays.
+            if fs::symlink_metadata(path).is_ok_and(|m| m.ino() == *ino) {
+                let _ = fs::remove_file(path);
+            }
+        }
+    }
+
+    fn bind_as(place: &SocketPlace, access: &Access, may_be_default: bool) -> Result<Self, SocketError> {
         let group = access.group.as_deref().map(find_group).transpose()?;
         let readers = access.read_only_group.as_deref().map(find_group).transpose()?;
         let second = readers.filter(|_| group.is_some() && readers != group);
@@ -131,7 +166,8 @@ impl ControlSocket {
             // A directory has one group; the socket in it keeps everybody else out.
             (Some(_), Some(_)) => 0o751,
         };
-        let socket = Self::bind_for(place, group.or(readers), dir_mode)?;
+        let mut socket = Self::bind_for(place, group.or(readers), dir_mode, may_be_default)?;
+        socket.place = Some(place.clone());
         if let Some(gid) = second {
             let path = &socket.path;
             acl::share(path, &[gid].into()).map_err(|e| io_error("let the read-only group use", path, e))?;
@@ -166,7 +202,12 @@ impl ControlSocket {
         acl::share(&self.path, &others.collect()).map_err(|e| io_error("let the groups use", &self.path, e))
     }
 
-    fn bind_for(place: &SocketPlace, group: Option<u32>, dir_mode: u32) -> Result<Self, SocketError> {
+    fn bind_for(
+        place: &SocketPlace,
+        group: Option<u32>,
+        dir_mode: u32,
+        may_be_default: bool,
+    ) -> Result<Self, SocketError> {
         match place {
             SocketPlace::Named(path) => {
                 let dir = match path.parent() {
@@ -182,7 +223,9 @@ impl ControlSocket {
                 secure_own_dir(dir, group)?;
                 let _lock = lock(dir)?;
                 let mut socket = Self::bind_at(&dir.join(name), group)?;
-                socket.claim_common_name(&dir.join(socket_path::COMMON_NAME))?;
+                if may_be_default {
+                    socket.claim_common_name(&dir.join(socket_path::COMMON_NAME))?;
+                }
                 Ok(socket)
             }
         }
@@ -212,6 +255,7 @@ impl ControlSocket {
             listener: UnixListener::from(fd),
             path: path.to_owned(),
             files: vec![(path.to_owned(), stat(path)?.ino())],
+            place: None,
         };
         if let Some(gid) = group {
             std::os::unix::fs::chown(path, None, Some(gid))
@@ -237,12 +281,7 @@ impl ControlSocket {
 
 impl Drop for ControlSocket {
     fn drop(&mut self) {
-        for (path, ino) in &self.files {
-            // A file of another user at this name stays.
-            if fs::symlink_metadata(path).is_ok_and(|m| m.ino() == *ino) {
-                let _ = fs::remove_file(path);
-            }
-        }
+        self.remove_files();
     }
 }
 

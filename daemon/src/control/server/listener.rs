@@ -1,0 +1,67 @@
+//! Accepts connections, and recreates the socket if its file is deleted, for example by a cleaner of `/tmp`.
+
+use std::io;
+use std::time::Duration;
+
+use tokio::net::{UnixListener, UnixStream};
+use tokio::time::{Instant, timeout_at};
+
+use super::{Access, ControlSocket};
+
+/// The time between two checks that the socket's file exists.
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Dropping it removes the socket.
+pub(super) struct Listener {
+    socket: ControlSocket,
+    access: Access,
+    /// `None` until the socket, or its replacement, is registered with the runtime.
+    registered: Option<UnixListener>,
+    check_at: Instant,
+    has_warned: bool,
+}
+
+impl Listener {
+    pub(super) fn new(socket: ControlSocket, access: Access) -> io::Result<Self> {
+        let registered = Some(UnixListener::from_std(socket.listener()?)?);
+        Ok(Self {
+            socket,
+            access,
+            registered,
+            check_at: Instant::now(),
+            has_warned: false,
+        })
+    }
+
+    pub(super) async fn accept(&mut self) -> io::Result<UnixStream> {
+        loop {
+            let listener = match &mut self.registered {
+                Some(listener) => listener,
+                none => none.insert(UnixListener::from_std(self.socket.listener()?)?),
+            };
+            if let Ok(accepted) = timeout_at(self.check_at, listener.accept()).await {
+                return accepted.map(|(stream, _)| stream);
+            }
+            self.check();
+        }
+    }
+
+    fn check(&mut self) {
+        self.check_at = Instant::now() + CHECK_INTERVAL;
+        let restored = self.socket.restore(&self.access);
+        match &restored {
+            Ok(true) => {
+                tracing::info!("Recreated the control socket, which had been deleted");
+                self.registered = None;
+            }
+            Err(error) if !self.has_warned => {
+                tracing::warn!(
+                    error = crate::error_chain(error),
+                    "Cannot recreate the deleted control socket"
+                );
+            }
+            Ok(false) | Err(_) => {}
+        }
+        self.has_warned = restored.is_err();
+    }
+}
