@@ -1,9 +1,14 @@
-//! Runs a program of the user's after files have arrived, with their paths on its standard input.
+//! Runs a program of the user's after files have arrived.
+//!
+//! With the argument `{paths}` it runs in `/` and gets absolute paths in place of that argument. Without it, it runs in the folder
+//! and gets relative paths on its standard input.
 //!
 //! What arrives without a pause is one list. The program may take its time: what arrives meanwhile is the next list, and there is
 //! never more than one program.
 
 use std::collections::BTreeSet;
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -12,12 +17,15 @@ use p2p_sync_core::rel_path::RelPath;
 use tokio::sync::broadcast;
 use tokio::time::{Instant, sleep_until};
 
+use crate::config::PATHS;
 use crate::user_program::{self, Running};
 
 /// A list ends when nothing arrived for so long.
 const PAUSE: Duration = Duration::from_secs(2);
 /// It ends after this time even if files go on arriving.
 const LONGEST: Duration = Duration::from_secs(60);
+/// Bytes of paths in one command line: half of the least that Linux allows for arguments and environment.
+const MAX_ARGUMENTS: usize = 64 << 10;
 
 /// What arrived since the program was started last.
 #[derive(Debug, Default)]
@@ -30,6 +38,22 @@ struct List {
 }
 
 impl List {
+    /// Takes as many paths as fit into a command line, and makes them absolute. The rest stays due.
+    fn take_arguments(&mut self, folder: &Path) -> Vec<PathBuf> {
+        let (mut arguments, mut bytes) = (Vec::new(), 0);
+        while bytes < MAX_ARGUMENTS
+            && let Some(path) = self.paths.pop_first()
+        {
+            let path = folder.join(OsStr::from_bytes(path.as_bytes()));
+            bytes += path.as_os_str().len() + 1 + size_of::<usize>();
+            arguments.push(path);
+        }
+        if self.paths.is_empty() {
+            *self = Self::default();
+        }
+        arguments
+    }
+
     /// Notes that something arrived; the list ends after a pause.
     fn put_off(&mut self, pause: Duration, now: Instant) {
         let since = *self.since.get_or_insert(now);
@@ -37,7 +61,7 @@ impl List {
     }
 }
 
-/// Runs the program, a name and its arguments, after each arrival until the daemon has stopped. It works in the folder.
+/// Runs the program, a name and its arguments, after each arrival until the daemon has stopped.
 pub async fn tell(notifications: broadcast::Receiver<Notification>, folder: PathBuf, command: Vec<String>) {
     tell_after(PAUSE, notifications, folder, command).await;
 }
@@ -68,7 +92,7 @@ async fn tell_after(
                 Err(broadcast::error::RecvError::Closed) => return,
             },
             () = async { sleep_until(due.unwrap_or_else(Instant::now)).await }, if due.is_some() => {
-                running = start(&command, &folder, &std::mem::take(&mut list));
+                running = start(&command, &folder, &mut list);
             }
             Some(ended) = async { Some(running.as_mut()?.ended().await) }, if running.is_some() => {
                 running = None;
@@ -78,17 +102,44 @@ async fn tell_after(
     }
 }
 
-fn start(command: &[String], folder: &Path, list: &List) -> Option<Running> {
-    let mut command = user_program::command(command, &[])?;
-    command.current_dir(folder).env("MISSED", list.missed.to_string());
-    Some(user_program::start(command, lines(&list.paths)))
+fn start(line: &[String], folder: &Path, list: &mut List) -> Option<Running> {
+    let missed = std::mem::take(&mut list.missed);
+    let (mut command, dir, input) = if let Some(at) = line.iter().position(|word| word == PATHS) {
+        let paths = list.take_arguments(folder);
+        let mut command = user_program::command(&line[..at], &[])?;
+        command.args(paths).args(&line[at + 1..]);
+        (command, Path::new("/"), Vec::new())
+    } else {
+        let input = lines(&std::mem::take(list).paths);
+        (user_program::command(line, &[])?, folder, input)
+    };
+    command
+        .current_dir(dir)
+        .env("MISSED", missed.to_string())
+        .env("FOLDER", folder);
+    Some(user_program::start(command, input))
 }
 
 /// Returns a line for each path. One that has a line break itself would be taken for two others, and is left out.
+///
+/// A path that could be taken for an option, a URL or a remote host gets `./` in front. Others do not, so that filters such as
+/// `grep ^photos/` match.
 fn lines(paths: &BTreeSet<RelPath>) -> Vec<u8> {
-    let paths = paths.iter().map(RelPath::as_bytes);
-    let plain = paths.filter(|path| !path.contains(&b'\n'));
-    plain.flat_map(|path| [path, b"\n"].concat()).collect()
+    let mut text = Vec::new();
+    for path in paths
+        .iter()
+        .map(RelPath::as_bytes)
+        .filter(|path| !path.contains(&b'\n'))
+    {
+        let is_special = |byte: &u8| byte.is_ascii_whitespace() || b"-+@~|!<>'\"\\".contains(byte);
+        let mut top = path.iter().take_while(|byte| **byte != b'/');
+        if path.first().is_some_and(is_special) || top.any(|byte| *byte == b':') {
+            text.extend(b"./");
+        }
+        text.extend(path);
+        text.push(b'\n');
+    }
+    text
 }
 
 #[cfg(test)]
@@ -136,5 +187,29 @@ mod tests {
         assert_eq!(list.due, Some(start + PAUSE));
         list.put_off(PAUSE, start + LONGEST);
         assert_eq!(list.due, Some(start + LONGEST));
+    }
+
+    #[test]
+    fn a_relative_path_is_never_an_option_or_a_url() {
+        let paths =
+            ["- notes.txt", "@list", "host:x", "photos/-a:b"].map(|path| RelPath::parse(path).unwrap());
+        assert_eq!(
+            lines(&paths.into()),
+            b"./- notes.txt\n./@list\n./host:x\nphotos/-a:b\n"
+        );
+    }
+
+    #[test]
+    fn a_long_list_is_split_over_several_runs() {
+        let mut list = List::default();
+        list.paths
+            .extend((0..6000).map(|n| RelPath::parse(format!("file-{n}")).unwrap()));
+        list.put_off(PAUSE, Instant::now());
+        let mut runs = Vec::new();
+        while list.due.is_some() {
+            runs.push(list.take_arguments(Path::new("/sync")));
+        }
+        assert!(runs.len() > 1);
+        assert_eq!(runs.concat().len(), 6000);
     }
 }

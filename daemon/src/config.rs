@@ -6,6 +6,7 @@
 
 mod cli;
 mod file;
+mod hooks;
 mod layer;
 mod ledger;
 mod limit;
@@ -23,6 +24,7 @@ use std::time::Duration;
 use p2p_sync_core::ticket::{Ticket, TicketError};
 
 pub use cli::{Cli, Subcommand};
+pub(crate) use hooks::PATHS;
 pub use layer::{Layer, Modes};
 pub(crate) use notify::NOTICE;
 pub use retention::MaxSize;
@@ -183,7 +185,7 @@ impl Settings {
             .map(Ticket::parse)
             .transpose()
             .map_err(ConfigError::Ticket)?;
-        Self::from_layer(layer, join, file, environment)
+        Ok(Self::from_layer(layer, join, file, environment)?.with_checked_hooks(environment))
     }
 
     fn from_layer(

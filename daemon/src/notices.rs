@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use p2p_sync_core::engine::FolderState;
+use p2p_sync_proto::words::escape_line;
 use tokio::sync::watch;
 
 use crate::config::NOTICE;
@@ -86,14 +87,21 @@ impl Told {
     }
 }
 
+/// Returns one line that begins with fixed words. Others choose the names in a warning, and programs take a leading `-` or `~`
+/// for an option or a command.
+fn text_of(notice: &Warning) -> String {
+    format!("Action needed: {}", escape_line(notice.message.as_bytes()))
+}
+
 /// Runs the program. A notice that cannot be given is worth a line in the log.
 async fn run(line: &[String], notice: Warning) {
-    let text = [(NOTICE, OsStr::new(&notice.message))];
+    let message = text_of(&notice);
+    let text = [(NOTICE, OsStr::new(&message))];
     let (Some(program), Some(mut command)) = (line.first(), user_program::command(line, &text)) else {
         return;
     };
     command.env("NOTICE", notice.code);
-    let input = format!("{}\n", notice.message).into_bytes();
+    let input = format!("{message}\n").into_bytes();
     let ended = user_program::run(command, input, PATIENCE).await;
     user_program::log_failure("notices", program, &ended);
 }
@@ -136,5 +144,11 @@ mod tests {
         assert_eq!(news(vec![held("201"), request("anna"), request("ben")]).len(), 2);
         assert_eq!(news(vec![request("ben"), request("carl")]).len(), 1);
         assert_eq!(news(vec![held("3"), request("ben")]).len(), 1);
+    }
+
+    #[test]
+    fn a_name_never_begins_a_line_of_a_notice() {
+        let text = text_of(&warning("MASS_CHANGES", "--laptop\n~x deleted files"));
+        assert_eq!(text, r"Action needed: --laptop\x0a~x deleted files");
     }
 }

@@ -2,9 +2,13 @@
 //!
 //! Each has a thread that waits for it, and that is none of the runtime's: the end of the daemon would wait for the program.
 
+mod command_line;
+mod untrusted;
+
 use std::ffi::{OsStr, OsString};
 use std::io::{self, Write as _};
 use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
@@ -15,6 +19,11 @@ use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, um
 use rustix::thread::UnshareFlags;
 use tokio::sync::oneshot;
 
+pub(crate) use self::command_line::{Code, code_in, is_shell};
+pub(crate) use self::untrusted::executed_files;
+
+/// The folder that this process syncs.
+static FOLDER: OnceLock<PathBuf> = OnceLock::new();
 /// The umask with which the daemon was started.
 static UMASK: OnceLock<Mode> = OnceLock::new();
 
@@ -23,18 +32,45 @@ pub fn clear_umask() {
     let _already = UMASK.set(umask(Mode::empty()));
 }
 
-/// Gives this thread, and what it starts, a umask of its own: others go on making directories in the folder.
-fn restore_umask() {
+/// Names the synced folder by its real path. From then on no hook is run from it.
+pub fn distrust(folder: &Path) {
+    let _already = FOLDER.set(folder.to_owned());
+}
+
+/// Gives a command the original umask. Other threads go on creating directories in the folder, so this thread gets a umask of its
+/// own; where a system call filter forbids that, a shell sets it.
+fn restore_umask(command: Command) -> Command {
     #[expect(
         deprecated,
         reason = "what it does to open files is unsafe, which this does not ask for"
     )]
     let unshare = rustix::thread::unshare;
-    if let Some(mode) = UMASK.get()
-        && unshare(UnshareFlags::FS).is_ok()
-    {
-        umask(*mode);
+    let Some(mode) = UMASK.get() else { return command };
+    if unshare(UnshareFlags::FS).is_err() {
+        return with_umask(&command, *mode);
     }
+    umask(*mode);
+    command
+}
+
+/// Wraps a command in a shell that sets the umask and passes the arguments on unchanged.
+fn with_umask(command: &Command, mode: Mode) -> Command {
+    let mut shell = Command::new("/bin/sh");
+    let script = format!("umask {:03o} && exec \"$@\"", mode.bits());
+    shell
+        .args(["-c", &script, "sh"])
+        .arg(command.get_program())
+        .args(command.get_args());
+    for (name, value) in command.get_envs() {
+        match value {
+            Some(value) => shell.env(name, value),
+            None => shell.env_remove(name),
+        };
+    }
+    if let Some(dir) = command.get_current_dir() {
+        shell.current_dir(dir);
+    }
+    shell
 }
 
 /// What is known of a program's process.
@@ -88,18 +124,33 @@ pub(crate) struct Running {
 
 /// Starts a program and gives it its input.
 pub(crate) fn start(command: Command, input: Vec<u8>) -> Running {
+    spawn(command, input, false)
+}
+
+fn spawn(command: Command, input: Vec<u8>, own_group: bool) -> Running {
     let (sender, ended) = oneshot::channel();
     let process = Process::default();
     let of_thread = Arc::clone(&process);
     std::thread::spawn(move || {
         // Nobody waits any more when the daemon stops.
-        let _stopping = sender.send(run_to_end(command, &input, &of_thread));
+        let _stopping = sender.send(run_to_end(command, &input, own_group, &of_thread));
     });
     Running { ended, process }
 }
 
-fn run_to_end(mut command: Command, input: &[u8], process: &Process) -> io::Result<ExitStatus> {
-    restore_umask();
+fn run_to_end(
+    mut command: Command,
+    input: &[u8],
+    own_group: bool,
+    process: &Process,
+) -> io::Result<ExitStatus> {
+    if let Some(folder) = FOLDER.get() {
+        untrusted::protect(&mut command, folder)?;
+    }
+    let mut command = restore_umask(command);
+    if own_group {
+        command.process_group(0);
+    }
     command.stdin(Stdio::piped()).stdout(Stdio::null());
     let mut child = {
         let mut state = locked(process);
@@ -145,9 +196,8 @@ impl Drop for Bound {
 }
 
 /// Runs a program that may take so long, and ends it after that, or when nobody waits for it any more.
-pub(crate) async fn run(mut command: Command, input: Vec<u8>, limit: Duration) -> io::Result<ExitStatus> {
-    command.process_group(0);
-    let mut program = Bound(start(command, input));
+pub(crate) async fn run(command: Command, input: Vec<u8>, limit: Duration) -> io::Result<ExitStatus> {
+    let mut program = Bound(spawn(command, input, true));
     let ended = tokio::time::timeout(limit, program.0.ended()).await;
     ended.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }
@@ -227,5 +277,13 @@ mod tests {
         begins.await.unwrap();
         program.abort();
         assert_eq!(reader.await.unwrap(), 0);
+    }
+
+    #[test]
+    fn the_umask_can_be_set_without_unshare() {
+        let mut command = shell("echo $(umask) $(pwd) \"$A\" \"$0\"");
+        command.arg("$(one)  word").env("A", "a").current_dir("/");
+        let output = with_umask(&command, Mode::from_raw_mode(0o027)).output().unwrap();
+        assert_eq!(output.stdout, b"0027 / a $(one)  word\n");
     }
 }

@@ -1,12 +1,10 @@
 //! `[notify] command`: the program that tells a person what waits for one.
 
 use super::ConfigError;
+use crate::user_program::is_shell;
 
 /// Stands for the notice among the program's arguments.
 pub(crate) const NOTICE: &str = "{}";
-
-/// Programs that run a text which is given to them behind `-c`.
-const SHELLS: [&str; 8] = ["ash", "bash", "dash", "fish", "ksh", "mksh", "sh", "zsh"];
 
 /// Reads the program. A shell must not get the notice within the text that it runs: there are names in it that others choose, even
 /// strangers who ask to join.
@@ -25,7 +23,6 @@ pub(super) fn command(given: Option<&[String]>) -> Result<Vec<String>, ConfigErr
 
 /// Returns the text that a shell among these arguments runs.
 fn shell_text(line: &[String]) -> Option<&str> {
-    let is_shell = |word: &String| SHELLS.contains(&word.rsplit('/').next().unwrap_or(word));
     let mut arguments = line.iter().skip_while(|word| !is_shell(word)).skip(1);
     while let Some(option) = arguments.next().filter(|word| word.starts_with(['-', '+'])) {
         let is_short = !option.starts_with("--");
