@@ -3,6 +3,7 @@
 //! Data goes to stdout, messages to stderr. Every answer exists as JSON with a versioned `schema`; keys are never left
 //! out (null stands for nothing), fields may be added. A reader that closes the pipe early is no error.
 
+mod announce;
 mod args;
 mod client;
 mod cmds;
@@ -22,6 +23,7 @@ use std::time::Duration;
 
 use clap::Parser as _;
 use clap::error::ErrorKind;
+use p2p_sync_proto::words::escape_line;
 use tokio::time::Instant;
 use tonic::transport::Channel;
 
@@ -92,6 +94,7 @@ async fn run<'a>(
         },
         err,
     };
+    announce::folder(cli.command.as_ref(), &mut session).await;
     match dispatch(cli.command, &mut session).await {
         Ok(()) | Err(Stop::ReaderGone) => Exit::Ok,
         Err(Stop::Failed(failure)) => {
@@ -130,7 +133,7 @@ impl Session<'_> {
 
     pub(crate) async fn channel(&self) -> Result<Channel, Failure> {
         let patience = self.timeout(CALL_TIMEOUT).min(CONNECT_PATIENCE);
-        client::connect(&client::find_socket(&self.global, self.environment)?, patience).await
+        client::reach(&self.global, self.environment, patience).await
     }
 
     /// Connects, makes a call, and gives up when the time is up.
@@ -366,7 +369,8 @@ fn show_failure(failure: &Failure, json: bool, err: &mut dyn Write) {
         let _ = writeln!(err, "{}", failure.to_json());
         return;
     }
-    let _ = writeln!(err, "error: {}", output::escape(failure.message.as_bytes()));
+    // Backslashes stay: most names in a message are escaped already.
+    let _ = writeln!(err, "error: {}", escape_line(failure.message.as_bytes()));
     if let Some(hint) = &failure.hint {
         let _ = writeln!(err, "  hint: {hint}");
     }

@@ -1,5 +1,6 @@
 //! Whole command lines against a fake daemon on a real socket.
 
+mod discovery;
 mod fake;
 mod joining;
 mod ledger;
@@ -55,6 +56,7 @@ async fn run_typing(socket: &Path, line: &str, typed: Option<&str>, out: &mut dy
         },
         current_dir: "/".into(),
         user: None,
+        run_dir: "/nowhere".into(),
     };
     let args = ["syncctl", "--socket"].map(Into::into).into_iter();
     let args = args
@@ -71,10 +73,12 @@ async fn run_typing(socket: &Path, line: &str, typed: Option<&str>, out: &mut dy
     (exit, String::from_utf8(err).unwrap())
 }
 
+/// Returns the exit code, stdout, and stderr after the line that names the folder.
 async fn run(line: &str) -> (Exit, String, String) {
     let daemon = start();
     let mut out = Vec::new();
     let (exit, err) = run_at(&daemon.socket, line, &mut out).await;
+    let err = err.strip_prefix("Folder: /srv/sync\n").unwrap_or(&err).to_owned();
     (exit, String::from_utf8(out).unwrap(), err)
 }
 

@@ -1,6 +1,7 @@
 //! The daemon's command: reads the configuration, runs the daemon until shutdown, and reports in one line why it
 //! cannot.
 
+mod last_failure;
 mod signals;
 
 use std::process::ExitCode;
@@ -122,11 +123,16 @@ fn run_relay(
     }
 }
 
-#[expect(clippy::print_stdout, reason = "the first start tells how to go on")]
+#[expect(clippy::print_stdout, reason = "the configuration was asked for")]
 fn run_daemon(cli: &Cli) -> ExitCode {
     let settings = match Settings::resolve(cli) {
         Ok(settings) => settings,
-        Err(error) => return fail(&error, EXIT_CONFIG),
+        Err(error) => {
+            if !cli.check_config && !cli.print_config {
+                last_failure::record(None, &error);
+            }
+            return fail(&error, EXIT_CONFIG);
+        }
     };
     if cli.check_config || cli.print_config {
         let text = if cli.check_config {
@@ -139,8 +145,15 @@ fn run_daemon(cli: &Cli) -> ExitCode {
         notes.for_each(|note| logging::print_error(&format!("warning: {note}")));
         return ExitCode::SUCCESS;
     }
+    serve(cli, settings)
+}
+
+#[expect(clippy::print_stdout, reason = "the first start tells how to go on")]
+fn serve(cli: &Cli, settings: Settings) -> ExitCode {
+    let folder = settings.folder.clone();
     // Directories of the folder have the modes that the group gave them, at once; whatever else is made says its own.
     user_program::clear_umask();
+    user_program::distrust(&folder);
     let log = logging::start(&settings.log);
     let notes = settings.notes.iter().chain(&settings.passed_over);
     notes.for_each(|note| tracing::warn!("{note}"));
@@ -155,6 +168,7 @@ fn run_daemon(cli: &Cli) -> ExitCode {
     let result = runtime.block_on(async {
         let signals = Signals::listen().map_err(DaemonError::Thread)?;
         let daemon = Daemon::start(options)?;
+        last_failure::clear(&folder);
         if daemon.is_fresh()
             && let Some(socket) = daemon.socket()
         {
@@ -173,10 +187,12 @@ fn run_daemon(cli: &Cli) -> ExitCode {
         let reloader = Reloader::new(cli.clone(), settings, log, daemon.changer());
         daemon.run_until(signals.wait(reloader)).await
     });
-    match result {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => fail(&error, EXIT_UNAVAILABLE),
+    if let Err(error) = result {
+        last_failure::record(Some(&folder), &error);
+        return fail(&error, EXIT_UNAVAILABLE);
     }
+    last_failure::clear(&folder);
+    ExitCode::SUCCESS
 }
 
 fn fail(error: &dyn std::error::Error, code: u8) -> ExitCode {

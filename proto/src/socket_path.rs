@@ -1,8 +1,8 @@
 //! Where control sockets are: the rules by which a daemon places its socket and `syncctl` finds it.
 //!
 //! A daemon run by hand puts its socket into the user's runtime directory under the name of its folder's hash, and
-//! claims the common name `control.sock` too if no other daemon holds that. So `syncctl` alone reaches the first
-//! daemon, and `syncctl --sync-dir DIR` always the right one. Only [`real_path`] touches the disk.
+//! claims the common name `control.sock` too if no other daemon holds that. Outside a synced folder `syncctl` reaches
+//! the first daemon by that name. Only [`real_path`] touches the disk.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -62,6 +62,16 @@ pub fn folder_hash(real_path: &Path) -> String {
 #[must_use]
 pub fn folder_socket_name(real_path: &Path) -> String {
     format!("{}.sock", folder_hash(real_path))
+}
+
+/// Returns the name of the file, beside the sockets, in which a daemon records why it failed. `None` stands for a daemon that
+/// could not read its configuration and so does not know its folder.
+#[must_use]
+pub fn failure_name(real_path: Option<&Path>) -> String {
+    format!(
+        "{}.error",
+        real_path.map_or_else(|| "config".to_owned(), folder_hash)
+    )
 }
 
 /// Returns an absolute path without symbolic links and `..`, as far as it exists; the rest stays as it is.

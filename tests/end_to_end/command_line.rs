@@ -86,7 +86,8 @@ fn in_the_folder_paths_begin_where_one_stands() -> Result<()> {
     }
     let there = device.ctl_in(&docs, ["lock", "plan.txt"])?;
     ensure!(
-        there.stderr.is_empty() && there.stdout.contains("syncctl unlock plan.txt"),
+        there.stderr == format!("Folder: {}\n", device.folder().canonicalize()?.display())
+            && there.stdout.contains("syncctl unlock plan.txt"),
         "{there:?}"
     );
     let missing = device.ctl_in(&docs, ["lock", "top.txt"])?;

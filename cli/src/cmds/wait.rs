@@ -160,9 +160,8 @@ impl Wait<'_> {
 
     async fn watch(&self) -> Result<String, Failure> {
         // Anew each time: the daemon that is waited for may make another of the sockets that are looked for.
-        let socket = client::find_socket(self.global, self.environment)?;
         let patience = self.deadline.map_or(client::CONNECT_PATIENCE, |_| Duration::ZERO);
-        let channel = client::connect(&socket, patience).await?;
+        let channel = client::reach(self.global, self.environment, patience).await?;
         let met = match self.awaited {
             Awaited::InSync => state::watch(channel, Condition::InSync, &self.missing).await?,
             Awaited::Connected => state::watch(channel, Condition::Connected, &self.missing).await?,
@@ -173,11 +172,7 @@ impl Wait<'_> {
 
     /// Says what was waited for in vain: if nobody answers even then, that it is the daemon.
     async fn time_is_up(&self, start: Instant) -> Failure {
-        let reachable = match client::find_socket(self.global, self.environment) {
-            Ok(socket) => client::connect(&socket, Duration::ZERO).await.map(drop),
-            Err(failure) => Err(failure),
-        };
-        if let Err(failure) = reachable {
+        if let Err(failure) = client::reach(self.global, self.environment, Duration::ZERO).await {
             return failure;
         }
         let waited = start.elapsed().as_secs_f32();

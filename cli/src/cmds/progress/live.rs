@@ -79,11 +79,7 @@ pub(crate) async fn show(global: &Global, environment: &Environment, block: &mut
     tokio::time::sleep(PATIENCE).await;
     loop {
         // The wait itself reports errors.
-        let channel = match client::find_socket(global, environment) {
-            Ok(socket) => client::connect(&socket, Duration::ZERO).await,
-            Err(failure) => Err(failure),
-        };
-        if let Ok(channel) = channel
+        if let Ok(channel) = client::reach(global, environment, Duration::ZERO).await
             && let Ok(mut stream) = follow(channel).await
         {
             while let Ok(Some(message)) = stream.message().await {

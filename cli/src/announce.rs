@@ -1,0 +1,68 @@
+//! Names the folder before a command changes something, and before it asks for confirmation.
+//!
+//! The line goes to stderr, so that stdout stays what scripts expect. With `--json`, stderr is reserved for the error object.
+
+use crate::args::{
+    ChooseCommand, Command, ConflictCommand, DeviceCommand, IgnoreCommand, InviteCommand, MemberCommand,
+    PeersCommand, PolicyCommand, QuarantineCommand, VotersCommand,
+};
+use crate::output::escape;
+use crate::{CALL_TIMEOUT, Session, client};
+
+/// Prints the folder that `command` acts on. If the daemon cannot be reached, the command itself reports that.
+pub(crate) async fn folder(command: Option<&Command>, session: &mut Session<'_>) {
+    if session.out.json || command.is_none_or(only_reads) {
+        return;
+    }
+    if let Ok(channel) = session.channel().await
+        && let Ok(folder) = client::folder_of(channel, session.timeout(CALL_TIMEOUT)).await
+    {
+        // Nothing is left to do if stderr is gone.
+        let _ = writeln!(
+            session.err,
+            "Folder: {}",
+            escape(folder.as_os_str().as_encoded_bytes())
+        );
+    }
+}
+
+/// A command that is not listed here names the folder.
+fn only_reads(command: &Command) -> bool {
+    match command {
+        Command::Status
+        | Command::Open { .. }
+        | Command::Progress { .. }
+        | Command::Watch
+        | Command::Wait { .. }
+        | Command::History { .. }
+        | Command::Ledger { .. }
+        | Command::Log(_)
+        | Command::Journal
+        | Command::Locks { .. }
+        | Command::Why { .. }
+        | Command::Completions { .. }
+        | Command::Manual { .. } => true,
+        Command::Approve { device, .. } => device.is_none(),
+        Command::Restore { output, .. } => output.is_some(),
+        Command::Limit(args) => {
+            args.up.is_none() && args.down.is_none() && !(args.exempt_lan || args.no_exempt_lan || args.reset)
+        }
+        Command::Choose { command } => matches!(command, None | Some(ChooseCommand::List { .. })),
+        Command::Conflict { command } => matches!(
+            command,
+            None | Some(ConflictCommand::List | ConflictCommand::Show { .. })
+        ),
+        Command::Device { command } => matches!(command, DeviceCommand::Id),
+        Command::Ignore { command } => matches!(
+            command,
+            None | Some(IgnoreCommand::List | IgnoreCommand::Test { .. })
+        ),
+        Command::Invite { command } => matches!(command, InviteCommand::List),
+        Command::Member { command } => matches!(command, None | Some(MemberCommand::List)),
+        Command::Peers { command } => matches!(command, None | Some(PeersCommand::List)),
+        Command::Policy { command } => matches!(command, PolicyCommand::List),
+        Command::Quarantine { command } => matches!(command, QuarantineCommand::List),
+        Command::Voters { command } => matches!(command, VotersCommand::List),
+        _ => false,
+    }
+}
