@@ -66,7 +66,17 @@ fn two_devices_pair_by_name_and_digits() -> Result<()> {
         ensure!(asker == id(&ben)?, "{asker} asks");
         let status = anna.status()?;
         let warnings = status.0["warnings"].to_string();
-        ensure!(warnings.contains("ben") && warnings.contains(&code), "{warnings}");
+        ensure!(
+            warnings.contains("ben") && !warnings.contains(&code),
+            "{warnings}"
+        );
+        for screen in [
+            anna.ctl_ok(["status"])?,
+            anna.ctl_ok(["approve"])?,
+            fs::read_to_string(anna.log_path())?,
+        ] {
+            ensure!(screen.contains("ben") && !screen.contains(&code), "{screen}");
+        }
         let approved = anna.ctl_json(["approve", &asker[..8], &code, "--json"])?;
         ensure!(approved["role"] == "editor" && approved["device"]["name"] == "ben");
         Ok(code)
@@ -99,7 +109,9 @@ fn a_program_of_the_user_says_who_asks() -> Result<()> {
         let (asker, code) = asked(anna)?;
         anna.wait("the notice", PATIENCE, |_| {
             let text = fs::read_to_string(&notice).unwrap_or_default();
-            let is_whole = text.starts_with("ben (") && text.contains(&code) && text.ends_with('\n');
+            let is_whole = text.starts_with("Action needed: Device ben (")
+                && !text.contains(&code)
+                && text.ends_with('\n');
             Ok(is_whole.then_some(()).ok_or(text))
         })?;
         anna.ctl_ok(["approve", &asker, &code])?;

@@ -268,14 +268,14 @@ fn requests_text(requests: &[v1::JoinRequested]) -> String {
     if requests.is_empty() {
         return "No device asks to join".to_owned();
     }
-    let mut rows = vec![["DEVICE", "NAME", "DIGITS"].map(str::to_owned).to_vec()];
+    let mut rows = vec![["DEVICE", "NAME"].map(str::to_owned).to_vec()];
     for request in requests {
         let device = request.device.clone().unwrap_or_default();
-        let cells = [short(&device.id), &device.name, &request.code];
+        let cells = [short(&device.id), &device.name];
         rows.push(cells.map(|cell| escape(cell.as_bytes())).to_vec());
     }
     format!(
-        "{}\nIf the device shows the same digits, let it in: syncctl approve DEVICE DIGITS",
+        "{}\nApprove a device with the six digits on its screen: syncctl approve DEVICE DIGITS",
         table(&rows)
     )
 }
@@ -335,7 +335,10 @@ Ask one to let this device in: syncctl join lan:NAME"
             code: "012345".into(),
         };
         let text = requests_text(&[request]);
-        assert!(text.contains("0b0b0b0b  anna\\x1b  012345"), "{text}");
+        assert!(
+            text.contains("0b0b0b0b  anna\\x1b") && !text.contains("012345"),
+            "{text}"
+        );
         assert!(text.contains("syncctl approve DEVICE DIGITS"), "{text}");
     }
 }

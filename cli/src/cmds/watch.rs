@@ -209,9 +209,8 @@ fn render(change: &Change) -> String {
             )
         }
         Change::JoinRequested(c) => format!(
-            "request    {} asks to join with the digits {}; see: syncctl approve",
-            device(&c.device),
-            escape(c.code.as_bytes())
+            "request    {} asks to join; see: syncctl approve",
+            device(&c.device)
         ),
         Change::MemberRemoved(c) => format!("member     {} was removed", device(&c.device)),
         Change::PeerConnected(c) => format!("peer       {} connected", device(&c.device)),

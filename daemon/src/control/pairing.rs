@@ -186,14 +186,15 @@ pub(super) fn newcomers_role(code: i32) -> Result<Role, Status> {
     }
 }
 
-/// Returns what a person should do about devices that ask to be let in.
+/// Returns what a person should do about devices that ask to be let in. The digits are left out: they prove something only
+/// if they are read from the joining device.
 pub(super) fn warnings(requests: &[JoinRequest]) -> impl Iterator<Item = Warning> {
-    requests.iter().map(|JoinRequest { device, name, code }| {
+    requests.iter().map(|JoinRequest { device, name, .. }| {
         let id = device.short().label();
         Warning {
             code: "JOIN_REQUESTED",
             message: format!(
-                "{name} ({id}) asks to join; if it shows the digits {code}, let it in: syncctl approve {id} {code}"
+                "Device {name} ({id}) asks to join; approve it with the six digits on its screen: syncctl approve {id} DIGITS"
             ),
         }
     })
@@ -267,7 +268,8 @@ mod tests {
         let warning = warnings(&requests).next().unwrap();
         assert_eq!(warning.code, "JOIN_REQUESTED");
         assert!(
-            warning.message.ends_with("syncctl approve 1a1a1a1a 012345"),
+            warning.message.ends_with("syncctl approve 1a1a1a1a DIGITS")
+                && !warning.message.contains("012345"),
             "{}",
             warning.message
         );

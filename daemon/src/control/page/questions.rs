@@ -50,7 +50,7 @@ fn newcomer(visitor: &Visitor, request: &v1::JoinRequested) -> Markup {
     html! {
         section {
             h1 { (name) " asks to join" }
-            p { "Its id begins with " (id) ". Let it in only if its screen shows the digits " strong { (request.code) } "." }
+            p { "Its id begins with " (id) ". To approve it, enter the six digits shown on that device." }
             (visitor.form("/approve", &html! {
                 input type="hidden" name="device" value=(device.id);
                 label for=(field) { "The six digits on its screen" }
