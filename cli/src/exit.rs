@@ -79,7 +79,7 @@ impl Failure {
             message: &self.message,
             hint: self.hint.as_deref(),
         };
-        serde_json::to_string(&json).unwrap_or_else(|_| self.message.clone())
+        crate::output::to_json(&json).unwrap_or_else(|_| self.message.clone())
     }
 }
 

@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use std::os::fd::BorrowedFd;
 use std::time::Duration;
 
+use p2p_sync_proto::words::is_unprintable;
 pub(crate) use p2p_sync_proto::words::{escape, number, short, size, span};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde::{Serialize, Serializer};
@@ -52,7 +53,7 @@ impl Output<'_> {
         text: impl FnOnce() -> String,
     ) -> Result<(), Stop> {
         let mut out = if self.json {
-            serde_json::to_string(json)
+            to_json(json)
                 .map_err(|e| Failure::new(Exit::Software, "INTERNAL", format!("Cannot write JSON: {e}")))?
         } else {
             text()
@@ -107,6 +108,20 @@ impl Output<'_> {
             _ => Failure::new(Exit::Software, "IO", format!("Cannot write: {e}")).into(),
         })
     }
+}
+
+/// Returns one line of JSON that is safe to show on a terminal; `serde_json` escapes only characters below U+0020.
+pub(crate) fn to_json(value: &impl Serialize) -> serde_json::Result<String> {
+    let raw = serde_json::to_string(value)?;
+    let mut json = String::with_capacity(raw.len());
+    for c in raw.chars() {
+        if is_unprintable(c) {
+            let _ = write!(json, "\\u{:04x}", u32::from(c));
+        } else {
+            json.push(c);
+        }
+    }
+    Ok(json)
 }
 
 /// Returns bytes as hexadecimal digits.
@@ -250,5 +265,14 @@ mod tests {
             [span(59), span(61), span(3_660), span(90_000)],
             ["59s", "1m 1s", "1h 1m", "1d 1h"]
         );
+    }
+
+    #[test]
+    fn direction_overrides_and_c1_controls_are_escaped_without_loss() {
+        let name = "a\u{202e}b\u{9b}c\u{2066}\u{2028}";
+        let (text, json) = (escape(name.as_bytes()), to_json(&name).unwrap());
+        assert!(text.is_ascii() && json.is_ascii(), "{text:?} {json:?}");
+        assert_eq!(unescape(text.as_bytes()), name.as_bytes());
+        assert_eq!(serde_json::from_str::<String>(&json).unwrap(), name);
     }
 }

@@ -151,12 +151,18 @@ impl RelPath {
     }
 }
 
+/// Returns whether a character controls a terminal, breaks a line or changes the direction of the text after it.
+fn is_unprintable(c: char) -> bool {
+    c.is_control()
+        || matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
 impl fmt::Display for RelPath {
     /// Writes valid UTF-8 unchanged, and control characters, backslashes and other bytes as `\xNN`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for chunk in self.0.utf8_chunks() {
             for c in chunk.valid().chars() {
-                if c.is_control() || c == '\\' {
+                if is_unprintable(c) || c == '\\' {
                     let mut buffer = [0; 4];
                     for b in c.encode_utf8(&mut buffer).bytes() {
                         write!(f, "\\x{b:02x}")?;

@@ -8,13 +8,20 @@ use crate::v1::{DeviceProgress, FolderState, Holds, Progress};
 /// Devices that are named where only their number matters.
 const NAMED: usize = 3;
 
+/// Returns whether a character controls a terminal, breaks a line or changes the direction of the text after it.
+#[must_use]
+pub fn is_unprintable(c: char) -> bool {
+    c.is_control()
+        || matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
 /// Returns bytes as text that does nothing to a terminal: UTF-8 as it is, control characters, `\` and other bytes as `\xNN`.
 #[must_use]
 pub fn escape(bytes: &[u8]) -> String {
     let mut text = String::new();
     for chunk in bytes.utf8_chunks() {
         for c in chunk.valid().chars() {
-            if c.is_control() || c == '\\' {
+            if is_unprintable(c) || c == '\\' {
                 let mut buffer = [0; 4];
                 for byte in c.encode_utf8(&mut buffer).bytes() {
                     let _ = write!(text, "\\x{byte:02x}");

@@ -56,6 +56,9 @@ pub enum ConvertError {
     /// A name is malformed.
     #[error("A name is malformed")]
     Id(#[from] IdError),
+    /// A device or group name has a control character.
+    #[error("A name contains a control character")]
+    ControlCharacter,
     /// A path is malformed.
     #[error("A path is malformed")]
     Path(#[from] RelPathError),
@@ -105,5 +108,8 @@ fn exact<const N: usize>(field: &'static str, bytes: &[u8]) -> Result<[u8; N], C
 
 fn bounded_name(name: String) -> Result<String, ConvertError> {
     at_most("name", name.len(), MAX_NAME_BYTES)?;
+    if name.chars().any(char::is_control) {
+        return Err(ConvertError::ControlCharacter);
+    }
     Ok(name)
 }

@@ -148,7 +148,8 @@ fn line(event: &v1::Event) -> Result<Vec<u8>, Failure> {
         signature: hex(&event.signature),
         body: hex(&event.body),
     };
-    let mut bytes = serde_json::to_vec(&line)
+    let mut bytes = crate::output::to_json(&line)
+        .map(String::into_bytes)
         .map_err(|e| Failure::new(Exit::Software, "INTERNAL", format!("Cannot write JSON: {e}")))?;
     bytes.push(b'\n');
     Ok(bytes)

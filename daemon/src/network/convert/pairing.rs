@@ -78,6 +78,10 @@ mod tests {
         };
         assert!(ask_from_wire(ask("ben", 32)).is_ok());
         assert!(ask_from_wire(ask(&long, 32)).is_err());
+        assert_eq!(
+            ask_from_wire(ask("two\nlines", 32)),
+            Err(ConvertError::ControlCharacter)
+        );
         assert!(ask_from_wire(ask("ben", 31)).is_err());
     }
 
