@@ -42,7 +42,10 @@ pub(crate) async fn run(session: &mut Session<'_>, print: bool) -> Result<(), St
     if print {
         return Ok(());
     }
-    if let Err(error) = browse(&page.url).await {
+    if session.environment.runtime.uid == 0 {
+        // Root's link works for any user, and every user can read the arguments of a process.
+        session.warn("No browser is started as root; paste the link above into your browser");
+    } else if let Err(error) = browse(&page.url).await {
         session.warn(&format!(
             "No browser was opened ({error}); the address above is good once, in any browser of this user"
         ));

@@ -2,6 +2,7 @@
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{fs, io};
@@ -36,7 +37,11 @@ pub(super) fn run(program: &OsStr, texts: &Texts<'_>) -> Result<Vec<u8>, Failure
     let begun = texts
         .together
         .map_or(texts.mine, |together| together.text.as_slice());
-    let dir = tempfile::Builder::new().prefix("syncctl-").tempdir();
+    let private = fs::Permissions::from_mode(0o700);
+    let dir = tempfile::Builder::new()
+        .prefix("syncctl-")
+        .permissions(private)
+        .tempdir();
     let dir = dir.map_err(|error| cannot_write(&error))?;
     let file = |place: &str, bytes: &[u8]| {
         let path = dir.path().join(place).join(name);
@@ -188,5 +193,11 @@ mod tests {
             let arguments: Vec<_> = arguments.iter().map(|each| each.to_str().unwrap()).collect();
             assert_eq!(arguments.join(" "), expected);
         }
+    }
+
+    #[test]
+    fn other_users_cannot_read_the_copies() {
+        let mode = run_ancestor("stat -c %a \"${3%/*/*}\" > \"$3\"", "a\n", "b\n");
+        assert_eq!(mode.unwrap(), "700\n");
     }
 }

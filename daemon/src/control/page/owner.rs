@@ -8,6 +8,8 @@ use std::{fs, io};
 const LISTS: [&str; 2] = ["/proc/self/net/tcp", "/proc/self/net/tcp6"];
 /// What the older addresses begin with in the list of the newer ones.
 const MAPPED: &str = "0000000000000000FFFF0000";
+/// The state of an open connection. The kernel lists closed ones as belonging to root.
+const ESTABLISHED: &str = "01";
 
 /// Returns the user whose program connected from `peer` to `own`; `None` if its end is gone, or lies in another network
 /// namespace. Blocks while it reads.
@@ -32,7 +34,7 @@ fn find(list: &str, local: SocketAddrV4, remote: SocketAddrV4) -> Option<u32> {
     list.lines().find_map(|line| {
         let fields: Vec<&str> = line.split_ascii_whitespace().collect();
         let matches = is(fields.get(1)?, &local) && is(fields.get(2)?, &remote);
-        if matches {
+        if matches && *fields.get(3)? == ESTABLISHED {
             fields.get(7)?.parse().ok()
         } else {
             None
@@ -81,6 +83,7 @@ mod tests {
         assert_eq!(find(&line(""), peer, own), Some(1000));
         assert_eq!(find(&line(MAPPED), peer, own), Some(1000));
         assert_eq!(find(&line(""), peer, peer), None);
+        assert_eq!(find(&line("").replace(" 01 ", " 06 "), peer, own), None, "closed");
         assert_eq!(find("nonsense\n", peer, own), None);
     }
 }
