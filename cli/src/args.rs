@@ -215,7 +215,7 @@ Examples:
     /// Join the group of a ticket, or one of the local network by its name
     #[command(
         after_help = "lan:NAME asks a device of the local network; NAME is its name, or that of its group, or the beginning of its
-id. Both devices show six digits, and this one is let in when they are typed there (syncctl approve). It waits five minutes
+id. This device shows six digits, and is let in when they are typed there (syncctl approve). It waits five minutes
 or --timeout.
 
 Files here that differ from the group's are held if there are many, until you choose:
@@ -245,8 +245,8 @@ Examples:
     },
     /// Let a device of the local network in that asked, or list those that ask
     #[command(
-        after_help = "A device asks with: syncctl join lan:NAME. Type the digits that its screen shows; if they are not those that this
-device lists, somebody may stand between the two. Three wrong tries drop the request.
+        after_help = "A device asks with: syncctl join lan:NAME. Type the digits that its screen shows; if they are refused,
+somebody may be intercepting the connection. Three wrong tries drop the request.
 
 Examples:
   syncctl approve                        (lists who asks)
