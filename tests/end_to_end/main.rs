@@ -12,6 +12,7 @@ mod disks;
 mod forged;
 mod guards;
 mod history;
+mod hooks;
 mod ignoring;
 mod joining;
 mod journal;
@@ -44,6 +45,7 @@ mod speed_limits;
 mod switching_off;
 mod three_devices;
 mod waiting;
+mod watching;
 
 use anyhow::{Result, ensure};
 use p2p_sync_tests::harness::{Device, Group, PATIENCE, Tree, wait_until};
