@@ -11,6 +11,7 @@ use p2p_sync_core::content::Manifest;
 use p2p_sync_core::ids::{ContentHash, DeviceId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Fingerprint, Installed};
+use p2p_sync_folder::file_set::find_snapshot;
 use tokio::sync::watch;
 
 use crate::installer::{Believed, Kept};
@@ -69,7 +70,9 @@ impl ContentIndex for SharedStore {
     }
 
     fn kept(&self, content: &ContentHash) -> Vec<RelPath> {
-        self.old_versions.with_content(content, MAX_PLACES)
+        let mut places = self.old_versions.with_content(content, MAX_PLACES);
+        places.extend(find_snapshot(self.old_versions.path(), content));
+        places
     }
 
     fn partial(&self, content: &ContentHash) -> Option<Vec<u8>> {

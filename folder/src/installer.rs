@@ -20,6 +20,7 @@ mod activity;
 mod attributes;
 mod change;
 mod displaced;
+mod file_sets;
 mod finish_retry;
 mod leftovers;
 mod letting_go;
@@ -460,7 +461,11 @@ impl Installer {
             let why = crate::error_chain(&error);
             return vec![Err(InstallOutcome::Failed(why)); jobs.len()];
         }
-        let flushed: Vec<_> = jobs.iter().map(|job| self.flush_content(job)).collect();
+        let flush = |job| {
+            self.withhold_companion(job, put)
+                .and_then(|()| self.flush_content(job))
+        };
+        let flushed: Vec<_> = jobs.iter().map(flush).collect();
         let stage = |(job, flushed): (_, Result<(), _>)| flushed.and_then(|()| self.stage(job, put));
         let mut staged: Vec<_> = jobs.iter().zip(flushed).map(stage).collect();
         self.sync_slots(&mut staged);

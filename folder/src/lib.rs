@@ -7,6 +7,7 @@ pub mod acl;
 pub mod checksums;
 pub mod clock;
 pub mod file_lock;
+pub mod file_set;
 pub mod free_space;
 pub mod ignore_rules;
 pub mod in_use;

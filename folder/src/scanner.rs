@@ -28,8 +28,8 @@ mod walk;
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use p2p_sync_core::engine::{FoundBy, LocalChange};
 use p2p_sync_core::rel_path::RelPath;
@@ -39,6 +39,8 @@ use p2p_sync_core::tree::{Fingerprint, Installed};
 use self::durable::Disk;
 use self::walk::Walk;
 use crate::checksums::Checksums;
+use crate::file_set::snapshots::Snapshots;
+use crate::free_space::SharedReserve;
 use crate::ignore_rules::Rules;
 use crate::in_use::InUse;
 pub use crate::vfs::Modes;
@@ -139,6 +141,7 @@ pub struct Scanner {
     disk: Disk,
     in_use: InUse,
     checksums: Checksums,
+    snapshots: Mutex<Snapshots>,
     /// Recently reported files with their fingerprints at that time; the index may not contain them yet.
     reported: BTreeMap<RelPath, Fingerprint>,
 }
@@ -188,6 +191,7 @@ impl Scanner {
             disk: Disk::default(),
             in_use: InUse::default(),
             checksums: Checksums::default(),
+            snapshots: Mutex::default(),
             reported: BTreeMap::new(),
         })
     }
@@ -209,6 +213,24 @@ impl Scanner {
     pub fn with_volume(self, volume: Volume) -> Self {
         let root = self.root.with_volume(volume);
         Self { root, ..self }
+    }
+
+    /// Sets how much disk space snapshots of databases must leave free.
+    #[must_use]
+    pub fn with_reserve(self, reserve: impl Into<SharedReserve>) -> Self {
+        self.snapshots().reserve = reserve.into();
+        self
+    }
+
+    /// Removes the snapshots of databases that are no longer in use; to be called about once a minute.
+    pub fn expire_snapshots(&self) {
+        self.snapshots().expire(&self.root, |path| {
+            self.index.installed(path)?.entry.node.content()
+        });
+    }
+
+    fn snapshots(&self) -> MutexGuard<'_, Snapshots> {
+        self.snapshots.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Makes full scans skip files that are unchanged since they were reported, so that none is read twice.

@@ -1,5 +1,8 @@
 //! Recognises git directories, bare ones included, and the roles of their files (`gitrepository-layout(5)`).
 
+mod formats;
+pub mod repair;
+
 use super::Role;
 use crate::rel_path::RelPath;
 
@@ -26,6 +29,14 @@ impl GitDir {
             let dir = Self(RelPath::parse(&bytes[..at.saturating_sub(1)]).ok());
             (!path.is_own() && dir.is_real(&exists)).then_some((dir, role))
         })
+    }
+
+    /// Returns whether a path could be a [`Role::Companion`] in a git directory; a quick test before [`Self::member`].
+    #[must_use]
+    pub fn has_companion_name(path: &RelPath) -> bool {
+        [&b".lock"[..], b"gc.pid", b"packed-refs.new"]
+            .iter()
+            .any(|end| path.as_bytes().ends_with(end))
     }
 
     /// Returns its path; `None` if the synced folder itself is a bare repository.

@@ -78,7 +78,17 @@ const CHANGED: Stop = Stop::Outcome(InstallOutcome::Changed);
 impl Installer {
     /// Executes an intent. The intent and its slot must be durable.
     pub(super) fn change(&self, intent: &Intent, session: &mut Session<'_>) -> Effect {
-        let mut effect = self.try_change(intent, session);
+        let guards = match self.guard(intent) {
+            Ok(guards) => guards,
+            Err(outcome) => {
+                return Effect {
+                    unused: true,
+                    ..Effect::of(outcome)
+                };
+            }
+        };
+        let effect = self.try_change(intent, session);
+        let mut effect = self.undo_if_opened(&guards, intent, effect, session);
         if let InstallOutcome::NotEmpty(holds) = &mut effect.outcome {
             *holds = self.held_in(&intent.path);
         }

@@ -1,4 +1,5 @@
 mod crashes;
+mod file_sets;
 mod instants;
 mod letting_go;
 mod modes;

@@ -15,6 +15,7 @@ use rustix::fs::FileType;
 use self::large::{MIN_CHUNKS, hash_large};
 use super::durable::Disk;
 use crate::checksums::Checksums;
+use crate::file_set::{head, is_companion, is_database};
 use crate::in_use::{InUse, Purpose};
 use crate::vfs::{Handle, Root, Stat, times};
 
@@ -28,6 +29,12 @@ pub(super) enum Hashed {
     /// The file's manifest and fingerprint. If the file is so recent that a later change might not be visible in its times, the
     /// change time in the fingerprint is 0, which no file has: the next scan finds the file changed and hashes it again.
     Stable(Manifest, Fingerprint),
+    /// The file is a database, which must be read together with its sidecars.
+    Database,
+    /// The manifest of a database with the commits in its log, and a fingerprint that never matches.
+    Snapshot(Manifest, Fingerprint),
+    /// The file cannot be published now, for this reason.
+    Postponed(String),
     /// The file could not be synced to disk.
     Refused(io::Error),
     /// The file changed or disappeared while it was read.
@@ -121,6 +128,13 @@ impl Reader<'_> {
             return Ok(Hashed::Unstable);
         }
         let before = before.fingerprint();
+        // A sidecar that was still empty when the walk saw it.
+        if is_companion(root, path, || head(&file).ok()) && !path.is_own() {
+            return Ok(Hashed::Unstable);
+        }
+        if is_database(root, path, &file, before.size)? {
+            return Ok(Hashed::Database);
+        }
         if let Some(error) = self.disk.and_then(|disk| disk.sync(&file, root).err()) {
             return Ok(Hashed::Refused(error));
         }

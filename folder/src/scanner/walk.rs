@@ -1,5 +1,6 @@
 //! The walk of a single scan, with an explicit stack; `walk/portion.rs` reports what it found.
 
+mod file_sets;
 mod hidden_copies;
 mod portion;
 mod renumbered;
@@ -193,6 +194,9 @@ impl<'a> Walk<'a> {
         if path.is_own() {
             return self.hidden_copy(path, installed);
         }
+        if self.companion(path, installed.as_ref()) {
+            return self.flush_if_due();
+        }
         let is_as_known = |stat: &Stat| {
             let fingerprint = installed.as_ref().map(|installed| installed.fingerprint);
             !stat.is_dir() && fingerprint == Some(stat.fingerprint())
@@ -310,7 +314,7 @@ impl<'a> Walk<'a> {
                 continue;
             };
             let believed = known.remove(&path);
-            if path.is_own() {
+            if path.is_own() || self.companion(&path, believed.as_ref().and_then(Option::as_ref)) {
                 continue;
             }
             // The name comes from the directory listing, so its spelling is exact.
@@ -329,6 +333,7 @@ impl<'a> Walk<'a> {
                 return Ok(());
             }
         }
+        known.retain(|path, installed| !self.companion(path, installed.as_ref()));
         for (path, installed) in known {
             let was_dir = installed.is_none_or(|installed| installed.entry.node.is_dir());
             if path.is_own() || self.scanner.rules.matches(&path, was_dir) {

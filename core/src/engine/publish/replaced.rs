@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use crate::engine::view::was_locked_by_hand;
 use crate::engine::{Merge, Replica, Store};
+use crate::file_set::git::GitDir;
+use crate::file_set::sqlite::is_database_size;
 use crate::fold::{PathState, Version};
 use crate::ids::Dot;
 use crate::ledger::{Item, MAX_DOTS};
@@ -27,6 +29,11 @@ impl Replica {
         state: &PathState,
         store: Store<'_>,
     ) -> Vec<Dot> {
+        // A database or a ref is changed from its state on disk, so a later save does not contain the one that lost.
+        if is_database_size(after.node.size()) || GitDir::member(path, |entry| store.is_live(entry)).is_some()
+        {
+            return Vec::new();
+        }
         let is_it = |write: &&Version| {
             // Neither time suffices alone: a file saved long ago may have been found only now, and a program can set any file
             // time. A link or a directory is no save of a file.

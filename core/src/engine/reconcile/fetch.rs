@@ -6,6 +6,7 @@ use crate::engine::Peers;
 use crate::engine::merge::Want;
 use crate::engine::merge::author_of;
 use crate::engine::{Context, FetchFailure, FetchJob, Folder, Merge, Notification, Parts, Replica, Store};
+use crate::file_set::IN_USE;
 use crate::ids::{ContentHash, DeviceId};
 use crate::rel_path::RelPath;
 use crate::tree::{Installed, Node};
@@ -40,7 +41,14 @@ impl Folder {
             for path in takers {
                 if merge.want(&path, cx.store()).and_then(|want| want.content()) == Some(*content) {
                     count += 1;
-                    self.work.reasons.remove(&path);
+                    if self
+                        .work
+                        .reasons
+                        .get(&path)
+                        .is_some_and(|reason| reason != IN_USE)
+                    {
+                        self.work.reasons.remove(&path);
+                    }
                     self.work.enqueue(Queued {
                         path,
                         fetched: Some(*content),

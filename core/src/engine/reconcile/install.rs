@@ -9,6 +9,7 @@ use crate::engine::{
     Context, Folder, InstallAction, InstallJob, InstallOutcome, InstallResult, Merge, Notification, Output,
     Store,
 };
+use crate::file_set::IN_USE;
 use crate::ids::ContentHash;
 use crate::rel_path::RelPath;
 use crate::tree::{Fingerprint, Installed};
@@ -327,6 +328,7 @@ impl Folder {
                 rescan.insert(path.clone());
                 Some(Some(self.why_not_empty(&holds)))
             }
+            InstallOutcome::Failed(reason) if reason == IN_USE => Some(Some(reason)),
             InstallOutcome::Failed(reason) => {
                 cx.notify(Notification::PathStuck {
                     path: path.clone(),

@@ -93,11 +93,15 @@ impl Walk<'_> {
         hashed: Hashed,
         seen_at: BootInstant,
     ) -> Option<LocalChange> {
+        if matches!(&hashed, Hashed::Stable(_, fingerprint) if fingerprint.ctime_ns == 0) {
+            self.report.retry.push(path.clone());
+        }
         match hashed {
-            Hashed::Stable(manifest, fingerprint) => {
-                if fingerprint.ctime_ns == 0 {
-                    self.report.retry.push(path.clone());
-                }
+            Hashed::Database => {
+                let hashed = self.read_database(&path, installed.is_some());
+                return self.file_change(path, installed, hashed, seen_at);
+            }
+            Hashed::Stable(manifest, fingerprint) | Hashed::Snapshot(manifest, fingerprint) => {
                 let content: ContentHash = manifest.content();
                 let node = Node::File {
                     content,
@@ -120,6 +124,10 @@ impl Walk<'_> {
             }
             Hashed::Refused(why) => self.not_durable(path, Some(&why.to_string())),
             Hashed::Unstable => self.report.retry.push(path),
+            Hashed::Postponed(why) => {
+                self.name_problem(path.clone(), &why);
+                self.report.retry.push(path);
+            }
             Hashed::Stopped => {}
             Hashed::Failed(e) => self.problem(path, &e),
         }

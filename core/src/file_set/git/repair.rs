@@ -1,0 +1,323 @@
+//! Makes one repository of concurrent work, after the fold has chosen a winner for each of its files.
+//!
+//! **Every commit that a ref named on any device stays reachable from a ref, and the index reverts no commit.** The result is a
+//! function of the versions and the commit graph, so devices that repair at the same time write the same bytes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::formats::{merge_logs, object_id, read_log, read_table, symbolic, write_table};
+use super::role_of;
+use crate::file_set::Role;
+
+/// The name of the ref table.
+pub const PACKED_REFS: &str = "packed-refs";
+/// The name of the index.
+pub const INDEX: &str = "index";
+const HEAD: &str = "HEAD";
+/// A rescue ref is named `<ref>-conflict-<the first digits of its id>`.
+const RESCUE_MARK: &str = "-conflict-";
+const RESCUE_DIGITS: usize = 8;
+
+/// Paths of the work tree, each with the id of a blob (the null id if the path is absent).
+pub type FileStates = BTreeSet<(Vec<u8>, Vec<u8>)>;
+
+/// Why a repository cannot be repaired.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum RepairError {
+    /// A version of this file is not in git's format.
+    #[error("a version of {0} is malformed")]
+    Malformed(String),
+    /// The objects could not be read.
+    #[error("{0}")]
+    Objects(String),
+}
+
+/// Read access to a repository's objects. Every method fails with [`RepairError::Objects`] if one is missing.
+pub trait Objects {
+    /// Returns whether the commit `old` is in the history of `new`.
+    fn is_ancestor(&self, old: &str, new: &str) -> Result<bool, RepairError>;
+    /// Returns the entries in which an index differs from a commit.
+    fn staged(&self, index: &[u8], commit: &str) -> Result<FileStates, RepairError>;
+    /// Returns the states of files before and after the recent commits that lead to these.
+    fn history(&self, commits: &[&str]) -> Result<FileStates, RepairError>;
+    /// Returns an index with the tree of a commit.
+    fn index_of(&self, commit: &str) -> Result<Vec<u8>, RepairError>;
+}
+
+/// The concurrent versions of one file.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct Versions {
+    /// The bytes at the path; `None` if a directory has taken it.
+    pub current: Option<Vec<u8>>,
+    /// The bytes of its conflict copies.
+    pub losers: Vec<Vec<u8>>,
+}
+
+impl Versions {
+    fn all(&self) -> impl Iterator<Item = &[u8]> {
+        self.current.iter().chain(&self.losers).map(Vec::as_slice)
+    }
+}
+
+/// The files of a git directory, by their names in it.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct Repository {
+    /// Refs, the ref table, the index and reflogs.
+    pub files: BTreeMap<String, Versions>,
+    /// Whether a merge, cherry-pick or rebase is in progress, whose index rightly has files of other branches.
+    pub is_merging: bool,
+}
+
+/// The ledger's knowledge of a repository's files.
+pub trait FileHistory {
+    /// Returns whether a file ever existed. A rescue ref that its user deleted is not made again.
+    fn existed(&self, name: &str) -> bool;
+    /// Returns whether a loose ref was written without knowledge of the ref table, whose entry it hides.
+    fn raced_with_table(&self, name: &str) -> bool;
+}
+
+/// A repair in progress.
+struct Repair<'a> {
+    objects: &'a dyn Objects,
+    history: &'a dyn FileHistory,
+    /// The resulting id of each ref that is not symbolic.
+    values: BTreeMap<&'a str, &'a str>,
+    /// Refs that were fast-forwarded or had a version rescued.
+    changed: BTreeSet<&'a str>,
+    writes: Vec<(String, Vec<u8>)>,
+}
+
+impl Repository {
+    /// Returns the files to write, in order. Afterwards the conflict copies of all [`files`](Self::files) can be discarded.
+    ///
+    /// # Errors
+    /// [`RepairError`]; the conflicts must then stay.
+    pub fn repair(
+        &self,
+        objects: &dyn Objects,
+        history: &dyn FileHistory,
+    ) -> Result<Vec<(String, Vec<u8>)>, RepairError> {
+        let mut repair = Repair {
+            objects,
+            history,
+            values: BTreeMap::new(),
+            changed: BTreeSet::new(),
+            writes: Vec::new(),
+        };
+        for (name, versions) in self.with_role(Role::Ref) {
+            repair.loose_ref(name, versions)?;
+        }
+        if let Some(versions) = self.files.get(PACKED_REFS) {
+            repair.table(versions)?;
+        }
+        let branch = self.target(HEAD);
+        if let (Some(index), Some(head)) = (self.files.get(INDEX), repair.values.get(branch)) {
+            let chosen = self.choose_index(index, head, repair.changed.contains(branch), objects)?;
+            repair
+                .writes
+                .extend(chosen.map(|bytes| (INDEX.to_owned(), bytes)));
+        }
+        for (name, log) in self
+            .with_role(Role::Log)
+            .filter(|(_, log)| log.current.is_some() && !log.losers.is_empty())
+        {
+            let current = name
+                .strip_prefix("logs/")
+                .and_then(|name| repair.values.get(self.target(name)));
+            repair
+                .writes
+                .push((name.to_owned(), merge_logs(log.all(), current.copied())));
+        }
+        repair
+            .writes
+            .retain(|(name, bytes)| self.current(name) != Some(bytes));
+        Ok(repair.writes)
+    }
+
+    /// Returns the objects that any version of a ref or reflog names; all must be complete.
+    #[must_use]
+    pub fn roots(&self) -> BTreeSet<&str> {
+        let entries = self
+            .with_role(Role::Log)
+            .flat_map(|(_, log)| log.all())
+            .flat_map(read_log);
+        let logged = entries
+            .flat_map(|entry| [entry.old, entry.new])
+            .filter_map(object_id);
+        self.refs().map(|(_, id)| id).chain(logged).collect()
+    }
+
+    /// Returns the refs that repairs have made, and that their user has not deleted or renamed yet.
+    #[must_use]
+    pub fn rescue_refs(&self) -> BTreeSet<&str> {
+        let is_rescue = |(name, id): &(&str, &str)| {
+            !name.starts_with("refs/remotes/")
+                && name
+                    .strip_suffix(&id[..RESCUE_DIGITS])
+                    .is_some_and(|name| name.ends_with(RESCUE_MARK))
+        };
+        self.refs().filter(is_rescue).map(|(name, _)| name).collect()
+    }
+
+    /// Returns the bytes at a file's path.
+    #[must_use]
+    pub fn current(&self, name: &str) -> Option<&[u8]> {
+        self.files.get(name)?.current.as_deref()
+    }
+
+    /// Returns the name and id of every version of every ref.
+    fn refs(&self) -> impl Iterator<Item = (&str, &str)> {
+        let loose = self
+            .with_role(Role::Ref)
+            .flat_map(|(name, versions)| versions.all().filter_map(object_id).map(move |id| (name, id)));
+        let tables = self.files.get(PACKED_REFS).into_iter().flat_map(Versions::all);
+        loose.chain(tables.filter_map(read_table).flatten())
+    }
+
+    fn with_role(&self, role: Role) -> impl Iterator<Item = (&str, &Versions)> {
+        let files = self
+            .files
+            .iter()
+            .map(|(name, versions)| (name.as_str(), versions));
+        files.filter(move |(name, _)| role_of(name.as_bytes()) == role)
+    }
+
+    fn target<'a>(&'a self, name: &'a str) -> &'a str {
+        self.current(name).and_then(symbolic).unwrap_or(name)
+    }
+
+    /// Returns the index that goes with the commit `head`; `None` if the current one stays.
+    ///
+    /// An index that stages a file state from the history was made for another commit. Of the others, one with staged work is
+    /// preferred.
+    fn choose_index(
+        &self,
+        index: &Versions,
+        head: &str,
+        head_changed: bool,
+        objects: &dyn Objects,
+    ) -> Result<Option<Vec<u8>>, RepairError> {
+        if index.losers.is_empty() && !head_changed {
+            return Ok(None);
+        }
+        let staged = index.all().map(|bytes| Ok((objects.staged(bytes, head)?, bytes)));
+        let mut staged = staged.collect::<Result<Vec<_>, RepairError>>()?;
+        if !head_changed && staged.windows(2).all(|pair| pair[0].0 == pair[1].0) {
+            return Ok(None);
+        }
+        let mut committed = objects.history(&[head])?;
+        if !self.is_merging {
+            let branches = self
+                .refs()
+                .filter(|(name, _)| *name == HEAD || name.starts_with("refs/heads/"));
+            committed.extend(objects.history(&branches.map(|(_, id)| id).collect::<Vec<_>>())?);
+        }
+        staged.retain(|(states, _)| states.is_disjoint(&committed));
+        match staged.iter().min_by_key(|(states, _)| states.is_empty()) {
+            Some((_, bytes)) => Ok(Some(bytes.to_vec())),
+            None => objects.index_of(head).map(Some),
+        }
+    }
+}
+
+impl<'a> Repair<'a> {
+    fn loose_ref(&mut self, name: &'a str, versions: &'a Versions) -> Result<(), RepairError> {
+        if !versions.losers.is_empty()
+            && versions
+                .all()
+                .any(|bytes| object_id(bytes).or(symbolic(bytes)).is_none())
+        {
+            return Err(RepairError::Malformed(name.to_owned()));
+        }
+        let losers: Vec<&str> = versions
+            .losers
+            .iter()
+            .filter_map(|bytes| object_id(bytes))
+            .collect();
+        let Some(current) = versions.current.as_deref().and_then(object_id) else {
+            return self.rescue(name, &losers);
+        };
+        let value = self.settle(name, current, &losers)?;
+        if value != current {
+            self.writes
+                .push((name.to_owned(), format!("{value}\n").into_bytes()));
+        }
+        Ok(())
+    }
+
+    /// Unites the versions of the ref table, and rescues the entries that a concurrent loose ref hides.
+    fn table(&mut self, versions: &'a Versions) -> Result<(), RepairError> {
+        let tables: Option<Vec<_>> = versions.all().map(read_table).collect();
+        let tables = tables.ok_or_else(|| RepairError::Malformed(PACKED_REFS.to_owned()))?;
+        let mut entries: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        for (name, id) in tables.iter().flatten() {
+            entries.entry(name).or_default().push(id);
+        }
+        let mut merged = BTreeMap::new();
+        for (name, mut ids) in entries {
+            ids.dedup();
+            let Some(loose) = self.values.get(name).copied() else {
+                merged.insert(name, self.settle(name, ids[0], &ids[1..])?);
+                continue;
+            };
+            if ids.len() > 1 || (ids[0] != loose && self.history.raced_with_table(name)) {
+                self.rescue(name, &ids)?;
+            }
+            merged.insert(name, ids[0]);
+        }
+        if tables.first().is_some_and(|current| *current != merged) {
+            self.writes.push((PACKED_REFS.to_owned(), write_table(&merged)));
+        }
+        Ok(())
+    }
+
+    /// Fast-forwards a ref to the losers that descend from it, and rescues the others. Returns its id.
+    fn settle(
+        &mut self,
+        name: &'a str,
+        mut value: &'a str,
+        losers: &[&'a str],
+    ) -> Result<&'a str, RepairError> {
+        for loser in losers {
+            if *loser != value && self.contains(name, loser, value)? {
+                value = loser;
+                self.changed.insert(name);
+            }
+        }
+        self.values.insert(name, value);
+        self.rescue(name, losers)?;
+        Ok(value)
+    }
+
+    /// Gives each id that the ref does not reach a ref of its own.
+    fn rescue(&mut self, name: &'a str, ids: &[&str]) -> Result<(), RepairError> {
+        let stem = if name == HEAD { "refs/heads/detached" } else { name };
+        for id in ids {
+            let rescue = format!("{stem}{RESCUE_MARK}{}", &id[..RESCUE_DIGITS]);
+            if self.history.existed(&rescue) || self.writes.iter().any(|(written, _)| *written == rescue) {
+                continue;
+            }
+            if !self
+                .values
+                .get(name)
+                .map_or(Ok(false), |value| self.contains(name, value, id))?
+            {
+                self.changed.insert(name);
+                self.writes.push((rescue, format!("{id}\n").into_bytes()));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether a ref with the id `new` makes `old` redundant. Only branches move along their history.
+    fn contains(&self, name: &str, new: &str, old: &str) -> Result<bool, RepairError> {
+        let is_branch = name == HEAD || name.starts_with("refs/heads/") || name.starts_with("refs/remotes/");
+        Ok(new == old || (is_branch && self.objects.is_ancestor(old, new)?))
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,83 @@
+//! File sets on disk: recognising their members, reading a live SQLite database, and detecting programs that use a file.
+//! [`p2p_sync_core::file_set`] has the rules.
+
+pub(crate) mod database;
+pub(crate) mod locks;
+pub(crate) mod snapshots;
+pub(crate) mod wal;
+
+use std::io;
+use std::os::unix::fs::FileExt as _;
+
+use p2p_sync_core::file_set::Role;
+use p2p_sync_core::file_set::git::GitDir;
+use p2p_sync_core::file_set::sqlite::{MAGIC, Sidecar, is_blank, is_database_size};
+use p2p_sync_core::rel_path::RelPath;
+use rustix::fs::FileType;
+
+pub use self::snapshots::find_snapshot;
+use crate::vfs::{Handle, Root};
+
+/// Returns the first bytes of a file, enough for its signature.
+pub(crate) fn head(file: &Handle) -> io::Result<Vec<u8>> {
+    let mut bytes = vec![0; MAGIC.len()];
+    let count = file.read_at(&mut bytes, 0)?;
+    bytes.truncate(count);
+    Ok(bytes)
+}
+
+/// Opens the regular file at a path; `None` if there is none.
+pub(crate) fn open_regular(root: &Root, path: &RelPath) -> io::Result<Option<Handle>> {
+    if root
+        .lstat(path)?
+        .is_none_or(|stat| stat.file_type() != FileType::RegularFile)
+    {
+        return Ok(None);
+    }
+    match root.open_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        other => other.map(Some),
+    }
+}
+
+/// Returns the first bytes of the regular file at a path; `None` if there is none that can be read.
+pub(crate) fn head_at(root: &Root, path: &RelPath) -> Option<Vec<u8>> {
+    head(&open_regular(root, path).ok()??).ok()
+}
+
+/// Opens a sidecar of a database; `None` if there is none.
+pub(crate) fn open_sidecar(root: &Root, database: &RelPath, kind: Sidecar) -> io::Result<Option<Handle>> {
+    kind.of(database)
+        .map_or(Ok(None), |path| open_regular(root, &path))
+}
+
+/// Returns whether an open file of this size is a SQLite database.
+pub(crate) fn is_database(root: &Root, path: &RelPath, file: &Handle, size: u64) -> io::Result<bool> {
+    if !is_database_size(size) {
+        return Ok(false);
+    }
+    let head = head(file)?;
+    Ok(head == MAGIC || (is_blank(&head) && has_hot_journal(root, path)?))
+}
+
+/// Returns whether a rollback journal says that the database file may contain half a transaction.
+pub(crate) fn has_hot_journal(root: &Root, database: &RelPath) -> io::Result<bool> {
+    let journal = open_sidecar(root, database, Sidecar::Journal)?;
+    journal.map_or(Ok(false), |journal| {
+        Ok(Sidecar::Journal.has_magic(&head(&journal)?))
+    })
+}
+
+/// Returns the role of a path in a git directory.
+pub(crate) fn git_role(root: &Root, path: &RelPath) -> Option<Role> {
+    GitDir::member(path, |entry| matches!(root.lstat(entry), Ok(Some(_)))).map(|(_, role)| role)
+}
+
+/// Returns whether a file at a path is a [`Role::Companion`]. `own_head` returns its first bytes, or `None` if it is no file; the
+/// disk is read only for names that companions have.
+pub(crate) fn is_companion(root: &Root, path: &RelPath, own_head: impl FnOnce() -> Option<Vec<u8>>) -> bool {
+    if let Some((kind, database)) = Sidecar::by_name(path) {
+        return own_head().is_some_and(|head| kind.is_confirmed(&head, head_at(root, &database).as_deref()));
+    }
+    GitDir::has_companion_name(path) && git_role(root, path) == Some(Role::Companion) && own_head().is_some()
+}

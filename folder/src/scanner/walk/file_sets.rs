@@ -1,0 +1,106 @@
+//! File sets in a scan: companions are not reported as files, and a database is reported as its last committed state.
+
+use std::io;
+
+use p2p_sync_core::engine::{LocalChange, Observed};
+use p2p_sync_core::file_set::WITHHELD;
+use p2p_sync_core::file_set::sqlite::{Sidecar, is_blank};
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::tree::Installed;
+
+use super::super::hash::Hashed;
+use super::{Found, Walk, is_file};
+use crate::file_set::database::{Database, Reading};
+use crate::file_set::{head_at, is_companion, wal};
+use crate::in_use::Purpose;
+
+const IN_TRANSACTION: &str =
+    "The database is in a transaction and is sent when that ends; if its program crashed, open it once";
+const OLD_WRITER: &str = "A device with an older release has this database open; the copy here may be incomplete until it is closed there";
+
+impl Walk<'_> {
+    /// Handles a path if it is a companion, or was one until it vanished; returns whether it did. Ignore rules do not apply: an
+    /// ignored log still holds commits of its database.
+    pub(super) fn companion(&mut self, path: &RelPath, installed: Option<&Installed>) -> bool {
+        let root = &self.scanner.root;
+        let is_withheld = installed.is_some_and(|row| row.fingerprint == WITHHELD);
+        let is_gone = || matches!(root.lstat(path), Ok(None));
+        let own_head = || head_at(root, path).or_else(|| is_gone().then(Vec::new));
+        let sidecar = Sidecar::by_name(path);
+        let awaits_database = || {
+            is_gone()
+                && sidecar
+                    .as_ref()
+                    .is_some_and(|(_, database)| head_at(root, database).is_none_or(|head| is_blank(&head)))
+        };
+        if !(is_companion(root, path, own_head) || (is_withheld && awaits_database())) {
+            return false;
+        }
+        if let Some((Sidecar::Wal | Sidecar::Journal, database)) = &sidecar {
+            self.check_database(database);
+        }
+        match installed {
+            Some(row) if is_withheld => {
+                if matches!(sidecar, Some((Sidecar::Wal | Sidecar::Journal, _))) && row.entry.node.size() > 0
+                {
+                    self.name_problem(path.clone(), OLD_WRITER);
+                }
+            }
+            Some(row) if row.entry.node.content().is_none() => return false,
+            // An older release synced it.
+            Some(row) => (self.emit)(vec![LocalChange {
+                path: path.clone(),
+                seen_at: self.seen_at,
+                after: Some(Observed {
+                    entry: row.entry.clone(),
+                    fingerprint: WITHHELD,
+                    manifest: None,
+                }),
+                found_by: self.found_by,
+            }]),
+            // The engine may know the path from a report that the index does not contain yet.
+            None => return !is_gone(),
+        }
+        true
+    }
+
+    /// Queues a database to be read if it changed, or has a log with frames.
+    fn check_database(&mut self, path: &RelPath) {
+        let lstat = |path: &RelPath| self.scanner.root.lstat(path).ok().flatten();
+        let Some(stat) = lstat(path).filter(is_file) else {
+            return;
+        };
+        let installed = self.scanner.index.installed(path);
+        let log = Sidecar::Wal.of(path).and_then(|log| lstat(&log));
+        let may_differ = log.is_some_and(|log| log.size > wal::HEADER as u64)
+            || installed
+                .as_ref()
+                .is_none_or(|row| row.fingerprint != stat.fingerprint());
+        let is_queued = |found: &Found| matches!(found, Found::Hash(queued, _) if queued == path);
+        if may_differ && !self.is_below_ignored(path, false) && !self.found.iter().any(is_queued) {
+            self.push(Found::Hash(path.clone(), installed), stat.size);
+        }
+    }
+
+    /// Reads the last committed state of a database.
+    pub(super) fn read_database(&self, path: &RelPath, is_known: bool) -> Hashed {
+        let scanner = self.scanner;
+        let _using = scanner.in_use.begin([path], Purpose::Hash);
+        let database = Database {
+            root: &scanner.root,
+            path,
+            stop: self.stop,
+        };
+        let reading = scanner.snapshots().read(&database, is_known);
+        scanner.expire_snapshots();
+        match reading {
+            Ok(Reading::File(manifest, fingerprint)) => Hashed::Stable(manifest, fingerprint),
+            Ok(Reading::Logged(manifest, fingerprint)) => Hashed::Snapshot(manifest, fingerprint),
+            Ok(Reading::InTransaction) => Hashed::Postponed(IN_TRANSACTION.to_owned()),
+            Ok(Reading::Unstable) => Hashed::Unstable,
+            Err(_) if self.stopped() => Hashed::Stopped,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Hashed::Unstable,
+            Err(error) => Hashed::Postponed(format!("Cannot take a snapshot of the database: {error}")),
+        }
+    }
+}
