@@ -19,6 +19,7 @@ mod network;
 mod own_log;
 mod pairing;
 mod refreshing;
+mod repositories;
 mod status;
 mod time_zone;
 mod unfinished;
@@ -153,6 +154,7 @@ pub(crate) struct EventLoop {
     services: Services,
     waiting: BTreeMap<CommandId, Waiting>,
     refreshing: Refreshing,
+    repositories: repositories::Repositories,
     next_command: u64,
     /// Locks whose requester has gone; they are released.
     given_back: Vec<Resource>,
@@ -202,6 +204,7 @@ impl EventLoop {
             services,
             waiting: BTreeMap::new(),
             refreshing: Refreshing::default(),
+            repositories: repositories::Repositories::default(),
             next_command: 0,
             given_back: Vec::new(),
             submitted: BatchNo(0),
@@ -281,8 +284,8 @@ impl EventLoop {
                 }
                 _ = status.tick(), if stale_status => {
                     self.redeem_ticket()?;
+                    stale_status = self.check_repositories();
                     self.publish_status();
-                    stale_status = false;
                     continue;
                 }
                 Some(command) = channels.control.recv() => self.control(command)?,
@@ -380,7 +383,10 @@ impl EventLoop {
             Output::Vouch(vouch) => self.vouch(vouch),
             Output::Look { no, paths } => self.to_scan(ScanCommand::Look(no, paths)),
             Output::Reply { id, reply } => self.reply(id, reply),
-            Output::Notify(notification) => self.notify(notification),
+            Output::Notify(notification) => {
+                self.note_repository(&notification);
+                self.notify(notification);
+            }
         }
         Ok(())
     }

@@ -12,6 +12,7 @@
 
 pub(crate) mod choice;
 mod conflicts;
+pub(crate) mod git;
 mod last_texts;
 mod lookup;
 mod merge_program;
@@ -59,6 +60,8 @@ pub(crate) enum Ask {
     },
     /// Hold it no longer.
     Release(ContentHash),
+    /// Remove a content that the task itself provided, unless it is needed.
+    Drop(ContentHash),
     /// Put versions at their paths.
     Restore {
         jobs: Vec<RestoreJob>,

@@ -8,6 +8,7 @@ mod asking;
 mod dating;
 mod explaining;
 mod fake_folder;
+mod file_sets;
 mod flooding;
 mod following;
 mod forging;

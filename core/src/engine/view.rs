@@ -1,5 +1,7 @@
 //! The state that the engine reads from the store.
 
+mod repositories;
+
 use std::collections::BTreeMap;
 
 use super::StoredEvent;

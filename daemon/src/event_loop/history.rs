@@ -34,6 +34,8 @@ impl EventLoop {
                     self.drop_content(vec![content]);
                 }
             }
+            Ask::Drop(content) if self.engine.uses_content(&content) => {}
+            Ask::Drop(content) => self.drop_content(vec![content]),
             Ask::Restore { jobs, reply } => self.to_disk(DiskCommand::Restore { jobs, reply }),
             Ask::Change { jobs, reply } => self.to_disk(DiskCommand::Change { jobs, reply }),
             Ask::Rescan(paths) => self.rescan(paths),

@@ -58,7 +58,10 @@ impl EventLoop {
     /// Publishes what `status` and `peers` show.
     pub(super) fn publish_status(&mut self) {
         self.note_locks();
-        let engine = self.engine.status();
+        let mut engine = self.engine.status();
+        if engine.state == FolderState::InSync && self.repositories.is_unchecked() {
+            engine.state = FolderState::Syncing;
+        }
         if self.fatal.is_none() && engine.state == FolderState::InSync && !self.left.is_empty() {
             let left = std::mem::take(&mut self.left);
             self.drop_content(left);
@@ -75,6 +78,7 @@ impl EventLoop {
         let failure = failure.or_else(|| upgrades::failure(&releases, &engine));
         let warnings = self
             .rule_warnings()
+            .chain(self.repositories.warnings())
             .chain(self.services.is_shared.then(shared))
             .chain(upgrades::warnings(&releases, &engine))
             .collect();

@@ -216,6 +216,18 @@ impl StoreView {
         });
     }
 
+    /// Returns the live paths that end in these bytes.
+    pub(crate) fn live_ending_in(&self, end: &[u8]) -> Vec<RelPath> {
+        self.read("paths by their end", |c| {
+let sql = "SELECT path FROM paths INDEXED BY paths_live WHERE live = 1 AND substr(path, -length(?1)) = ?1";
+let mut statement = c.prepare(sql)?;
+let mut rows = statement.query([end])?;
+let mut found = Vec::new();
+while let Some(row) = rows.next()? { found.push(path_column(row, 0)?); }
+Ok(found)
+})
+    }
+
     /// Returns what is installed at a path and below it; `None` if that is more than `limit` paths.
     #[must_use]
     pub fn installed_in(&self, dir: &RelPath, limit: usize) -> Option<BTreeMap<RelPath, Installed>> {

@@ -1,0 +1,86 @@
+//! The ledger's answers to a repair of a git repository.
+
+use std::collections::BTreeMap;
+
+use crate::engine::{Phase, StateView, SyncEngine};
+use crate::file_set::git::GitDir;
+use crate::file_set::git::repair::{FileHistory, PACKED_REFS};
+use crate::fold::Version;
+use crate::rel_path::{OWN_DIR, RelPath};
+
+/// The number of events searched for proof that one version knew another. Without proof they count as concurrent, which at worst
+/// keeps a ref too many.
+const MAX_SEARCHED: usize = 4096;
+
+impl FileHistory for (&GitDir, &dyn StateView) {
+    fn existed(&self, name: &str) -> bool {
+        let (dir, view) = *self;
+        dir.file(name)
+            .is_some_and(|path| !view.versions_of(&path).is_empty())
+    }
+
+    fn raced_with_table(&self, name: &str) -> bool {
+        let (dir, view) = *self;
+        let mut loose = dir
+            .file(name)
+            .map(|path| view.versions_of(&path))
+            .unwrap_or_default();
+        loose.retain(|version| version.entry.is_some());
+        let tables = dir
+            .file(PACKED_REFS)
+            .and_then(|path| view.path_state(&path))
+            .unwrap_or_default();
+        tables.standing().any(|table| {
+            // Of each device's versions, the two next to the table in time are the likeliest to be concurrent with it.
+            let (mut before, mut after) = (BTreeMap::new(), BTreeMap::new());
+            for version in &loose {
+                if version.order() < table.order() {
+                    before.insert(version.dot.device, version);
+                } else {
+                    after.entry(version.dot.device).or_insert(version);
+                }
+            }
+            before.values().any(|version| !knew(view, table, version))
+                || after.values().any(|version| !knew(view, version, table))
+        })
+    }
+}
+
+/// Returns whether the author of `later` had received `earlier`.
+fn knew(view: &dyn StateView, later: &Version, earlier: &Version) -> bool {
+    if later.dot.device == earlier.dot.device {
+        return true;
+    }
+    let seqs = (0..=later.dot.seq).rev().take(MAX_SEARCHED);
+    let headers = seqs.map_while(|seq| {
+        Some(
+            view.event(later.dot.device, seq)?
+                .event
+                .read_stored()
+                .ok()?
+                .header,
+        )
+    });
+    let mut seen = headers
+        .take_while(|header| header.hlc >= earlier.hlc)
+        .flat_map(|header| header.seen);
+    seen.any(|seen| seen.device == earlier.dot.device && seen.next_seq > earlier.dot.seq)
+}
+
+impl SyncEngine {
+    /// Returns whether a git directory and its conflict copies are completely installed and published, so that it can be repaired.
+    #[must_use]
+    pub fn is_settled(&self, dir: &GitDir) -> bool {
+        let folder = &self.parts.folder;
+        if folder.phase != Phase::Running || folder.rests() || self.parts.peers.is_pulling() {
+            return false;
+        }
+        let Some(dir) = dir.path() else {
+            return folder.work.is_empty() && folder.local.is_empty();
+        };
+        let copies = RelPath::parse([OWN_DIR, b"/conflicts/", dir.as_bytes()].concat());
+        let is_busy =
+            |dir| folder.work.needs_below(dir) || folder.local.queue().any(|(path, _)| path.is_below(dir));
+        !std::iter::once(dir).chain(&copies).any(is_busy)
+    }
+}

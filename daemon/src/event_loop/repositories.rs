@@ -1,0 +1,167 @@
+//! Schedules the checks of git repositories, one at a time, and reports their results in the status.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use futures::FutureExt as _;
+use p2p_sync_core::engine::{Notification, StateView as _};
+use p2p_sync_core::file_set::Role;
+use p2p_sync_core::file_set::git::GitDir;
+use tokio::task::{JoinHandle, spawn_blocking};
+
+use super::EventLoop;
+use crate::control::Warning;
+use crate::history::git::{CheckError, Depth};
+
+/// The quiet before a check, since the files of one git command may arrive in several events. Doubles with each failed attempt.
+const QUIET: Duration = Duration::from_millis(200);
+/// Failed attempts after which the user is warned, and the folder no longer counts as syncing.
+const WARN_AFTER: u32 = 5;
+/// Failed attempts after which only a change or a restart causes another.
+const MAX_ATTEMPTS: u32 = 10;
+/// The most repositories, and refs of each, that the status names.
+const MAX_NAMED: usize = 10;
+
+/// A check that is to come.
+#[derive(Debug, Clone, Copy)]
+struct Pending {
+    depth: Depth,
+    due: Instant,
+    attempts: u32,
+}
+
+/// The result of a background task.
+#[derive(Debug)]
+enum Finished {
+    Listed(Result<BTreeMap<GitDir, Depth>, CheckError>),
+    Checked(GitDir, Pending, Result<Vec<String>, CheckError>),
+}
+
+/// The state of the checks.
+#[derive(Debug, Default)]
+pub(super) struct Repositories {
+    is_listed: bool,
+    pending: BTreeMap<GitDir, Pending>,
+    running: Option<JoinHandle<Finished>>,
+    warnings: BTreeMap<GitDir, Warning>,
+}
+
+impl Repositories {
+    /// Returns whether a repository may still need a repair, so that the folder is not in sync yet.
+    pub(super) fn is_unchecked(&self) -> bool {
+        self.running.is_some() || self.pending.values().any(|check| check.attempts < WARN_AFTER)
+    }
+
+    pub(super) fn warnings(&self) -> impl Iterator<Item = Warning> {
+        self.warnings.values().take(MAX_NAMED).cloned()
+    }
+
+    fn schedule(&mut self, dir: GitDir, depth: Depth, attempts: u32) {
+        let known = self.pending.get(&dir);
+        let depth = known.map_or(depth, |known| known.depth.max(depth));
+        let attempts = known.map_or(attempts, |known| known.attempts.min(attempts));
+        let due = Instant::now() + QUIET * (1 << attempts);
+        self.pending.insert(dir, Pending { depth, due, attempts });
+    }
+
+    fn finish(&mut self, finished: Finished) {
+        match finished {
+            Finished::Listed(Ok(all)) => all
+                .into_iter()
+                .for_each(|(dir, depth)| self.schedule(dir, depth, 0)),
+            Finished::Listed(Err(error)) => tracing::warn!(%error, "Cannot list the git repositories"),
+            Finished::Checked(dir, _, Ok(refs)) if refs.is_empty() => drop(self.warnings.remove(&dir)),
+            Finished::Checked(dir, _, Ok(refs)) => {
+                let message = format!(
+                    "Git repository {} was changed on two devices at once; the other work is kept as {}. Merge it (git merge REF), \
+                     then delete the ref (git update-ref -d REF)",
+                    shown(&dir),
+                    refs[..refs.len().min(MAX_NAMED)].join(", ").escape_debug(),
+                );
+                self.warnings.insert(
+                    dir,
+                    Warning {
+                        code: "GIT_DIVERGED",
+                        message,
+                    },
+                );
+            }
+            Finished::Checked(dir, check, Err(error)) => {
+                tracing::debug!(repository = shown(&dir), %error, "A git repository is checked again");
+                if check.attempts + 1 >= WARN_AFTER {
+                    let message = format!(
+                        "Cannot check git repository {}: {error}. Before you commit there, run: git fsck; git status",
+                        shown(&dir)
+                    );
+                    self.warnings.insert(
+                        dir.clone(),
+                        Warning {
+                            code: "GIT_UNCHECKED",
+                            message,
+                        },
+                    );
+                }
+                self.schedule(dir, check.depth, check.attempts + 1);
+            }
+        }
+    }
+}
+
+fn shown(dir: &GitDir) -> String {
+    dir.path().map_or_else(|| ".".to_owned(), ToString::to_string)
+}
+
+impl EventLoop {
+    /// Schedules a check of the repository in which a file changed.
+    pub(super) fn note_repository(&mut self, notification: &Notification) {
+        let (path, was_removed) = match notification {
+            Notification::PathSynced { path, removed, .. } => (path, *removed),
+            Notification::PathPublished { path, .. } | Notification::ConflictCopy { origin: path, .. } => {
+                (path, false)
+            }
+            _ => return,
+        };
+        if let Some((dir, role)) = GitDir::member(path, |entry| self.services.view.has_history(entry)) {
+            let depth = if role == Role::Object && was_removed {
+                Depth::Objects
+            } else {
+                Depth::Refs
+            };
+            self.repositories.schedule(dir, depth, 0);
+        }
+    }
+
+    /// Collects a finished check and starts the next; returns whether it must be called again even if nothing else happens.
+    pub(super) fn check_repositories(&mut self) -> bool {
+        let (state, history) = (&mut self.repositories, self.services.history.clone());
+        if let Some(task) = &mut state.running {
+            let Some(finished) = task.now_or_never() else {
+                return true;
+            };
+            state.running = None;
+            finished.into_iter().for_each(|finished| state.finish(finished));
+        }
+        if !std::mem::replace(&mut state.is_listed, true) {
+            state.running = Some(spawn_blocking(move || Finished::Listed(history.repositories())));
+            return true;
+        }
+        let ready = state
+            .pending
+            .iter()
+            .filter(|(dir, check)| check.attempts < MAX_ATTEMPTS && self.engine.is_settled(dir));
+        let Some((dir, &check)) = ready.min_by_key(|(_, check)| check.due) else {
+            return false;
+        };
+        if check.due <= Instant::now() {
+            let dir = dir.clone();
+            state.pending.remove(&dir);
+            let may_write = dir.file("HEAD").is_some_and(|head| self.engine.may_write(&head));
+            state.running = Some(spawn_blocking(move || {
+                let result =
+                    history.check_repository(&dir, if may_write { check.depth } else { Depth::Report });
+                Finished::Checked(dir, check, result)
+            }));
+        }
+        true
+    }
+}

@@ -1,0 +1,300 @@
+//! Checks a git repository after changes from other devices, and carries out the core's repair as edits of this device's user.
+//!
+//! Conflict copies are removed last, so a repair that a crash interrupts is computed again at the next start.
+
+mod objects;
+mod survey;
+
+use std::cell::OnceCell;
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::io;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::PathBuf;
+
+use p2p_sync_core::engine::{InstallAction, InstallJob, StateView};
+use p2p_sync_core::file_set::Role;
+use p2p_sync_core::file_set::git::repair::{INDEX, RepairError, Repository};
+use p2p_sync_core::file_set::git::{GitDir, role_of};
+use p2p_sync_core::ids::ContentHash;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::tree::{Entry, Node};
+use tokio::sync::oneshot;
+
+use self::objects::ObjectStore;
+use self::survey::{Row, Survey};
+use super::{Ask, History};
+use crate::clock;
+use crate::control::ControlError;
+use crate::installer::{RestoreOutcome, removal};
+
+/// The most bytes held in memory for a repository's files, and for one output of git.
+const MAX_BYTES: u64 = 256 << 20;
+/// Objects removed this long before the daemon's last removal of any file may not have been verified before it stopped.
+const UNVERIFIED_MS: u64 = 3_600_000;
+/// The caches that can outlive the objects they describe: git's command for each, and the start of its files' names.
+const CACHES: [(&str, &str); 2] = [
+    ("commit-graph", "objects/info/commit-graph"),
+    ("multi-pack-index", "objects/pack/multi-pack-index"),
+];
+
+/// How much a check does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Depth {
+    /// Lists the rescue refs, on a device that may not write.
+    Report,
+    /// Also repairs refs, index and reflogs.
+    Refs,
+    /// Also restores objects that another device pruned while they were still needed.
+    Objects,
+}
+
+/// Why a check did not end with a sound repository.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum CheckError {
+    /// The disk is ahead of the ledger, because of git or the check's own repair. The check is to be repeated.
+    #[error("its files keep changing")]
+    Changing,
+    #[error("{0}")]
+    Failed(String),
+    #[error(transparent)]
+    Repair(#[from] RepairError),
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error(transparent)]
+    Control(#[from] ControlError),
+}
+
+impl History {
+    /// Returns all git directories, with the check that each needs after a start. Blocks.
+    pub(crate) fn repositories(&self) -> Result<BTreeMap<GitDir, Depth>, CheckError> {
+        let mut found: BTreeMap<GitDir, Depth> = self.read(|view| {
+            let heads = view.live_ending_in(b"HEAD");
+            let members = heads
+                .iter()
+                .filter_map(|path| GitDir::member(path, |entry| view.has_history(entry)));
+            Ok(members.map(|(dir, _)| (dir, Depth::Refs)).collect())
+        })?;
+        let removed = if found.is_empty() {
+            Vec::new()
+        } else {
+            self.old_versions.all()?
+        };
+        let last = removed
+            .iter()
+            .map(|file| file.kept_at_ms)
+            .max()
+            .unwrap_or_default();
+        for file in removed
+            .iter()
+            .filter(|file| last - file.kept_at_ms < UNVERIFIED_MS)
+        {
+            if let Some((dir, Role::Object)) =
+                file.path.as_ref().and_then(|path| GitDir::member(path, |_| true))
+            {
+                found.entry(dir).and_modify(|depth| *depth = Depth::Objects);
+            }
+        }
+        Ok(found)
+    }
+
+    /// Checks and repairs a repository; returns its rescue refs. Blocks.
+    pub(crate) fn check_repository(&self, dir: &GitDir, depth: Depth) -> Result<Vec<String>, CheckError> {
+        let survey = self.read(|view| Ok(view.together(|view| Survey::of(dir, view))))?;
+        let repository = survey.read(&self.installer)?;
+        let objects = dir
+            .file("objects")
+            .filter(|_| survey.files.contains_key("objects") && survey.files.contains_key("HEAD"));
+        if let Some(objects) = objects.filter(|_| depth > Depth::Report) {
+            let shallow = survey
+                .files
+                .get("shallow")
+                .map(|(path, _)| self.installer.read_up_to(path, MAX_BYTES));
+            let store = ObjectStore {
+                objects: self.on_disk(&objects),
+                is_sha256: repository.roots().first().is_some_and(|id| id.len() == 64),
+                shallow: shallow.transpose()?,
+                is_stopping: &|| self.asks.is_closed(),
+                scratch: OnceCell::new(),
+            };
+            let check = Check {
+                history: self,
+                dir,
+                survey: &survey,
+                repository: &repository,
+                store,
+            };
+            match check.run(depth) {
+                // The devices that made the commits have git, and repair the repository for all.
+                Err(CheckError::Io(_) | CheckError::Repair(RepairError::Objects(_)))
+                    if survey.copies.is_empty() && !check.store.is_available() => {}
+                other => other?,
+            }
+        }
+        Ok(repository.rescue_refs().into_iter().map(str::to_owned).collect())
+    }
+
+    fn on_disk(&self, path: &RelPath) -> PathBuf {
+        self.installer.folder().join(OsStr::from_bytes(path.as_bytes()))
+    }
+}
+
+/// A check of one repository.
+struct Check<'a> {
+    history: &'a History,
+    dir: &'a GitDir,
+    survey: &'a Survey,
+    repository: &'a Repository,
+    store: ObjectStore<'a>,
+}
+
+impl Check<'_> {
+    fn run(&self, depth: Depth) -> Result<(), CheckError> {
+        for (name, (path, _)) in &self.survey.files {
+            // A split index names this file.
+            if name.starts_with("sharedindex.") && !name.contains('/') {
+                self.store.borrow(name, &self.history.on_disk(path))?;
+            }
+        }
+        // Refs are rescued even if some object is lost for good.
+        let objects = if depth == Depth::Objects && !self.survey.is_partial {
+            self.restore_objects()
+        } else {
+            Ok(())
+        };
+        if matches!(objects, Err(CheckError::Changing)) {
+            return objects;
+        }
+        let writes = self.history.read(|view| {
+            Ok(self
+                .repository
+                .repair(&self.store, &(self.dir, view as &dyn StateView)))
+        })??;
+        self.apply(&writes, self.survey.copies.iter().map(|(_, row)| row))?;
+        objects
+    }
+
+    /// Takes missing objects from the old versions, and removes caches that no longer match.
+    fn restore_objects(&self) -> Result<(), CheckError> {
+        let roots: Vec<&str> = self.repository.roots().into_iter().collect();
+        if !self.store.is_complete(&roots, self.repository.current(INDEX))? {
+            // Waits until the installer has moved the removed files to the old versions.
+            self.change(Vec::new())?;
+            for file in self
+                .history
+                .old_versions
+                .all()?
+                .iter()
+                .filter(|file| !file.is_link())
+            {
+                let name = file.path.as_ref().and_then(|path| self.dir.name_of(path));
+                if let Some(name) = name
+                    .filter(|name| role_of(name.as_bytes()) == Role::Object && name.split('/').count() == 3)
+                {
+                    self.store.borrow(name, &self.history.on_disk(&file.place))?;
+                }
+            }
+            return self.apply(&self.store.pack_missing(&roots)?, std::iter::empty());
+        }
+        for (cache, prefix) in CACHES {
+            let files = self
+                .survey
+                .files
+                .iter()
+                .filter(|(name, (_, row))| name.starts_with(prefix) && !row.entry.node.is_dir());
+            if files.clone().next().is_some() && !self.store.is_valid_cache(cache)? {
+                self.apply(&[], files.map(|(_, row)| row))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes files and then removes others, stopping at the first failure. Any change ends the check as
+    /// [`CheckError::Changing`], so that its result is checked too.
+    fn apply<'r>(
+        &self,
+        writes: &[(String, Vec<u8>)],
+        removals: impl Iterator<Item = &'r Row>,
+    ) -> Result<(), CheckError> {
+        let removals: Vec<InstallJob> = removals
+            .map(|(path, row)| removal(path, row.fingerprint))
+            .collect();
+        if writes.is_empty() && removals.is_empty() {
+            return Ok(());
+        }
+        for (name, bytes) in writes {
+            self.write(name, bytes)?;
+        }
+        self.change(removals)?;
+        Err(CheckError::Changing)
+    }
+
+    fn write(&self, name: &str, bytes: &[u8]) -> Result<(), CheckError> {
+        let path = self
+            .dir
+            .file(name)
+            .ok_or_else(|| RepairError::Malformed(name.to_owned()))?;
+        let row = |name| self.survey.files.get(name).map(|(_, row)| row);
+        if row(name).is_none() && self.history.installer.is_taken(&path) {
+            let is_written = self
+                .history
+                .installer
+                .read_up_to(&path, MAX_BYTES)
+                .is_ok_and(|there| there == bytes);
+            return if is_written {
+                Ok(())
+            } else {
+                Err(CheckError::Changing)
+            };
+        }
+        let content = self.history.installer.provide(bytes)?;
+        let entry = Entry {
+            node: Node::File {
+                content,
+                size: bytes.len() as u64,
+            },
+            mode: row(name).or(row("HEAD")).map_or(0o644, |row| row.entry.mode),
+            mtime_ns: self.mtime_of(name, content),
+        };
+        let expect = row(name).map(|row| row.fingerprint);
+        let written = self.change(vec![InstallJob {
+            path,
+            expect,
+            action: InstallAction::Put { entry, keep: true },
+        }]);
+        self.history.ask(Ask::Drop(content))?;
+        written
+    }
+
+    /// A version that is put back keeps its time: git trusts index entries that are older than the index file.
+    fn mtime_of(&self, name: &str, content: ContentHash) -> i64 {
+        let mut copies = self
+            .survey
+            .copies
+            .iter()
+            .filter(|(origin, _)| origin == name)
+            .map(|(_, (_, row))| &row.entry);
+        let now = i64::try_from(clock::now().wall_ms)
+            .unwrap_or_default()
+            .saturating_mul(1_000_000);
+        copies
+            .find(|entry| entry.node.content() == Some(content))
+            .map_or(now, |entry| entry.mtime_ns)
+    }
+
+    fn change(&self, jobs: Vec<InstallJob>) -> Result<(), CheckError> {
+        let paths = jobs.iter().map(|job| job.path.clone()).collect();
+        let (reply, answer) = oneshot::channel();
+        self.history.ask(Ask::Change { jobs, reply })?;
+        let outcomes = answer
+            .blocking_recv()
+            .map_err(|_| ControlError::Stopping)?
+            .map_err(CheckError::Failed)?;
+        self.history.ask(Ask::Rescan(paths))?;
+        outcomes.into_iter().try_for_each(|outcome| match outcome {
+            RestoreOutcome::Done => Ok(()),
+            RestoreOutcome::ContentMissing => Err(CheckError::Changing),
+            RestoreOutcome::Failed(why) => Err(CheckError::Failed(why)),
+        })
+    }
+}

@@ -1,0 +1,123 @@
+//! Reads the refs, index and reflogs of a git directory, with their conflict copies.
+
+use std::collections::BTreeMap;
+
+use p2p_sync_core::engine::StateView as _;
+use p2p_sync_core::file_set::Role;
+use p2p_sync_core::file_set::git::repair::Repository;
+use p2p_sync_core::file_set::git::{GitDir, role_of};
+use p2p_sync_core::ids::ContentHash;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::tree::Installed;
+
+use super::{CheckError, MAX_BYTES};
+use crate::installer::Installer;
+use crate::store::StoreView;
+
+/// Files that exist while an operation is waiting for its user.
+const MERGE_MARKS: [&str; 4] = ["MERGE_HEAD", "CHERRY_PICK_HEAD", "rebase-merge", "rebase-apply"];
+
+/// A path with its installed entry.
+pub(super) type Row = (RelPath, Installed);
+
+/// The installed files of a git directory, by their names in it.
+#[derive(Debug, Default)]
+pub(super) struct Survey {
+    /// Everything but objects.
+    pub(super) files: BTreeMap<String, Row>,
+    /// The conflict copies that a repair makes redundant.
+    pub(super) copies: Vec<(String, Row)>,
+    /// Whether it is a partial clone, which lacks objects by design.
+    pub(super) is_partial: bool,
+}
+
+impl Survey {
+    pub(super) fn of(dir: &GitDir, view: &StoreView) -> Self {
+        let mut survey = Self::default();
+        let mut paths = Vec::new();
+        view.for_each_live(dir.path(), |path, _| {
+            survey.is_partial |= path.as_bytes().ends_with(b".promisor");
+            if dir
+                .name_of(path)
+                .is_some_and(|name| role_of(name.as_bytes()) != Role::Object)
+            {
+                paths.push(path.clone());
+            }
+        });
+        let row = |path: &RelPath| {
+            Some((
+                path.clone(),
+                view.installed(path).filter(|row| !row.is_set_aside())?,
+            ))
+        };
+        for path in &paths {
+            let Some(name) = dir.name_of(path) else { continue };
+            survey.files.extend(row(path).map(|row| (name.to_owned(), row)));
+        }
+        let mut after = dir.path().cloned();
+        while let Some(path) = view.paths_with_copies(after.as_ref(), 1).pop() {
+            if dir
+                .path()
+                .is_some_and(|dir| !path.as_bytes().starts_with(dir.as_bytes()))
+            {
+                break;
+            }
+            let state = view.path_state(&path).unwrap_or_default();
+            // A write against a user's lock never takes effect by itself.
+            let is_fenced = !state.fenced.is_empty() && view.was_locked_by_hand(&path);
+            if let Some(name) = dir
+                .name_of(&path)
+                .filter(|name| role_of(name.as_bytes()) != Role::Plain && !is_fenced)
+            {
+                let copies = state.shown.iter().filter_map(|(copy, _)| row(copy));
+                survey.copies.extend(
+                    copies
+                        .filter(|(_, row)| row.entry.node.content().is_some())
+                        .map(|row| (name.to_owned(), row)),
+                );
+            }
+            after = Some(path);
+        }
+        survey
+    }
+
+    /// Reads the files that a repair depends on; each must be as the ledger has it.
+    pub(super) fn read(&self, installer: &Installer) -> Result<Repository, CheckError> {
+        let mut repository = Repository::default();
+        repository.is_merging = MERGE_MARKS.iter().any(|mark| self.files.contains_key(*mark));
+        let copies = self.copies.iter().map(|(name, row)| (name, row));
+        let mut total = 0;
+        for (name, (path, row)) in self.files.iter().chain(copies) {
+            let is_read = matches!(
+                role_of(name.as_bytes()),
+                Role::Ref | Role::RefTable | Role::Index | Role::Log
+            );
+            let Some(content) = row.entry.node.content() else {
+                continue;
+            };
+            if (is_read || row.copy_of.is_some()) && !installer.stands(path, &row.fingerprint) {
+                return Err(CheckError::Changing);
+            }
+            if !is_read {
+                continue;
+            }
+            total += row.entry.node.size();
+            if total > MAX_BYTES {
+                return Err(CheckError::Failed(
+                    "its index, refs and reflogs are too large".to_owned(),
+                ));
+            }
+            let bytes = installer
+                .read_up_to(path, MAX_BYTES)
+                .ok()
+                .filter(|bytes| ContentHash::of(bytes) == content);
+            let bytes = bytes.ok_or(CheckError::Changing)?;
+            let versions = repository.files.entry(name.clone()).or_default();
+            match row.copy_of {
+                Some(_) => versions.losers.push(bytes),
+                None => versions.current = Some(bytes),
+            }
+        }
+        Ok(repository)
+    }
+}

@@ -1,0 +1,115 @@
+//! The engine's rules for file sets: the order of installs, and companions that older releases published.
+
+use p2p_sync_core::engine::{FoundBy, Input, InstallOutcome, Observed, StateView as _};
+use p2p_sync_core::file_set::{IN_USE, WITHHELD};
+use p2p_sync_core::rel_path::RelPath;
+
+use crate::test_group::{File, TestGroup};
+
+fn path(text: &str) -> RelPath {
+    RelPath::parse(text).expect("well-formed")
+}
+
+const fn file(number: u64) -> File {
+    File {
+        ino: number,
+        content: number,
+    }
+}
+
+/// Has the first device publish these changes in one event.
+fn publish(peers: &mut TestGroup, changes: &[(&str, Option<u64>)]) {
+    let changes: Vec<_> = changes
+        .iter()
+        .map(|(name, number)| (path(name), number.map(file)))
+        .collect();
+    peers.witness(0, &changes);
+    peers.pass(10_000);
+}
+
+fn report_companion(peers: &mut TestGroup, device: usize) {
+    let after = Observed {
+        fingerprint: WITHHELD,
+        ..file(1).observed()
+    };
+    peers.found(device, vec![(path("db-wal"), Some(after))], FoundBy::Look);
+    peers.pass(10_000);
+}
+
+#[test]
+fn refs_and_removals_wait_for_a_pack_that_is_still_being_fetched() {
+    let (loose, pack, branch, table) = (
+        ".git/objects/ab/c",
+        ".git/objects/pack/p",
+        ".git/refs/heads/main",
+        ".git/packed-refs",
+    );
+    let mut peers = TestGroup::pair();
+    publish(&mut peers, &[(loose, Some(1)), (branch, Some(2))]);
+    peers.devices[1].installs.clear();
+    peers.holds_fetches = true;
+    publish(
+        &mut peers,
+        &[(loose, None), (branch, None), (pack, Some(3)), (table, Some(4))],
+    );
+    assert_eq!(peers.devices[1].installs, []);
+    peers.holds_fetches = false;
+    peers.tell(
+        1,
+        Input::Fetched(file(3).observed().entry.node.content().into_iter().collect()),
+    );
+    peers.pass(60_000);
+    let at = |name| {
+        peers.devices[1]
+            .installs
+            .iter()
+            .position(|job| job.path == path(name))
+            .expect(name)
+    };
+    assert!(at(pack) < at(loose) && at(pack) < at(table) && at(table) < at(branch));
+    assert_eq!(peers.devices[1].engine.status().files_needed, 0);
+}
+
+#[test]
+fn an_old_peers_changes_to_a_companion_never_reach_the_disk() {
+    let mut peers = TestGroup::pair();
+    publish(&mut peers, &[("db-wal", Some(1))]);
+    let events = peers.devices[1].engine.own_seq();
+    report_companion(&mut peers, 1);
+    peers.devices[1].installs.clear();
+    publish(&mut peers, &[("db-wal", Some(2))]);
+    peers.restart(1);
+    peers.connect(0, 1);
+    publish(&mut peers, &[("db-wal", None)]);
+    let device = &peers.devices[1];
+    assert_eq!(device.installs, []);
+    assert_eq!(device.store.installed(&path("db-wal")), None);
+    assert_eq!(
+        (device.engine.own_seq(), device.engine.status().files_needed),
+        (events, 0)
+    );
+}
+
+#[test]
+fn an_upgraded_writer_withdraws_the_log_that_it_had_published() {
+    let mut peers = TestGroup::pair();
+    publish(&mut peers, &[("db-wal", Some(1))]);
+    report_companion(&mut peers, 0);
+    assert!(peers.devices[1].folder.0.is_empty());
+    assert_eq!(peers.devices[0].installs, []);
+}
+
+#[test]
+fn a_file_in_use_is_named_and_installed_soon_after_it_is_closed() {
+    let mut peers = TestGroup::pair();
+    peers.refuses = Some(InstallOutcome::Failed(IN_USE.to_owned()));
+    publish(&mut peers, &[("db", Some(1))]);
+    peers.pass(120_000);
+    assert_eq!(
+        peers.devices[1].engine.status().stuck,
+        [(path("db"), IN_USE.to_owned())]
+    );
+    peers.refuses = None;
+    peers.pass(4_000);
+    assert_eq!(peers.devices[1].engine.status().files_needed, 0);
+}
