@@ -378,6 +378,7 @@ impl Running {
         )?
         .with_in_use(opened.in_use.clone())
         .with_checksums(checksums)
+        .with_reserve(opened.reserve.clone())
         .with_volume(opened.installer.volume());
         let activity = Activity::new(opened.in_use, opened.journal_recovered);
         let (scan_sender, scan_events) = mpsc::channel(CHANGE_BATCHES);

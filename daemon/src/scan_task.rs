@@ -304,6 +304,7 @@ impl ScanWorker {
             self.report_looked();
             if self.root_at <= Instant::now() {
                 self.check_root(&scanner);
+                scanner.expire_snapshots();
             }
             if self.full_at <= Instant::now() {
                 self.full(&mut scanner, &BTreeSet::new(), inbox);

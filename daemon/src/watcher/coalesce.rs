@@ -15,6 +15,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use p2p_sync_core::file_set::sqlite::Sidecar;
 use p2p_sync_core::rel_path::RelPath;
 
 use super::open_files::{Filled, OpenFiles};
@@ -31,6 +32,8 @@ pub(super) const QUIET_MIN: Duration = Duration::from_millis(100);
 pub(super) const QUIET_MAX: Duration = Duration::from_secs(2);
 /// Longest wait of a file that is never quiet.
 pub(super) const WAIT_MAX: Duration = Duration::from_secs(300);
+/// Longest wait of a database's log or journal: the scanner finds a committed state even if the writer never rests.
+const SIDECAR_WAIT: Duration = Duration::from_secs(3);
 /// A path has cooled down after this many times the quiet asked of it: 400 ms after a first look, so that two saves in
 /// a row are both fast.
 const COOL_FACTOR: u32 = 4;
@@ -117,7 +120,13 @@ impl Coalescer {
             (Kind::NewFile | Kind::Closed | Kind::Written | Kind::Touched, Some(quiet)) => quiet,
         };
         let first = self.pending.get(&path).map_or(now, |p| p.first);
-        self.set_due(path, first, (now + delay).min(first + WAIT_MAX));
+        let mut longest = WAIT_MAX;
+        if let Some((_, database)) = Sidecar::by_name(&path) {
+            // A new database stays open, but is no half-finished copy.
+            self.open.closed(&database);
+            longest = SIDECAR_WAIT;
+        }
+        self.set_due(path, first, (now + delay).min(first + longest));
     }
 
     fn note_open(&mut self, path: &RelPath, kind: Kind, now: Instant) {
