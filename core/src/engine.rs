@@ -62,6 +62,7 @@ pub use membership::{
 };
 pub use merge::version_of;
 pub use message::*;
+pub use publish::{MassCounts, RestoreFailure, RestoreOutcome, RestoreReport};
 pub use replication::{Holders, Vouch};
 pub use rollback::{OwnLogName, OwnLogNotes, OwnLogSize};
 pub use taken::Taken;
@@ -167,6 +168,7 @@ impl SyncEngine {
             outbox: &mut self.outbox,
             random: &mut self.random,
         };
+        self.parts.folder.mass.recover(&self.parts.merge, &mut cx);
         act(&mut self.parts, &mut cx);
         self.parts.settle(&mut cx);
         self.outbox.release(&mut self.pending);

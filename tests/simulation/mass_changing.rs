@@ -1,5 +1,7 @@
 //! What one device does to many files waits on the others until somebody has answered, and one answer counts for all.
 
+mod restoring;
+
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{Command, MassChange, Reply};
 use p2p_sync_core::rel_path::RelPath;

@@ -51,10 +51,7 @@ impl Parts {
             }
             Command::ResolveJoin { choice } => self.resolve_join(id, choice, cx),
             Command::ConfirmDeletes { restore } => self.folder.confirm_deletes(id, restore, &self.merge, cx),
-            Command::ReviewChanges { device, restore } => {
-                let reply = self.review_changes(device, restore, cx);
-                cx.emit(Output::Reply { id, reply });
-            }
+            Command::ReviewChanges { device, restore } => self.review_changes(id, device, restore, cx),
             Command::Why { path } => self.explain(id, path, cx),
             Command::WhoHolds(files) => self.ask_holders(id, files, cx),
             Command::SetPaused { paused } => {

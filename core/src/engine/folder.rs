@@ -60,7 +60,7 @@ impl Folder {
                 settings.contains_key(publish::DELETIONS_HELD),
                 settings.get(publish::JOIN_COUNTS),
             ),
-            mass: MassChanges::new(config.delete_guard, settings.get(publish::MASS_CHANGES)),
+            mass: MassChanges::new(config.delete_guard, settings),
             work: Work::new(recovered.needs.clone()),
             ignoring: Ignoring::new(settings.get(ignoring::IGNORED_BY)),
             leasing: Leasing::new(config.automatic_locks),

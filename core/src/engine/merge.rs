@@ -442,7 +442,6 @@ impl Parts {
                 item: i,
             };
             if let Item::Reviewed { .. } = item {
-                self.take_review(event, item, cx);
                 continue;
             }
             let Some(path) = item.path() else {
@@ -467,8 +466,6 @@ impl Parts {
             if may {
                 let mut state = cx.store().path_state_to_change(path);
                 let was_live = state.is_live(path);
-                self.folder
-                    .note_mass_change(event, log, &item, &state, &self.merge, cx.store());
                 self.merge.apply_item(event, (dot, log), &item, &mut state, cx);
                 self.folder
                     .note_edit(&author, &item, path, &state, &self.merge.replica);
@@ -477,7 +474,7 @@ impl Parts {
             }
         }
         self.folder.refresh_touched(touched, &self.merge, cx);
-        self.folder.judge_mass_changes(event, log.name, &self.merge, cx);
+        self.track_mass_changes(event, log.name, cx);
         self.folder.look_behind_moves(event, &self.merge, cx);
         if denied.is_some() && author != self.merge.replica.me {
             cx.notify(Notification::Denied {

@@ -117,8 +117,14 @@ impl Parts {
                 let installed = cx.pending.persisted(no);
                 self.folder.local.persisted(no, installed, cx.now.boot);
             }
-            Input::Fetched(contents) => self.folder.fetched(&contents, &self.merge, cx),
+            Input::Fetched(contents) => {
+                for content in &contents {
+                    self.folder.restore_fetched(*content, Ok(()));
+                }
+                self.folder.fetched(&contents, &self.merge, cx);
+            }
             Input::FetchFailed { content, reason } => {
+                self.folder.restore_fetched(content, Err(&reason));
                 self.folder.fetch_failed(content, reason, &self.merge, cx);
             }
             Input::Parts(parts) => self.folder.work.set_parts(parts),
@@ -148,6 +154,7 @@ impl Parts {
             self.peers.waiting_deadline(),
             self.joining.deadline(),
             self.folder.work.deadline(),
+            self.folder.mass.deadline(),
             self.folder.ignoring_deadline(),
             self.holding.deadline(),
             self.folder
@@ -220,8 +227,7 @@ impl Parts {
             self.hold(cx);
         }
         self.publish_followers(cx);
-        self.vouch_for_confirmed(cx);
-        self.publish_restored(cx);
+        self.settle_mass_changes(cx);
         self.schedule(cx);
         self.peers.announce_in_sync(&self.merge, &self.folder, cx);
         self.peers.note_lacking(cx.now, &self.folder);

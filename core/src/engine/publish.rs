@@ -29,7 +29,8 @@ use self::gone::MAX_RECORDED;
 pub(super) use self::guard::DELETIONS_HELD;
 use self::guard::Guard;
 pub(super) use self::joiner::JOIN_COUNTS;
-pub(super) use self::mass::{MASS_CHANGES, MassChanges};
+pub(super) use self::mass::MassChanges;
+pub use self::mass::{MassCounts, RestoreFailure, RestoreOutcome, RestoreReport};
 use self::moves::Moves;
 use super::times::Times;
 use super::{

@@ -9,6 +9,7 @@ mod fetch;
 mod install;
 mod overtaken;
 mod parts;
+mod prefetch;
 mod schedule;
 pub(super) mod similar;
 mod waiting;

@@ -49,7 +49,7 @@ impl Peers {
 
 impl Peers {
     /// Returns whether a member may have events that are missing here, and is expected to report them soon.
-    fn waits_for_members(&self, merge: &Merge) -> bool {
+    pub(super) fn waits_for_members(&self, merge: &Merge) -> bool {
         let mut connected = self.connected();
         if connected.any(|(_, peer)| peer.answer_deadline.is_some()) {
             return true;

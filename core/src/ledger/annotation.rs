@@ -6,9 +6,11 @@
 
 mod capabilities;
 mod dir_move;
+mod restore;
 
 pub(crate) use self::capabilities::Capabilities;
 pub use self::dir_move::DirMove;
+pub use self::restore::Restore;
 use super::{Item, VerifiedEvent};
 use crate::encoding::{self, Decoder, Encoder, ShapeError, array_of, infallible};
 

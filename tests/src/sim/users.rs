@@ -21,7 +21,7 @@ pub struct Users {
     pub unsynced: BTreeSet<ContentHash>,
     /// What was saved and, a moment later on the same device, saved again: of the two, the second is in a folder.
     pub saved_again: BTreeSet<ContentHash>,
-    /// What was written or moved on a device whose changes somebody undid for all.
+    /// Contents that a mass change wrote and a restore replaced.
     pub undone: BTreeSet<ContentHash>,
     /// Whether a program went on writing to a file that had been replaced or removed: the old version is no longer what it was.
     pub wrote_on: bool,
@@ -41,18 +41,6 @@ impl Users {
     pub(super) fn give_up(&mut self, bytes: &[u8]) {
         self.last_saves.replaced(bytes);
         self.given_up.insert(ContentHash::of(bytes));
-    }
-
-    /// Notes that what was written or moved on these devices is undone.
-    pub(super) fn undo(&mut self, devices: &[usize]) {
-        let written = self.authors.iter().filter(|(_, author)| devices.contains(author));
-        let moved = self
-            .renames
-            .iter()
-            .filter(|(_, device, ..)| devices.contains(device));
-        let moved = moved.map(|(content, ..)| *content);
-        self.undone
-            .extend(written.map(|(content, _)| *content).chain(moved));
     }
 
     /// Says whether two users renamed a file at a time, each to the name that the other took from it, be it in several steps:

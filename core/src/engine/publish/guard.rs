@@ -387,7 +387,6 @@ impl Folder {
                 self.local.guard.held.remove(path);
             } else {
                 self.local.guard.release(path);
-                self.mass.note_changed_here(path);
                 self.record_installed(path, None, cx);
             }
         }
@@ -413,8 +412,8 @@ impl Folder {
                 }
                 self.release_in_place(cx.now);
             } else {
+                self.mass.note_confirmed(held.clone(), cx.now.boot);
                 self.local.guard.confirmed = held;
-                self.mass.note_confirmed(cx.now.wall_ms);
                 self.ask_scan(cx);
             }
             Ok(Reply::Done)

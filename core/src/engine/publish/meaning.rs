@@ -27,10 +27,6 @@ impl Folder {
         if self.is_report_ignored(&path, change.after.as_ref(), have.as_ref()) {
             return;
         }
-        let node = change.after.as_ref().map(|after| &after.entry.node);
-        if node != have.as_ref().map(|have| &have.entry.node) {
-            self.mass.note_changed_here(&path);
-        }
         if path.is_own() && have.as_ref().is_none_or(|have| have.copy_of.is_none()) {
             self.hidden_place_taken(path, change, draft, merge, cx);
             return;

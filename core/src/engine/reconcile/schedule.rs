@@ -43,8 +43,7 @@ impl Folder {
                 break;
             };
             let have = store.installed(&path);
-            if let Some(log) = self.held_by(&path, have.as_ref(), store) {
-                self.hold_back(path, log, store);
+            if self.hold_if_pending(&path, have.as_ref(), store) {
                 continue;
             }
             self.work.enqueue(Queued {
@@ -95,8 +94,7 @@ impl Parts {
                 continue;
             };
             let have = cx.store().installed(&path);
-            if let Some(log) = self.folder.held_by(&path, have.as_ref(), cx.store()) {
-                self.folder.hold_back(path, log, cx.store());
+            if self.folder.hold_if_pending(&path, have.as_ref(), cx.store()) {
                 continue;
             }
             if !self.folder.work.may_fetch(want.entry.node.size()) {

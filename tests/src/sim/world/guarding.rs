@@ -1,7 +1,8 @@
 //! Users who empty their folders while nobody looks, and what they answer when asked whether they meant it.
 
-use p2p_sync_core::engine::Command;
-use p2p_sync_core::ids::DeviceId;
+use p2p_sync_core::access::Role;
+use p2p_sync_core::engine::{Batch, Command, FolderState, Write};
+use p2p_sync_core::ledger::Item;
 
 use super::{Event, World};
 use crate::sim::device::Device;
@@ -39,7 +40,11 @@ impl World {
     }
 
     pub(super) fn answer_mass(&mut self, device: usize) -> Result<(), String> {
-        let Some(change) = self.devices[device].status().mass_changes.pop() else {
+        let mut status = self.devices[device].status();
+        let is_running = matches!(status.state, FolderState::Syncing | FolderState::InSync);
+        let may_answer =
+            is_running && status.role.is_some_and(Role::may_write) && status.own_events_missing == 0;
+        let Some(change) = status.mass_changes.pop() else {
             return Ok(());
         };
         // Nobody could fetch an old version whose bytes are others by now.
@@ -52,8 +57,10 @@ impl World {
             change.count,
         ));
         self.last_activity_ms = self.time_ms;
-        if restore {
-            self.expect_undo(&change.device);
+        self.devices[device].undoes |= restore;
+        if may_answer {
+            // A restore may fail for some files, and other devices' changes may await an answer too.
+            self.see_mass_changes(device);
         }
         let command = Command::ReviewChanges {
             device: change.device,
@@ -62,12 +69,35 @@ impl World {
         self.command(device, command).map(drop)
     }
 
-    /// What a device wrote gives way, and the others may publish what somebody had written before.
-    fn expect_undo(&mut self, culprit: &DeviceId) {
-        let culprits = self.devices.iter().filter(|other| other.id == *culprit);
-        let culprits: Vec<usize> = culprits.map(|other| other.index).collect();
-        self.users.undo(&culprits);
-        self.devices.iter_mut().for_each(|device| device.undoes = true);
+    /// Schedules an answer if the events in a batch leave a question, and records the contents that restores replace.
+    pub(super) fn see_events(&mut self, device: usize, batch: &Batch) {
+        let here = &self.devices[device];
+        let mut has_events = false;
+        for write in &batch.writes {
+            let Write::Event(stored) = write else { continue };
+            has_events = true;
+            let Ok(event) = stored.event.read_stored() else {
+                continue;
+            };
+            let Some(restore) = event.restore() else { continue };
+            for item in &event.body.items {
+                let Item::Put(put) = item else { continue };
+                // Only the questioned device's versions of this path may give way.
+                let tables = self.devices.iter().map(|other| other.store.durable());
+                let versions = tables
+                    .filter_map(|tables| tables.versions.get(&put.path))
+                    .flatten();
+                let replaced = versions.filter(|(dot, _)| {
+                    !put.base.is_empty() && dot.device == restore.device.short() && dot.seq >= restore.from
+                });
+                self.users
+                    .undone
+                    .extend(replaced.filter_map(|(_, version)| version.node()?.content()));
+            }
+        }
+        if has_events && !here.status().mass_changes.is_empty() {
+            self.see_mass_changes(device);
+        }
     }
 
     /// Half of the users want their files back, if somebody has them.

@@ -17,20 +17,16 @@ const RETRY_MS: (u64, u64) = (60, 1_000);
 
 impl World {
     pub(super) fn persist(&mut self, device: usize, batch: Batch) {
+        self.see_events(device, &batch);
         let here = &mut self.devices[device];
         here.last_batch = batch.no;
         here.issued(batch.no);
         if batch.writes.contains(&Write::Forget) {
             here.guarded.clear();
         }
-        let is_asked = |write: &Write| matches!(write, Write::Setting("mass_changes", Some(_)));
-        let is_asked = batch.writes.iter().any(is_asked);
         here.store.push(batch);
         let delay = here.dice.between(1, 2 + self.plan.commit_max_ms);
         self.later(device, delay, Work::Commit);
-        if is_asked {
-            self.see_mass_changes(device);
-        }
     }
 
     /// Commits one batch, or all as a group commit does, and says so once.
