@@ -6,6 +6,8 @@ use p2p_sync_core::ledger::Item;
 
 use super::{Event, World};
 use crate::sim::device::Device;
+use crate::sim::disk::Kind;
+use crate::sim::rng::Rng;
 
 impl World {
     /// A user removes everything while the daemon is down.
@@ -19,6 +21,23 @@ impl World {
         self.trace
             .line(format_args!("{:>8} {device} user: {action}", self.time_ms));
         self.last_activity_ms = self.time_ms;
+    }
+
+    /// A program deletes or overwrites all files in a directory, or in the whole folder.
+    pub(super) fn mass_change(&mut self, device: usize, rng: &mut Rng) -> Result<(), String> {
+        let mut files = self.with_hand(device, |hand| hand.paths(|kind| matches!(kind, Kind::File(_))));
+        let dir = rng.pick(&files).and_then(|file| file.ancestors().last());
+        files.retain(|file| !file.is_own() && dir.as_ref().is_none_or(|dir| file.is_below(dir)));
+        let percent_deleted = 50 * rng.below(3);
+        files.iter().try_for_each(|file| {
+            self.by_hand(device, rng, |hand, rng| {
+                if rng.below(100) < percent_deleted {
+                    return hand.remove(file);
+                }
+                let bytes = hand.fresh(rng);
+                hand.write_file(file, bytes, rng)
+            })
+        })
     }
 
     /// A scan is over: if deletions are held, the user answers some day.

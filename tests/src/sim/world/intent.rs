@@ -32,6 +32,7 @@ pub(in crate::sim) const ACTIONS: &[(&str, u64, Perform)] = &[
     ("rename-dir", 16, |world, device, rng| {
         world.by_hand(device, rng, rename_dir)
     }),
+    ("mass-change", 5, World::mass_change),
     ("lock", 8, World::lock_existing),
     ("unlock", 6, World::unlock_own),
 ];
