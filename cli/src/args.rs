@@ -466,6 +466,8 @@ say so. The folder is scanned once more; what is back by then is not deleted.
 If a device deletes or rewrites many files within minutes, the others keep theirs until you say on any device whether that
 was meant. DEVICE is the one that did it; it can be left out if nothing else is held.
 
+--restore undoes only those changes. Files that cannot be restored are listed and stay held; the exit code is then 1.
+
 Examples:
   syncctl confirm-deletes
   syncctl confirm-deletes --restore           (fetches the files from the other devices)
@@ -477,6 +479,9 @@ Examples:
         /// Bring the files back
         #[arg(long)]
         restore: bool,
+        /// List the files that would be restored, and change nothing
+        #[arg(long, requires = "restore")]
+        dry_run: bool,
     },
     /// Say why a path is not in sync, or whether it is
     #[command(after_help = "Examples:

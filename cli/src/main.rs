@@ -338,7 +338,12 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
         Some(Command::Ignore { command }) => cmds::ignore::run(session, command).await,
         Some(Command::Policy { command }) => cmds::policy::run(session, command).await,
         Some(Command::Voters { command }) => cmds::voters::run(session, command).await,
-        Some(Command::ConfirmDeletes { device, restore }) => {
+        Some(Command::ConfirmDeletes {
+            device,
+            restore: true,
+            dry_run,
+        }) => cmds::undo::run(session, device.unwrap_or_default(), dry_run).await,
+        Some(Command::ConfirmDeletes { device, restore, .. }) => {
             cmds::guards::confirm_deletes(session, device.unwrap_or_default(), restore).await
         }
         Some(Command::Why { path }) => cmds::why::run(session, path).await,

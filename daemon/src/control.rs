@@ -35,6 +35,7 @@ mod server;
 mod service;
 mod socket;
 mod status;
+mod undo;
 mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,12 +57,14 @@ pub use caller::{Access, Reach};
 pub use choosing::ChoiceCommand;
 pub use conflicts::ConflictCommand;
 pub use ledger::LedgerCommand;
+pub(crate) use mass_changes::warnings as mass_change_warnings;
 pub use pairing::{Approved, JoinStep, PairingCommand};
 pub use quarantine::QuarantineCommand;
 pub(crate) use request::own_reply;
 pub use server::{ControlService, ServeError, refuse_waiting};
 pub use socket::{ControlSocket, SocketError};
 pub(crate) use status::error_text;
+pub(crate) use undo::UndoCommand;
 
 use crate::history_query::{HistoryPage, Pick, RestoreStep, VersionPart};
 use crate::ignore_rules::Rules;

@@ -163,6 +163,7 @@ impl Daemon {
         let mut opened = tokio::task::block_in_place(|| Opened::open(&options))?;
         let (stop, stopping) = watch::channel(false);
         let (control, control_inbox) = mpsc::channel(COMMAND_QUEUE);
+        let (undo, undo_inbox) = mpsc::channel(COMMAND_QUEUE);
         let (changer, changes) = Changer::new();
         let (notifications, _) = broadcast::channel(NOTIFICATION_QUEUE);
         let mut snapshot = StatusSnapshot::starting(options.name.clone(), options.folder.clone(), started);
@@ -201,13 +202,14 @@ impl Daemon {
             Ends {
                 control: control.downgrade(),
                 control_inbox,
+                undo_inbox,
                 changes,
                 status,
                 notifications: notifications.clone(),
                 stopping: stopping.clone(),
             },
         )?;
-        let server = socket.map(|socket| socket::serve(socket, backend, &options, stopping));
+        let server = socket.map(|socket| socket::serve(socket, backend, undo, &options, stopping));
         info!(device = %device.short(), folder = %options.folder.display(), "Started");
         let join = options.join.clone();
         // On a thread of its own: a large event keeps no connection waiting, and the engine's memory is not spread over the heaps
@@ -292,6 +294,7 @@ impl Daemon {
 struct Ends {
     control: mpsc::WeakSender<ControlCommand>,
     control_inbox: mpsc::Receiver<ControlCommand>,
+    undo_inbox: mpsc::Receiver<crate::control::UndoCommand>,
     changes: Changes,
     status: watch::Sender<Arc<StatusSnapshot>>,
     notifications: broadcast::Sender<Notification>,
@@ -470,6 +473,7 @@ impl Running {
             fetch,
             stale,
             control: ends.control_inbox,
+            undo: ends.undo_inbox,
             changes: ends.changes,
             asks,
             judges,

@@ -22,6 +22,7 @@ mod refreshing;
 mod repositories;
 mod status;
 mod time_zone;
+mod undo;
 mod unfinished;
 mod why;
 
@@ -32,7 +33,7 @@ use std::time::Duration;
 
 use p2p_sync_core::engine::{
     BatchNo, Cause, CommandId, FolderState, Holders, Input, JoinChoice, LockReply, Notification, Output,
-    OwnLogNotes, Reply, ScanNo, StateView, SyncEngine,
+    OwnLogNotes, Reply, RestoreReport, ScanNo, StateView, SyncEngine,
 };
 use p2p_sync_core::ids::{ContentHash, GroupId};
 use p2p_sync_core::lock::Resource;
@@ -47,7 +48,7 @@ use self::echoes::Echoes;
 use self::listening::Listening;
 use self::refreshing::Refreshing;
 use crate::content_index::StreamLimits;
-use crate::control::{ControlCommand, Joined, ReplyTo, StatusSnapshot, WhyAnswer};
+use crate::control::{ControlCommand, Joined, ReplyTo, StatusSnapshot, UndoCommand, WhyAnswer};
 use crate::history::{Ask, History, Wanted};
 use crate::ignore_rules::Rules;
 use crate::install_task::{DiskCommand, DiskEvent};
@@ -77,6 +78,7 @@ pub(crate) struct Channels {
     pub(crate) fetch: mpsc::Receiver<FetchEvent>,
     pub(crate) stale: mpsc::UnboundedReceiver<RelPath>,
     pub(crate) control: mpsc::Receiver<ControlCommand>,
+    pub(crate) undo: mpsc::Receiver<UndoCommand>,
     pub(crate) asks: mpsc::UnboundedReceiver<Ask>,
     pub(crate) judges: mpsc::UnboundedReceiver<Judge>,
     pub(crate) changes: changing::Changes,
@@ -145,6 +147,7 @@ enum Waiting {
     Holders(oneshot::Sender<Holders>),
     Leave(ReplyTo<GroupId>),
     Pair(pairing::WaitingPair),
+    Undo(ReplyTo<RestoreReport>),
     AtStart,
 }
 
@@ -289,6 +292,7 @@ impl EventLoop {
                     continue;
                 }
                 Some(command) = channels.control.recv() => self.control(command)?,
+                Some(command) = channels.undo.recv() => self.undo(command)?,
                 Some(change) = channels.changes.recv() => self.change(change),
                 Some(ask) = channels.asks.recv() => self.ask(ask)?,
                 Some(question) = channels.judges.recv() => self.judge(question),

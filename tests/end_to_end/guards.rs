@@ -1,5 +1,7 @@
 //! Deletions nobody saw, folders that go away, pauses, leaving, and being told why.
 
+mod undo;
+
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 

@@ -1,7 +1,8 @@
 //! Many deletions and rewrites by one device, as messages, as warnings, and as what an answer is about.
 
-use p2p_sync_core::engine::Status as Engine;
+use p2p_sync_core::engine::{MassCounts, Status as Engine};
 use p2p_sync_core::ids::DeviceId;
+use p2p_sync_proto::words::counted;
 use p2p_sync_proto::{reason, v1};
 use tonic::Status;
 
@@ -25,26 +26,30 @@ pub(super) fn to_proto(snapshot: &StatusSnapshot) -> Vec<v1::MassChange> {
 }
 
 /// Returns a warning for each device that made mass changes.
-pub(super) fn warnings(snapshot: &StatusSnapshot) -> impl Iterator<Item = Warning> {
+pub(crate) fn warnings(snapshot: &StatusSnapshot, counts: impl Fn(&DeviceId) -> MassCounts) -> Vec<Warning> {
     snapshot.engine.mass_changes.iter().map(|change| {
         let name = named(change.device, snapshot).name;
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
         let is_word = name.chars().all(is_plain) && name.starts_with(|c: char| c.is_ascii_alphanumeric());
         let typed = if is_word { name } else { naming::beginning(&change.device) };
-        let (who, whose) = if snapshot.engine.device == Some(change.device) {
-            ("This device", "the other devices keep theirs")
-        } else {
-            (typed.as_str(), "those that are left here stay")
+        let counts = counts(&change.device);
+        let deletions = counted(counts.deletions, "deletion", "deletions");
+        let rewrites = counted(counts.rewrites, "rewrite", "rewrites");
+        let changes = match (counts.deletions, counts.rewrites) {
+            (_, 0) => deletions,
+            (0, _) => rewrites,
+            _ => format!("{deletions} and {rewrites}"),
         };
-        let count = change.count;
+        let verb = if change.count == 1 { "awaits" } else { "await" };
         Warning {
             code: "MASS_CHANGES",
             message: format!(
-                "{who} deleted or rewrote {count} files within minutes; {whose} until: syncctl confirm-deletes {typed}, or, to \
-                 bring the files back everywhere: syncctl confirm-deletes {typed} --restore"
+                "{changes} from {typed} {verb} confirmation. To restore the files: syncctl confirm-deletes \
+                 {typed} --restore (preview with --dry-run). To apply the changes everywhere: syncctl \
+                 confirm-deletes {typed}"
             ),
         }
-    })
+    }).collect()
 }
 
 /// Returns the device whose mass changes an answer without a name is about; `None` if it is about held deletions.
@@ -83,7 +88,14 @@ mod tests {
         assert_eq!(only_device(&snapshot.engine).unwrap(), None);
         snapshot.engine.mass_changes = vec![change(other)];
         assert_eq!(only_device(&snapshot.engine).unwrap(), Some(other));
-        let text = |snapshot: &StatusSnapshot| warnings(snapshot).map(|it| it.message).collect::<String>();
+        let mut counts = MassCounts::default();
+        counts.deletions = 300;
+        let text = |snapshot: &StatusSnapshot| {
+            warnings(snapshot, |_| counts)
+                .into_iter()
+                .map(|it| it.message)
+                .collect::<String>()
+        };
         // A name that a shell would take apart is not typed.
         assert!(
             text(&snapshot).contains("confirm-deletes 02020202"),
@@ -101,9 +113,9 @@ mod tests {
             in_sync: true,
             leaves_out: false,
         }];
-        assert!(text(&snapshot).starts_with("laptop deleted or rewrote 300 files"));
+        assert!(text(&snapshot).starts_with("300 deletions from laptop await confirmation. To restore"));
         snapshot.engine.mass_changes.push(change(me));
-        assert!(text(&snapshot).contains("This device deleted"));
+        assert!(text(&snapshot).contains("from atlas await"));
         assert!(only_device(&snapshot.engine).is_err());
         snapshot.engine.deletions_held = 1;
         assert_eq!(only_device(&snapshot.engine).unwrap(), None);

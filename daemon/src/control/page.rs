@@ -16,6 +16,7 @@ mod frame;
 mod guard;
 mod locks;
 mod log;
+mod mass_change;
 mod members;
 mod now;
 mod owner;

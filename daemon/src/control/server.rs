@@ -16,6 +16,7 @@ use p2p_sync_proto::conflict::MAX_CONTENT;
 use p2p_sync_proto::v1::choose_service_server::ChooseServiceServer;
 use p2p_sync_proto::v1::conflict_service_server::ConflictServiceServer;
 use p2p_sync_proto::v1::control_service_server::ControlServiceServer;
+use p2p_sync_proto::v1::guard_service_server::GuardServiceServer;
 use p2p_sync_proto::v1::ignore_service_server::IgnoreServiceServer;
 use p2p_sync_proto::v1::invite_service_server::InviteServiceServer;
 use p2p_sync_proto::v1::ledger_service_server::LedgerServiceServer;
@@ -77,6 +78,7 @@ pub enum ServeError {
 #[derive(Debug)]
 pub struct ControlService {
     backend: Backend,
+    undo: Option<tokio::sync::mpsc::Sender<super::UndoCommand>>,
     access: Access,
 }
 
@@ -84,7 +86,19 @@ impl ControlService {
     /// Makes the service; it serves when [`ControlService::serve`] runs.
     #[must_use]
     pub fn new(backend: Backend, access: Access) -> Self {
-        Self { backend, access }
+        Self {
+            backend,
+            undo: None,
+            access,
+        }
+    }
+
+    /// Sets the channel that takes restores of mass changes.
+    pub(crate) fn with_undo(self, undo: tokio::sync::mpsc::Sender<super::UndoCommand>) -> Self {
+        Self {
+            undo: Some(undo),
+            ..self
+        }
     }
 
     /// Serves until `shutdown` is done, then ends the watchers, waits a moment for calls under way and removes the
@@ -116,6 +130,7 @@ impl ControlService {
         let health_of = self.backend.status.clone();
         let rpcs = Rpcs {
             backend: self.backend,
+            undo: self.undo,
             stopping: stopping.clone(),
         };
 
@@ -134,6 +149,7 @@ impl ControlService {
             .add_service(ControlServiceServer::new(rpcs.clone()))
             .add_service(ChooseServiceServer::new(rpcs.clone()))
             .add_service(ConflictServiceServer::new(rpcs.clone()).max_decoding_message_size(MAX_SETTLING))
+            .add_service(GuardServiceServer::new(rpcs.clone()))
             .add_service(IgnoreServiceServer::new(rpcs.clone()))
             .add_service(LedgerServiceServer::new(rpcs.clone()))
             .add_service(LimitServiceServer::new(rpcs.clone()))
@@ -198,6 +214,7 @@ async fn set_health(reporter: &HealthReporter, failed: bool) {
         <PageServiceServer<Pages> as NamedService>::NAME,
         <ProgressServiceServer<Rpcs> as NamedService>::NAME,
         <QuarantineServiceServer<Rpcs> as NamedService>::NAME,
+        <GuardServiceServer<Rpcs> as NamedService>::NAME,
         <RecoveryServiceServer<Rpcs> as NamedService>::NAME,
     ];
     for service in services {

@@ -11,8 +11,8 @@ use tonic::{Request, Response, Status};
 
 use super::status::{from_error, invalid};
 use super::{
-    Backend, ControlCommand, ControlError, PairingCommand, ReplyTo, convert, guards, history, mass_changes,
-    naming, pairing, watch,
+    Backend, ControlCommand, ControlError, PairingCommand, ReplyTo, convert, guards, history, naming,
+    pairing, watch,
 };
 use crate::history_query::Pick;
 
@@ -25,6 +25,8 @@ const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone)]
 pub(super) struct Rpcs {
     pub(super) backend: Backend,
+    /// Takes restores of mass changes; `None` if the service runs without a daemon.
+    pub(super) undo: Option<mpsc::Sender<super::UndoCommand>>,
     /// Becomes true when the daemon stops; ends the watchers.
     pub(super) stopping: latest::Receiver<bool>,
 }
@@ -299,12 +301,7 @@ impl ControlService for Rpcs {
         request: Request<v1::ConfirmDeletesRequest>,
     ) -> Result<Response<v1::ConfirmDeletesResponse>, Status> {
         let v1::ConfirmDeletesRequest { restore, device } = request.into_inner();
-        let named = if device.is_empty() {
-            mass_changes::only_device(&self.backend.status.borrow().engine)?
-        } else {
-            Some(naming::device(&device, &self.members().await?)?)
-        };
-        match named {
+        match self.questioned_device(&device).await? {
             Some(device) => {
                 self.ask(|reply| ControlCommand::ReviewChanges {
                     device,

@@ -1,11 +1,11 @@
 //! The control socket: bound first, so that a second daemon is refused before it touches anything, and served last.
 
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tracing::{error, warn};
 
 use super::{DaemonError, Options};
-use crate::control::{Access, Backend, ControlService, ControlSocket, refuse_waiting};
+use crate::control::{Access, Backend, ControlService, ControlSocket, UndoCommand, refuse_waiting};
 
 /// Binds the socket, or takes the one that systemd passed; `None` if none is wanted.
 pub(super) fn bind(options: &Options) -> Result<Option<ControlSocket>, DaemonError> {
@@ -48,13 +48,18 @@ pub fn refuse_callers(why: &str) {
 pub(super) fn serve(
     socket: ControlSocket,
     backend: Backend,
+    undo: mpsc::Sender<UndoCommand>,
     options: &Options,
     mut stopping: watch::Receiver<bool>,
 ) -> JoinHandle<()> {
     let access = access(options);
     tokio::spawn(async move {
         let shutdown = async move { drop(stopping.changed().await) };
-        if let Err(error) = ControlService::new(backend, access).serve(socket, shutdown).await {
+        if let Err(error) = ControlService::new(backend, access)
+            .with_undo(undo)
+            .serve(socket, shutdown)
+            .await
+        {
             error!(error = %crate::error_chain(&error), "The control socket failed");
         }
     })

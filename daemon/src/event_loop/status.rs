@@ -90,7 +90,7 @@ impl EventLoop {
             None => self.progress.newest.clone(),
             Some(_) => Arc::default(),
         };
-        let next = StatusSnapshot {
+        let mut next = StatusSnapshot {
             name: self.engine.name().to_owned(),
             engine,
             progress,
@@ -110,6 +110,8 @@ impl EventLoop {
             limits: self.services.limits.limiter.now(),
             ..StatusSnapshot::clone(&self.services.status.borrow())
         };
+        let questions = crate::control::mass_change_warnings(&next, |device| self.engine.mass_counts(device));
+        next.warnings.splice(..0, questions);
         self.services.status.send_if_modified(|current| {
             let changed = **current != next;
             if changed {

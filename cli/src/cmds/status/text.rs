@@ -48,7 +48,12 @@ pub(super) fn render(
     rows.add("To go", &to_go(&folder, *progress));
     // A device that is no member receives nothing from the others.
     let members = progress.filter(|_| folder.state() != FolderState::Removed);
-    rows.add("Others", &members.map(others).unwrap_or_default());
+    rows.add(
+        "Others",
+        &members
+            .map(|progress| others(progress, &folder))
+            .unwrap_or_default(),
+    );
     rows.add("Reached", &ways(peers));
     rows.add("Limit", &limit(status.limits).into_iter().collect::<Vec<_>>());
     rows.add("Warning", &warnings(status));
@@ -118,7 +123,17 @@ fn to_go(folder: &v1::FolderStatus, progress: Option<&Progress>) -> Vec<String> 
 }
 
 /// Returns how the other devices stand.
-fn others(progress: &Progress) -> Vec<String> {
+fn others(progress: &Progress, folder: &v1::FolderStatus) -> Vec<String> {
+    // A device's backlog includes held changes, so it would read as if the devices that kept the files lacked them.
+    if !folder.mass_changes.is_empty() {
+        let mut away = progress.clone();
+        away.devices.retain(|device| device.holds() == v1::Holds::Away);
+        return [
+            vec!["folders differ until the changes below are restored or confirmed".to_owned()],
+            standing(&away),
+        ]
+        .concat();
+    }
     let lacking = progress.devices.iter().filter_map(|device| {
         let lacks = device.lacks.unwrap_or_default();
         Some(lack(device)? + &speed(lacks.bytes_per_second, lacks.time_left))

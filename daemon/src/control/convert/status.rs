@@ -128,7 +128,6 @@ pub(in crate::control) fn all_warnings(snapshot: &StatusSnapshot) -> Vec<Warning
         );
     }
     list.extend(elsewhere::warnings(engine));
-    list.extend(mass_changes::warnings(snapshot));
     list.extend(pairing::warnings(&engine.join_requests));
     let mut warn = |code, message| list.push(Warning { code, message });
     if engine.join_held > 0 {

@@ -182,12 +182,17 @@ impl Now {
             Some(peer) if peer.state() == v1::PeerState::Connected => words::way(peer, &self.peers),
             _ => "not connected".to_owned(),
         };
+        let changes = self.status.folder.iter().flat_map(|folder| &folder.mass_changes);
+        let is_questioned = changes
+            .flat_map(|change| &change.device)
+            .any(|other| other.id == device.id);
         let name = device_text(&device);
         html! {
             li class=[(progress.holds() == Holds::Away).then_some("away")] {
                 strong { (name) }
                 span.way { (way) }
                 @match (progress.holds(), lack(progress), &progress.lacks) {
+                    (Holds::All | Holds::Chosen, ..) if is_questioned => p { "made changes that await confirmation" },
                     (Holds::All, ..) => p { "has all that is here" },
                     (Holds::Chosen, ..) => p { "has all but the directories that it leaves out" },
                     (_, Some(text), Some(lacks)) => (amount(text.trim_start_matches(&name).trim_start(), lacks)),

@@ -3,12 +3,12 @@
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::control_service_server::ControlService as _;
-use p2p_sync_proto::words::{counted, device_text, escape, short};
+use p2p_sync_proto::words::{counted, escape, short};
 use tonic::{Request, Status};
 
 use super::query::Query;
 use super::sessions::Visitor;
-use super::{Site, conflicts};
+use super::{Site, conflicts, mass_change};
 
 /// Returns how many questions there are.
 pub(super) fn count(site: &Site) -> usize {
@@ -36,7 +36,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
             section { h1 { "No questions" } p { "Requests to join, deletions that are held, and conflicts are shown here." } }
         }
         @for request in &requests { (newcomer(visitor, request)) }
-        @for change in &folder.mass_changes { (mass_change(visitor, change)) }
+        @for change in &folder.mass_changes { (mass_change::question(visitor, change)) }
         @if folder.deletions_held > 0 { (deletions(visitor, folder.deletions_held)) }
         @if folder.join_held > 0 { (held(visitor, &folder)) }
         @if folder.conflicts > 0 { (conflicts::view(site, visitor).await?) }
@@ -75,22 +75,6 @@ pub(super) fn roles(id: &str) -> Markup {
             option value="2" selected { "Change files (editor)" }
             option value="1" { "Only read (viewer)" }
             option value="3" { "Also invite and remove others (admin)" }
-        }
-    }
-}
-
-fn mass_change(visitor: &Visitor, change: &v1::MassChange) -> Markup {
-    let device = change.device.clone().unwrap_or_default();
-    html! {
-        section {
-            h1 { "Was " (device_text(&device)) " meant to delete or rewrite " (counted(change.count, "file", "files")) "?" }
-            p { "It happened within minutes. What is left of them on the other devices stays until you say so." }
-            ul { @for path in &change.examples { li { (escape(path)) } } }
-            (visitor.form("/mass", &html! {
-                input type="hidden" name="device" value=(device.id);
-                button name="answer" value="restore" { "No, bring them back" }
-                button.quiet name="answer" value="delete" { "Yes, let it happen everywhere" }
-            }))
         }
     }
 }
@@ -144,18 +128,7 @@ pub(super) async fn refuse(site: &Site, form: &Query) -> Result<String, Status> 
 
 /// Answers about the mass changes of a device.
 pub(super) async fn review(site: &Site, form: &Query) -> Result<String, Status> {
-    let request = v1::ConfirmDeletesRequest {
-        restore: restores(form)?,
-        device: form.text("device"),
-    };
-    let restore = request.restore;
-    site.rpcs.confirm_deletes(Request::new(request)).await?;
-    Ok(if restore {
-        "The files are being brought back everywhere."
-    } else {
-        "It is being done on the other devices, too."
-    }
-    .to_owned())
+    mass_change::answer(site, form, restores(form)?).await
 }
 
 fn restores(form: &Query) -> Result<bool, Status> {

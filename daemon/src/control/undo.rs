@@ -1,0 +1,104 @@
+//! The rpc that previews or carries out the undo of a mass change.
+
+use p2p_sync_core::engine::{RestoreOutcome, RestoreReport};
+use p2p_sync_core::ids::DeviceId;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_proto::v1::guard_service_server::GuardService;
+use p2p_sync_proto::v1::{self, UndoOutcome};
+use tokio::sync::oneshot;
+use tonic::{Request, Response, Status};
+
+use super::locks::named;
+use super::service::Rpcs;
+use super::status::from_error;
+use super::{ReplyTo, history, mass_changes, naming};
+
+/// Files in one message; with the longest paths it stays below gRPC's limit of 4 MiB.
+const FILES_PER_MESSAGE: usize = 256;
+
+/// A request to the event loop to restore files.
+#[derive(Debug)]
+pub(crate) struct UndoCommand {
+    /// The device that made the mass change; `None` for the deletions held by the local guard.
+    pub(crate) device: Option<DeviceId>,
+    pub(crate) dry_run: bool,
+    pub(crate) reply: ReplyTo<RestoreReport>,
+}
+
+#[tonic::async_trait]
+impl GuardService for Rpcs {
+    type RestoreChangesStream = history::Reply<v1::RestoreChangesResponse>;
+
+    async fn restore_changes(
+        &self,
+        request: Request<v1::RestoreChangesRequest>,
+    ) -> Result<Response<Self::RestoreChangesStream>, Status> {
+        let request = request.into_inner();
+        let device = self.questioned_device(&request.device).await?;
+        let report = self.undo(device, request.dry_run).await?;
+        let device = device.map(|device| named(device, &self.backend.status.borrow()));
+        let count = report.len().div_ceil(FILES_PER_MESSAGE).max(1);
+        let mut files = report.into_iter().map(to_proto);
+        let parts = (0..count).map(move |_| v1::RestoreChangesResponse {
+            files: files.by_ref().take(FILES_PER_MESSAGE).collect(),
+            device: device.clone(),
+        });
+        Ok(Response::new(Box::pin(tokio_stream::iter(parts.map(Ok)))))
+    }
+}
+
+impl Rpcs {
+    /// Returns the device that an answer is about; `None` for the deletions held by the local guard.
+    pub(super) async fn questioned_device(&self, name: &str) -> Result<Option<DeviceId>, Status> {
+        if name.is_empty() {
+            mass_changes::only_device(&self.backend.status.borrow().engine)
+        } else {
+            naming::device(name, &self.members().await?).map(Some)
+        }
+    }
+
+    /// Previews or runs a restore. There is no time limit, because it includes the transfer of the files.
+    pub(super) async fn undo(
+        &self,
+        device: Option<DeviceId>,
+        dry_run: bool,
+    ) -> Result<RestoreReport, Status> {
+        let Some(commands) = &self.undo else {
+            return Err(Status::unimplemented(
+                "This control service cannot report on restores",
+            ));
+        };
+        let (reply, report) = oneshot::channel();
+        // A command that cannot be sent drops its reply channel.
+        let _ = commands
+            .send(UndoCommand {
+                device,
+                dry_run,
+                reply,
+            })
+            .await;
+        let report = report.await.unwrap_or_else(|_| Err(self.no_answer()));
+        report.map_err(|error| from_error(&error))
+    }
+}
+
+fn to_proto((path, outcome): (RelPath, RestoreOutcome)) -> v1::RestoredFile {
+    let mut reason = String::new();
+    let outcome = match outcome {
+        RestoreOutcome::Undeleted => UndoOutcome::Undeleted,
+        RestoreOutcome::Reverted => UndoOutcome::Reverted,
+        RestoreOutcome::KeptBoth => UndoOutcome::KeptBoth,
+        RestoreOutcome::Superseded => UndoOutcome::Superseded,
+        RestoreOutcome::Unrelated => UndoOutcome::Unrelated,
+        RestoreOutcome::Failed(failure) => {
+            reason = failure.to_string();
+            UndoOutcome::Failed
+        }
+        _ => UndoOutcome::Unspecified,
+    };
+    v1::RestoredFile {
+        path: path.as_bytes().to_vec(),
+        outcome: outcome.into(),
+        reason,
+    }
+}

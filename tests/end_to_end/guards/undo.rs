@@ -1,0 +1,115 @@
+//! `confirm-deletes --restore` with real daemons.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+
+use anyhow::{Result, ensure};
+use p2p_sync_tests::harness::{Device, PATIENCE, settle, wait_until};
+
+use super::wait_status;
+
+/// anna with 150 photos and two texts, and nas in this role.
+fn pair(role: &str) -> Result<(Device, Device)> {
+    let mut devices = crate::roles::group(&[("nas", role)])?;
+    let (anna, nas) = (devices.remove(0), devices.remove(0));
+    fs::create_dir_all(anna.path("photos/empty"))?;
+    fs::set_permissions(anna.path("photos"), fs::Permissions::from_mode(0o700))?;
+    for number in 0..150 {
+        anna.write(&format!("photos/{number}.jpg"), format!("photo {number}"))?;
+    }
+    anna.write("letter.txt", "old letter")?;
+    anna.write("thesis.txt", "old thesis")?;
+    settle(&[&anna, &nas])?;
+    Ok((anna, nas))
+}
+
+fn wait_for_question(device: &mut Device) -> Result<()> {
+    wait_status(device, "the question", |status| {
+        status["folder"]["mass_changes"][0]["count"] == 150
+    })
+}
+
+#[test]
+fn restore_keeps_unrelated_work() -> Result<()> {
+    let (mut anna, mut nas) = pair("editor")?;
+    nas.write("letter.txt", "new letter")?;
+    fs::remove_dir_all(nas.path("photos"))?;
+    wait_for_question(&mut anna)?;
+    nas.write("thesis.txt", "new thesis")?;
+    wait_until("the unrelated edit", PATIENCE, || {
+        let text = fs::read_to_string(anna.path("thesis.txt"))?;
+        Ok(if text == "new thesis" { Ok(()) } else { Err(text) })
+    })?;
+    for device in [&anna, &nas] {
+        let status = device.ctl_ok(["status"])?;
+        ensure!(
+            status.contains("150 deletions from nas await confirmation. To restore"),
+            "{status}"
+        );
+        ensure!(
+            !status.contains("has all that") && !status.contains("lacks"),
+            "{status}"
+        );
+    }
+    nas.restart()?;
+    wait_for_question(&mut nas)?;
+    let preview = nas.ctl_ok(["confirm-deletes", "--restore", "--dry-run"])?;
+    ensure!(
+        preview.matches("undelete  photos/").count() == 150 && !preview.contains(".txt"),
+        "{preview}"
+    );
+    ensure!(!nas.path("photos").exists());
+    let report = nas.ctl_json(["confirm-deletes", "nas", "--restore", "--json"])?;
+    ensure!(report["restored"] == 150 && report["failed"] == 0, "{report}");
+    settle(&[&anna, &nas])?;
+    ensure!(fs::read_dir(anna.path("photos"))?.count() == 151);
+    ensure!(fs::read(anna.path("letter.txt"))? == b"new letter");
+    ensure!(fs::read(anna.path("thesis.txt"))? == b"new thesis");
+    Ok(())
+}
+
+#[test]
+fn restore_fails_while_the_viewer_is_offline_and_then_fetches_from_it() -> Result<()> {
+    let (mut anna, mut nas) = pair("viewer")?;
+    let before = anna.tree()?;
+    fs::remove_dir_all(anna.path("photos"))?;
+    wait_for_question(&mut nas)?;
+    nas.stop()?;
+    let failed = anna.ctl(["confirm-deletes", "anna", "--restore"])?;
+    ensure!(failed.code == Some(1), "{failed:?}");
+    ensure!(
+        failed
+            .stdout
+            .contains("photos/7.jpg: no connected device has its content"),
+        "{failed:?}"
+    );
+    wait_for_question(&mut anna)?;
+    nas.start()?;
+    wait_until("a complete restore", PATIENCE, || {
+        let answer = anna.ctl(["confirm-deletes", "anna", "--restore"])?;
+        Ok(if answer.code == Some(0) {
+            Ok(())
+        } else {
+            Err(answer.stderr)
+        })
+    })?;
+    let after = settle(&[&anna, &nas])?;
+    ensure!(after == before, "{after:?}");
+    Ok(())
+}
+
+#[test]
+fn restore_lists_files_that_no_device_has() -> Result<()> {
+    let (mut anna, nas) = pair("editor")?;
+    nas.ctl_ok(["choose", "without", "photos"])?;
+    fs::remove_dir_all(anna.path("photos"))?;
+    wait_for_question(&mut anna)?;
+    let failed = anna.ctl(["confirm-deletes", "--restore"])?;
+    ensure!(
+        failed.code == Some(1) && failed.stderr.contains("150 files cannot be restored"),
+        "{failed:?}"
+    );
+    ensure!(anna.status()?.0["folder"]["files_needed"] == 0);
+    anna.ctl_ok(["confirm-deletes"])?;
+    anna.wait_in_sync()
+}
