@@ -3,8 +3,8 @@
 use ed25519_dalek::SigningKey;
 use p2p_sync_core::access::{GrantFlags, Role, Scopes};
 use p2p_sync_core::engine::{
-    Cut, FolderState, InboundId, Input, MembersCommand, MembersReply, Notification, Reply, Request, Response,
-    StateView, Verdict,
+    Command, Cut, FolderState, InboundId, Input, MembersCommand, MembersReply, Notification, Reply, Request,
+    Response, StateView, Verdict,
 };
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::ledger::{
@@ -262,7 +262,15 @@ fn a_viewer_cannot_end_the_clock_of_a_group() {
 
 #[test]
 fn the_first_event_of_another_group_takes_no_place_in_a_members_log() {
-    let mut peers = TestGroup::three(Role::Viewer, Role::Editor);
+    let mut peers = TestGroup::new(3, false);
+    // Only a release without capabilities joins without publishing an event.
+    peers.restart_with(1, vec![], |engine| engine.emulate_release([]));
+    for (index, role) in [(1, Role::Viewer), (2, Role::Editor)] {
+        let ticket = peers.invite(0, role);
+        peers.connect(0, index);
+        peers.command(index, Command::Join { ticket });
+        peers.pass(10_000);
+    }
     let sizes = [peers.log(0, 1).size(), peers.log(2, 1).size()];
     assert_eq!(sizes, [0, 0], "a viewer that said nothing yet");
     // Such an event names no group: it was signed when the device founded its own, and anybody can show it.
@@ -417,7 +425,7 @@ fn of_each_event_is_known_in_which_role_it_was_made_and_what_of_it_counts() {
         unauthorized: vec![0],
         is_unauthorized: true,
     };
-    assert_eq!(peers.verdict(0, 2, 0), viewers);
+    assert_eq!(peers.verdict(0, 2, peers.log(0, 2).size() - 1), viewers);
 
     peers.connect(0, 2);
     peers.remove(0, 1, Some(Cut::Number(first + 1))).expect("removed");
