@@ -30,6 +30,7 @@ mod restore;
 mod session;
 mod slots;
 mod stage;
+mod untracked;
 mod versions;
 
 use std::collections::BTreeSet;
@@ -277,8 +278,14 @@ impl Installer {
             results: Vec::with_capacity(jobs.len()),
             token: InstallToken::default(),
         };
-        for group in jobs.chunks(GROUP_MAX) {
-            self.install_group(group, IntentAction::Put, &mut batch);
+        let is_untracked = |job: &InstallJob| job.untracked_source().is_some();
+        let runs = jobs.chunk_by(|a, b| is_untracked(a) == is_untracked(b));
+        for group in runs.flat_map(|run| run.chunks(GROUP_MAX)) {
+            if group.first().is_some_and(is_untracked) {
+                self.move_untracked(group, &mut batch);
+            } else {
+                self.install_group(group, IntentAction::Put, &mut batch);
+            }
         }
         batch
     }

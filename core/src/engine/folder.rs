@@ -59,7 +59,8 @@ impl Folder {
                 config.delete_guard,
                 settings.contains_key(publish::DELETIONS_HELD),
                 settings.get(publish::JOIN_COUNTS),
-            ),
+            )
+            .with_dir_moves(publish::DirMoves::recover(settings)),
             mass: MassChanges::new(config.delete_guard, settings),
             work: Work::new(recovered.needs.clone()),
             ignoring: Ignoring::new(settings.get(ignoring::IGNORED_BY)),

@@ -8,6 +8,7 @@
 mod asking;
 mod documents;
 mod ending;
+mod following;
 mod own;
 mod recording;
 mod types;
@@ -49,6 +50,7 @@ pub(super) struct Holding {
     expires: BTreeMap<Dot, BootInstant>,
     /// Refused commands whose conflicting lock is not in the ledger yet, with the time until which to wait for it.
     refused: Vec<(CommandId, LockError, BootInstant)>,
+    pub(super) lock_moves: following::LockMoves,
     looks: u64,
     /// The hash of the set of voters that the manager knows.
     voters: [u8; 32],
@@ -98,7 +100,7 @@ struct Ending {
 }
 
 impl Holding {
-    pub(super) const fn new(me: DeviceId) -> Self {
+    pub(super) fn new(me: DeviceId) -> Self {
         Self {
             manager: LockManager::new(me),
             wishes: BTreeMap::new(),
@@ -106,6 +108,7 @@ impl Holding {
             ending: BTreeMap::new(),
             expires: BTreeMap::new(),
             refused: Vec::new(),
+            lock_moves: following::LockMoves::default(),
             looks: 0,
             voters: [0; 32],
         }
@@ -121,6 +124,7 @@ impl Holding {
         let all = reading
             .chain(ending)
             .chain(self.expires.values().copied())
+            .chain(self.lock_moves.deadline())
             .chain(asked);
         all.min().map(|at| (at, "go on with locks"))
     }
@@ -128,6 +132,9 @@ impl Holding {
 
 impl Context<'_> {
     pub(super) fn reply_lock(&mut self, id: CommandId, reply: Result<LockReply, CommandError>) {
+        if id == following::NO_COMMAND {
+            return;
+        }
         let reply = reply.map(|reply| Reply::Lock(Box::new(reply)));
         self.emit(Output::Reply { id, reply });
     }
@@ -429,6 +436,7 @@ impl Parts {
     pub(super) fn hold(&mut self, cx: &mut Context<'_>) {
         self.holding.meet_voters(cx.now, &self.merge);
         self.lease(cx);
+        self.move_locks(cx);
         loop {
             self.record_granted(cx);
             self.end_looked(cx);

@@ -438,10 +438,7 @@ impl Parts {
         self.merge.locks.held.remove(&ended.place);
         self.drop_ended_lock(ended, cx);
         let waiting = ended.item.resources.iter();
-        let waiting = waiting.flat_map(|resource| {
-            let needed = self.folder.work.all_needed_in(resource);
-            needed.into_iter().chain(self.folder.edits_in(resource))
-        });
+        let waiting = waiting.flat_map(|resource| self.folder.work.all_needed_in(resource));
         let waiting: Vec<RelPath> = waiting.cloned().collect();
         for resource in &ended.item.resources {
             let path = resource.path();

@@ -467,8 +467,7 @@ impl Parts {
                 let mut state = cx.store().path_state_to_change(path);
                 let was_live = state.is_live(path);
                 self.merge.apply_item(event, (dot, log), &item, &mut state, cx);
-                self.folder
-                    .note_edit(&author, &item, path, &state, &self.merge.replica);
+                self.folder.note_edit(log, &item, path, &state, cx.store());
                 cx.pending.set_path_state(path, Some(state));
                 touched.push((path.clone(), was_live));
             }

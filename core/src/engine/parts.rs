@@ -172,6 +172,14 @@ impl Parts {
 
     /// Returns a snapshot of the state, for display.
     pub(super) fn status(&self) -> Status {
+        let locked_out = || {
+            let moves = self
+                .folder
+                .local
+                .stuck_moves()
+                .chain(self.holding.lock_moves.stuck());
+            self.folder.leasing.stuck().chain(moves)
+        };
         Status {
             device: Some(self.merge.replica.me),
             group: self.merge.replica.group.as_ref().map(|group| group.id),
@@ -191,14 +199,11 @@ impl Parts {
             join_held: self.folder.local.held() as u64,
             deletions_held: self.folder.local.deletions_held() as u64,
             mass_changes: self.folder.mass_changes(&self.merge),
-            stuck: self
-                .folder
-                .leasing
-                .stuck()
+            stuck: locked_out()
                 .chain(self.folder.work.stuck())
                 .take(MAX_STUCK)
                 .collect(),
-            stuck_count: self.folder.leasing.stuck().count() as u64 + self.folder.work.stuck_count(),
+            stuck_count: locked_out().count() as u64 + self.folder.work.stuck_count(),
             join: self.folder.local.join_counts(),
             own_events_missing: self.merge.replica.own_events_missing(),
             join_requests: self.joining.requests.shown(),

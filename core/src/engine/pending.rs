@@ -375,6 +375,17 @@ impl Store<'_> {
         has_some
     }
 
+    /// Returns the live paths at and below `dir`.
+    pub(super) fn live_within(self, dir: &RelPath) -> BTreeSet<RelPath> {
+        let next = |after: Option<&RelPath>| self.ask(|view| view.next_live_below(Some(dir), after));
+        let stored = std::iter::successors(next(None), |path| next(Some(path)));
+        let unsaved = self.pending.paths.below(dir).map(|(path, _)| path).chain([dir]);
+        stored
+            .chain(unsaved.cloned())
+            .filter(|path| self.is_live(path))
+            .collect()
+    }
+
     fn finds_live_below(self, dir: &RelPath) -> bool {
         let is_pending_live = (self.pending.paths.below(dir))
             .any(|(path, (_, state))| state.as_ref().is_some_and(|state| state.is_live(path)));

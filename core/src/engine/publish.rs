@@ -17,13 +17,16 @@ mod mass;
 mod meaning;
 mod moves;
 mod reject;
+mod renames;
 mod replaced;
+mod vanished;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use self::dates::Dates;
 pub(super) use self::draft::Draft;
+pub(super) use self::follow::DirMoves;
 use self::follow::Followers;
 use self::gone::MAX_RECORDED;
 pub(super) use self::guard::DELETIONS_HELD;
@@ -32,6 +35,8 @@ pub(super) use self::joiner::JOIN_COUNTS;
 pub(super) use self::mass::MassChanges;
 pub use self::mass::{MassCounts, RestoreFailure, RestoreOutcome, RestoreReport};
 use self::moves::Moves;
+use self::renames::Renames;
+use self::vanished::Vanished;
 use super::times::Times;
 use super::{
     BatchNo, Context, Folder, JoinCounts, LocalChange, Notification, Observed, Output, Parts, Phase,
@@ -52,6 +57,9 @@ pub(super) struct Local {
     /// The minutes by which local time is ahead of UTC.
     pub(super) utc_offset: i16,
     moves: Moves,
+    pub(super) renames: Renames,
+    pub(super) dir_moves: DirMoves,
+    vanished: Vanished,
     dates: Dates,
     /// Files of unknown origin, until the scan is over or the user has chosen.
     held: BTreeMap<RelPath, Observed>,
@@ -97,6 +105,10 @@ impl Local {
         }
     }
 
+    pub(super) fn with_dir_moves(self, dir_moves: DirMoves) -> Self {
+        Self { dir_moves, ..self }
+    }
+
     pub(super) fn len(&self) -> usize {
         self.queue.len()
     }
@@ -104,7 +116,11 @@ impl Local {
     pub(super) fn is_empty(&self) -> bool {
         let waits =
             !self.behind_installs.is_empty() || !self.moves.is_empty() || self.followers.is_any_ready();
-        self.queue.is_empty() && !waits && self.guard.is_empty() && self.dates.is_empty()
+        self.queue.is_empty()
+            && !waits
+            && self.renames.is_empty()
+            && self.guard.is_empty()
+            && self.dates.is_empty()
     }
 
     pub(super) fn held(&self) -> usize {
@@ -117,7 +133,7 @@ impl Local {
 
     /// Returns whether a change at a path waits to be published.
     pub(super) fn is_waiting(&self, path: &RelPath) -> bool {
-        self.queue.contains_key(path) || self.moves.is_waiting(path)
+        self.report(path).is_some()
     }
 
     /// Returns whether a change at a path that a resource covers waits to be published, not counting changes that wait for this
@@ -127,7 +143,8 @@ impl Local {
         let below = || super::below(&self.queue, path).any(|(other, _)| !needs_it(other));
         let behind = |other: &RelPath| resource.covers(other);
         (self.is_waiting(path) && !needs_it(path))
-            || (resource.is_subtree() && (below() || !self.moves.is_empty()))
+            || (resource.is_subtree()
+                && (below() || !self.moves.is_empty() || !self.renames.parked.is_empty()))
             || self.behind_installs.keys().any(behind)
     }
 
@@ -153,7 +170,8 @@ impl Local {
         let publish = publish.map(|at| (at, "publish local changes"));
         let moved = self.moves.deadline();
         let moved = moved.map(|at| (at, "publish files without what they were moved from"));
-        publish.into_iter().chain(moved).min()
+        let renamed = self.renames.deadline.map(|at| (at, "publish renames"));
+        publish.into_iter().chain(moved).chain(renamed).min()
     }
 
     /// Returns whether a change waits for a program to finish a file: at its path, or above or below it where a file and a
@@ -177,6 +195,7 @@ impl Local {
     pub(super) fn forget_seen(&mut self) {
         self.queue.clear();
         self.moves = Moves::default();
+        self.renames = Renames::default();
         self.dates = Dates::default();
         self.guard.forget_seen();
     }
@@ -303,8 +322,10 @@ impl Folder {
 impl Parts {
     /// Publishes waiting changes as an event, if one is due.
     pub(super) fn publish_local(&mut self, cx: &mut Context<'_>) {
+        self.folder.local.vanished.expire(cx.now.boot);
+        self.folder.detect_renames(&self.merge, cx);
+        self.release_renames(cx);
         self.folder.local.give_up_waiting(cx.now.boot);
-        self.folder.local.followers.forget_vanished(cx.now.boot);
         self.folder.release_behind_installs(cx);
         self.folder.release_dates();
         if self.folder.rests()
@@ -355,6 +376,7 @@ impl Parts {
                 } else if change.claims {
                     self.folder.claim(path, &mut draft, &self.merge, cx);
                 } else {
+                    self.folder.local.renames.annotate(&path, &mut draft);
                     self.folder.take_change(path, change, &mut draft, &self.merge, cx);
                 }
             }

@@ -12,6 +12,7 @@ mod parts;
 mod prefetch;
 mod schedule;
 pub(super) mod similar;
+mod untracked;
 mod waiting;
 
 use std::borrow::Cow;
@@ -101,8 +102,8 @@ struct Installing {
     path: RelPath,
     want: Option<Want>,
     move_from: Option<RelPath>,
-    /// Whether the install was started for a group that has been left since; its outcome is irrelevant to the current group.
-    of_former_group: bool,
+    /// Whether the result is not recorded: the job is one of [`Work::unrecorded`], or its group has been left since.
+    is_unrecorded: bool,
 }
 
 /// The paths that need something, and the fetches and installs for them.
@@ -135,8 +136,8 @@ pub(super) struct Work {
     held: BTreeMap<ContentHash, usize>,
     queue: VecDeque<Queued>,
     installing: Vec<Installing>,
-    /// Jobs that restore the file modes that a group had changed which has been left since.
-    modes_back: Vec<InstallJob>,
+    /// Jobs whose results are not recorded: they move untracked entries, or restore file modes after the group was left.
+    unrecorded: Vec<InstallJob>,
     busy: BTreeSet<RelPath>,
     rescan_after: BTreeSet<RelPath>,
     /// Contents that no peer had and that are now in the folder, or were and may be among the old versions.
@@ -169,11 +170,6 @@ impl Work {
 
     pub(super) fn is_empty(&self) -> bool {
         self.needs.is_empty()
-    }
-
-    /// Returns all paths that need something, those of an earlier run included.
-    pub(super) fn all_needed(&self) -> impl Iterator<Item = &RelPath> {
-        self.needs.keys().chain(&self.recovered)
     }
 
     /// Returns whether a path needs anything.
@@ -366,7 +362,7 @@ impl Work {
     pub(super) fn forget(&mut self) {
         let busy = std::mem::take(&mut self.busy);
         let mut installing = std::mem::take(&mut self.installing);
-        installing.iter_mut().for_each(|job| job.of_former_group = true);
+        installing.iter_mut().for_each(|job| job.is_unrecorded = true);
         *self = Self {
             busy,
             installing,

@@ -16,7 +16,7 @@ use super::{Context, Notification, Parts, Phase, Replica};
 use crate::access::Role;
 use crate::ids::{DeviceId, ShortId};
 use crate::ledger::annotation::Capabilities;
-use crate::ledger::{Annotation, EventKind, Item, LogState, VerifiedEvent};
+use crate::ledger::{Annotation, DirMove, EventKind, Item, LogState, VerifiedEvent};
 
 /// Setting: the [`Record`].
 const RECORD: &str = "upgrades";
@@ -133,12 +133,15 @@ impl Parts {
         &mut self,
         tag: u64,
         event: &VerifiedEvent,
-        _log: &LogState,
+        log: &LogState,
         _delivery: Delivery,
-        _cx: &mut Context<'_>,
+        cx: &mut Context<'_>,
     ) {
         if tag == Capabilities::TAG {
             self.merge.replica.upgrades.note_advertisement(event);
+        }
+        if tag == DirMove::TAG {
+            self.folder.apply_dir_moves(event, log, &self.merge, cx);
         }
     }
 

@@ -105,6 +105,11 @@ impl Folder {
                 reason: Some(MASS_HELD.to_owned()),
                 retry_in: None,
             }
+        } else if let Some(reason) = self.local.why_not_moved(path) {
+            Cause::Parked {
+                reason: Some(reason.clone()),
+                retry_in: None,
+            }
         } else if let Some(retry_in) = self.leasing.waits_for_other(path, now.boot) {
             Cause::Leased { retry_in }
         } else if self.leasing.is_barred(path) {

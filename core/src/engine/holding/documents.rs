@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use super::{LockReply, LockReport, Wish};
 use crate::engine::group::Group;
+use crate::engine::locks::Grant;
 use crate::engine::{CommandError, CommandId, Context, Parts, Replica};
 use crate::ledger::Policy;
 use crate::lock::Resource;
@@ -30,6 +31,13 @@ impl LockReport {
     #[must_use]
     pub fn is_of_document(&self) -> bool {
         self.durable && self.note == NOTE
+    }
+}
+
+impl Grant {
+    /// Like [`LockReport::is_of_document`].
+    pub(in crate::engine) fn is_of_document(&self) -> bool {
+        self.item.durable && self.item.note == NOTE
     }
 }
 

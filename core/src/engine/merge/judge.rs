@@ -24,7 +24,7 @@ impl Store<'_> {
 
 impl Replica {
     /// Returns whether the author of an item had the right to write a path.
-    fn may_have_written(&self, dot: Dot, path: &RelPath) -> bool {
+    pub(in crate::engine) fn may_have_written(&self, dot: Dot, path: &RelPath) -> bool {
         self.group.as_ref().is_some_and(|group| {
             let author = group.device(dot.device);
             author.is_some_and(|author| group.writable_at(&author, dot.device, dot.seq).covers(path))

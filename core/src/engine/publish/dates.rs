@@ -85,6 +85,8 @@ impl Folder {
         let waits = |dir: &RelPath| {
             // Passing `false` also finds unfinished files below the directory.
             local.is_waiting(dir)
+                || local.renames.covers(dir)
+                || below(&local.renames.parked, dir).next().is_some()
                 || local.is_unfinished(dir, false)
                 || below(&local.queue, dir).next().is_some()
                 || below(local.moves.waiting(), dir).next().is_some()

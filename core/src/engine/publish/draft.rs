@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::engine::Observed;
 use crate::ids::{Dot, ShortId};
-use crate::ledger::{Annotation, Byline, Item, MAX_ITEMS};
+use crate::ledger::{Annotation, Byline, DirMove, Item, MAX_ITEMS};
 use crate::rel_path::RelPath;
-use crate::tree::Node;
+use crate::tree::{Installed, Node};
 
 /// The maximum bytes of items in one event; leaves room below the body's limit for one more item of the largest size.
 const MAX_ITEM_BYTES: usize = 900 << 10;
@@ -33,6 +33,10 @@ pub(in crate::engine) struct Draft {
     pub(super) adopted: Vec<RelPath>,
     /// The new paths of renamed files, by old path.
     pub(super) moved: BTreeMap<RelPath, RelPath>,
+    /// The rows that renamed files had at their old paths.
+    pub(super) moved_rows: BTreeMap<RelPath, Installed>,
+    /// The directory moves among the annotations.
+    pub(super) dir_moves: BTreeSet<DirMove>,
 }
 
 impl Draft {
@@ -43,8 +47,8 @@ impl Draft {
     }
 
     pub(super) fn is_full(&self) -> bool {
-        // A change adds at most two items, and the other end of a rename comes with it. The last one is the byline.
-        self.items.len() + self.annotations.len() + self.discards.len() + 5 > MAX_ITEMS
+        // A change adds at most three items, and the other end of a rename comes with it. The last one is the byline.
+        self.items.len() + self.annotations.len() + self.discards.len() + 8 > MAX_ITEMS
             || self.bytes >= MAX_ITEM_BYTES
     }
 

@@ -1,117 +1,85 @@
-//! Carries other devices' edits of a file along to the path that this device moved the file to.
+//! Carries the versions that a move left behind to the new path (docs/internals/moves.md).
 //!
-//! While one device renames a directory, another may edit a file in it. An edit takes precedence over a deletion, so the old
-//! directory would come back with the edited file, and the new one would keep the old content. The device that moved the file
-//! therefore moves the edit as well once it has received it: by an ordinary event, in which the edit replaces the moved file. If
-//! the file was also edited under its new name, one of the two versions becomes a conflict copy there.
+//! While one device renames a file or directory, another may edit the file or add one to the directory. The fold keeps such a
+//! version at the old path. It is moved by an ordinary event, so devices of earlier releases get the same result. The device
+//! that made the move publishes this event, or the one that has locked the file; if neither does, the version's author.
 //!
-//! Only the device that moved a file does so, and only with versions that were written at the old path rather than moved there:
-//! otherwise two devices that rename in opposite directions would never stop.
+//! A path that may hold such a version has a stored need, so the next start checks it again.
+
+mod carry;
+mod dir_moves;
+mod route;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
-use super::Draft;
-use crate::engine::{Context, Folder, Merge, Observed, Parts, Phase, Replica, Store};
-use crate::fold::{PathState, Version};
-use crate::ids::{DeviceId, Dot, ShortId};
+pub(in crate::engine) use self::dir_moves::DirMoves;
+use self::route::Target;
+use super::{Draft, Local};
+use crate::engine::merge::IMPLIED_DIR;
+use crate::engine::{Context, Folder, Merge, Observed, Phase, Replica, Store};
+use crate::fold::PathState;
+use crate::ids::Dot;
 use crate::ledger::{Item, LogState, Put, PutFlags, VerifiedEvent};
-use crate::lock::Resource;
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
 use crate::tree::{Installed, Node};
 
-/// The maximum number of successive renames of a file through which an edit under its first name is carried.
-const MAX_RENAMES: usize = 16;
-
-/// Roughly how long a vanished file may take to appear at another path.
-const TURNS_UP: Duration = Duration::from_secs(30);
-/// The maximum number of files in each of the maps below.
+/// The maximum number of entries in [`Followers::moved`].
 const MAX_NOTED: usize = 4_096;
 
-/// Edits by others at paths from which this device may have moved files.
+/// Paths at which a move may have left versions behind.
 #[derive(Debug, Default)]
 pub(super) struct Followers {
     /// The newest item of this device that moved a file.
     newest_move: Option<Dot>,
-    /// The paths of such edits, and whether the edit is to be moved now.
-    edits: BTreeMap<RelPath, bool>,
+    /// Paths to check once they need nothing else.
+    unchecked: BTreeSet<RelPath>,
+    /// Paths with a version to carry, and since when.
+    ready: BTreeMap<RelPath, BootInstant>,
+    /// Paths with a version that a lock keeps in place, with the reason to report.
+    blocked: BTreeMap<RelPath, String>,
+    /// The [`Merge::rights_version`] at which `blocked` was last checked.
+    checked_at: u64,
+    /// The earliest time for the next attempt to carry.
+    not_before: BootInstant,
+    /// Whether anything was moved since the locks were last checked.
+    has_moved: bool,
     /// The targets of moves that this device recorded only at the new path.
     moved: BTreeMap<RelPath, Target>,
-    /// Files that were recently published as deleted or replaced, by inode and node: each may appear at another path.
-    vanished: BTreeMap<(u64, Node), RelPath>,
-    forget_vanished_at: Option<BootInstant>,
     /// Directories that a user removed and an install created again for other devices' changes in them, with their versions.
     remade: BTreeMap<RelPath, Vec<Dot>>,
 }
 
 impl Followers {
-    /// Notes that a file vanished, with its new path unknown.
-    pub(super) fn note_vanished(&mut self, path: &RelPath, have: &Installed) {
-        if have.entry.node.size() > 0 && self.vanished.len() < MAX_NOTED {
-            self.vanished
-                .insert((have.fingerprint.ino, have.entry.node.clone()), path.clone());
-        }
-    }
-
-    /// Returns whether a new file was recently published as deleted or replaced at another path.
-    pub(super) fn has_vanished(&self, path: &RelPath, after: &Observed) -> bool {
-        let from = self
-            .vanished
-            .get(&(after.fingerprint.ino, after.entry.node.clone()));
-        from.is_some_and(|from| from != path)
-    }
-
-    /// Returns the previous path of a new file, if the file was recently published as deleted or replaced there.
-    pub(super) fn take_vanished(&mut self, path: &RelPath, after: &Observed) -> Option<RelPath> {
-        let from = self
-            .vanished
-            .remove(&(after.fingerprint.ino, after.entry.node.clone()));
-        from.filter(|from| from != path)
-    }
-
-    /// Drops vanished files that have not appeared elsewhere in time; to be called before each event.
-    pub(super) fn forget_vanished(&mut self, now: BootInstant) {
-        if self.vanished.is_empty() {
-            self.forget_vanished_at = None;
-        } else if *self.forget_vanished_at.get_or_insert(now.after(TURNS_UP)) <= now {
-            self.vanished.clear();
-        }
-    }
-
-    /// Returns whether an edit is ready to be moved, or a deletion to be published.
+    /// Returns whether a version is ready to be carried, or a deletion to be published.
     pub(super) fn is_any_ready(&self) -> bool {
-        !self.remade.is_empty() || self.edits.values().any(|is_ready| *is_ready)
+        !self.remade.is_empty() || !self.ready.is_empty()
     }
 }
 
-/// The target of a move by this device.
-#[derive(Debug, Clone)]
-struct Target {
-    path: RelPath,
-    /// The item that put the file there.
-    put: Dot,
-    node: Node,
+impl Local {
+    /// Returns the moves that are incomplete because of a lock, with the reasons.
+    pub(in crate::engine) fn stuck_moves(&self) -> impl Iterator<Item = (RelPath, String)> {
+        let stuck = self.renames.held().chain(&self.followers.blocked);
+        stuck.map(|(path, reason)| (path.clone(), reason.clone()))
+    }
+
+    /// Returns why the move of a path is incomplete.
+    pub(in crate::engine) fn why_not_moved(&self, path: &RelPath) -> Option<&String> {
+        self.renames
+            .why_held(path)
+            .or_else(|| self.followers.blocked.get(path))
+    }
+
+    /// Returns whether anything was moved since the last call.
+    pub(in crate::engine) fn take_has_moved(&mut self) -> bool {
+        std::mem::take(&mut self.followers.has_moved)
+    }
 }
 
 impl Store<'_> {
     pub(super) fn item_at(self, dot: Dot) -> Option<Item> {
         self.event(dot.device, dot.seq)?.item(dot.item)
-    }
-}
-
-impl Replica {
-    /// Returns the newest deletion by this device among the versions of a path that satisfy `is_meant`.
-    fn own_deletion<'v>(
-        &self,
-        versions: &'v BTreeMap<Dot, Version>,
-        is_meant: impl Fn(&Version) -> bool,
-    ) -> Option<&'v Version> {
-        let is_it = |version: &&Version| {
-            version.entry.is_none() && self.is_own(version.dot.device) && is_meant(version)
-        };
-        let deletions = versions.values().filter(is_it);
-        deletions.max_by_key(|version| version.order())
     }
 }
 
@@ -127,7 +95,9 @@ impl Merge {
 impl Folder {
     /// Notes that an install had to create a directory again that was recorded as present: its user removed it, and no scan can
     /// find that any more.
-    pub(in crate::engine) fn note_remade(&mut self, dir: &RelPath, versions: Vec<Dot>, replica: &Replica) {
+    pub(in crate::engine) fn note_remade(&mut self, dir: &RelPath, have: Installed, replica: &Replica) {
+        self.local.vanished.insert(dir, &have);
+        let versions = have.dots;
         if !versions.is_empty() && !self.local.guard.covers(dir) && replica.may_write(dir) {
             self.local.followers.remade.insert(dir.clone(), versions);
         }
@@ -157,6 +127,7 @@ impl Folder {
                     }
                     followers.moved.insert(from.clone(), target);
                     followers.newest_move = Some(place);
+                    followers.has_moved = true;
                 }
             }
             return;
@@ -172,26 +143,99 @@ impl Folder {
                 && !put.flags.metadata
                 && put.moved_from.is_none()
             {
-                followers.edits.insert(put.path.clone(), false);
+                followers.unchecked.insert(put.path.clone());
             }
         }
     }
 
-    /// Notes a path if it still has a file although a device deleted the file without knowing its newest version.
+    /// Notes a path that has an entry after an item was applied, if a move may have left it behind.
     pub(in crate::engine) fn note_edit(
         &mut self,
-        author: &DeviceId,
+        log: &LogState,
         item: &Item,
         path: &RelPath,
         state: &PathState,
-        replica: &Replica,
+        store: Store<'_>,
     ) {
-        let is_there = state.winner().is_some_and(|winner| winner.entry.is_some());
         // A deletion under another device's lock has no effect, so it is not among the heads.
-        let is_own_move =
-            matches!(item, Item::Del { moved_to, .. } if moved_to.is_some()) && *author == replica.me;
-        if is_there && (is_own_move || state.heads.iter().any(|head| head.entry.is_none())) {
-            self.local.followers.edits.insert(path.clone(), false);
+        let is_move = matches!(item, Item::Del { moved_to, .. } if moved_to.is_some());
+        let was_deleted = is_move || state.heads.iter().any(|head| head.entry.is_none());
+        let is_there = state.standing().any(|version| version.entry.is_some());
+        if is_there && (was_deleted || self.local.dir_moves.may_apply(path, log, store)) {
+            self.local.followers.unchecked.insert(path.clone());
+        }
+    }
+
+    /// Records the directory moves of an applied event, and checks everything that remains at their old paths.
+    pub(in crate::engine) fn apply_dir_moves(
+        &mut self,
+        event: &VerifiedEvent,
+        log: &LogState,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        for from in self.local.dir_moves.record(event, log, &merge.replica, cx) {
+            self.local.followers.has_moved = true;
+            for path in cx.store().live_within(&from) {
+                self.local.followers.unchecked.insert(path.clone());
+                self.look_after_edit(&path, !self.work.needs(&path), merge, cx);
+            }
+        }
+    }
+
+    /// Publishes the directories at or above a new entry that reuse the old path of a moved one. Without a version of their
+    /// own, their entries would follow the move.
+    pub(super) fn publish_reused_dirs(
+        &self,
+        path: &RelPath,
+        after: &Observed,
+        draft: &mut Draft,
+        merge: &Merge,
+        store: Store<'_>,
+    ) {
+        let is_joining = self.phase == Phase::Scanning { joining: true };
+        let mut dirs = self.local.dir_moves.vacated(path, store);
+        dirs.extend(
+            draft
+                .dir_moves
+                .iter()
+                .map(|moved| &moved.from)
+                .find(|from| *from == path)
+                .cloned(),
+        );
+        for dir in dirs {
+            let row = store.installed(&dir);
+            let is_new = if dir == *path {
+                // If the directory is not implied by its entries, it is published like any other.
+                let is_implied = merge.want(path, store).is_some_and(|want| want.dot.is_none());
+                is_implied
+                    && after.entry.node.is_dir()
+                    && row.is_none_or(|row| row.fingerprint.ino != after.fingerprint.ino)
+            } else {
+                !self.local.is_waiting(&dir)
+                    && if is_joining {
+                        !store.has_history(path)
+                    } else {
+                        row.is_none()
+                    }
+            };
+            if is_new
+                && !draft.is_full()
+                && merge.replica.may_write(&dir)
+                && draft.written.insert(dir.clone())
+            {
+                let entry = match store.installed(&dir).filter(|row| row.entry.node.is_dir()) {
+                    _ if dir == *path => after.entry.clone(),
+                    row => row.map_or(IMPLIED_DIR, |row| row.entry),
+                };
+                draft.add(Item::Put(Put {
+                    path: dir,
+                    entry,
+                    base: Vec::new(),
+                    flags: PutFlags::default(),
+                    moved_from: None,
+                }));
+            }
         }
     }
 
@@ -210,7 +254,7 @@ impl Folder {
                 && let Some(from) = came_from(put)
                 && cx.store().is_live(from)
             {
-                self.local.followers.edits.insert(from.clone(), false);
+                self.local.followers.unchecked.insert(from.clone());
                 self.update_need(from, merge, cx);
             }
         }
@@ -225,116 +269,8 @@ impl Folder {
             seq,
             item: 0,
         });
-        let edits = paths.iter().map(|path| (path.clone(), false));
-        self.local.followers.edits.extend(edits);
-    }
-
-    /// Returns the paths of edits that a resource covers.
-    pub(in crate::engine) fn edits_in(&self, resource: &Resource) -> impl Iterator<Item = &RelPath> {
-        let edits = self.local.followers.edits.keys();
-        edits.filter(|path| resource.covers(path))
-    }
-
-    /// Checks again whether other devices' edits at a path are to be moved; `is_settled` is true if the path needs nothing else.
-    pub(in crate::engine) fn look_after_edit(
-        &mut self,
-        path: &RelPath,
-        is_settled: bool,
-        merge: &Merge,
-        cx: &mut Context<'_>,
-    ) {
-        if !self.local.followers.edits.contains_key(path) {
-            return;
-        }
-        let target = if is_settled {
-            self.target_of_edit(path, &merge.replica, cx.store())
-        } else {
-            None
-        };
-        if is_settled && target.is_none() {
-            self.local.followers.edits.remove(path);
-            cx.pending.set_need(path, false);
-            return;
-        }
-        // A held deletion is not known to be the user's intention yet.
-        let is_free = |path: &RelPath| !self.local.guard.covers(path) && merge.is_free(path, cx.store());
-        let is_ready = target.is_some_and(|(to, _)| is_free(path) && is_free(&to));
-        let is_ready = is_ready && !self.local.is_waiting(path);
-        self.local.followers.edits.insert(path.clone(), is_ready);
-        // The stored need makes the next start check the path again after a crash.
-        cx.pending.set_need(path, true);
-    }
-
-    /// Returns where this device moved the file that another device edited at a path, and the versions there that the edit
-    /// replaces: none if they contain changes that its author had not seen.
-    fn target_of_edit(
-        &self,
-        path: &RelPath,
-        replica: &Replica,
-        store: Store<'_>,
-    ) -> Option<(RelPath, Vec<Dot>)> {
-        let have = store.installed(path)?;
-        let state = store.path_state(path)?;
-        let edit = state.winner()?;
-        let is_alone = have.copy_of.is_none() && state.copies().is_empty();
-        if edit.node() != Some(&have.entry.node) || !is_alone {
-            return None;
-        }
-        let versions = store.versions_of(path);
-        let made_of = ancestors(edit, &versions);
-        let is_meant = |deletion: &Version| !ancestors(deletion, &versions).is_disjoint(&made_of);
-        let deletion = replica.own_deletion(&versions, is_meant)?;
-        let known = ancestors(deletion, &versions);
-        let news = made_of.difference(&known).chain([&edit.dot]);
-        let editors: BTreeSet<ShortId> = news.map(|dot| dot.device).collect();
-        let mut target = self.target_of(deletion, path, &versions, store)?;
-        for _ in 0..MAX_RENAMES {
-            let versions_there = store.versions_of(&target.path);
-            if target.path == *path || have_both(&editors, target.put, &versions_there) {
-                return None;
-            }
-            let there = store.path_state(&target.path).unwrap_or_default();
-            if let Some(node) = there.winner().and_then(Version::node) {
-                let may = !node.is_dir() && replica.may_write(path) && replica.may_write(&target.path);
-                let is_left_out = is_trash(&target.path) || self.is_ignored(&target.path, None, None);
-                let has_seen = |dot: &Dot| versions.get(dot).and_then(Version::node) == Some(&target.node);
-                let base = made_of.iter().any(has_seen).then_some(target.put);
-                return (may && !is_left_out).then(|| (target.path, base.into_iter().collect()));
-            }
-            let deletion = replica.own_deletion(&versions_there, |_| true)?;
-            target = self.target_of(deletion, &target.path, &versions_there, store)?;
-        }
-        None
-    }
-
-    /// Returns where this device moved a file from a path with these versions, if `deletion` is part of a move.
-    fn target_of(
-        &self,
-        deletion: &Version,
-        from: &RelPath,
-        versions: &BTreeMap<Dot, Version>,
-        store: Store<'_>,
-    ) -> Option<Target> {
-        let stored = store.event(deletion.dot.device, deletion.dot.seq)?;
-        let items = stored.event.read_stored().ok()?.body.items;
-        let Item::Del { moved_to, .. } = items.get(usize::try_from(deletion.dot.item).ok()?)? else {
-            return None;
-        };
-        let Some(path) = moved_to.clone() else {
-            let had = |target: &&Target| {
-                let mut base = deletion.base.iter().filter_map(|dot| versions.get(dot));
-                base.any(|version| version.node() == Some(&target.node))
-            };
-            return self.local.followers.moved.get(from).filter(had).cloned();
-        };
-        items.iter().zip(0..).find_map(|(there, item)| match there {
-            Item::Put(put) if put.path == path => Some(Target {
-                path: path.clone(),
-                put: Dot { item, ..deletion.dot },
-                node: put.entry.node.clone(),
-            }),
-            _ => None,
-        })
+        self.local.followers.unchecked.extend(paths.iter().cloned());
+        self.local.followers.has_moved = true;
     }
 
     /// Returns the deletions at a path by devices that moved a file from there to the same path as this device's user did: a file
@@ -361,121 +297,9 @@ impl Folder {
         };
         deletions.map(|head| head.dot).filter(is_shared).collect()
     }
-
-    /// Returns when to move the edits that are ready.
-    pub(in crate::engine) fn followers_deadline(
-        &self,
-        may_publish: bool,
-    ) -> Option<(BootInstant, &'static str)> {
-        let is_due = may_publish && self.phase == Phase::Running && self.local.followers.is_any_ready();
-        is_due.then(|| (self.local.next_at(), "move edits of files that were moved"))
-    }
-}
-
-impl Parts {
-    /// Moves the edits that are ready, if an event may be published now.
-    pub(in crate::engine) fn publish_followers(&mut self, cx: &mut Context<'_>) {
-        let is_time = self.folder.may_publish() && cx.now.boot >= self.folder.local.next_at();
-        if !is_time
-            || self.folder.rests()
-            || self.folder.phase != Phase::Running
-            || !self.folder.local.followers.is_any_ready()
-        {
-            return;
-        }
-        let mut draft = Draft {
-            seq: self.merge.replica.own_log().size(),
-            ..Draft::default()
-        };
-        let edits = self.folder.local.followers.edits.iter();
-        let ready: Vec<RelPath> = edits
-            .filter(|(_, is_ready)| **is_ready)
-            .map(|(path, _)| path.clone())
-            .collect();
-        for path in ready {
-            if draft.is_full() {
-                break;
-            }
-            self.folder
-                .look_after_edit(&path, !self.folder.work.needs(&path), &self.merge, cx);
-            if self.folder.local.followers.edits.get(&path) != Some(&true) {
-                continue;
-            }
-            let state = cx.store().path_state(&path).unwrap_or_default();
-            if let Some((to, base)) = self.folder.target_of_edit(&path, &self.merge.replica, cx.store())
-                && [&path, &to].iter().all(|at| !draft.written.contains(*at))
-            {
-                self.folder.local.followers.edits.remove(&path);
-                cx.pending.set_need(&path, false);
-                move_edit(path, &state, to, base, &mut draft);
-            }
-        }
-        while !draft.is_full()
-            && let Some((path, base)) = self.folder.local.followers.remade.pop_first()
-        {
-            let state = cx.store().path_state(&path).unwrap_or_default();
-            let is_there = base.iter().any(|dot| state.head(*dot).is_some());
-            if is_there && draft.written.insert(path.clone()) {
-                let moved_to = None;
-                draft.add(Item::Del { path, base, moved_to });
-            }
-        }
-        if !draft.items.is_empty() {
-            self.publish_draft(draft, cx);
-        }
-    }
-}
-
-fn move_edit(path: RelPath, state: &PathState, to: RelPath, base: Vec<Dot>, draft: &mut Draft) {
-    let Some(entry) = state.winner().and_then(|edit| edit.entry.clone()) else {
-        return;
-    };
-    draft.written.extend([path.clone(), to.clone()]);
-    draft.add(Item::Put(Put {
-        path: to.clone(),
-        entry,
-        base,
-        flags: PutFlags::default(),
-        moved_from: Some(path.clone()),
-    }));
-    draft.add(Item::Del {
-        path,
-        base: state.heads.iter().map(|head| head.dot).collect(),
-        moved_to: Some(to),
-    });
-}
-
-/// Returns whether one of these devices has put the moved file there as well, or a newer version: to its user they are two files.
-fn have_both(editors: &BTreeSet<ShortId>, put: Dot, versions_there: &BTreeMap<Dot, Version>) -> bool {
-    let before = versions_there.get(&put).map(|put| ancestors(put, versions_there));
-    let is_before = |dot: &Dot| before.as_ref().is_some_and(|before| before.contains(dot));
-    let mut others = versions_there
-        .iter()
-        .filter(|(dot, there)| **dot != put && there.entry.is_some());
-    others.any(|(dot, _)| editors.contains(&dot.device) && !is_before(dot))
-}
-
-/// Returns the versions that a version is based on, directly or indirectly, back to where there was no file.
-fn ancestors(version: &Version, versions: &BTreeMap<Dot, Version>) -> BTreeSet<Dot> {
-    let mut found = BTreeSet::new();
-    let mut open = version.base.clone();
-    while let Some(dot) = open.pop() {
-        let before = versions.get(&dot).filter(|before| before.entry.is_some());
-        if let Some(before) = before
-            && found.insert(dot)
-        {
-            open.extend(&before.base);
-        }
-    }
-    found
 }
 
 /// Returns the previous path of a file; a conflict copy that became the file has none.
 fn came_from(put: &Put) -> Option<&RelPath> {
     put.moved_from.as_ref().filter(|from| **from != put.path)
-}
-
-/// Returns whether a path is in a trash directory: a user who moves a file there gives it up, and an edit takes precedence.
-fn is_trash(path: &RelPath) -> bool {
-    path.components().any(|name| name.starts_with(b".Trash"))
 }

@@ -26,7 +26,8 @@ impl Local {
         let queued = below(&self.queue, path).map(|(other, _)| other);
         let held = below(&self.held, path).map(|(other, _)| other);
         let moved = below(self.moves.waiting(), path).map(|(other, _)| other);
-        queued.chain(held).chain(moved).cloned().collect()
+        let parked = below(&self.renames.parked, path).map(|(other, _)| other);
+        queued.chain(held).chain(moved).chain(parked).cloned().collect()
     }
 }
 

@@ -96,6 +96,11 @@ impl Guard {
         self.found.is_empty() && self.held.is_empty() && self.confirmed.is_empty() && self.in_place.is_empty()
     }
 
+    /// Returns whether a full scan has reported something and has not ended.
+    pub(super) const fn is_scanning(&self) -> bool {
+        self.before.is_some()
+    }
+
     /// Returns whether the deletion of a path waits here.
     pub(super) fn covers(&self, path: &RelPath) -> bool {
         let waits = self.held.contains(path) || self.confirmed.contains(path);

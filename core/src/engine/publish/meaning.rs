@@ -38,6 +38,9 @@ impl Folder {
             self.held_changed(path, change.after, draft);
             return;
         }
+        if let Some(after) = &change.after {
+            self.publish_reused_dirs(&path, after, draft, merge, cx.store());
+        }
         let joining = self.phase == Phase::Scanning { joining: true };
         let brought = |after: &Observed| joining && have.is_none() && !after.entry.node.is_dir();
         let brought = !change.import && change.after.as_ref().is_some_and(brought);
@@ -101,7 +104,7 @@ impl Folder {
             }
             return true;
         }
-        if have.is_none() && self.local.followers.has_vanished(path, after) {
+        if have.is_none() && self.local.vanished.file(path, after).is_some() {
             // Other devices that moved the file here as well need to know that this user did: a new file at its old path is a
             // different one.
             return false;
@@ -149,7 +152,8 @@ impl Folder {
                 .get(&(after.fingerprint.ino, after.entry.node.clone()))
                 .cloned()
         });
-        let moved_from = moved_from.or_else(|| self.local.followers.take_vanished(&path, &after));
+        let entry = self.without_lock_mode(&path, &after, draft, merge, cx.store());
+        let moved_from = moved_from.or_else(|| self.local.vanished.take_file(&path, &after));
         let mut base = Vec::new();
         let mut metadata = false;
         if !is_copy && !import {
@@ -174,11 +178,11 @@ impl Folder {
             .as_ref()
             .filter(|have| have.fingerprint.ino != after.fingerprint.ino)
         {
-            self.local.followers.note_vanished(&path, have);
+            self.local.vanished.insert(&path, have);
         }
         let dot = draft.next_dot(merge.replica.own_log().name);
         let flags = PutFlags { import, metadata };
-        let entry = merge.published_entry(&path, have.as_ref(), &after.entry, cx.store());
+        let entry = merge.published_entry(&path, have.as_ref(), &entry, cx.store());
         let installed = Installed {
             entry: after.entry,
             fingerprint: after.fingerprint,
@@ -210,8 +214,9 @@ impl Folder {
             let base = merge.base_of(path, have.as_ref(), Vec::new(), &state, cx.store());
             if !base.is_empty() {
                 let moved_to = draft.moved.get(path).cloned();
-                if let Some(have) = have.as_ref().filter(|_| moved_to.is_none()) {
-                    self.local.followers.note_vanished(path, have);
+                match have {
+                    Some(have) if moved_to.is_none() => self.local.vanished.insert(path, &have),
+                    have => draft.moved_rows.extend(have.map(|have| (path.clone(), have))),
                 }
                 draft.written.insert(path.clone());
                 draft.add(Item::Del {

@@ -10,11 +10,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::{Change, Draft, Local};
-use crate::engine::{Folder, Observed, Phase, Store};
+use crate::engine::{Folder, Merge, Observed, Phase, Store};
 use crate::ledger::MAX_ITEMS;
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
-use crate::tree::Node;
+use crate::tree::{Entry, Node};
 
 /// How long a moved file waits after the last report; longer than the scanner takes between two reports.
 const WAIT: Duration = Duration::from_secs(2);
@@ -48,13 +48,21 @@ impl Moves {
         (!self.waiting.is_empty()).then(|| quiet.min(self.waiting_since.after(WAIT_MAX)))
     }
 
-    pub(super) fn is_waiting(&self, path: &RelPath) -> bool {
-        self.waiting.contains_key(path)
-    }
-
     /// Returns the new path of a file that is being moved away from a path.
     pub(super) fn target(&self, from: &RelPath) -> Option<&RelPath> {
         self.to_of.get(from)
+    }
+
+    /// Returns the old path of a file that is being moved to a path.
+    pub(super) fn source(&self, to: &RelPath) -> Option<&RelPath> {
+        self.from_of.get(to)
+    }
+
+    /// Pairs two paths, whatever they were paired with before.
+    pub(super) fn relink(&mut self, from: RelPath, to: RelPath) {
+        self.unlink(&from);
+        self.unlink(&to);
+        self.link(from, to);
     }
 
     fn link(&mut self, from: RelPath, to: RelPath) {
@@ -78,6 +86,7 @@ impl Local {
     /// Adds a change; `from` is the path that the file was moved from, if any.
     pub(super) fn add(&mut self, path: RelPath, change: Change, from: Option<RelPath>, now: BootInstant) {
         self.moves.last_report_at = now;
+        self.renames.reported.push(path.clone());
         if change.after.is_none() {
             self.unfinished.remove(&path);
         }
@@ -117,13 +126,25 @@ impl Local {
 
     /// Returns the observed entry at a path that waits to be published.
     pub(super) fn seen_at(&self, path: &RelPath) -> Option<&Observed> {
-        let change = self.queue.get(path).or_else(|| self.moves.waiting.get(path));
-        change?.after()
+        self.report(path)?.after()
+    }
+
+    /// Returns the newest unpublished report of a path.
+    pub(super) fn report(&self, path: &RelPath) -> Option<&Change> {
+        let places = [&self.queue, &self.moves.waiting, &self.renames.parked];
+        places.into_iter().find_map(|reports| reports.get(path))
+    }
+
+    /// Takes the report of a path out of the queue, or from the files that wait for their other end.
+    pub(super) fn take_report(&mut self, path: &RelPath) -> Option<Change> {
+        self.moves.unlink(path);
+        self.queue.remove(path).or(self.moves.waiting.remove(path))
     }
 
     /// Withdraws a waiting change because the path is now empty.
     pub(super) fn withdraw(&mut self, path: &RelPath) {
         self.queue.remove(path);
+        self.renames.parked.remove(path);
         if self.moves.waiting.remove(path).is_some() {
             self.moves.unlink(path);
         }
@@ -161,6 +182,40 @@ impl Local {
 }
 
 impl Folder {
+    /// Returns the entry to publish for a file that may have been moved or copied from one that a lock made read-only.
+    pub(super) fn without_lock_mode(
+        &self,
+        path: &RelPath,
+        after: &Observed,
+        draft: &Draft,
+        merge: &Merge,
+        store: Store<'_>,
+    ) -> Entry {
+        let Some(content) = after
+            .entry
+            .node
+            .content()
+            .filter(|_| after.entry.mode & 0o222 == 0)
+        else {
+            return after.entry.clone();
+        };
+        let with_row = |path: &RelPath| Some((path.clone(), store.installed(path)?));
+        let moved = draft
+            .vanished
+            .get(&(after.fingerprint.ino, after.entry.node.clone()));
+        let moved = moved.and_then(|from| {
+            with_row(from).or_else(|| Some((from.clone(), draft.moved_rows.get(from)?.clone())))
+        });
+        let source = moved.or_else(|| self.local.vanished.file(path, after).cloned());
+        let source = source.or_else(|| {
+            with_row(&store.view.path_with_content(&content)?).filter(|_| store.installed(path).is_none())
+        });
+        match source.filter(|(_, row)| row.entry.mode == after.entry.mode) {
+            Some((from, row)) => merge.published_entry(&from, Some(&row), &after.entry, store),
+            None => after.entry.clone(),
+        }
+    }
+
     /// Finds files that vanished from one path and appeared at another.
     pub(super) fn find_moves(&self, draft: &mut Draft, store: Store<'_>) {
         let mut vanished = BTreeMap::new();

@@ -59,23 +59,23 @@ impl Folder {
 
     /// Starts jobs that restore file modes for the group that was just left.
     pub(in crate::engine) fn put_modes_back(&mut self, jobs: Vec<InstallJob>, cx: &mut Context<'_>) {
-        self.work.modes_back = jobs;
-        self.start_modes_back(cx);
+        self.work.unrecorded = jobs;
+        self.start_unrecorded(cx);
     }
 
-    fn start_modes_back(&mut self, cx: &mut Context<'_>) {
-        let count = self.work.modes_back.len().min(INSTALL_GROUP);
+    fn start_unrecorded(&mut self, cx: &mut Context<'_>) {
+        let count = self.work.unrecorded.len().min(INSTALL_GROUP);
         if count == 0 || self.work.is_installing() {
             return;
         }
-        let jobs: Vec<InstallJob> = self.work.modes_back.drain(..count).collect();
-        for InstallJob { path, .. } in &jobs {
+        let jobs: Vec<InstallJob> = self.work.unrecorded.drain(..count).collect();
+        for job @ InstallJob { path, .. } in &jobs {
             self.work.busy.insert(path.clone());
             self.work.installing.push(Installing {
                 path: path.clone(),
                 want: None,
-                move_from: None,
-                of_former_group: true,
+                move_from: job.untracked_source().cloned(),
+                is_unrecorded: true,
             });
         }
         cx.emit(Output::Install(jobs));
@@ -194,7 +194,7 @@ impl Folder {
             path: path.clone(),
             want,
             move_from,
-            of_former_group: false,
+            is_unrecorded: false,
         });
         Some(InstallJob { path, expect, action })
     }
@@ -238,7 +238,7 @@ impl Folder {
             path: taker.clone(),
             want: Some(want),
             move_from: Some(path.clone()),
-            of_former_group: false,
+            is_unrecorded: false,
         });
         Some(InstallJob {
             path: taker,
@@ -263,7 +263,7 @@ impl Folder {
             if let Some(want) = job.want.as_mut().filter(|_| result.date_ns != 0) {
                 want.entry.mtime_ns = result.date_ns;
             }
-            if !job.of_former_group {
+            if !job.is_unrecorded {
                 result
                     .made
                     .into_iter()
@@ -274,7 +274,7 @@ impl Folder {
         if !rescan.is_empty() {
             cx.emit(Output::Rescan(rescan.into_iter().collect()));
         }
-        self.start_modes_back(cx);
+        self.start_unrecorded(cx);
     }
 
     fn install_done(
@@ -289,15 +289,17 @@ impl Folder {
             path,
             want,
             move_from,
-            of_former_group,
+            is_unrecorded,
         } = job;
         // This includes installs that were undone: entries that the scanner saw in the middle of one are neither there nor the
         // user's.
         for path in std::iter::once(&path).chain(&move_from) {
             self.work.note_done(path, cx.now.boot);
         }
-        if of_former_group {
-            // Like the rest of the folder, the entry there counts as a joiner's now; the scanner reports it.
+        if is_unrecorded {
+            if let (Some(from), InstallOutcome::Done(_)) = (&move_from, outcome) {
+                self.work.untracked_moved(from);
+            }
             rescan.extend(std::iter::once(path).chain(move_from));
             return;
         }
@@ -321,6 +323,7 @@ impl Folder {
             }
             InstallOutcome::ContentMissing => Some(None),
             InstallOutcome::NotEmpty(holds) => {
+                self.move_untracked(&holds, merge, cx.store());
                 let origin = want.as_ref().and_then(|want| want.copy_of.as_ref());
                 let may_not_discard =
                     path.is_own() && origin.is_some_and(|origin| !merge.replica.may_write(origin));
@@ -354,7 +357,7 @@ impl Folder {
         let is_described = merge.want(dir, cx.store()).is_some_and(|want| want.dot.is_some());
         match have {
             Some(have) if have.entry.node.is_dir() && have.fingerprint.ino != fingerprint.ino => {
-                self.note_remade(dir, have.dots, &merge.replica);
+                self.note_remade(dir, have, &merge.replica);
             }
             None if !is_described => {}
             Some(_) | None => return,

@@ -81,7 +81,7 @@ impl Parts {
     fn schedule_puts(&mut self, cx: &mut Context<'_>) {
         let mut jobs = Vec::new();
         while let Some(path) = self.folder.work.ready_puts.pop_first() {
-            if self.folder.ignoring.holds(&path) {
+            if self.folder.local.renames.covers(&path) || self.folder.ignoring.holds(&path) {
                 self.folder.work.set_stage(&path, Stage::Parked);
                 continue;
             }

@@ -1,0 +1,264 @@
+//! Decides when this device carries a version to its new path, and publishes that.
+
+use std::time::Duration;
+
+use super::route::Route;
+use crate::engine::publish::Draft;
+use crate::engine::{Context, Folder, Merge, Parts, Phase, Store};
+use crate::fold::Version;
+use crate::ledger::{Item, Put, PutFlags};
+use crate::rel_path::RelPath;
+use crate::time::BootInstant;
+
+/// How long a version waits for others that are still arriving, so that related files are carried in one event.
+const BATCH: Duration = Duration::from_secs(3);
+/// How long an author leaves the carrying to the device that made the move, while that is connected.
+const DEFER: Duration = Duration::from_secs(10);
+/// The time between two attempts while versions wait.
+const RETRY: Duration = Duration::from_millis(500);
+
+/// A version that this device is to carry.
+#[derive(Debug)]
+struct Carry {
+    version: Version,
+    route: Route,
+    /// Whether it lost a conflict, and so must not become the file at its new path.
+    has_lost: bool,
+    /// Whether this device is only the version's author, and steps in if no other device carries it.
+    is_fallback: bool,
+}
+
+impl Folder {
+    /// Returns the next version to carry from a path. The winner goes last, so that no conflict copy takes its place.
+    fn next_carry(&self, path: &RelPath, merge: &Merge, store: Store<'_>) -> Option<Carry> {
+        let replica = &merge.replica;
+        let state = store.path_state(path).filter(|_| replica.may_write(path))?;
+        let winner = state.winner().filter(|winner| winner.entry.is_some());
+        let is_holder = merge
+            .open_fences(path, store)
+            .iter()
+            .any(|(_, holder)| *holder == replica.me);
+        let is_author = state.standing().any(|version| replica.is_own(version.dot.device));
+        state.copies().into_iter().chain(winner).find_map(|version| {
+            let route = self.route(path, version, replica, store)?;
+            let is_fallback = !is_holder && !replica.is_own(route.moved.0.device);
+            // Only the device that made the move knows whether its user has deleted a version that it had seen.
+            let was_seen = replica.is_before((version.dot, version.hlc), route.moved, store);
+            let is_mine = !is_fallback || (is_author && !was_seen);
+            let would_hide = self.is_ignored(&route.to, None, None) && !self.is_ignored(path, None, None);
+            let has_lost = Some(version) != winner || version.import || (was_seen && route.base.is_empty());
+            (is_mine && !would_hide && replica.may_write(&route.to)).then(|| Carry {
+                version: version.clone(),
+                route,
+                has_lost,
+                is_fallback,
+            })
+        })
+    }
+
+    /// Checks again whether a version at a path is to be carried; `is_settled` is true if the path needs nothing else.
+    pub(in crate::engine) fn look_after_edit(
+        &mut self,
+        path: &RelPath,
+        is_settled: bool,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        self.check_carry(path, is_settled, merge, cx);
+    }
+
+    /// Like [`Self::look_after_edit`]; returns the version that is ready to be carried.
+    fn check_carry(
+        &mut self,
+        path: &RelPath,
+        is_settled: bool,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) -> Option<Carry> {
+        let followers = &mut self.local.followers;
+        let since = followers.ready.remove(path);
+        let was_blocked = followers.blocked.remove(path).is_some();
+        if !followers.unchecked.remove(path) && !was_blocked && since.is_none() {
+            return None;
+        }
+        let local = &self.local;
+        // A held deletion is not known to be the user's intention yet.
+        let is_pending =
+            |path: &RelPath| local.is_waiting(path) || local.guard.covers(path) || local.renames.covers(path);
+        let carry = is_settled
+            .then(|| self.next_carry(path, merge, cx.store()))
+            .flatten();
+        cx.pending.set_need(path, !is_settled || carry.is_some());
+        if !is_settled
+            || carry
+                .as_ref()
+                .is_some_and(|carry| is_pending(path) || local.guard.covers(&carry.route.to))
+        {
+            self.local.followers.unchecked.insert(path.clone());
+            return None;
+        }
+        let carry = carry?;
+        let to = &carry.route.to;
+        if let Some(why) = [path, to]
+            .into_iter()
+            .find_map(|end| merge.why_locked(end, cx.store()))
+        {
+            self.local
+                .followers
+                .blocked
+                .insert(path.clone(), format!("not moved to {to} yet: {why}"));
+            return None;
+        }
+        self.local
+            .followers
+            .ready
+            .insert(path.clone(), since.unwrap_or(cx.now.boot));
+        Some(carry)
+    }
+
+    /// Checks the blocked versions again if a lock may have ended.
+    fn retry_blocked(&mut self, merge: &Merge, cx: &mut Context<'_>) {
+        let followers = &mut self.local.followers;
+        if followers.blocked.is_empty() || followers.checked_at == merge.rights_version() {
+            return;
+        }
+        followers.checked_at = merge.rights_version();
+        let blocked: Vec<RelPath> = followers.blocked.keys().cloned().collect();
+        for path in blocked {
+            self.look_after_edit(&path, !self.work.needs(&path), merge, cx);
+        }
+    }
+
+    /// Returns when to carry the versions that are ready.
+    pub(in crate::engine) fn followers_deadline(
+        &self,
+        may_publish: bool,
+    ) -> Option<(BootInstant, &'static str)> {
+        let followers = &self.local.followers;
+        let is_due = may_publish && self.phase == Phase::Running && followers.is_any_ready();
+        is_due.then(|| {
+            (
+                self.local.next_at().max(followers.not_before),
+                "carry versions that a move left behind",
+            )
+        })
+    }
+}
+
+impl Merge {
+    /// Returns why a lock keeps this device from moving a file from or to a path.
+    fn why_locked(&self, path: &RelPath, store: Store<'_>) -> Option<String> {
+        if let Some(lock) = self.open_lock_of_other(path, store) {
+            return Some(format!("{} has locked {path}", self.holder_name(&lock)));
+        }
+        let mut own = self
+            .open_fences(path, store)
+            .into_iter()
+            .filter_map(|(place, _)| store.read_grant(place));
+        if own.any(|lock| lock.is_of_document()) {
+            return Some(format!("{path} is open in an office program"));
+        }
+        let requires_lock = store.is_live(path) && !self.is_free(path, store);
+        requires_lock.then(|| format!("it requires a lock; run syncctl lock {path}"))
+    }
+}
+
+impl Parts {
+    /// Carries the versions that are ready, if an event may be published now.
+    pub(in crate::engine) fn publish_followers(&mut self, cx: &mut Context<'_>) {
+        self.folder.retry_blocked(&self.merge, cx);
+        let due = self
+            .folder
+            .followers_deadline(self.folder.may_publish() && !self.folder.rests());
+        if due.is_none_or(|(at, _)| cx.now.boot < at) {
+            return;
+        }
+        let mut draft = Draft {
+            seq: self.merge.replica.own_log().size(),
+            ..Draft::default()
+        };
+        let is_receiving = self.peers.is_pulling() || !self.folder.work.is_empty();
+        for (path, since) in self.folder.local.followers.ready.clone() {
+            let waited = cx.now.boot.since(since);
+            if draft.is_full() || (is_receiving && waited < BATCH) {
+                continue;
+            }
+            if let Some(carry) =
+                self.folder
+                    .check_carry(&path, !self.folder.work.needs(&path), &self.merge, cx)
+                && waited >= self.delay_of(&carry)
+                && [&path, &carry.route.to]
+                    .iter()
+                    .all(|end| !draft.written.contains(*end))
+            {
+                carry.add_to(path, &mut draft, cx.store());
+            }
+        }
+        while !draft.is_full()
+            && let Some((path, base)) = self.folder.local.followers.remade.pop_first()
+        {
+            let state = cx.store().path_state(&path).unwrap_or_default();
+            let is_there = base.iter().any(|dot| state.head(*dot).is_some());
+            if is_there && draft.written.insert(path.clone()) {
+                let moved_to = None;
+                draft.add(Item::Del { path, base, moved_to });
+            }
+        }
+        if draft.items.is_empty() {
+            self.folder.local.followers.not_before = cx.now.boot.after(RETRY);
+        } else {
+            self.folder.local.followers.has_moved = true;
+            self.publish_draft(draft, cx);
+            self.hold(cx);
+        }
+    }
+
+    /// Returns how long to leave a version to the device that made the move.
+    fn delay_of(&self, carry: &Carry) -> Duration {
+        let mover = self.merge.replica.logs.get(&carry.route.moved.0.device);
+        match mover.and_then(|log| self.peers.get(&log.author)) {
+            _ if !carry.is_fallback => Duration::ZERO,
+            Some(_) => DEFER,
+            None => BATCH,
+        }
+    }
+}
+
+impl Carry {
+    fn add_to(self, path: RelPath, draft: &mut Draft, store: Store<'_>) {
+        let (Route { to, base, .. }, Some(entry)) = (self.route, self.version.entry) else {
+            return;
+        };
+        let state = store.path_state(&path).unwrap_or_default();
+        let is_winner = state
+            .winner()
+            .is_some_and(|winner| winner.dot == self.version.dot);
+        let (is_dir, is_taken) = (entry.node.is_dir(), store.is_live(&to));
+        let carried = state.heads_with(Some(&entry.node));
+        draft.written.extend([path.clone(), to.clone()]);
+        if !(is_dir && is_taken) {
+            // An import never wins against another version.
+            let import = self.has_lost && (is_taken || !is_winner);
+            draft.add(Item::Put(Put {
+                path: to.clone(),
+                entry,
+                base: if import { Vec::new() } else { base },
+                flags: PutFlags {
+                    import,
+                    metadata: false,
+                },
+                moved_from: (!is_dir).then(|| path.clone()),
+            }));
+        }
+        draft.add(if is_winner {
+            let base = [carried, state.heads_with(None)].concat();
+            Item::Del {
+                path,
+                base,
+                moved_to: (!is_dir).then_some(to),
+            }
+        } else {
+            Item::Discard { path, drop: carried }
+        });
+    }
+}

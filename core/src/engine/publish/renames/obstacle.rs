@@ -1,0 +1,114 @@
+//! Roles and locks that prevent a rename from being published.
+
+use crate::engine::locks::Grant;
+use crate::engine::{Folder, Merge, Store};
+use crate::ledger::{LogState, Policy};
+use crate::lock::Resource;
+use crate::rel_path::RelPath;
+
+/// Why a rename cannot be published now.
+#[derive(Debug)]
+pub(super) enum Obstacle {
+    /// This device may write the old path but not the new one.
+    Role,
+    /// Another device has a lease at one end.
+    Lease,
+    /// The rename waits for a user, for this reason.
+    Held(String),
+}
+
+/// Returns the resource of a lock that a rename would change.
+pub(super) fn locked<'g>(lock: &'g Grant, from: &RelPath, to: &RelPath) -> Option<&'g Resource> {
+    let mut resources = lock.item.resources.iter();
+    resources.find(|resource| {
+        [from, to]
+            .iter()
+            .any(|end| resource.covers(end) || resource.path().is_below(end))
+    })
+}
+
+impl Merge {
+    pub(super) fn locks_of_others(&self, store: Store<'_>) -> Vec<Grant> {
+        if !self.locks.any_of_others(self.replica.me.short()) {
+            return Vec::new();
+        }
+        let mut locks = self.held_locks(store);
+        locks.retain(|lock| lock.holder != self.replica.me);
+        locks
+    }
+
+    /// Returns a number that changes whenever roles, policies or locks may have changed.
+    pub(in crate::engine) fn rights_version(&self) -> u64 {
+        self.replica.logs.values().map(LogState::size).sum()
+    }
+
+    /// Returns the name of a lock's holder.
+    pub(in crate::engine) fn holder_name(&self, lock: &Grant) -> &str {
+        self.replica
+            .group
+            .as_ref()
+            .map_or("", |group| group.name_of(&lock.holder))
+    }
+
+    /// Returns whether deleting a path and all below it requires a lock that this device does not hold.
+    fn requires_lock(&self, path: &RelPath, store: Store<'_>) -> bool {
+        let rules = self.replica.group.iter().flat_map(|group| group.rules());
+        let required = rules.filter(|rule| rule.policy == Policy::Required);
+        let inside = required.filter_map(|rule| rule.path.as_ref().filter(|ruled| ruled.is_below(path)));
+        inside.chain([path]).any(|path| {
+            let state = store.path_state(path).unwrap_or_default();
+            state.is_live(path) && self.lacks_lock(path, &state)
+        })
+    }
+}
+
+impl Folder {
+    /// Returns what prevents a rename; `locks` are those of other devices.
+    pub(super) fn obstacle(
+        &self,
+        from: &RelPath,
+        to: &RelPath,
+        locks: &[Grant],
+        merge: &Merge,
+        store: Store<'_>,
+    ) -> Option<Obstacle> {
+        if !merge.replica.may_write(from) {
+            // The source is restored like any other deletion that the role forbids.
+            return None;
+        }
+        if !merge.replica.may_write(to) {
+            return Some(Obstacle::Role);
+        }
+        let held = |why: String| {
+            Some(Obstacle::Held(format!(
+                "the move from {from} is not synced: {why}"
+            )))
+        };
+        let in_the_way = locks
+            .iter()
+            .filter_map(|lock| Some((lock, locked(lock, from, to)?)));
+        let in_the_way = in_the_way.max_by_key(|(lock, _)| lock.item.durable);
+        if let Some((lock, resource)) = in_the_way.filter(|(lock, _)| lock.item.durable) {
+            let holder = merge.holder_name(lock);
+            return held(format!(
+                "{holder} has locked {resource}; wait for the lock to end, or move it back"
+            ));
+        }
+        if merge.requires_lock(from, store) {
+            let is_dir = store.installed(from).is_some_and(|row| row.entry.node.is_dir());
+            let slash = if is_dir { "/" } else { "" };
+            return held(format!(
+                "it requires a lock; run syncctl lock {from}{slash}, or move it back"
+            ));
+        }
+        let overlaps = |a: &RelPath| [from, to].iter().any(|b| a.is_within(b) || b.is_below(a));
+        let mut open = self.local.renames.open.iter();
+        let other = open.find(|(old, rename)| {
+            rename.held.is_some() && *old != from && (overlaps(old) || overlaps(&rename.to))
+        });
+        match other {
+            Some((old, _)) => held(format!("it waits for the move of {old}")),
+            None => in_the_way.map(|_| Obstacle::Lease),
+        }
+    }
+}

@@ -1,0 +1,63 @@
+//! Entries that were recently published as deleted or replaced. Each may turn out to have been moved, if the scanner reports
+//! the two ends of a rename separately.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::engine::Observed;
+use crate::rel_path::RelPath;
+use crate::time::BootInstant;
+use crate::tree::{Installed, Node};
+
+/// Roughly how long a vanished entry may take to appear at another path.
+const KEEP: Duration = Duration::from_secs(30);
+/// The maximum number of entries.
+const MAX_VANISHED: usize = 4_096;
+
+/// The vanished entries with their last paths, by inode and node.
+#[derive(Debug, Default)]
+pub(super) struct Vanished {
+    entries: BTreeMap<(u64, Node), (RelPath, Installed)>,
+    expires: Option<BootInstant>,
+}
+
+impl Vanished {
+    pub(super) fn insert(&mut self, path: &RelPath, have: &Installed) {
+        let node = &have.entry.node;
+        if (node.size() > 0 || node.is_dir()) && !path.is_own() && self.entries.len() < MAX_VANISHED {
+            self.entries
+                .insert((have.fingerprint.ino, node.clone()), (path.clone(), have.clone()));
+        }
+    }
+
+    /// Returns the previous path and row of a file that is now at `path`.
+    pub(super) fn file(&self, path: &RelPath, after: &Observed) -> Option<&(RelPath, Installed)> {
+        let found = self
+            .entries
+            .get(&(after.fingerprint.ino, after.entry.node.clone()));
+        found.filter(|(from, _)| from != path && !after.entry.node.is_dir())
+    }
+
+    /// Like [`Self::file`], but removes the entry and returns only its path.
+    pub(super) fn take_file(&mut self, path: &RelPath, after: &Observed) -> Option<RelPath> {
+        if after.entry.node.is_dir() {
+            return None;
+        }
+        let (from, _) = self
+            .entries
+            .remove(&(after.fingerprint.ino, after.entry.node.clone()))?;
+        (from != *path).then_some(from)
+    }
+
+    /// Returns the previous path of the directory with this inode.
+    pub(super) fn dir(&self, ino: u64) -> Option<&RelPath> {
+        self.entries.get(&(ino, Node::Dir)).map(|(path, _)| path)
+    }
+
+    /// Drops the entries that have not appeared elsewhere in time; to be called before each event.
+    pub(super) fn expire(&mut self, now: BootInstant) {
+        if self.entries.is_empty() || *self.expires.get_or_insert(now.after(KEEP)) <= now {
+            *self = Self::default();
+        }
+    }
+}

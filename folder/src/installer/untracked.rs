@@ -1,0 +1,46 @@
+//! Renames entries that are not synced. This needs no journal: the rename is atomic, replaces nothing, and is not recorded.
+
+use std::io;
+
+use p2p_sync_core::engine::{InstallJob, InstallOutcome, InstallResult};
+use p2p_sync_core::rel_path::RelPath;
+
+use super::session::{Missing, Session, writable};
+use super::{InstallBatch, Installer, slots};
+
+impl Installer {
+    /// Runs jobs that have an [`InstallJob::untracked_source`].
+    pub(super) fn move_untracked(&self, jobs: &[InstallJob], batch: &mut InstallBatch) {
+        let mut session = Session::new(&self.root, self.modes);
+        let is_intact = self.check_root().is_ok();
+        for job in jobs {
+            let source = job.untracked_source().filter(|_| is_intact);
+            let outcome = match source.map(|from| rename(from, &job.path, &mut session)) {
+                Some(Ok(())) => InstallOutcome::Done(None),
+                Some(Err(error)) => InstallOutcome::Failed(format!("Cannot move the entry: {error}")),
+                None => InstallOutcome::Changed,
+            };
+            batch.results.push(InstallResult {
+                path: job.path.clone(),
+                outcome,
+                made: Vec::new(),
+                date_ns: 0,
+            });
+        }
+        // If this fails, a power cut leaves each entry at one of its two paths.
+        session.make_durable();
+    }
+}
+
+fn rename(from: &RelPath, to: &RelPath, session: &mut Session<'_>) -> io::Result<()> {
+    let source = session.parent(from, Missing::Fail)?;
+    let target = session.parent(to, Missing::Fail)?;
+    writable(&source, || {
+        writable(&target, || {
+            slots::rename_new(&source, from.file_name(), &target, to.file_name())
+        })
+    })?;
+    session.touch(from);
+    session.touch(to);
+    Ok(())
+}
