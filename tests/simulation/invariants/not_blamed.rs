@@ -61,6 +61,7 @@ fn is_edit_that_follows(put: &Put, items: &[Item], moment: &Moment<'_>) -> bool 
     let Some(from) = &put.moved_from else { return false };
     let is_other_end = |item: &Item| match item {
         Item::Del { path, moved_to, .. } => path == from && moved_to.as_ref() == Some(&put.path),
+        Item::Discard { path, .. } => path == from,
         _ => false,
     };
     let there = moment.device.store.durable().versions_of(from);

@@ -7,6 +7,7 @@ mod guarding;
 pub(super) mod intent;
 mod links;
 mod locks;
+mod moves;
 mod pairing;
 mod roles;
 mod services;
@@ -237,7 +238,14 @@ impl World {
                 self.exchange_all()?;
             }
         }
-        self.run_to_rest()
+        self.run_to_rest()?;
+        for _ in 0..self.plan.happenings.len() {
+            if !self.unlock_for_moves()? {
+                break;
+            }
+            self.run_to_rest()?;
+        }
+        Ok(())
     }
 
     fn run_to_rest(&mut self) -> Result<(), String> {

@@ -1,0 +1,85 @@
+//! Directory moves and locks with real daemons. `simulation/moving.rs` has more combinations.
+
+use std::fs;
+
+use anyhow::{Result, ensure};
+use p2p_sync_tests::harness::{Device, Group, PATIENCE, wait_until};
+
+use crate::locks::locks;
+use crate::{settle_as_left, settle_without_conflict};
+
+fn group_with_draft() -> Result<Group> {
+    let group = Group::of(2)?;
+    group[0].write("draft/plan.docx", "first")?;
+    group[0].write("draft/notes", "notes")?;
+    settle_as_left(&group, 0)?;
+    Ok(group)
+}
+
+fn rename(device: &Device, from: &str, to: &str) -> Result<()> {
+    Ok(fs::rename(device.path(from), device.path(to))?)
+}
+
+fn eventually(what: &str, holds: impl Fn() -> Result<bool>) -> Result<()> {
+    wait_until(what, PATIENCE, || {
+        Ok(holds()?.then_some(()).ok_or_else(String::new))
+    })
+}
+
+fn is_read_only(device: &Device, path: &str) -> bool {
+    fs::metadata(device.path(path)).is_ok_and(|meta| meta.permissions().readonly())
+}
+
+#[test]
+fn new_and_ignored_files_follow_a_directory() -> Result<()> {
+    let mut group = group_with_draft()?;
+    group[1].ctl_ok(["ignore", "add", ".env"])?;
+    group[1].write("draft/.env", "secret")?;
+    group.devices[1].stop()?;
+    rename(&group[0], "draft", "final")?;
+    group[1].write("draft/figure.png", "new")?;
+    group.devices[1].start()?;
+    eventually("the move", || {
+        let has_moved =
+            |device: &Device| device.path("final/figure.png").exists() && !device.path("draft").exists();
+        Ok(group.devices.iter().all(has_moved))
+    })?;
+    ensure!(fs::read(group[1].path("final/.env"))? == b"secret");
+    group[0].ctl_ok(["wait", "--for", "others"])?;
+    ensure!(!group[0].path("final/.env").exists());
+    Ok(())
+}
+
+#[test]
+fn a_move_of_an_open_document_waits_and_keeps_the_save() -> Result<()> {
+    let group = group_with_draft()?;
+    let [anna, ben] = [&group[0], &group[1]];
+    anna.write("draft/~$plan.docx", "")?;
+    eventually("the lock", || Ok(is_read_only(ben, "draft/plan.docx")))?;
+    rename(ben, "draft", "final")?;
+    eventually("the warning", || {
+        Ok(ben.ctl_ok(["status"])?.contains("has locked draft/plan.docx"))
+    })?;
+    ensure!(anna.path("draft/notes").exists() && !anna.path("final").exists());
+    anna.write("draft/plan.docx", "second")?;
+    fs::remove_file(anna.path("draft/~$plan.docx"))?;
+    eventually("the move", || Ok(!anna.path("draft").exists()))?;
+    ensure!(settle_without_conflict(&group)?.file_count() == 2);
+    ensure!(fs::read(ben.path("final/plan.docx"))? == b"second");
+    ensure!(!is_read_only(anna, "final/plan.docx") && !is_read_only(ben, "final/plan.docx"));
+    Ok(())
+}
+
+#[test]
+fn a_lock_follows_its_holders_rename() -> Result<()> {
+    let group = group_with_draft()?;
+    let [anna, ben] = [&group[0], &group[1]];
+    ben.ctl_ok(["lock", "draft/plan.docx"])?;
+    rename(ben, "draft/plan.docx", "plan-2.docx")?;
+    let moved = [("plan-2.docx".to_owned(), ben.name.clone())];
+    eventually("the lock", || {
+        Ok(locks(anna)? == moved && is_read_only(anna, "plan-2.docx"))
+    })?;
+    ben.ctl_ok(["unlock", "plan-2.docx"])?;
+    eventually("its end", || Ok(!is_read_only(anna, "plan-2.docx")))
+}
