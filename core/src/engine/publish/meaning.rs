@@ -164,13 +164,7 @@ impl Folder {
                 .is_some_and(|have| have.entry.node == after.entry.node);
             // Another file that was moved here is no newer save of this one.
             if !metadata && moved_from.is_none() {
-                base.extend(merge.replica.saved_just_now(
-                    &path,
-                    &after.entry,
-                    draft.wall_ms,
-                    &state,
-                    cx.store(),
-                ));
+                base.extend(merge.superseded_saves(&path, &after.entry, draft.wall_ms, &state, cx.store()));
             }
             base = merge.base_of(&path, have.as_ref(), base, &state, cx.store());
         }

@@ -21,7 +21,7 @@ impl Replica {
     /// Returns the versions that this device wrote at a path a moment ago and that lost to others: of a file that is saved
     /// repeatedly while another device writes it, only the last save becomes a copy. Files that a user locked are exempt, since
     /// there the user knows whose turn it is.
-    pub(super) fn saved_just_now(
+    fn saved_just_now(
         &self,
         path: &RelPath,
         after: &Entry,
@@ -55,17 +55,49 @@ impl Replica {
         };
         let fenced = Some(fenced).filter(|fenced| !fenced.is_empty() && !is_by_hand());
         let writes = state.heads.iter().filter(is_it);
-        let writes = writes.chain(fenced.into_iter().flatten()).map(|write| write.dot);
-        // A file that this device moved here may be another device's edit.
-        let was_moved = |dot: &Dot| {
-            let item = store.item_at(*dot);
-            item.is_none_or(|item| matches!(item, Item::Put(put) if put.moved_from.is_some()))
-        };
-        writes.filter(|dot| !was_moved(dot)).collect()
+        writes
+            .chain(fenced.into_iter().flatten())
+            .map(|write| write.dot)
+            .collect()
     }
 }
 
 impl Merge {
+    /// Returns this device's earlier saves that a new save of the file supersedes, although they are conflict copies: those of
+    /// a moment ago, and those under the same lock of another device. A deletion, rename or mode change supersedes none.
+    pub(super) fn superseded_saves(
+        &self,
+        path: &RelPath,
+        after: &Entry,
+        wall_ms: u64,
+        state: &PathState,
+        store: Store<'_>,
+    ) -> Vec<Dot> {
+        let mut saves = self.replica.saved_just_now(path, after, wall_ms, state, store);
+        if matches!(after.node, Node::File { .. }) {
+            saves.extend(self.own_fenced_writes(path, state, store).map(|write| write.dot));
+        }
+        // A file that this device moved here may be another device's edit.
+        saves.retain(|dot| matches!(store.item_at(*dot), Some(Item::Put(put)) if put.moved_from.is_none()));
+        saves
+    }
+
+    /// Returns the versions that this device wrote at a path under the current lock of another device.
+    fn own_fenced_writes<'s>(
+        &self,
+        path: &RelPath,
+        state: &'s PathState,
+        store: Store<'_>,
+    ) -> impl Iterator<Item = &'s Version> {
+        let lock = state
+            .fenced
+            .first()
+            .and_then(|_| self.open_lock_of_other(path, store));
+        state.fenced.iter().filter(move |write| {
+            self.replica.is_own(write.dot.device) && lock.as_ref().is_some_and(|lock| write.hlc > lock.hlc)
+        })
+    }
+
     /// Discards the version that a conflict copy shows, since the user's change of the copy resolves the conflict. Returns the
     /// path that it was a copy of.
     pub(super) fn discard_copy(
@@ -107,8 +139,7 @@ impl Merge {
     }
 
     /// Returns the versions that a change of the working copy replaces: those that it was based on, every head of the same kind
-    /// and content, and `base`. Of all versions that this device writes during one lock of another device, only the last becomes
-    /// a copy.
+    /// and content, this device's fenced deletions, and `base`.
     pub(super) fn base_of(
         &self,
         path: &RelPath,
@@ -118,15 +149,12 @@ impl Merge {
         store: Store<'_>,
     ) -> Vec<Dot> {
         base.extend(have.iter().flat_map(|have| &have.dots));
-        if !state.fenced.is_empty()
-            && let Some(lock) = self.open_lock_of_other(path, store)
-        {
-            let own = state
-                .fenced
-                .iter()
-                .filter(|write| self.replica.is_own(write.dot.device));
-            base.extend(own.filter(|write| write.hlc > lock.hlc).map(|write| write.dot));
-        }
+        let fenced = self.own_fenced_writes(path, state, store);
+        base.extend(
+            fenced
+                .filter(|write| write.entry.is_none())
+                .map(|write| write.dot),
+        );
         base.extend(state.heads_with(have.map(|have| &have.entry.node)));
         base.sort();
         base.dedup();
