@@ -83,7 +83,7 @@ fn an_old_peers_changes_to_a_companion_never_reach_the_disk() {
     publish(&mut peers, &[("db-wal", None)]);
     let device = &peers.devices[1];
     assert_eq!(device.installs, []);
-    assert_eq!(device.store.installed(&path("db-wal")), None);
+    assert_eq!(device.store.durable().installed(&path("db-wal")), None);
     assert_eq!(
         (device.engine.own_seq(), device.engine.status().files_needed),
         (events, 0)
