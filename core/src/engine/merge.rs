@@ -13,6 +13,7 @@ use super::locks::Locks;
 use super::reconcile::Need;
 use super::replica::Replica;
 use super::{Context, Folder, Notification, Parts, Store};
+use crate::file_set::WITHHELD;
 use crate::fold::names::{self, Here, Words};
 use crate::fold::{PathState, Version, behind};
 use crate::ids::{ContentHash, Dot, EventId, ShortId};
@@ -323,6 +324,10 @@ impl Folder {
                 if let Some(have) = have {
                     self.set_aside(path, have, cx);
                 }
+                None
+            }
+            (want, Some(have)) if have.fingerprint == WITHHELD => {
+                self.follow_withheld(path, want, cx);
                 None
             }
             (None, None) => None,

@@ -6,6 +6,7 @@
 mod dates;
 mod explain;
 mod fetch;
+mod file_sets;
 mod install;
 mod overtaken;
 mod parts;
@@ -24,6 +25,7 @@ use self::overtaken::Overtaken;
 use super::InstallJob;
 use super::merge::Want;
 use super::times::Times;
+use crate::file_set::IN_USE;
 use crate::ids::ContentHash;
 use crate::rel_path::RelPath;
 use crate::time::{BootInstant, Now};
@@ -41,6 +43,10 @@ const MAX_QUEUED: usize = 2 * INSTALL_GROUP;
 const RETRY_MIN: Duration = Duration::from_millis(200);
 /// The longest delay before a failed path is retried.
 const RETRY_MAX: Duration = Duration::from_secs(60);
+/// The longest delay before a small file that a program has open is retried.
+const IN_USE_RETRY: Duration = Duration::from_secs(3);
+/// Each retry verifies the fetched content, so that delay grows by a second for this many bytes.
+const IN_USE_BYTES: u64 = 4 << 20;
 /// The number of installs whose end is remembered individually: those of the last groups. Reports older than these are checked
 /// again for every path.
 const MAX_DONE: usize = 16_384;
@@ -122,6 +128,7 @@ pub(super) struct Work {
     replaced: BTreeSet<RelPath>,
     /// Paths that wait for another path to make room (`waiting`).
     waiting: Vec<Queued>,
+    ordering: file_sets::Ordering,
     /// Whether anything has changed since `waiting` was last checked.
     moved_on: bool,
     fetching: BTreeMap<ContentHash, (u64, Vec<RelPath>)>,
@@ -312,6 +319,12 @@ impl Work {
         let wait = RETRY_MIN
             .saturating_mul(1 << state.attempts.min(10))
             .min(RETRY_MAX);
+        let in_use = IN_USE_RETRY + Duration::from_secs(bytes_of(state.need) / IN_USE_BYTES);
+        let wait = if reason.as_deref() == Some(IN_USE) {
+            wait.min(in_use)
+        } else {
+            wait
+        };
         state.attempts += 1;
         if let Some(reason) = reason
             && state.attempts >= STUCK_AFTER

@@ -3,6 +3,7 @@
 use crate::engine::publish::draft::Draft;
 use crate::engine::publish::{Change, entry_over};
 use crate::engine::{Context, Folder, Merge, Observed, Phase};
+use crate::file_set::WITHHELD;
 use crate::ledger::{Item, Put, PutFlags};
 use crate::rel_path::RelPath;
 use crate::tree::Installed;
@@ -19,6 +20,14 @@ impl Folder {
     ) {
         let have = cx.store().installed(&path);
         if change.is_date_of_other(have.as_ref()) {
+            return;
+        }
+        if change
+            .after
+            .as_ref()
+            .is_some_and(|after| after.fingerprint == WITHHELD)
+        {
+            self.withhold(path, have, draft, merge, cx);
             return;
         }
         if let (Some(after), Some(have)) = (&mut change.after, &have) {
@@ -74,6 +83,32 @@ impl Folder {
                 draft.adopted.push(path);
             }
         }
+    }
+
+    /// Stops syncing a companion. One that this device published is deleted from the ledger: a device with an older release would
+    /// apply the stale log to every later version of the database. Another device's may still be in use there.
+    fn withhold(
+        &mut self,
+        path: RelPath,
+        have: Option<Installed>,
+        draft: &mut Draft,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        let Some(have) = have else { return };
+        if have.dots.iter().all(|dot| merge.replica.is_own(dot.device)) && merge.replica.may_write(&path) {
+            self.vanished(&path, Some(have), draft, merge, cx);
+        } else {
+            self.record_installed(
+                &path,
+                Some(Installed {
+                    fingerprint: WITHHELD,
+                    ..have
+                }),
+                cx,
+            );
+        }
+        draft.adopted.push(path);
     }
 
     /// Returns whether a change needs no event: the disk has the recorded entry, or the wanted one. Records the latter, and

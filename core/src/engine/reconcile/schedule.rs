@@ -46,6 +46,9 @@ impl Folder {
             if self.hold_if_pending(&path, have.as_ref(), store) {
                 continue;
             }
+            if self.work.waits_for_set(&path, store) {
+                continue;
+            }
             self.work.enqueue(Queued {
                 path,
                 fetched: None,
@@ -63,6 +66,7 @@ impl Parts {
         }
         self.folder.work.unblock();
         self.folder.work.look_again();
+        self.folder.work.release_sets(cx.store());
         self.folder.work.try_what_appeared(cx.now);
         self.schedule_puts(cx);
         self.folder.schedule_removes(cx.store());
@@ -95,6 +99,9 @@ impl Parts {
             };
             let have = cx.store().installed(&path);
             if self.folder.hold_if_pending(&path, have.as_ref(), cx.store()) {
+                continue;
+            }
+            if self.folder.work.waits_for_set(&path, cx.store()) {
                 continue;
             }
             if !self.folder.work.may_fetch(want.entry.node.size()) {
