@@ -5,7 +5,7 @@ use super::tracker::Tracker;
 use crate::access::Role;
 use crate::engine::{CommandError, CommandId, Context, Output, Parts, Replica, Reply};
 use crate::ids::{DeviceId, ShortId};
-use crate::ledger::{EventKind, Item, LogState, VerifiedEvent};
+use crate::ledger::{Annotation as _, EventKind, Item, LogState, Restore, VerifiedEvent};
 
 impl Replica {
     /// Returns the size of the longest branch of a device's log.
@@ -24,10 +24,14 @@ impl Parts {
         restore: bool,
         cx: &mut Context<'_>,
     ) {
-        let reply = match self
-            .check_pending(device)
-            .and_then(|()| self.check_may_answer(restore))
-        {
+        // An older member holds more than this release does, and cannot answer if it is a viewer.
+        let is_for_older = !restore && self.merge.replica.members_lacking(Restore::TAG).next().is_some();
+        let asked = if is_for_older {
+            Ok(())
+        } else {
+            self.check_pending(device)
+        };
+        let reply = match asked.and_then(|()| self.check_may_answer(restore)) {
             Err(error) => Err(error),
             Ok(()) if self.folder.mass.restoring.is_some() => Err(CommandError::Invalid(
                 "A restore is in progress; answer again when it has finished",
