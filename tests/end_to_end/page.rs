@@ -9,14 +9,14 @@ use p2p_sync_tests::harness::{Device, Group, PATIENCE, wait_until};
 use crate::conflicts::change_apart;
 
 /// A browser with a session.
-struct Browser {
+pub(crate) struct Browser {
     host: String,
     cookie: String,
 }
 
 impl Browser {
     /// Opens the page with the address that `syncctl open` prints.
-    fn open(device: &Device) -> Result<Self> {
+    pub(crate) fn open(device: &Device) -> Result<Self> {
         let url = device.ctl_ok(["open", "--print"])?;
         let rest = url.trim().strip_prefix("http://").context("An address")?;
         let (host, path) = rest.split_once('/').context("A path")?;
@@ -32,12 +32,27 @@ impl Browser {
     }
 
     /// Asks for a view, and returns the whole answer.
-    fn get(&self, path: &str) -> Result<String> {
+    pub(crate) fn get(&self, path: &str) -> Result<String> {
+        self.request("GET", path, "")
+    }
+
+    /// Submits a form of the questions page, and returns that page afterwards.
+    pub(crate) fn answer(&self, action: &str, fields: &str) -> Result<String> {
+        let page = self.get("/questions")?;
+        let (_, rest) = page.split_once(r#"name="form" value=""#).context("A form")?;
+        let token = rest.split('"').next().unwrap_or_default();
+        self.request("POST", action, &format!("form={token}&{fields}"))?;
+        self.get("/questions")
+    }
+
+    fn request(&self, method: &str, path: &str, body: &str) -> Result<String> {
         let Self { host, cookie } = self;
         let mut stream = TcpStream::connect(host)?;
         write!(
             stream,
-            "GET {path} HTTP/1.1\r\nHost: {host}\r\nCookie: {cookie}\r\nConnection: close\r\n\r\n"
+            "{method} {path} HTTP/1.1\r\nHost: {host}\r\nOrigin: http://{host}\r\nCookie: {cookie}\r\n\
+             Connection: close\r\nContent-Length: {}\r\n\r\n{body}",
+            body.len()
         )?;
         let mut answer = String::new();
         stream.read_to_string(&mut answer)?;

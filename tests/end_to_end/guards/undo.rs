@@ -113,3 +113,52 @@ fn restore_lists_files_that_no_device_has() -> Result<()> {
     anna.ctl_ok(["confirm-deletes"])?;
     anna.wait_in_sync()
 }
+
+#[test]
+fn moving_a_directory_twice_raises_no_question() -> Result<()> {
+    let (anna, nas) = pair("editor")?;
+    for (from, to) in [("photos", "pictures"), ("pictures", "archive")] {
+        fs::rename(nas.path(from), nas.path(to))?;
+        settle(&[&anna, &nas])?;
+        ensure!(anna.path(to).join("7.jpg").exists() && !anna.path(from).exists());
+        ensure!(!super::has_warning(&anna.status()?.0, "MASS_CHANGES"));
+    }
+    Ok(())
+}
+
+#[test]
+fn an_editor_restores_only_within_its_scope() -> Result<()> {
+    let (anna, mut nas) = pair("editor")?;
+    let mut guest = Device::started("guest")?;
+    guest.join(&crate::roles::ticket(&anna, &["--scope", "guest"])?)?;
+    let before = settle(&[&anna, &nas, &guest])?;
+    fs::remove_dir_all(anna.path("photos"))?;
+    wait_for_question(&mut guest)?;
+    let failed = guest.ctl(["confirm-deletes", "--restore"])?;
+    ensure!(
+        failed.code == Some(1) && failed.stdout.contains("role does not allow"),
+        "{failed:?}"
+    );
+    wait_for_question(&mut nas)?;
+    nas.ctl_ok(["confirm-deletes", "--restore"])?;
+    ensure!(settle(&[&anna, &nas, &guest])? == before);
+    Ok(())
+}
+
+#[test]
+fn the_web_ui_refuses_an_outdated_answer_and_reports_the_restore() -> Result<()> {
+    let (anna, mut nas) = pair("editor")?;
+    let before = anna.tree()?;
+    fs::remove_dir_all(anna.path("photos"))?;
+    wait_for_question(&mut nas)?;
+    let browser = crate::page::Browser::open(&nas)?;
+    let page = browser.answer("/mass", "device=anna&count=120&answer=delete")?;
+    ensure!(
+        page.contains("answer again") && page.contains("150 files from anna"),
+        "{page}"
+    );
+    let page = browser.answer("/mass", "device=anna&count=150&answer=restore")?;
+    ensure!(page.contains("Restored 150 files."), "{page}");
+    ensure!(settle(&[&anna, &nas])? == before);
+    Ok(())
+}

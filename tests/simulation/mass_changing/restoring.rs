@@ -334,3 +334,24 @@ fn a_hold_stored_by_an_older_release_survives_the_upgrade() {
         assert_eq!((counts(&peers), there(&peers, 1, "d")), ([150; 3], 70));
     }
 }
+
+#[test]
+fn merging_many_conflicts_raises_no_question() {
+    let mut peers = group(&[]);
+    peers.disconnect(0, 2);
+    peers.disconnect(1, 2);
+    change(&mut peers, &files("d", 150, 1));
+    peers.witness(2, &files("d", 150, 2));
+    reconnect(&mut peers, 2);
+    assert_eq!(there(&peers, 0, "d"), 300);
+    let paths = peers.devices[0].folder.0.keys();
+    let copies = paths.filter(|path| path.to_string().contains("conflict"));
+    let merged: Found = copies
+        .map(|copy| (copy.clone(), None))
+        .chain(files("d", 150, 3))
+        .collect();
+    peers.witness(0, &merged);
+    peers.pass(60_000);
+    assert_eq!(counts(&peers), [0; 3]);
+    assert_everywhere(&peers, &merged);
+}

@@ -2,6 +2,7 @@
 
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{Batch, Command, FolderState, Write};
+use p2p_sync_core::ids::Dot;
 use p2p_sync_core::ledger::Item;
 
 use super::{Event, World};
@@ -98,20 +99,24 @@ impl World {
             let Ok(event) = stored.event.read_stored() else {
                 continue;
             };
-            let Some(restore) = event.restore() else { continue };
+            if event.restore().is_none() {
+                continue;
+            }
             for item in &event.body.items {
                 let Item::Put(put) = item else { continue };
-                // Only the questioned device's versions of this path may give way.
-                let tables = self.devices.iter().map(|other| other.store.durable());
-                let versions = tables
-                    .filter_map(|tables| tables.versions.get(&put.path))
-                    .flatten();
-                let replaced = versions.filter(|(dot, _)| {
-                    !put.base.is_empty() && dot.device == restore.device.short() && dot.seq >= restore.from
-                });
-                self.users
-                    .undone
-                    .extend(replaced.filter_map(|(_, version)| version.node()?.content()));
+                for tables in self.devices.iter().map(|other| other.store.durable()) {
+                    // The branches of a forked log have different names on each device.
+                    let is_replaced = |dot: &Dot| {
+                        put.base
+                            .iter()
+                            .any(|base| (base.seq, base.item) == (dot.seq, dot.item))
+                    };
+                    let versions = tables.versions.get(&put.path).into_iter().flatten();
+                    let replaced = versions.filter(|(dot, _)| is_replaced(dot));
+                    self.users
+                        .undone
+                        .extend(replaced.filter_map(|(_, version)| version.node()?.content()));
+                }
             }
         }
         if has_events && !here.status().mass_changes.is_empty() {
