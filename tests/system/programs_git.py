@@ -1,0 +1,140 @@
+"""The git tests of suite-programs. Each case has its own repository, and runs in both orders, since the later side wins."""
+
+import os
+import random
+import subprocess
+from dataclasses import dataclass
+from pathlib import Path
+
+from programs_group import Group, expect
+from twohosts import Failed
+
+# `commit` and `stash` record their commits in $MADE. `push` commits to the bare repository that is the working directory.
+PRELUDE = """
+edit() { file=$(mktemp -p . "$SIDE-XXXXXX"); echo "$file" > "$file"; git add "$file"; }
+commit() { edit; git commit -qm "$file"; git rev-parse HEAD >> "$MADE"; }
+stash() { edit; git stash -q; git rev-parse stash >> "$MADE"; }
+refresh() { touch -d '1 hour ago' base-*; GIT_OPTIONAL_LOCKS=1 git status; }
+prune() { git reflog expire --expire=now --all; git gc -q --prune=now; }
+init() { git init -q --template= -b main "$@"; }
+push() { clone=$(mktemp -d); git clone -q . "$clone"; (cd "$clone"; commit; git push -q origin HEAD:main); }
+"""
+COMMANDS = ["commit", "commit", "stash", "refresh", "git gc -q", "git repack -qad", "git pack-refs --all", "git checkout -q main"]
+COMMANDS += ["git checkout -q topic", "git checkout -qb b$RANDOM$RANDOM; commit"]
+TOPIC = "init; commit; git checkout -qb topic; commit; git checkout -q main"
+
+
+@dataclass(frozen=True)
+class Case:
+    name: str
+    one: str
+    other: str
+    # The number of refs that must be made for losing work; None if it may be any.
+    rescued: int | None
+    setup: str = "init; commit"
+    check: str = "true"
+
+
+CASES = [
+    Case("status", "commit", "refresh", 0),
+    Case("commits", "commit; commit", "commit", 1),
+    Case("same-file", "echo 1 | tee base-*; git add .; commit", "echo 2 | tee base-*; git add .; commit", 1),
+    Case("branches", "git checkout -qb x; commit; git gc -q", "git checkout -qb y; commit; git gc -q", 0),
+    Case("bare", "push", "push", 1, "init --bare; push"),
+    Case("hidden", "push; git gc -q", "push", 1, "init --bare; push; git gc -q"),
+    Case("forward", "commit; git gc -q", "git gc -q", 0),
+    Case("pruned", "git branch -D topic; prune", "git checkout -qb x topic; commit", 0, TOPIC),
+    Case("detached", "git checkout -q --detach; commit", "git checkout -q --detach; commit", 1),
+    Case("stash", "stash; stash", "stash", 1, check='[ "$(git stash list | wc -l)" = 3 ]'),
+    Case("nested", "git checkout -qb x; commit; git checkout -q main", "git checkout -qb x/y; commit", 1),
+    Case("sha256", "commit; git repack -qad --write-midx", "commit; git gc -q", 1, "init --object-format=sha256; commit"),
+]
+
+
+def shell(group: Group, repository: Path, script: str, side: str = "base") -> str:
+    env = {"PATH": os.environ["PATH"], "TMPDIR": str(group.work), "GIT_CONFIG_NOSYSTEM": "1", "GIT_OPTIONAL_LOCKS": "0"}
+    env |= {"GIT_AUTHOR_NAME": side, "GIT_COMMITTER_NAME": side, "EMAIL": "user@example.org"}
+    env |= {"SIDE": side, "MADE": str(group.work / f"{repository.name}.made")}
+    repository.mkdir(parents=True, exist_ok=True)
+    command = ["bash", "-ec", PRELUDE + script]
+    done = subprocess.run(command, cwd=repository, env=env, capture_output=True, text=True, check=False)
+    if done.returncode:
+        raise Failed(f"in {repository}: {script}: {done.stdout}{done.stderr}")
+    return done.stdout
+
+
+def verify(group: Group, name: str, rescued: int | None, check: str = "true") -> None:
+    """Checks a repository on the third device; the group has settled, so the others have the same bytes."""
+    repository = group.paths(name)[2]
+    shell(group, repository, f'git fsck --strict; git clone -q --no-local . "$(mktemp -d)"; {check}')
+    reachable = shell(group, repository, "git rev-list --all; git rev-list -g stash -- || true").split()
+    made = (group.work / f"{repository.name}.made").read_text().split()
+    expect(set(made) - set(reachable), set(), f"unreachable commits of {name}")
+    if (repository / ".git").exists():
+        expect(shell(group, repository, "git diff --cached --name-status"), "", f"staged changes of {name}")
+    if rescued is not None:
+        expect(shell(group, repository, "git for-each-ref").count("-conflict-"), rescued, f"rescue refs of {name}")
+
+
+def work_in_turns_needs_no_repair(group: Group) -> None:
+    steps = ["init; commit; git commit -q --allow-empty -m typo; git gc -q", "git commit -q --allow-empty --amend -m ok", "commit; prune"]
+    for repository, step in zip(group.paths("turns"), steps, strict=True):
+        shell(group, repository, step)
+        group.settle()
+    verify(group, "turns", 0)
+
+
+def gc_in_a_bare_repository_is_not_a_mass_deletion(group: Group) -> None:
+    blobs = "for n in $(seq 150); do echo $n | git hash-object -w --stdin; done"
+    for step in (f"init --bare; push; {blobs}", "git gc -q"):
+        shell(group, group.paths("hub")[0], step)
+        group.settle()
+    verify(group, "hub", 0)
+
+
+def work_on_disconnected_devices_keeps_every_commit(group: Group) -> None:
+    draw = random.Random(int(os.environ.get("SEED", "1")))
+    cases = CASES + [Case(f"{c.name}-2", c.other, c.one, c.rescued, c.setup, c.check) for c in CASES if c.one != c.other]
+    for number in range(4):
+        one, other = ("; ".join(draw.choices(COMMANDS, k=5)) for _ in range(2))
+        cases.append(Case(f"random-{number}", one, other, None, TOPIC))
+    for case in cases:
+        shell(group, group.paths(case.name)[0], case.setup)
+    group.settle()
+    with group.alone(0) as folder:
+        for case in cases:
+            shell(group, folder / case.name, case.one, "desk")
+    with group.alone(1) as folder:
+        for case in cases:
+            shell(group, folder / case.name, case.other, "laptop")
+    group.settle()
+    failures = []
+    for case in cases:
+        try:
+            verify(group, case.name, case.rescued, case.check)
+        except Failed as failure:
+            failures.append(f"{case}: {failure}")
+    if failures:
+        raise Failed("\n".join(failures))
+    for number, copies in enumerate(group.paths(".p2p-sync/conflicts")):
+        group.wait_for_status(number, "refs/heads/main-conflict-")
+        expect([path for path in copies.rglob("*") if path.is_file()], [], "unresolved copies of git's files")
+
+
+def a_commit_follows_the_rename_of_its_repository(group: Group) -> None:
+    shell(group, group.paths("draft/app")[0], "init; commit")
+    group.settle()
+    with group.alone(1) as folder:
+        shell(group, folder / "draft/app", "commit", "laptop")
+    with group.alone(0) as folder:
+        (folder / "draft").rename(folder / "final")
+    group.settle()
+    verify(group, "final/app", 0, '[ -z "$(git status --porcelain)" ]')
+
+
+TESTS = [
+    work_in_turns_needs_no_repair,
+    gc_in_a_bare_repository_is_not_a_mass_deletion,
+    work_on_disconnected_devices_keeps_every_commit,
+    a_commit_follows_the_rename_of_its_repository,
+]

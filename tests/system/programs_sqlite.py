@@ -1,0 +1,205 @@
+"""The SQLite tests of suite-programs. Writers have no busy timeout, so any lock that the daemon takes makes them fail."""
+
+import fcntl
+import subprocess
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from pathlib import Path
+
+from programs_group import Group, expect
+from twohosts import Failed, eventually, run
+
+IN_USE = "has it open or locked"
+CREATE = "CREATE TABLE t(who, data); CREATE INDEX i ON t(data);"
+
+
+class Session:
+    """A sqlite3 process that keeps a database open."""
+
+    def __init__(self, path: Path, sql: str) -> None:
+        self.process = subprocess.Popen(["sqlite3", "-bail", path], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        self.execute(sql)
+
+    def execute(self, sql: str) -> None:
+        assert self.process.stdin is not None
+        assert self.process.stdout is not None
+        print(f"{sql}\n.print done", file=self.process.stdin, flush=True)
+        if "done\n" not in self.process.stdout:
+            raise Failed(f"sqlite3 failed at: {sql[:200]}")
+
+    def close(self) -> None:
+        self.process.communicate()
+        expect(self.process.returncode, 0, "exit code of sqlite3")
+
+    def crash(self) -> None:
+        self.process.kill()
+        self.process.communicate()
+
+
+def insert(who: str, count: int = 100) -> str:
+    return f"INSERT INTO t SELECT '{who}', randomblob(300) FROM generate_series(1, {count});"
+
+
+def query(path: Path, sql: str) -> str:
+    """Checks a database in place, as a reader on that device would, and runs a query."""
+    health, _, answer = run("sqlite3", "-cmd", ".timeout 10000", path, f"PRAGMA integrity_check; {sql}").partition("\n")
+    expect(health, "ok", f"integrity of {path}")
+    return str(answer).strip()
+
+
+def has_rows(path: Path, count: int) -> bool:
+    exists = path.exists() and query(path, "SELECT name FROM sqlite_schema") != ""
+    return exists and query(path, "SELECT count(*) FROM t") == str(count)
+
+
+def wait_for_rows(paths: list[Path], count: int) -> None:
+    for path in paths:
+        eventually(f"{count} rows in {path}", partial(has_rows, path, count))
+
+
+def expect_databases(group: Group, stem: str, *writers: str) -> None:
+    """Checks that each device has exactly these databases, each described by the writers of its rows."""
+    group.settle()
+    for folder in group.paths(""):
+        found = [query(path, "SELECT DISTINCT who FROM t ORDER BY 1").replace("\n", " ") for path in folder.glob(f"{stem}*")]
+        expect(sorted(found), sorted(writers), f"{stem} in {folder}")
+
+
+def readers_get_wal_commits_and_never_harm_the_writer(group: Group) -> None:
+    desk, *others = group.paths("notes")
+    writer = Session(desk, f"PRAGMA journal_mode=wal; {CREATE} {insert('desk')}")
+    wait_for_rows(others, 100)
+    group.stop()
+    writer.execute(insert("desk"))
+    group.start()
+    wait_for_rows(others, 200)
+    writer.execute(insert("desk"))
+    wait_for_rows(others, 300)
+    writer.close()
+    expect_databases(group, "notes", "desk")
+    wait_for_rows([desk, *others], 300)
+    log = group.devices[0].ctl("log").stdout
+    expect(("notes" in log, "notes-" in log), (True, False), "the log names the database, and no sidecar")
+
+
+def busy_writer(group: Group, mode: str) -> None:
+    desk, *others = group.paths(f"busy-{mode}.db")
+    writer = Session(desk, f"PRAGMA journal_mode={mode}; PRAGMA wal_autocheckpoint=200; {CREATE} {insert('0', 300)}")
+    wait_for_rows(others, 300)
+    done, seen = threading.Event(), set()
+
+    def write() -> int:
+        count = 0
+        while not done.wait(0.02):
+            writer.execute("PRAGMA cache_size=5; UPDATE t SET who = who + 1, data = randomblob(300);")
+            count += 1
+        return count
+
+    def has_seen_enough() -> bool:
+        state = query(others[0], "SELECT DISTINCT who FROM t")
+        expect(len(state.split()), 1, f"generations of rows in {others[0]}")
+        seen.add(state)
+        return len(seen) > 3 or writing.done() or done.wait(0.3)
+
+    with ThreadPoolExecutor() as pool:
+        writing = pool.submit(write)
+        try:
+            eventually(f"commits to arrive while the {mode} writer is busy", has_seen_enough)
+        finally:
+            done.set()
+    last = str(writing.result())
+    writer.close()
+    eventually("the last commit", lambda: all(query(path, "SELECT DISTINCT who FROM t") == last for path in [desk, *others]))
+
+
+def only_committed_states_arrive_from_busy_writers(group: Group) -> None:
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(partial(busy_writer, group), ["wal", "delete", "memory"]))
+
+
+def an_open_transaction_is_not_sent_and_commits(group: Group) -> None:
+    desk, *others = group.paths("long.db")
+    writer = Session(desk, CREATE + insert("desk"))
+    wait_for_rows(others, 100)
+    writer.execute(f"PRAGMA cache_size=5; BEGIN; {insert('desk', 2000)}")
+    group.wait_for_status(0, "long.db")
+    wait_for_rows(others, 100)
+    writer.execute("COMMIT;")
+    wait_for_rows(others, 2100)
+    writer.close()
+
+
+def two_writers_give_two_whole_databases(group: Group) -> None:
+    for mode in ("wal", "delete"):
+        desk, laptop, nas = group.paths(f"two-{mode}.db")
+        query(desk, f"PRAGMA journal_mode={mode}; {CREATE} {insert('base')}")
+        wait_for_rows([laptop, nas], 100)
+        idle = Session(laptop, "SELECT count(*) FROM t;")
+        query(desk, insert("desk"))
+        group.wait_for_status(1, IN_USE)
+        idle.execute(insert("laptop"))
+        idle.close()
+        expect_databases(group, f"two-{mode}", "base desk", "base laptop")
+
+
+def the_log_of_a_crashed_writer_stays_with_its_own_version(group: Group) -> None:
+    desk, laptop, _ = group.paths("crash.db")
+    writer = Session(desk, f"PRAGMA journal_mode=wal; {CREATE} {insert('base')}")
+    wait_for_rows([laptop], 100)
+    with group.alone(0):
+        writer.execute(insert("desk"))
+        writer.crash()
+    with group.alone(1):
+        query(laptop, insert("laptop"))
+    expect_databases(group, "crash", "base desk", "base laptop")
+
+
+def an_orphaned_log_is_not_applied_to_a_new_database(group: Group) -> None:
+    desk, laptop, _ = group.paths("orphan.db")
+    Session(group.work / "orphan.db", f"PRAGMA journal_mode=wal; {CREATE} {insert('stale')}").crash()
+    (group.work / "orphan.db-wal").rename(f"{laptop}-wal")
+    query(desk, f"PRAGMA journal_mode=wal; {CREATE} {insert('desk')}")
+    expect_databases(group, "orphan", "desk")
+
+
+def an_open_database_follows_a_rename_when_it_is_closed(group: Group) -> None:
+    desk, laptop, _ = group.paths("before/open.db")
+    expect(group.devices[0].ctl("ignore", "add", "open.db-*").returncode, 0, "ignoring the sidecars")
+    desk.parent.mkdir()
+    writer = Session(desk, f"PRAGMA journal_mode=wal; {CREATE} {insert('base')}")
+    wait_for_rows([laptop], 100)
+    laptop.parent.rename(laptop.parent.with_name("after"))
+    group.wait_for_status(0, IN_USE)
+    writer.execute(insert("desk"))
+    wait_for_rows([desk], 200)
+    writer.execute(insert("last"))
+    writer.close()
+    expect_databases(group, "*/open", "base desk last")
+    wait_for_rows(group.paths("after/open.db"), 300)
+
+
+def a_locked_file_waits_and_names_alone_make_no_sidecar(group: Group) -> None:
+    desk, laptop, _ = group.paths("travel-journal")
+    desk.with_name("travel").write_text("plans")
+    for lock in (fcntl.flock, fcntl.lockf):
+        desk.write_text("Rome")
+        group.settle()
+        with laptop.open("r+") as held:
+            lock(held, fcntl.LOCK_EX)
+            desk.write_text("Paris")
+            group.wait_for_status(1, IN_USE)
+            expect(run("cat", laptop), "Rome", "the locked file")
+        eventually("the update", lambda: laptop.read_text() == "Paris")
+
+
+TESTS = [
+    readers_get_wal_commits_and_never_harm_the_writer,
+    only_committed_states_arrive_from_busy_writers,
+    an_open_transaction_is_not_sent_and_commits,
+    two_writers_give_two_whole_databases,
+    the_log_of_a_crashed_writer_stays_with_its_own_version,
+    an_orphaned_log_is_not_applied_to_a_new_database,
+    a_locked_file_waits_and_names_alone_make_no_sidecar,
+    an_open_database_follows_a_rename_when_it_is_closed,
+]
