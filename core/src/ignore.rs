@@ -3,7 +3,33 @@
 //! An ignored path is *unknown* to this device: it neither publishes nor removes nor installs the path, regardless of its disk
 //! and the ledger. Each device has its own rules.
 
+use std::sync::Arc;
+
+use crate::ids::ContentHash;
 use crate::rel_path::RelPath;
+
+/// The patterns for all devices, at the top of the folder. This file itself is never ignored.
+pub const GROUP_FILE: &str = ".p2psyncignore";
+/// The maximum size of a file of patterns in bytes: enough for hand-written patterns, and fast to compile.
+pub const FILE_MAX: u64 = 64 << 10;
+
+/// An anchored pattern, rewritten for the new name of a directory.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MovedPattern {
+    /// The pattern that the user wrote, such as `/site/.env`.
+    pub origin: String,
+    /// The pattern that applies in addition, such as `/shop/.env`.
+    pub text: String,
+}
+
+impl MovedPattern {
+    /// Creates a moved pattern.
+    #[must_use]
+    pub const fn new(origin: String, text: String) -> Self {
+        Self { origin, text }
+    }
+}
 
 /// Determines which paths are ignored. For the same path, a value must always return the same result.
 pub trait IgnoreRules: std::fmt::Debug + Send + Sync {
@@ -13,6 +39,31 @@ pub trait IgnoreRules: std::fmt::Debug + Send + Sync {
     /// Returns whether this device leaves out whole directories, so that others must not rely on it for all files.
     fn leaves_out(&self) -> bool {
         false
+    }
+
+    /// Returns whether a version of [`GROUP_FILE`] applies regardless of what is installed at that path.
+    fn has_group_version(&self, _content: &ContentHash) -> bool {
+        true
+    }
+
+    /// Returns the directories in which patterns are anchored, sorted.
+    fn anchors(&self) -> &[RelPath] {
+        &[]
+    }
+
+    /// Returns the patterns to add so that the entries of a renamed directory stay ignored.
+    fn after_rename(&self, _from: &RelPath, _to: &RelPath) -> Vec<MovedPattern> {
+        Vec::new()
+    }
+
+    /// Returns the moved patterns that are in use.
+    fn moved(&self) -> &[MovedPattern] {
+        &[]
+    }
+
+    /// Returns these rules with other moved patterns; `None` if they stay as they are.
+    fn with_moved(&self, _moved: &[MovedPattern]) -> Option<Arc<dyn IgnoreRules>> {
+        None
     }
 
     /// Returns an identifier of these rules: rules with the same identifier give the same results. All zeros is that of

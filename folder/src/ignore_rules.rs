@@ -11,21 +11,26 @@
 mod built_in;
 mod edit;
 mod git_syntax;
+mod group_versions;
+mod renames;
 mod whole_dir;
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use ignore::Match;
 use ignore::gitignore::{Gitignore, GitignoreBuilder, Glob};
-use p2p_sync_core::ignore::IgnoreRules;
+use p2p_sync_core::ids::ContentHash;
+use p2p_sync_core::ignore::{FILE_MAX, IgnoreRules, MovedPattern};
 use p2p_sync_core::rel_path::RelPath;
 
 use self::built_in::BUILT_IN;
 pub use self::edit::change;
+pub use self::group_versions::GroupVersions;
 pub use self::whole_dir::pattern_of;
 use crate::saved_text;
 
@@ -33,10 +38,8 @@ use crate::saved_text;
 pub const IGNORE_FILE: &str = ".p2p-sync/ignore";
 
 /// The patterns for all devices, at the top of the folder. This file itself is never ignored.
-pub const GROUP_FILE: &str = ".p2psyncignore";
+pub const GROUP_FILE: &str = p2p_sync_core::ignore::GROUP_FILE;
 
-/// The maximum size of a file of patterns in bytes: enough for hand-written patterns, and fast to compile.
-const FILE_MAX: u64 = 64 << 10;
 /// The maximum number of patterns from all sources; many patterns hardly slow down matching, but they do slow down compiling.
 const PATTERNS_MAX: usize = 1000;
 /// The maximum length of one pattern in bytes.
@@ -67,6 +70,7 @@ pub struct RuleSource {
     patterns: Vec<String>,
     file: PathBuf,
     group_file: PathBuf,
+    group_versions: GroupVersions,
 }
 
 /// Where a pattern comes from.
@@ -106,7 +110,15 @@ pub struct Pattern {
 #[derive(Debug)]
 pub struct Rules {
     matcher: Gitignore,
+    /// The patterns of `matcher` in its order, then those that only `others` have.
     patterns: Vec<Pattern>,
+    /// The patterns of `matcher` without the moved ones.
+    written: Vec<Pattern>,
+    moved: Vec<MovedPattern>,
+    anchors: Vec<RelPath>,
+    /// The rules under each other current version of the group's file.
+    others: Vec<Self>,
+    group_versions: Vec<ContentHash>,
     id: [u8; 32],
     problems: Vec<String>,
     /// The last path that was found to lie in no ignored directory. The next one mostly lies in the same directories.
@@ -122,6 +134,7 @@ impl RuleSource {
             patterns,
             file: folder.join(IGNORE_FILE),
             group_file: folder.join(GROUP_FILE),
+            group_versions: GroupVersions::of(folder),
         }
     }
 
@@ -138,6 +151,43 @@ impl RuleSource {
     /// # Errors
     /// [`IgnoreError`].
     pub fn read(&self) -> Result<Rules, IgnoreError> {
+        let failed = |path: &Path, source| IgnoreError::Read {
+            path: path.to_owned(),
+            source,
+        };
+        let is_file = self
+            .group_file
+            .symlink_metadata()
+            .is_ok_and(|meta| meta.is_file());
+        // The installed file is read first: it is replaced only after its version has been stored.
+        let installed = if is_file {
+            read_bounded(&self.group_file)
+        } else {
+            Ok(Vec::new())
+        };
+        let stored = self
+            .group_versions
+            .read()
+            .map_err(|source| failed(&self.group_versions.dir, source))?;
+        let own = read_bounded(&self.file).map_err(|source| failed(&self.file, source))?;
+        let text = installed.as_deref().unwrap_or_default();
+        let others = stored
+            .values()
+            .filter(|other| *other != text)
+            .map(|other| self.compile(other, &own));
+        let mut rules = self
+            .compile(text, &own)?
+            .united_with(others.collect::<Result<_, _>>()?);
+        rules.problems.extend(
+            installed
+                .err()
+                .map(|why| format!("{GROUP_FILE}: cannot be read: {why}")),
+        );
+        rules.group_versions = stored.into_keys().collect();
+        Ok(rules)
+    }
+
+    fn compile(&self, of_group: &[u8], of_device: &[u8]) -> Result<Rules, IgnoreError> {
         let mut rules = Building::default();
         if self.built_in {
             BUILT_IN
@@ -147,26 +197,8 @@ impl RuleSource {
         for pattern in &self.patterns {
             rules.add(pattern, Place::Configuration);
         }
-        let is_file = self
-            .group_file
-            .symlink_metadata()
-            .is_ok_and(|meta| meta.is_file());
-        let of_group = if is_file {
-            read_bounded(&self.group_file)
-        } else {
-            Ok(Vec::new())
-        };
-        match of_group {
-            Ok(text) => rules.add_lines(text, Place::Group),
-            Err(why) => rules
-                .problems
-                .push(format!("{GROUP_FILE}: cannot be read: {why}")),
-        }
-        let text = read_bounded(&self.file).map_err(|source| IgnoreError::Read {
-            path: self.file.clone(),
-            source,
-        })?;
-        rules.add_lines(text, Place::Device);
+        rules.add_lines(of_group.to_vec(), Place::Group);
+        rules.add_lines(of_device.to_vec(), Place::Device);
         rules.build()
     }
 }
@@ -191,7 +223,7 @@ impl Rules {
     /// Returns whether a path itself is ignored, provided that its parent directory is not.
     #[must_use]
     pub fn matches(&self, path: &RelPath, is_dir: bool) -> bool {
-        self.matches_bytes(path.as_bytes(), is_dir)
+        self.matches_bytes(path.as_bytes(), is_dir) && !is_group_file(path.as_bytes())
     }
 
     fn is_in_ignored_dir(&self, path: &RelPath) -> bool {
@@ -213,11 +245,18 @@ impl Rules {
 
     fn matches_bytes(&self, path: &[u8], is_dir: bool) -> bool {
         self.matched(path, is_dir).is_ignore()
+            || self.others.iter().any(|other| other.matches_bytes(path, is_dir))
     }
 
     fn matched(&self, path: &[u8], is_dir: bool) -> Match<&Glob> {
         let path = Path::new(std::ffi::OsStr::from_bytes(path));
         self.matcher.matched(path, is_dir)
+    }
+
+    /// Returns whether these rules were read from the same patterns and group versions as others.
+    #[must_use]
+    pub fn is_same_as(&self, other: &Self) -> bool {
+        self.id == other.id && self.problems == other.problems && self.group_versions == other.group_versions
     }
 
     /// Returns the patterns in use; later ones take precedence.
@@ -239,6 +278,9 @@ impl Rules {
     pub fn decider(&self, path: &RelPath, is_dir: bool) -> Option<&Pattern> {
         if is_group_file(path.as_bytes()) {
             return None;
+        }
+        if let Some(other) = self.others.iter().find(|other| other.is_ignored(path, is_dir)) {
+            return other.decider(path, is_dir);
         }
         let above = above(path.as_bytes()).map(|dir| self.matched(dir, true));
         let ignored = above.into_iter().find(Match::is_ignore);
@@ -267,6 +309,27 @@ impl IgnoreRules for Rules {
 
     fn leaves_out(&self) -> bool {
         self.whole_dirs().next().is_some()
+    }
+
+    fn has_group_version(&self, content: &ContentHash) -> bool {
+        self.group_versions.contains(content)
+    }
+
+    fn anchors(&self) -> &[RelPath] {
+        &self.anchors
+    }
+
+    fn after_rename(&self, from: &RelPath, to: &RelPath) -> Vec<MovedPattern> {
+        self.patterns_after_rename(from, to)
+    }
+
+    fn moved(&self) -> &[MovedPattern] {
+        &self.moved
+    }
+
+    fn with_moved(&self, moved: &[MovedPattern]) -> Option<Arc<dyn IgnoreRules>> {
+        let rules = (self.moved != moved).then(|| self.following(moved))?.ok()?;
+        Some(Arc::new(rules))
     }
 
     fn id(&self) -> [u8; 32] {
@@ -317,6 +380,7 @@ fn reason(error: &ignore::Error) -> String {
 struct Building {
     builder: GitignoreBuilder,
     patterns: Vec<Pattern>,
+    written: Vec<Pattern>,
     hasher: blake3::Hasher,
     count: usize,
     problems: Vec<String>,
@@ -327,6 +391,7 @@ impl Default for Building {
         Self {
             builder: builder(),
             patterns: Vec::new(),
+            written: Vec::new(),
             hasher: blake3::Hasher::new(),
             count: 0,
             problems: Vec::new(),
@@ -364,6 +429,12 @@ impl Building {
         if self.count > PATTERNS_MAX {
             return;
         }
+        let before = self.patterns.len();
+        self.compile(pattern, place);
+        self.written.extend_from_slice(&self.patterns[before..]);
+    }
+
+    fn compile(&mut self, pattern: &str, place: Place) {
         let translated = git_syntax::translate(pattern);
         let added = check(pattern).and_then(|()| {
             let number = PathBuf::from(self.patterns.len().to_string());
@@ -386,8 +457,18 @@ impl Building {
             .builder
             .build()
             .map_err(|e| IgnoreError::Compile(e.to_string()))?;
+        let anchors = self
+            .patterns
+            .iter()
+            .filter_map(|pattern| renames::anchor_of(&pattern.text));
+        let anchors: BTreeSet<RelPath> = anchors.collect();
         Ok(Rules {
             matcher,
+            written: self.written,
+            moved: Vec::new(),
+            anchors: anchors.into_iter().collect(),
+            others: Vec::new(),
+            group_versions: Vec::new(),
             patterns: self.patterns,
             id: *self.hasher.finalize().as_bytes(),
             problems: self.problems,

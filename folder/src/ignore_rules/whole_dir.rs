@@ -1,9 +1,9 @@
-//! Patterns that name one directory and nothing else, as `syncctl choose` writes them.
+//! Patterns that name one directory and nothing else. Earlier releases stored selective sync this way.
 
 use p2p_sync_core::rel_path::RelPath;
 
 /// Characters that mean something else unless a backslash stands before them.
-const SPECIAL: [char; 4] = ['\\', '*', '?', '['];
+pub(super) const SPECIAL: [char; 4] = ['\\', '*', '?', '['];
 
 /// Returns the pattern that ignores exactly this directory; `None` if no pattern can: patterns are lines of text.
 #[must_use]

@@ -1,0 +1,216 @@
+//! Rewrites anchored patterns for a renamed directory.
+
+use std::collections::BTreeSet;
+
+use p2p_sync_core::ignore::MovedPattern;
+use p2p_sync_core::rel_path::RelPath;
+
+use super::whole_dir::{SPECIAL, dir_of};
+use super::{Building, IgnoreError, Place, Rules};
+
+/// A pattern that depends on the directories above a path.
+struct Anchored<'p> {
+    /// `!` or nothing.
+    sign: &'p str,
+    components: Vec<&'p str>,
+    /// `/` or nothing.
+    end: &'p str,
+}
+
+impl<'p> Anchored<'p> {
+    fn parse(pattern: &'p str) -> Option<Self> {
+        let (sign, rest) = pattern.split_at(usize::from(pattern.starts_with('!')));
+        let (body, end) = rest.split_at(rest.len() - usize::from(rest.ends_with('/')));
+        let components: Vec<&str> = body.strip_prefix('/').unwrap_or(body).split('/').collect();
+        (components.len() > 1).then_some(Self {
+            sign,
+            components,
+            end,
+        })
+    }
+
+    /// Returns the positions in the pattern from which matching continues below a directory.
+    fn positions_below(&self, dir: &RelPath) -> BTreeSet<usize> {
+        let mut positions = BTreeSet::from([0]);
+        for name in dir.components() {
+            let mut next = BTreeSet::new();
+            for mut at in positions {
+                while self.components.get(at) == Some(&"**") {
+                    next.insert(at);
+                    at += 1;
+                }
+                if at + 1 < self.components.len() && matches_name(self.components[at], name) {
+                    next.insert(at + 1);
+                }
+            }
+            positions = next;
+        }
+        positions
+    }
+
+    /// Returns the additional patterns that match below `to` whatever this one matches below `from`.
+    fn after_rename(&self, from: &RelPath, to: &RelPath) -> Vec<String> {
+        let (before, after) = (self.positions_below(from), self.positions_below(to));
+        let rests = before
+            .difference(&after)
+            .map(|at| self.components[*at..].join("/"));
+        rests
+            .map(|rest| format!("{}/{}/{rest}{}", self.sign, escaped(to), self.end))
+            .collect()
+    }
+}
+
+fn matches_name(glob: &str, name: &[u8]) -> bool {
+    if !glob.contains(SPECIAL) {
+        return glob.as_bytes() == name;
+    }
+    Rules::of(&format!("/{glob}/")).is_ok_and(|rules| rules.matches_bytes(name, true))
+}
+
+/// Returns a path as part of a pattern, with `?` for each byte that a line of text cannot contain.
+fn escaped(path: &RelPath) -> String {
+    let mut text = String::new();
+    for chunk in path.as_bytes().utf8_chunks() {
+        for c in chunk.valid().chars() {
+            if SPECIAL.contains(&c) {
+                text.push('\\');
+            }
+            text.push(if c == '\n' { '?' } else { c });
+        }
+        text.extend(chunk.invalid().iter().map(|_| '?'));
+    }
+    text
+}
+
+/// Returns the deepest directory that a pattern names literally above the entries that it matches.
+pub(super) fn anchor_of(pattern: &str) -> Option<RelPath> {
+    let components = Anchored::parse(pattern)?.components;
+    (1..components.len())
+        .rev()
+        .find_map(|len| dir_of(&format!("/{}/", components[..len].join("/"))))
+}
+
+impl Rules {
+    /// Returns the written rules with these moved patterns, each directly after its origin so that it has the same precedence.
+    /// A pattern is left out if its origin is gone, or if the user has written it down.
+    ///
+    /// # Errors
+    /// [`IgnoreError::Compile`].
+    pub fn following(&self, moved: &[MovedPattern]) -> Result<Self, IgnoreError> {
+        let mut used = BTreeSet::new();
+        let mut rebuild = |version: &Self| {
+            let is_written = |text: &str| version.written.iter().any(|pattern| pattern.text == text);
+            let mut rules = Building::default();
+            for pattern in &version.written {
+                rules.add(&pattern.text, pattern.place);
+                for (index, moved) in moved.iter().enumerate() {
+                    if moved.origin == pattern.text && !is_written(&moved.text) {
+                        rules.compile(&moved.text, pattern.place);
+                        used.insert(index);
+                    }
+                }
+            }
+            rules.build()
+        };
+        let others = self.others.iter().map(&mut rebuild).collect::<Result<_, _>>()?;
+        let mut rules = rebuild(self)?.united_with(others);
+        rules.moved = used.into_iter().map(|index| moved[index].clone()).collect();
+        rules.problems.extend_from_slice(&self.problems);
+        rules.group_versions.clone_from(&self.group_versions);
+        Ok(rules)
+    }
+
+    pub(super) fn patterns_after_rename(&self, from: &RelPath, to: &RelPath) -> Vec<MovedPattern> {
+        let mut added = Vec::new();
+        for pattern in self
+            .patterns
+            .iter()
+            .filter(|pattern| pattern.place != Place::BuiltIn)
+        {
+            let Some(anchored) = Anchored::parse(&pattern.text) else {
+                continue;
+            };
+            let earlier = self.moved.iter().find(|moved| moved.text == pattern.text);
+            let origin = earlier.map_or(&pattern.text, |moved| &moved.origin);
+            for text in anchored.after_rename(from, to) {
+                let moved = MovedPattern::new(origin.clone(), text);
+                if !added.contains(&moved) && self.patterns.iter().all(|known| known.text != moved.text) {
+                    added.push(moved);
+                }
+            }
+        }
+        added
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use p2p_sync_core::ignore::IgnoreRules as _;
+
+    use super::*;
+    use crate::ignore_rules::RuleSource;
+
+    fn path(name: impl AsRef<[u8]>) -> RelPath {
+        RelPath::parse(name.as_ref()).unwrap()
+    }
+
+    fn rules(patterns: &[&str]) -> Rules {
+        let patterns = patterns.iter().map(ToString::to_string).collect();
+        RuleSource::new(false, patterns, "/nowhere".as_ref())
+            .read()
+            .unwrap()
+    }
+
+    #[test]
+    fn files_keep_their_verdict_after_a_rename() {
+        let sets: [&[&str]; 8] = [
+            &["/www/site/.env"],
+            &["www/site/cache/"],
+            &["/www/*/.env"],
+            &["**/site/.env"],
+            &["/www/**/*.key"],
+            &["/www/site/**"],
+            &["/www/site/*", "!*.html"],
+            &["*.key", "!/www/site/a.key"],
+        ];
+        for patterns in sets {
+            for to in [&b"shop"[..], b"www/shop", b"[a]*/{b} ", b"\xff"] {
+                let before = rules(patterns);
+                let after = before
+                    .following(&before.after_rename(&path("www/site"), &path(to)))
+                    .unwrap();
+                for file in [
+                    "/.env",
+                    "/a.key",
+                    "/a.html",
+                    "/cache/x",
+                    "/deep/.env",
+                    "/deep/b.key",
+                ] {
+                    let (old, new) = (
+                        path(format!("www/site{file}")),
+                        path([to, file.as_bytes()].concat()),
+                    );
+                    assert_eq!(
+                        after.is_ignored(&new, false),
+                        before.is_ignored(&old, false),
+                        "{patterns:?} {new}"
+                    );
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn unaffected_patterns_do_not_move() {
+        let rules = rules(&[".env", "**/x", "/*/y", "/site/", "/other/z"]);
+        assert_eq!(rules.after_rename(&path("site"), &path("shop")), []);
+    }
+
+    #[test]
+    fn a_moved_pattern_ends_with_its_origin_or_when_it_is_written() {
+        let moved = rules(&["/a/x"]).after_rename(&path("a"), &path("b"));
+        let kept = |patterns| rules(patterns).following(&moved).unwrap().moved().len();
+        assert_eq!([kept(&["/a/x"]), kept(&[]), kept(&["/a/x", "/b/x"])], [1, 0, 0]);
+    }
+}
