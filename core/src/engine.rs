@@ -8,7 +8,7 @@
 //! |---|---|---|
 //! | `Replica` | the local ledger: logs, forks, members, roles | `forks`, `group`, `replica`, `rollback`, `upgrade`, `verdict` |
 //! | `Merge` | the wanted tree, and the locks that affect it | `merge`, `locks` |
-//! | `Folder` | changes to publish; contents to fetch, versions to install | `publish`, `reconcile`, `ignoring`, `leasing` |
+//! | `Folder` | changes to publish; contents to fetch, versions to install | `publish`, `reconcile`, `ignoring`, `selection`, `leasing` |
 //! | `Peers` | connected devices, and the exchanges in progress with them | `replication` |
 //! | `Joining` | admission of devices | `joining`, `membership` |
 //! | `Holding`, `Choosing`, `Voting` | locks as holder, as choosing owner, as voter | `holding`, `choosing`, `voting` |
@@ -40,6 +40,7 @@ mod reconcile;
 mod replica;
 mod replication;
 mod rollback;
+mod selection;
 mod state;
 mod taken;
 mod times;
@@ -62,9 +63,11 @@ pub use membership::{
 };
 pub use merge::version_of;
 pub use message::*;
+pub use publish::LOCAL_ONLY;
 pub use publish::{MassCounts, RestoreFailure, RestoreOutcome, RestoreReport};
 pub use replication::{Holders, Vouch};
 pub use rollback::{OwnLogName, OwnLogNotes, OwnLogSize};
+pub use selection::{EvictionReport, ExcludeRequest, SelectionError};
 pub use taken::Taken;
 pub use upgrade::UpgradeStatus;
 pub use verdict::Verdict;

@@ -20,6 +20,7 @@ mod own_log;
 mod pairing;
 mod refreshing;
 mod repositories;
+mod rules;
 mod status;
 mod time_zone;
 mod undo;
@@ -32,8 +33,8 @@ use std::sync::mpsc::Sender as StdSender;
 use std::time::Duration;
 
 use p2p_sync_core::engine::{
-    BatchNo, Cause, CommandId, FolderState, Holders, Input, JoinChoice, LockReply, Notification, Output,
-    OwnLogNotes, Reply, RestoreReport, ScanNo, StateView, SyncEngine,
+    BatchNo, Cause, CommandId, FolderState, Input, JoinChoice, LockReply, Notification, Output, OwnLogNotes,
+    Reply, RestoreReport, ScanNo, StateView, SyncEngine,
 };
 use p2p_sync_core::ids::{ContentHash, GroupId};
 use p2p_sync_core::lock::Resource;
@@ -144,7 +145,6 @@ enum Waiting {
     Lock(ReplyTo<LockReply>),
     Why(ReplyTo<WhyAnswer>),
     Cause(oneshot::Sender<Cause>),
-    Holders(oneshot::Sender<Holders>),
     Leave(ReplyTo<GroupId>),
     Pair(pairing::WaitingPair),
     Undo(ReplyTo<RestoreReport>),
@@ -180,8 +180,7 @@ pub(crate) struct EventLoop {
     rules_failed: Option<String>,
     /// The ignore patterns that hold.
     rules: Option<Arc<Rules>>,
-    /// Rules that wait, and who keeps them from coming into force.
-    kept_rules: choice::KeptRules,
+    rule_feed: rules::RuleFeed,
     failure: Option<String>,
     /// The failure after which nothing is processed until the next start.
     fatal: Option<String>,
@@ -222,7 +221,7 @@ impl EventLoop {
             rule_problems: Vec::new(),
             rules_failed: None,
             rules: None,
-            kept_rules: choice::KeptRules::default(),
+            rule_feed: rules::RuleFeed::default(),
             failure: None,
             fatal: None,
             own_notes: OwnLogNotes::new(own_log),
@@ -244,8 +243,10 @@ impl EventLoop {
         first: Input,
         token: InstallToken,
     ) -> Result<(), LoopError> {
+        self.engine.track_group_rules();
         self.scan(ScanEvent::Rules(rules))?;
         self.input(first)?;
+        self.migrate_exclusions()?;
         self.tokens.push_back((self.submitted, token));
         self.finish_installs();
         Ok(())
@@ -352,6 +353,7 @@ impl EventLoop {
         if self.services.view.failed() {
             return Err(LoopError::View);
         }
+        self.feed_rules();
         while let Some(output) = self.engine.poll_output() {
             self.output(output)?;
         }

@@ -13,6 +13,7 @@
 pub(crate) mod choice;
 mod conflicts;
 pub(crate) mod git;
+mod group_rules;
 mod last_texts;
 mod lookup;
 mod merge_program;
@@ -28,13 +29,13 @@ use std::io::Read;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use p2p_sync_core::access::Role;
-use p2p_sync_core::engine::{Cause, FetchFailure, FileAt, Holders, InstallJob, Response, Vouch};
+use p2p_sync_core::engine::{Cause, FetchFailure, InstallJob, Response, Vouch};
 use p2p_sync_core::ids::{ContentHash, ShortId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
-use self::choice::RulesNow;
+use self::choice::SelectionAsk;
 pub(crate) use self::last_texts::LastTexts;
 pub(crate) use self::merge_program::Mergers;
 use crate::control::{ControlError, ReplyTo};
@@ -74,23 +75,8 @@ pub(crate) enum Ask {
     },
     /// Have these paths looked at.
     Rescan(Vec<RelPath>),
-    /// Have the whole folder looked at, by the ignore patterns as they are in their files.
-    RescanAll,
-    /// Return which of these files this device and the other members hold.
-    WhoHolds {
-        files: Vec<FileAt>,
-        reply: oneshot::Sender<Holders>,
-    },
-    /// Return the ignore rules; `None` before there are some.
-    Rules(oneshot::Sender<Option<RulesNow>>),
-    /// Put no other ignore rules in force until [`Ask::ReleaseRules`], and return `true`, if those that hold are applied and ignore
-    /// these directories.
-    KeepRules {
-        dirs: Vec<RelPath>,
-        reply: oneshot::Sender<bool>,
-    },
-    /// Other rules may come again.
-    ReleaseRules,
+    /// Act on selective sync or the ignore rules.
+    Selection(SelectionAsk),
     /// Return the role in which each event was made; an event is named by its log and its number in it.
     Roles {
         events: Vec<(ShortId, u64)>,

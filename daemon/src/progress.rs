@@ -27,6 +27,9 @@ const FILE_COST: u64 = 64 << 10;
 /// Files that are named.
 const MAX_FILES: usize = 100;
 
+/// The code of the warning that lists the files which exist only on this device.
+pub(crate) const LOCAL_ONLY_WARNING: &str = "LOCAL_ONLY";
+
 /// The progress.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Progress {
@@ -175,6 +178,8 @@ pub(crate) struct Sample {
     /// Whether something that changed in the folder is still being looked at.
     pub(crate) is_looking: bool,
     pub(crate) held: u64,
+    /// Whether files exist here that this device may not publish.
+    pub(crate) has_local_only: bool,
     pub(crate) files: Vec<FileSample>,
     pub(crate) devices: Vec<DeviceSample>,
 }
@@ -309,6 +314,7 @@ fn elsewhere(sample: &Sample) -> Elsewhere {
     } else if connected.peek().is_none() {
         Elsewhere::NobodyHere
     } else if !sample.is_looking
+        && !sample.has_local_only
         && sample.unpublished + sample.held == 0
         && is_any_whole
         && connected.all(|it| it.has_all)

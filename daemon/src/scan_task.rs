@@ -23,6 +23,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use p2p_sync_core::engine::{FoundBy, LocalChange, LookNo, ScanNo};
+use p2p_sync_core::ignore::MovedPattern;
 use p2p_sync_core::rel_path::RelPath;
 use tokio::sync::mpsc;
 use tracing::{debug, error, trace};
@@ -74,6 +75,8 @@ pub(crate) enum ScanCommand {
     Look(LookNo, Vec<RelPath>),
     /// Everything, by ignore patterns that come from there from now on.
     Rules(RuleSource),
+    /// Read the ignore patterns again and add these. The engine requests a scan if the result differs.
+    ReloadRules(Vec<MovedPattern>),
 }
 
 /// Events of the thread.
@@ -143,6 +146,7 @@ struct ScanWorker {
     source: RuleSource,
     rules: Arc<Rules>,
     rules_failed: Option<String>,
+    moved: Vec<MovedPattern>,
     events: mpsc::Sender<ScanEvent>,
     stop: Arc<AtomicBool>,
     watcher: Option<Arc<FileWatcher>>,
@@ -251,6 +255,7 @@ impl ScanWorker {
             source,
             rules,
             rules_failed: None,
+            moved: Vec::new(),
             events,
             stop,
             watcher: None,
@@ -370,6 +375,10 @@ impl ScanWorker {
                 ScanCommand::Rules(source) => {
                     self.source = source;
                     asked.full = true;
+                }
+                ScanCommand::ReloadRules(moved) => {
+                    self.moved = moved;
+                    self.refresh_rules();
                 }
                 ScanCommand::Hint(more) => {
                     asked.full |= more.iter().any(|path| path.as_bytes() == GROUP_FILE.as_bytes());

@@ -224,7 +224,15 @@ pub fn standing(progress: &Progress) -> Vec<String> {
         let verb = if is_one { one } else { many };
         Some(format!("{} {verb}", names(progress, holds)?))
     };
-    let all = line(Holds::All, "has all that is here", "have all that is here");
+    let all = if progress.local_only.is_empty() {
+        line(Holds::All, "has all that is here", "have all that is here")
+    } else {
+        line(
+            Holds::All,
+            "has all but the local-only files",
+            "have all but the local-only files",
+        )
+    };
     let chosen = line(
         Holds::Chosen,
         "has all but the directories that it leaves out",

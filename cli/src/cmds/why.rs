@@ -107,6 +107,7 @@ fn cause_label(cause: v1::PathCause) -> &'static str {
         v1::PathCause::Unreadable => "unreadable",
         v1::PathCause::Leased => "leased",
         v1::PathCause::NeedsLock => "needs_lock",
+        v1::PathCause::LocalOnly => "local_only",
     }
 }
 
@@ -161,6 +162,13 @@ fn cause_text(answer: &v1::WhyResponse) -> (String, &'static str) {
             "it differs from the group's since this device joined".to_owned(),
             "choose: syncctl join --keep-both, or syncctl join --prefer-group",
         ),
+        v1::PathCause::LocalOnly => (
+            reason,
+            "move it out of the folder, or ask an admin for write access",
+        ),
+        v1::PathCause::Ignored if !reason.is_empty() => {
+            (reason, "to download it: syncctl choose with DIRECTORY")
+        }
         v1::PathCause::Ignored => ("it is left out by its name".to_owned(), ""),
         v1::PathCause::Unreadable => (
             format!("it cannot be read or synced: {reason}"),

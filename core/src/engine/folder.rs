@@ -1,9 +1,10 @@
 //! The folder on this device: local changes to publish, contents to fetch, versions to install, and ignored paths.
 
-use super::ignoring::{self, Ignoring};
+use super::ignoring::Ignoring;
 use super::leasing::Leasing;
 use super::publish::{self, Local, MassChanges};
 use super::reconcile::Work;
+use super::selection::Selection;
 use super::{Context, EngineConfig, Output, Recovered, ScanNo};
 
 /// Setting: present while the user has the folder paused.
@@ -22,6 +23,7 @@ pub(super) struct Folder {
     pub(super) mass: MassChanges,
     pub(super) work: Work,
     pub(super) ignoring: Ignoring,
+    pub(super) selection: Selection,
     pub(super) leasing: Leasing,
     pub(super) installed_count: u64,
     pub(super) copies_count: u64,
@@ -63,7 +65,8 @@ impl Folder {
             .with_dir_moves(publish::DirMoves::recover(settings)),
             mass: MassChanges::new(config.delete_guard, settings),
             work: Work::new(recovered.needs.clone()),
-            ignoring: Ignoring::new(settings.get(ignoring::IGNORED_BY)),
+            ignoring: Ignoring::recover(settings),
+            selection: Selection::recover(recovered),
             leasing: Leasing::new(config.automatic_locks),
             installed_count: recovered.installed_count,
             copies_count: recovered.copies_count,
@@ -93,6 +96,7 @@ impl Folder {
     /// Requests a full scan. From now on the ends of earlier scans are ignored.
     pub(super) fn ask_scan(&mut self, cx: &mut Context<'_>) {
         self.scan_no.0 += 1;
+        self.local.recheck_local_only();
         cx.emit(Output::Scan(self.scan_no));
     }
 }

@@ -12,19 +12,24 @@
 //! A setting identifies the rules that were last applied to all paths. If a crash interrupts the update, it starts again from the
 //! beginning.
 
-use std::collections::BTreeSet;
+mod anchors;
+mod group_rules;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use self::anchors::Anchors;
+use self::group_rules::GroupRules;
 use super::merge::Want;
 use super::{Context, Folder, Merge, Observed, Phase, Store};
-use crate::ignore::{IgnoreNothing, IgnoreRules};
+use crate::ignore::{GROUP_FILE, IgnoreNothing, IgnoreRules};
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
 use crate::tree::{Fingerprint, Installed, Node};
 
 /// Setting: the rules that were last applied to all paths.
-pub(super) const IGNORED_BY: &str = "ignored_by";
+const IGNORED_BY: &str = "ignored_by";
 /// The number of paths that are updated at once.
 const PORTION: usize = 512;
 /// The pause between two portions, so that other work gets its turn.
@@ -63,8 +68,8 @@ pub(super) struct Ignoring {
     /// The rules that were last applied to all paths.
     applied: [u8; 32],
     walk: Option<Walk>,
-    /// Rules that arrived while others were still being applied.
-    next: Option<Arc<dyn IgnoreRules>>,
+    group: GroupRules,
+    anchors: Anchors,
     /// Paths that are no longer ignored and have not been scanned since.
     unseen: BTreeSet<RelPath>,
     /// Whether the scan that covers them has not ended yet.
@@ -72,13 +77,16 @@ pub(super) struct Ignoring {
 }
 
 impl Ignoring {
-    pub(super) fn new(applied: Option<&Vec<u8>>) -> Self {
-        let applied = applied.and_then(|id| id.as_slice().try_into().ok());
+    pub(super) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Self {
+        let applied = settings
+            .get(IGNORED_BY)
+            .and_then(|id| id.as_slice().try_into().ok());
         Self {
             rules: Arc::new(IgnoreNothing),
             applied: applied.unwrap_or_default(),
             walk: None,
-            next: None,
+            group: GroupRules::default(),
+            anchors: Anchors::recover(settings),
             unseen: BTreeSet::new(),
             waiting: false,
         }
@@ -89,9 +97,9 @@ impl Ignoring {
         self.walk.is_some()
     }
 
-    /// Returns the identifier of the rules if they are applied to all paths, and no others wait.
+    /// Returns the identifier of the rules if they are applied to all paths.
     pub(super) fn applied(&self) -> Option<[u8; 32]> {
-        (self.walk.is_none() && self.next.is_none()).then(|| self.rules.id())
+        self.walk.is_none().then(|| self.rules.id())
     }
 
     /// Returns whether this device leaves out whole directories.
@@ -99,9 +107,29 @@ impl Ignoring {
         self.rules.leaves_out()
     }
 
-    /// Returns whether fetches for a path have to wait for the scan.
+    /// Returns whether fetches for a path have to wait for the scan, or for the rules to contain the installed ignore file.
     pub(super) fn holds(&self, path: &RelPath) -> bool {
-        self.waiting && self.unseen.contains(path)
+        (self.waiting && self.unseen.contains(path))
+            || (path.as_bytes() == GROUP_FILE.as_bytes() && self.pins_group_file())
+    }
+
+    fn set_rules(&mut self, rules: Arc<dyn IgnoreRules>, cx: &mut Context<'_>) {
+        let before = if self.is_walking() {
+            self.rules.id()
+        } else {
+            self.applied
+        };
+        self.rules = self.anchors.extend(rules, cx);
+        if self.rules.id() != before {
+            self.restart_walk(cx);
+        }
+    }
+
+    /// Updates the needs of all paths from the beginning; a scan follows.
+    pub(super) fn restart_walk(&mut self, cx: &mut Context<'_>) {
+        self.walk = Some(Walk::new());
+        self.waiting = true;
+        cx.pending.set_setting(IGNORED_BY, None);
     }
 
     /// Notes that the entry at a path is known, or does not matter.
@@ -124,23 +152,12 @@ impl Folder {
 
     /// Sets the ignore rules.
     pub(super) fn set_ignore_rules(&mut self, rules: Arc<dyn IgnoreRules>, cx: &mut Context<'_>) {
-        if self
-            .ignoring
-            .walk
-            .as_ref()
-            .is_some_and(|walk| walk.part != Part::Pending)
-        {
-            self.ignoring.next = Some(rules);
-            return;
+        let was_pinned = self.ignoring.pins_group_file();
+        self.ignoring.set_rules(rules, cx);
+        self.ignoring.follow_early_renames(cx);
+        if was_pinned {
+            self.work.wake();
         }
-        let known = rules.id() == self.ignoring.applied;
-        self.ignoring.rules = rules;
-        if known && self.ignoring.walk.is_none() {
-            return;
-        }
-        self.ignoring.walk = Some(Walk::new());
-        self.ignoring.waiting = true;
-        cx.pending.set_setting(IGNORED_BY, None);
     }
 
     /// Applies new rules to the next portion of paths.
@@ -159,10 +176,7 @@ impl Folder {
         }
         self.ignoring.applied = self.ignoring.rules.id();
         self.keep_ignored_by(cx);
-        if let Some(next) = self.ignoring.next.take() {
-            self.set_ignore_rules(next, cx);
-        }
-        if self.ignoring.walk.is_none() {
+        if !self.defer_scan() {
             self.ask_scan(cx);
         }
     }
@@ -175,6 +189,8 @@ impl Folder {
     /// Resets the state after the group was left: nothing is known about any path.
     pub(super) fn ignoring_left_group(&mut self, cx: &mut Context<'_>) {
         self.ignoring.unseen.clear();
+        self.ignoring.anchors.save(cx);
+        self.selection.left_group(cx);
         match &mut self.ignoring.walk {
             Some(walk) => *walk = Walk::new(),
             None => self.keep_ignored_by(cx),
@@ -227,20 +243,21 @@ impl Folder {
     /// Handles the end of a scan; returns `false` if the scan does not count, since another one follows with newer rules.
     /// Otherwise, a path that the scan did not report has no entry.
     pub(super) fn ignoring_scanned(&mut self) -> bool {
-        if self.ignoring.is_walking() {
+        if self.ignoring.is_walking() || self.defer_scan() {
             return false;
         }
+        self.local.prune_local_only();
         if std::mem::take(&mut self.ignoring.waiting) {
             self.work.wake();
         }
         true
     }
 
-    /// Returns whether an entry without an installed row was there while its path was ignored.
+    /// Returns whether an entry without an installed row was made while the group's version was ignored or excluded here.
     pub(super) fn is_unseen(&self, path: &RelPath, merge: &Merge, store: Store<'_>) -> bool {
         let filled = || merge.want(path, store).is_some_and(|want| want.dot.is_some());
         let not_reached = self.ignoring.is_walking() && !self.work.needs(path) && filled();
-        self.ignoring.unseen.contains(path) || not_reached
+        self.ignoring.unseen.contains(path) || not_reached || (self.selection.excludes(path) && filled())
     }
 
     /// Returns whether this device ignores a path, given its wanted and its installed entry.

@@ -162,9 +162,10 @@ impl Joining {
 }
 
 impl Folder {
-    fn scan(&mut self, joining: bool, cx: &mut Context<'_>) {
+    fn scan(&mut self, joining: bool, merge: &Merge, cx: &mut Context<'_>) {
         self.phase = Phase::Scanning { joining };
-        if !self.ignoring.is_walking() {
+        self.ignoring.load_group_versions(merge, cx.store());
+        if !self.ignoring.is_walking() && !self.defer_scan() {
             self.ask_scan(cx);
         }
     }
@@ -361,7 +362,7 @@ impl Parts {
             self.folder.phase = Phase::CatchingUp;
         } else {
             self.folder.recover_needs(&self.merge, cx);
-            self.folder.scan(self.joining.must_compare, cx);
+            self.folder.scan(self.joining.must_compare, &self.merge, cx);
         }
     }
 
@@ -404,7 +405,7 @@ impl Parts {
         let advertisement = self.merge.replica.upgrades.advertisement();
         self.publish_annotated(EventKind::Genesis, items, advertisement, cx);
         self.enter_group(cx);
-        self.folder.scan(false, cx);
+        self.folder.scan(false, &self.merge, cx);
     }
 
     pub(super) fn join_timeout(&mut self, cx: &mut Context<'_>) {
@@ -552,7 +553,7 @@ impl Parts {
         if granted && !self.peers.awaits_own_events(&self.merge) {
             self.merge.replica.expected_log = OwnLogSize::default();
             self.folder.recover_needs(&self.merge, cx);
-            self.folder.scan(true, cx);
+            self.folder.scan(true, &self.merge, cx);
         }
     }
 

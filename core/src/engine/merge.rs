@@ -296,6 +296,7 @@ impl Folder {
 
     /// Compares the wanted entry of a path with the installed one, and records the difference as a need.
     pub(super) fn update_need(&mut self, path: &RelPath, merge: &Merge, cx: &mut Context<'_>) {
+        self.ignoring.note_path(path, merge, cx.store());
         let need = self.find_need(path, merge, cx);
         let is_settled = need.is_none();
         let needed = self.work.needs(path);
@@ -331,6 +332,13 @@ impl Folder {
                 None
             }
             (None, None) => None,
+            (Some(want), have)
+                if self
+                    .selection
+                    .skips(path, &want, have.as_ref(), merge, cx.store()) =>
+            {
+                None
+            }
             (None, Some(_)) if self.local.holds_deletion(path) => None,
             // The user put this file at the path of a conflict copy that this device may not discard. The copy was removed, so
             // the file can stay.
@@ -394,6 +402,7 @@ impl Folder {
         cx: &mut Context<'_>,
     ) {
         if installed.is_some() {
+            self.local.forget_local_only(path);
             self.ignoring.seen(path);
         }
         let old = cx.store().installed(path);
@@ -416,6 +425,7 @@ impl Folder {
     pub(super) fn set_need(&mut self, path: &RelPath, need: Option<Need>, cx: &mut Context<'_>) {
         let needed = need.is_some();
         if !needed {
+            self.selection.settled(path);
             self.ignoring.seen(path);
         }
         for dir in self.mass.forget(path) {
@@ -477,6 +487,7 @@ impl Parts {
                 touched.push((path.clone(), was_live));
             }
         }
+        self.folder.follow_renames(event, log, &self.merge, cx);
         self.folder.refresh_touched(touched, &self.merge, cx);
         self.track_mass_changes(event, log.name, cx);
         self.folder.look_behind_moves(event, &self.merge, cx);

@@ -191,7 +191,7 @@ impl Parts {
                 .filter(|_| self.folder.phase != Phase::Removed),
             state: self.folder_state(),
             files_total: self.folder.installed_count,
-            files_needed: self.folder.work.len() as u64,
+            files_needed: self.folder.work.outstanding() as u64,
             bytes_needed: self.folder.work.bytes(),
             conflicts: self.folder.copies_count,
             events: self.merge.replica.logs.values().map(LogState::size).sum(),
@@ -233,6 +233,8 @@ impl Parts {
         }
         self.publish_followers(cx);
         self.settle_mass_changes(cx);
+        self.folder.resume_scan(cx);
+        self.evict(cx);
         self.schedule(cx);
         self.peers.announce_in_sync(&self.merge, &self.folder, cx);
         self.peers.note_lacking(cx.now, &self.folder);

@@ -13,6 +13,7 @@ mod gone;
 mod guard;
 mod hidden;
 mod joiner;
+mod local_only;
 mod mass;
 mod meaning;
 mod moves;
@@ -32,6 +33,7 @@ use self::gone::MAX_RECORDED;
 pub(super) use self::guard::DELETIONS_HELD;
 use self::guard::Guard;
 pub(super) use self::joiner::JOIN_COUNTS;
+pub use self::local_only::LOCAL_ONLY;
 pub(super) use self::mass::MassChanges;
 pub use self::mass::{MassCounts, RestoreFailure, RestoreOutcome, RestoreReport};
 use self::moves::Moves;
@@ -79,6 +81,8 @@ pub(super) struct Local {
     persisted: BatchNo,
     /// Files that this device may not publish, at paths where the group has nothing.
     refused: BTreeMap<RelPath, Fingerprint>,
+    /// Those of them that the next full scan has yet to report.
+    unconfirmed: BTreeSet<RelPath>,
     /// New files that a program is still writing.
     pub(super) unfinished: BTreeSet<RelPath>,
     followers: Followers,
@@ -261,11 +265,15 @@ impl Context<'_> {
 impl Folder {
     /// Handles changes that the scanner found.
     pub(super) fn local_changes(&mut self, changes: Vec<LocalChange>, cx: &mut Context<'_>) {
-        if !self.takes_changes() {
+        if !self.takes_changes() || self.defer_scan() {
             // The scan that follows finds them again.
             return;
         }
+        self.ignoring.find_renamed_anchors(&changes, cx);
         for change in changes {
+            if self.local.check_local_only(&change) {
+                self.work.retry_given_up();
+            }
             let LocalChange {
                 path,
                 seen_at,

@@ -11,6 +11,7 @@ mod install;
 mod overtaken;
 mod parts;
 mod prefetch;
+mod removals;
 mod schedule;
 pub(super) mod similar;
 mod untracked;
@@ -154,6 +155,8 @@ pub(super) struct Work {
     overtaken: Overtaken,
     /// Paths that are not retried until the folder changes.
     given_up: BTreeSet<RelPath>,
+    /// Directories whose only need is a removal that fails because they are not empty.
+    lingering: BTreeSet<RelPath>,
     /// When the newest installs ended.
     done: Times<MAX_DONE>,
     retry: BTreeSet<(BootInstant, RelPath)>,
@@ -171,12 +174,13 @@ impl Work {
         }
     }
 
-    pub(super) fn len(&self) -> usize {
-        self.needs.len()
-    }
-
     pub(super) fn is_empty(&self) -> bool {
         self.needs.is_empty()
+    }
+
+    /// Returns the paths that need something.
+    pub(super) fn all_needed(&self) -> impl Iterator<Item = &RelPath> {
+        self.needs.keys()
     }
 
     /// Returns whether a path needs anything.
@@ -237,6 +241,9 @@ impl Work {
     pub(super) fn set(&mut self, path: &RelPath, need: Option<Need>) -> bool {
         self.moved_on = true;
         let old = self.needs.get(path).map(|state| (state.need, state.stage));
+        if old.map(|(was, _)| was) != need {
+            self.lingering.remove(path);
+        }
         if let Some((was, _)) = old {
             self.bytes -= bytes_of(was);
             match was {

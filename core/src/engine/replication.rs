@@ -279,12 +279,13 @@ impl Peers {
     pub(super) fn announce_in_sync(&mut self, merge: &Merge, folder: &Folder, cx: &mut Context<'_>) {
         if folder.phase != Phase::Running
             || folder.halted
-            || !folder.work.is_empty()
+            || folder.work.outstanding() > 0
+            || folder.ignoring.is_walking()
             || !folder.local.is_empty()
         {
             return;
         }
-        let leaves_out = folder.ignoring.leaves_out();
+        let leaves_out = folder.ignoring.leaves_out() || !folder.selection.is_empty();
         if std::mem::replace(&mut self.told_leaves_out, leaves_out) != leaves_out {
             self.map.values_mut().for_each(|peer| peer.sent_digest = None);
         }

@@ -68,7 +68,8 @@ impl Parts {
             _ if self.folder.paused || self.folder.halted => FolderState::Paused,
             Phase::Scanning { .. } => FolderState::Scanning,
             Phase::Running
-                if !self.folder.work.is_empty()
+                if self.folder.work.outstanding() > 0
+                    || self.folder.ignoring.is_walking()
                     || !self.folder.local.is_empty()
                     || self.peers.is_pulling() =>
             {

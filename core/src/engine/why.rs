@@ -118,6 +118,11 @@ impl Folder {
             Cause::Publishing
         } else if let Some(cause) = self.work.cause(path, now.boot) {
             cause
+        } else if self.local.is_local_only(path) {
+            Cause::Parked {
+                reason: Some(super::LOCAL_ONLY.to_owned()),
+                retry_in: None,
+            }
         } else if store.installed(path).is_some() || merge.want(path, store).is_some() {
             Cause::InSync
         } else if store.has_history(path) {

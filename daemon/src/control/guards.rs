@@ -63,7 +63,13 @@ pub(super) fn why(answer: WhyAnswer, names: &StatusSnapshot) -> v1::WhyResponse 
         ..Default::default()
     };
     let cause = match (obstacle, report.cause) {
-        (Some(Obstacle::Ignored), _) => v1::PathCause::Ignored,
+        (Some(Obstacle::Ignored), _) => {
+            let mut dirs = names.left_out.iter();
+            if let Some(dir) = dirs.find(|dir| report.path == **dir || report.path.is_below(dir)) {
+                response.reason = format!("this device excludes the directory {dir}");
+            }
+            v1::PathCause::Ignored
+        }
         (Some(Obstacle::Unreadable(why)), _) => {
             response.reason = why;
             v1::PathCause::Unreadable
@@ -91,6 +97,16 @@ pub(super) fn why(answer: WhyAnswer, names: &StatusSnapshot) -> v1::WhyResponse 
         }
         (None, Cause::Queued) => v1::PathCause::Queued,
         (None, Cause::Installing) => v1::PathCause::Installing,
+        (
+            None,
+            Cause::Parked {
+                reason: Some(reason), ..
+            },
+        ) if reason == p2p_sync_core::engine::LOCAL_ONLY => {
+            response.reason = reason;
+            response.present = true;
+            v1::PathCause::LocalOnly
+        }
         (None, Cause::Parked { reason, retry_in }) => {
             response.reason = reason.unwrap_or_default();
             response.retry_in = retry_in.and_then(duration);

@@ -92,11 +92,18 @@ impl Follower {
 /// Returns how far everything is as a message.
 fn progress(snapshot: &StatusSnapshot) -> v1::Progress {
     let progress = &snapshot.progress;
+    let local_only = snapshot
+        .warnings
+        .iter()
+        .find(|warning| warning.code == crate::progress::LOCAL_ONLY_WARNING);
     v1::Progress {
         state: convert::folder_state(snapshot).into(),
         folder: Some(amount(&progress.folder)),
         unpublished: progress.unpublished,
         held: progress.held,
+        local_only: local_only
+            .map(|warning| warning.message.clone())
+            .unwrap_or_default(),
         files: progress.files.iter().map(|it| file(it, snapshot)).collect(),
         devices: progress.devices.iter().map(|it| device(it, snapshot)).collect(),
         elsewhere: match progress.elsewhere {

@@ -1,86 +1,140 @@
-//! Which directories this device holds: the ignore rules while that changes.
+//! Selective sync, and files that exist only on this device.
 
-use std::sync::Arc;
+use std::collections::BTreeSet;
 
-use p2p_sync_core::engine::{Input, StateView as _, Vouch};
-use p2p_sync_core::ignore::IgnoreRules as _;
+use p2p_sync_core::engine::{Command, CommandError, CommandId, SelectionError, StateView as _, Vouch};
 use p2p_sync_core::rel_path::RelPath;
+use tokio::sync::oneshot;
 
-use super::{EventLoop, LoopError};
-use crate::control::{ChoiceCommand, ControlError};
-use crate::history::choice::RulesNow;
-use crate::ignore_rules::Rules;
+use super::{EventLoop, LoopError, Waiting};
+use crate::control::{ChoiceCommand, ControlError, ReplyTo, Warning};
+use crate::history::choice::{Selection, SelectionAsk};
+use crate::ignore_rules::pattern_of;
 use crate::network::NetworkCommand;
+use crate::progress::LOCAL_ONLY_WARNING;
 
-/// Rules that wait until files are removed that those in force ignore.
-#[derive(Debug, Default)]
-pub(super) struct KeptRules {
-    keepers: usize,
-    next: Option<Arc<Rules>>,
+/// The number of local-only files that the warning names.
+const MAX_LISTED: usize = 20;
+
+fn refusal(error: SelectionError) -> ControlError {
+    match error {
+        SelectionError::Busy => ControlError::Choosing,
+        SelectionError::NoDirectory(path) => ControlError::NoDirectory { path: Some(path) },
+        SelectionError::ExcludedAbove { path, above } => ControlError::LeftOutAbove { path, above },
+        SelectionError::TooMany => {
+            CommandError::Invalid("Too many excluded directories; exclude their parent instead").into()
+        }
+        _ => ControlError::NotReady,
+    }
 }
 
 impl EventLoop {
-    /// Takes new ignore rules. They wait while files are being removed because the old ones ignore them: such a removal would be
-    /// taken for a deletion by the user.
-    pub(super) fn new_rules(&mut self, rules: Arc<Rules>) -> Result<(), LoopError> {
-        if self.kept_rules.keepers > 0 {
-            self.kept_rules.next = Some(rules);
-            return Ok(());
-        }
-        self.rule_problems = rules.problems().to_vec();
-        self.rules = Some(rules.clone());
-        self.input(Input::IgnoreRules(rules))
-    }
-
-    pub(super) fn rules_now(&self) -> Option<RulesNow> {
-        let rules = self.rules.clone()?;
-        Some(RulesNow {
-            source: self.services.changing.now.ignore.clone(),
-            applied: self.engine.ignores_by() == Some(rules.id()),
-            rules,
-        })
-    }
-
-    /// Keeps the rules as they are if they ignore these directories.
-    pub(super) fn keep_rules(&mut self, dirs: &[RelPath]) -> bool {
-        let now = self.rules_now().filter(|now| now.applied);
-        let ignores = now.is_some_and(|now| dirs.iter().all(|dir| now.rules.is_ignored(dir, true)));
-        self.kept_rules.keepers += usize::from(ignores);
-        ignores
-    }
-
-    pub(super) fn release_rules(&mut self) -> Result<(), LoopError> {
-        self.kept_rules.keepers = self.kept_rules.keepers.saturating_sub(1);
-        match self.kept_rules.next.take_if(|_| self.kept_rules.keepers == 0) {
-            Some(rules) => self.new_rules(rules),
-            None => Ok(()),
-        }
-    }
-
-    /// Hands on what is asked about the directories that this device holds.
+    /// Starts the task for a `syncctl choose` command. A caller that has gone needs no answer.
     pub(super) fn choose(&self, command: ChoiceCommand) {
         let history = &self.services.history;
-        match command {
-            ChoiceCommand::List(dir, reply) => match self.rules.clone() {
-                Some(rules) => history.list_parts(dir, rules, reply),
-                // The caller may have gone.
-                None => drop(reply.send(Err(ControlError::NotReady))),
-            },
-            ChoiceCommand::LeaveOut(dirs, steps) => match self.may_not_choose() {
+        let selection = self.rules.clone().map(|rules| Selection {
+            dirs: self.unheld_dirs(),
+            rules,
+            source: self.services.changing.now.ignore.clone(),
+        });
+        match (command, selection) {
+            (ChoiceCommand::List(dir, reply), Some(selection)) => history.list_parts(dir, selection, reply),
+            (ChoiceCommand::List(_, reply), None) => drop(reply.send(Err(ControlError::NotReady))),
+            (ChoiceCommand::TakeIn(dirs, reply), Some(selection)) => history.take_in(dirs, selection, reply),
+            (ChoiceCommand::TakeIn(_, reply), None) => drop(reply.send(Err(ControlError::NotReady))),
+            (ChoiceCommand::LeaveOut(dirs, steps), _) => match self.may_not_choose() {
                 // The queue is empty, so there is room.
                 Some(error) => drop(steps.try_send(Err(error))),
                 None => history.leave_out(dirs, steps),
             },
-            ChoiceCommand::TakeIn(dirs, reply) => history.take_in(dirs, reply),
         }
     }
 
-    /// Returns the directories of the group's folder that are not held here, as far as a pattern names each.
-    pub(super) fn left_out(&self) -> Vec<RelPath> {
-        let dirs = self.rules.iter().flat_map(|rules| rules.whole_dirs());
-        let view = &self.services.view;
-        dirs.filter(|dir| view.next_live_below(Some(dir), None).is_some())
+    pub(super) fn selection_asked(&mut self, ask: SelectionAsk) -> Result<(), LoopError> {
+        let mut result = Ok(());
+        match ask {
+            SelectionAsk::Exclude(request, reply) => {
+                self.next_command += 1;
+                let id = CommandId(self.next_command);
+                self.waiting.insert(id, Waiting::Done(reply));
+                self.with_engine(|engine, now, view| result = engine.exclude(id, request, now, view))?;
+                if let Err(error) = result
+                    && let Some(Waiting::Done(reply)) = self.waiting.remove(&id)
+                {
+                    let _ = reply.send(Err(refusal(error)));
+                }
+            }
+            SelectionAsk::Include(dirs, reply) => {
+                let patterns: Vec<String> = dirs.iter().filter_map(pattern_of).collect();
+                self.with_engine(|engine, now, view| {
+                    result = engine
+                        .include(&dirs, now, view)
+                        .map(|()| engine.drop_moved_patterns(&patterns, now, view));
+                })?;
+                match result {
+                    Ok(()) => self.rescan_when_stored(reply)?,
+                    Err(error) => drop(reply.send(Err(refusal(error)))),
+                }
+            }
+            SelectionAsk::Report(reply) => drop(reply.send(self.engine.take_eviction_report())),
+            SelectionAsk::ReloadRules => self.reload_rules(),
+            SelectionAsk::GroupRulesMissing(reason) => self.rule_feed.missing = reason,
+        }
+        Ok(())
+    }
+
+    /// Requests a full scan; like every reply of the engine, `reply` follows once all earlier writes are durable.
+    fn rescan_when_stored(&mut self, reply: ReplyTo<()>) -> Result<(), LoopError> {
+        self.do_for_task(Command::Rescan { path: None }, Some(Waiting::Done(reply)))
+    }
+
+    /// Converts the ignore patterns that an earlier release wrote for `syncctl choose without`.
+    pub(super) fn migrate_exclusions(&mut self) -> Result<(), LoopError> {
+        let named = self.rules.iter().flat_map(|rules| rules.whole_dirs()).collect();
+        let mut dirs = Vec::new();
+        self.with_engine(|engine, now, view| dirs = engine.migrate_exclusions(named, now, view))?;
+        if dirs.is_empty() {
+            return Ok(());
+        }
+        let (reply, stored) = oneshot::channel();
+        self.services.history.finish_migration(dirs, stored);
+        self.rescan_when_stored(reply)
+    }
+
+    fn unheld_dirs(&self) -> BTreeSet<RelPath> {
+        let ignored = self.rules.iter().flat_map(|rules| rules.whole_dirs());
+        ignored
+            .chain(self.engine.excluded_dirs().iter().cloned())
             .collect()
+    }
+
+    /// Returns the non-empty directories of the group's folder that this device does not download.
+    pub(super) fn left_out(&self) -> Vec<RelPath> {
+        let has_entries = |dir: &RelPath| self.services.view.next_live_below(Some(dir), None).is_some();
+        self.unheld_dirs().into_iter().filter(has_entries).collect()
+    }
+
+    pub(super) fn local_only_warning(&self) -> Option<Warning> {
+        let count = self.engine.local_only().count();
+        let subject = match count {
+            0 => return None,
+            1 => "1 file exists".to_owned(),
+            _ => format!("{count} files exist"),
+        };
+        let mut names: Vec<String> = self
+            .engine
+            .local_only()
+            .take(MAX_LISTED)
+            .map(ToString::to_string)
+            .collect();
+        names.extend((count > MAX_LISTED).then(|| format!("and {} more", count - MAX_LISTED)));
+        Some(Warning {
+            code: LOCAL_ONLY_WARNING,
+            message: format!(
+                "{subject} only on this device, whose role does not allow publishing there: {}",
+                names.join(", ")
+            ),
+        })
     }
 
     pub(super) fn vouch(&self, vouch: Vouch) {

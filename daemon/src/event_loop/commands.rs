@@ -228,11 +228,6 @@ impl EventLoop {
                     let _ = to.send(report.cause);
                 }
             }
-            Some(Waiting::Holders(to)) => {
-                if let Ok(Reply::Holders(holders)) = reply {
-                    let _ = to.send(holders);
-                }
-            }
             Some(Waiting::Leave(to)) => {
                 let group = answer(reply, |reply| match reply {
                     Reply::Left { group } => Some(group),

@@ -1,6 +1,8 @@
 //! What the tasks that read and restore versions want done.
 
-use p2p_sync_core::engine::{Command, CommandError, CommandId, FetchFailure, FetchJob, FolderState, Input};
+use p2p_sync_core::engine::{
+    Command, CommandError, CommandId, FetchFailure, FetchJob, FolderState, Input, StateView as _,
+};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
@@ -39,13 +41,7 @@ impl EventLoop {
             Ask::Restore { jobs, reply } => self.to_disk(DiskCommand::Restore { jobs, reply }),
             Ask::Change { jobs, reply } => self.to_disk(DiskCommand::Change { jobs, reply }),
             Ask::Rescan(paths) => self.rescan(paths),
-            Ask::RescanAll => return self.do_for_task(Command::Rescan { path: None }, None),
-            Ask::WhoHolds { files, reply } => {
-                return self.do_for_task(Command::WhoHolds(files), Some(Waiting::Holders(reply)));
-            }
-            Ask::Rules(reply) => drop(reply.send(self.rules_now())),
-            Ask::KeepRules { dirs, reply } => drop(reply.send(self.keep_rules(&dirs))),
-            Ask::ReleaseRules => return self.release_rules(),
+            Ask::Selection(ask) => return self.selection_asked(ask),
             Ask::Roles { events, reply } => {
                 let role = |(log, seq)| self.engine.role_at(log, seq);
                 // A task that went away wants no answer.
@@ -59,7 +55,11 @@ impl EventLoop {
     }
 
     /// Has the engine do something for a task, which may wait for the reply.
-    fn do_for_task(&mut self, command: Command, waiting: Option<Waiting>) -> Result<(), LoopError> {
+    pub(super) fn do_for_task(
+        &mut self,
+        command: Command,
+        waiting: Option<Waiting>,
+    ) -> Result<(), LoopError> {
         self.next_command += 1;
         let id = CommandId(self.next_command);
         self.waiting.extend(waiting.map(|waiting| (id, waiting)));
@@ -134,7 +134,8 @@ impl EventLoop {
             return Some(ControlError::MayNotWrite { path, role });
         }
         let rules = self.rules.as_ref();
-        if rules.is_some_and(|rules| rules.is_ignored(&path, false)) {
+        let is_absent = self.engine.is_excluded(&path) && self.services.view.installed(&path).is_none();
+        if is_absent || rules.is_some_and(|rules| rules.is_ignored(&path, false)) {
             return Some(ControlError::Ignored { path });
         }
         self.may_not_restore()

@@ -78,6 +78,8 @@ impl EventLoop {
         let failure = failure.or_else(|| upgrades::failure(&releases, &engine));
         let warnings = self
             .rule_warnings()
+            .chain(self.rule_feed.warnings())
+            .chain(self.local_only_warning())
             .chain(self.repositories.warnings())
             .chain(self.services.is_shared.then(shared))
             .chain(upgrades::warnings(&releases, &engine))
@@ -164,7 +166,8 @@ impl EventLoop {
             lacks: self.engine.lacking(),
             content_in: self.services.stats.content_in(),
             unpublished: self.engine.local_backlog() as u64,
-            is_looking: self.is_looking(),
+            is_looking: self.is_looking() || self.engine.has_unpublished_files(),
+            has_local_only: self.engine.local_only().next().is_some(),
             held: status.join_held,
             files: self.files_under_way(),
             devices: devices.collect(),

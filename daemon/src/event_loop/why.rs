@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
-use p2p_sync_core::engine::{CommandError, Reply};
+use p2p_sync_core::engine::{Cause, CommandError, Reply};
 use p2p_sync_core::ignore::IgnoreRules;
 use p2p_sync_core::rel_path::RelPath;
 
@@ -28,6 +28,8 @@ impl EventLoop {
             Err(error) => return drop(to.send(Err(error))),
         };
         let unreadable = self.unreadable(&report.path);
+        let is_excluded =
+            report.cause == Cause::InSync && !report.present && self.engine.is_excluded(&report.path);
         let rules = self.rules.clone();
         let folder = self.services.status.borrow().folder.clone();
         tokio::task::spawn_blocking(move || {
@@ -35,6 +37,7 @@ impl EventLoop {
                 Some(rules) if rules.is_ignored(&report.path, is_dir(&folder, &report.path)) => {
                     Some(Obstacle::Ignored)
                 }
+                _ if is_excluded => Some(Obstacle::Ignored),
                 _ => unreadable,
             };
             let blockers = if report.removal {

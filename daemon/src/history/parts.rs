@@ -1,20 +1,26 @@
 //! The group's folder as the ledger knows it, with the size of each directory.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::Path;
 
+use p2p_sync_core::engine::StateView as _;
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
 
+use super::choice::Selection;
 use crate::choice_query::{Amount, Held, Part, Parts};
 use crate::free_space;
-use crate::ignore_rules::Rules;
 use crate::store::StoreView;
 
 /// Returns what lies in a directory; `None` if it is none of the group's.
-pub(super) fn list(view: &StoreView, rules: &Rules, folder: &Path, dir: Option<&RelPath>) -> Option<Parts> {
+pub(super) fn list(
+    view: &StoreView,
+    selection: &Selection,
+    folder: &Path,
+    dir: Option<&RelPath>,
+) -> Option<Parts> {
     let mut parts = Parts {
         free: free(folder),
         ..Parts::default()
@@ -40,11 +46,10 @@ pub(super) fn list(view: &StoreView, rules: &Rules, folder: &Path, dir: Option<&
     if is_empty && dir.is_some_and(|dir| !is_dir(view, dir)) {
         return None;
     }
-    let out: BTreeSet<RelPath> = rules.whole_dirs().collect();
     parts.dirs = dirs
         .into_iter()
         .map(|(dir, amount)| Part {
-            held: held(rules, &out, &dir),
+            held: held(view, selection, &dir),
             dir,
             amount,
         })
@@ -52,14 +57,24 @@ pub(super) fn list(view: &StoreView, rules: &Rules, folder: &Path, dir: Option<&
     Some(parts)
 }
 
-fn held(rules: &Rules, out: &BTreeSet<RelPath>, dir: &RelPath) -> Held {
-    if rules.is_ignored(dir, true) {
+fn held(view: &StoreView, selection: &Selection, dir: &RelPath) -> Held {
+    let is_excluded = selection.dirs.iter().any(|out| dir == out || dir.is_below(out));
+    if selection.rules.is_ignored(dir, true) || (is_excluded && !has_files(view, dir)) {
         Held::No
-    } else if out.iter().any(|other| other.is_below(dir)) {
+    } else if is_excluded || selection.dirs.iter().any(|other| other.is_below(dir)) {
         Held::Partly
     } else {
         Held::Yes
     }
+}
+
+/// Returns whether synced files are present below a directory.
+fn has_files(view: &StoreView, dir: &RelPath) -> bool {
+    let next = |after: Option<&RelPath>| view.next_installed_below(Some(dir), after);
+    let paths = std::iter::successors(next(None), |path| next(Some(path)));
+    paths
+        .filter_map(|path| view.installed(&path))
+        .any(|row| !row.entry.node.is_dir() && !row.is_set_aside())
 }
 
 /// Returns how much lies below a directory.
@@ -75,7 +90,6 @@ pub(super) fn amount(view: &StoreView, dir: &RelPath) -> Amount {
 
 /// Returns whether the group's folder has a directory at this path.
 pub(super) fn is_dir(view: &StoreView, path: &RelPath) -> bool {
-    use p2p_sync_core::engine::StateView as _;
     let state = view.path_state(path);
     let node = state
         .as_ref()

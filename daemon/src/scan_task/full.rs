@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
 
-use p2p_sync_core::ignore::IgnoreRules as _;
 use tracing::{debug, info};
 
 use super::{
@@ -27,7 +26,8 @@ impl ScanWorker {
         hints: &BTreeSet<RelPath>,
         inbox: &Receiver<ScanCommand>,
     ) {
-        self.refresh_rules(scanner);
+        self.refresh_rules();
+        scanner.set_rules(self.rules.clone());
         self.full_at = Instant::now() + FULL_SCAN_INTERVAL;
         self.lacks = false;
         let (started, asked) = (Instant::now(), self.asked);
@@ -87,6 +87,8 @@ impl ScanWorker {
     fn look_between(&mut self, scanner: &Scanner, commands: Vec<ScanCommand>) {
         let asked = self.gather(commands.into_iter());
         if asked.full {
+            // New patterns must apply to the rest of this scan, too; the engine filters its reports.
+            self.refresh_rules();
             // Another one, after this.
             self.full_at = Instant::now();
         }
@@ -107,13 +109,12 @@ impl ScanWorker {
     }
 
     /// Reads the ignore patterns again. The event loop receives new ones before any change that is found with them.
-    fn refresh_rules(&mut self, scanner: &mut Scanner) {
-        let failed = match self.source.read() {
-            Ok(rules) if rules.id() == self.rules.id() && rules.problems() == self.rules.problems() => None,
+    pub(super) fn refresh_rules(&mut self) {
+        let failed = match self.source.read().and_then(|rules| rules.following(&self.moved)) {
+            Ok(rules) if rules.is_same_as(&self.rules) => None,
             Ok(rules) => {
                 info!("The ignore patterns have changed");
                 self.rules = Arc::new(rules);
-                scanner.set_rules(self.rules.clone());
                 let _ = self.events.blocking_send(ScanEvent::Rules(self.rules.clone()));
                 None
             }

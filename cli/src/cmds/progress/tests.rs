@@ -70,6 +70,7 @@ pub(crate) fn sample() -> Progress {
             stands(device("0e", "phone"), v1::Holds::Away),
         ],
         elsewhere: v1::Elsewhere::NotYet.into(),
+        local_only: String::new(),
     }
 }
 

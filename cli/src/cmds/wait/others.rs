@@ -5,6 +5,7 @@
 //! answer is no.
 
 use std::cell::RefCell;
+use std::time::Duration;
 
 use p2p_sync_proto::v1::{Elsewhere, FolderState, Holds, Progress};
 use tonic::transport::Channel;
@@ -12,10 +13,22 @@ use tonic::transport::Channel;
 use crate::cmds::progress::{counted, follow, is_nobody_whole, lack, names};
 use crate::exit::{Exit, Failure};
 
+/// How long progress must stand still before local-only files end the wait. They may have just been removed.
+const LOCAL_ONLY_GRACE: Duration = Duration::from_secs(3);
+
 /// Returns the answer for people when it is so; `None` if the daemon ends the stream before.
 pub(super) async fn watch(channel: Channel, missing: &RefCell<String>) -> Result<Option<String>, Failure> {
     let mut stream = follow(channel).await?;
-    while let Some(message) = stream.message().await? {
+    let mut local_only = String::new();
+    loop {
+        let message = tokio::select! {
+            message = stream.message() => message?,
+            () = tokio::time::sleep(LOCAL_ONLY_GRACE), if !local_only.is_empty() => {
+                let hint = "move the files out of the folder, ask for write access, or: syncctl ignore add PATTERN";
+                return Err(Failure::new(Exit::No, "LOCAL_ONLY", local_only).hint(hint));
+            }
+        };
+        let Some(message) = message else { return Ok(None) };
         let progress = message.progress.unwrap_or_default();
         if let Some(failure) = in_vain(&progress) {
             return Err(failure);
@@ -24,8 +37,8 @@ pub(super) async fn watch(channel: Channel, missing: &RefCell<String>) -> Result
             return Ok(Some(describe(&progress)));
         }
         missing.replace(what_is_missing(&progress));
+        local_only = progress.local_only;
     }
-    Ok(None)
 }
 
 /// Returns why waiting is of no use.
@@ -86,6 +99,7 @@ fn describe(progress: &Progress) -> String {
 fn what_is_missing(progress: &Progress) -> String {
     match progress.elsewhere() {
         Elsewhere::NobodyConnected => "no other device is connected".to_owned(),
+        _ if !progress.local_only.is_empty() => crate::output::escape(progress.local_only.as_bytes()),
         _ if progress.unpublished > 0 => {
             let changes = counted(progress.unpublished, "change", "changes");
             format!("{changes} made here to be told to the others")

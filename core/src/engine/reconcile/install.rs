@@ -328,6 +328,7 @@ impl Folder {
                 let may_not_discard =
                     path.is_own() && origin.is_some_and(|origin| !merge.replica.may_write(origin));
                 blocked = may_not_discard || self.holds_refused(&holds);
+                self.work.note_not_empty(&path, blocked);
                 rescan.insert(path.clone());
                 Some(Some(self.why_not_empty(&holds)))
             }
@@ -391,6 +392,10 @@ impl Folder {
             copy_of: want.copy_of,
         });
         self.record_installed(path, installed, cx);
+        // An eviction is not a change that arrived from the group.
+        if self.selection.is_removing() {
+            return;
+        }
         cx.notify(Notification::PathSynced {
             path: path.clone(),
             removed,

@@ -16,7 +16,7 @@ impl Work {
     /// Returns the amount of remaining work, for detecting changes: paths, their bytes, and the bytes of incomplete contents that
     /// are here.
     pub(in crate::engine) fn amount(&self) -> (usize, u64, u64) {
-        (self.len(), self.bytes, self.parts.values().sum())
+        (self.outstanding(), self.bytes, self.parts.values().sum())
     }
 
     /// Returns the paths that lack a content.

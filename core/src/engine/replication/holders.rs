@@ -3,8 +3,8 @@
 //! [`Request::InSync`] does not tell. A device that ignores a file lacks nothing, and does not have it. So each file is asked for
 //! by path and content, and whoever answers looks at its disk first.
 //!
-//! Two devices that let go of the same file at the same time must not rely on each other. Therefore each ignores the path first and
-//! asks then, and whoever ignores a path does not vouch for it: of the two, the one that asks last is told no.
+//! Two devices that let go of the same file at the same time must not rely on each other. Therefore each excludes the path first and
+//! asks then, and a device that excludes a path does not vouch for it: of the two, the one that asks last is told no.
 
 use std::collections::BTreeMap;
 
@@ -53,7 +53,8 @@ impl Folder {
         let have = cx.store().installed(&file.path)?;
         let is_it = have.entry.node.content() == Some(file.content) && !have.is_set_aside();
         let settled = || self.cause_of(&file.path, cx.now, merge, cx.store()) == Cause::InSync;
-        let holds = is_it && !self.is_ignored(&file.path, None, Some(&have)) && settled();
+        let stays = !self.selection.excludes(&file.path) && !self.work.is_busy(&file.path);
+        let holds = is_it && stays && !self.is_ignored(&file.path, None, Some(&have)) && settled();
         holds.then_some(have.fingerprint)
     }
 }
@@ -75,8 +76,7 @@ impl Parts {
             asked: members.len(),
         };
         if members.is_empty() || files.is_empty() {
-            let reply = Ok(Reply::Holders(known));
-            cx.emit(Output::Reply { id, reply });
+            self.holders_known(id, known, cx);
             return;
         }
         let waiting = members.len();
@@ -113,7 +113,13 @@ impl Parts {
         if question.waiting == 0
             && let Some(question) = questions.remove(&id)
         {
-            let reply = Ok(Reply::Holders(question.known));
+            self.holders_known(id, question.known, cx);
+        }
+    }
+
+    fn holders_known(&mut self, id: CommandId, holders: Holders, cx: &mut Context<'_>) {
+        if !self.folder.selection.take_holders(id, &holders) {
+            let reply = Ok(Reply::Holders(holders));
             cx.emit(Output::Reply { id, reply });
         }
     }

@@ -56,7 +56,7 @@ impl Work {
     pub(in crate::engine) fn lacking(&self) -> Lacks {
         let (all, here) = (self.bytes(), self.bytes_at_hand());
         Lacks {
-            paths: self.len() as u64,
+            paths: self.outstanding() as u64,
             bytes: all.saturating_sub(here),
             here: here.min(all),
         }
@@ -66,7 +66,7 @@ impl Work {
 impl Peers {
     /// Schedules a report if the amount of work has changed since the last one.
     pub(in crate::engine) fn note_lacking(&mut self, now: Now, folder: &Folder) {
-        if folder.phase != Phase::Running || folder.work.is_empty() {
+        if folder.phase != Phase::Running || folder.work.outstanding() == 0 {
             self.lack_reports = LackReports::default();
             return;
         }

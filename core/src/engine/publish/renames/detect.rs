@@ -29,6 +29,7 @@ impl Folder {
         dirs.extend(witnesses.filter_map(|(from, to)| from.parent().zip(to.parent())));
         for (from, to) in dirs {
             if let Some((from, to, ino)) = self.outermost(from, to, cx.store()) {
+                self.ignoring.follow_rename(&from, &to, cx);
                 self.open_rename(from, to, Some(ino), cx);
             }
         }

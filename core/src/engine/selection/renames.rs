@@ -1,0 +1,135 @@
+//! Makes exclusions follow renamed directories.
+//!
+//! The new name is excluded in the batch that stores the event, before any need is computed from it. The old name stays excluded
+//! until the ledger has nothing there, since a move can span several events. After that it is still remembered, because another
+//! device may have renamed the same directory concurrently.
+
+use std::collections::BTreeSet;
+
+use super::{MAX_EXCLUDED, Selection};
+use crate::engine::{Context, Folder, Merge, Store};
+use crate::ledger::{DirMove, Item, LogState, VerifiedEvent};
+use crate::rel_path::RelPath;
+
+/// The number of old names that are remembered after their exclusion has ended.
+const MAX_RENAMED: usize = 256;
+
+impl Folder {
+    /// Makes exclusions and anchored ignore patterns follow the renames of an event whose items have just been applied.
+    pub(in crate::engine) fn follow_renames(
+        &mut self,
+        event: &VerifiedEvent,
+        log: &LogState,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        let mut moves = event.dir_moves();
+        if moves.is_empty() && self.selection.is_empty() {
+            return;
+        }
+        let Some(group) = &merge.replica.group else { return };
+        let writable = group.writable_at(&event.header.author, log.name, event.header.seq);
+        moves.retain(|moved| writable.covers(&moved.from) && writable.covers(&moved.to));
+        for moved in &moves {
+            self.ignoring.follow_rename(&moved.from, &moved.to, cx);
+        }
+        let files = event.body.items.iter().filter_map(|item| match item {
+            Item::Put(put) if writable.covers(&put.path) => Some((put.moved_from.as_ref()?, &put.path)),
+            _ => None,
+        });
+        let files: Vec<_> = files.filter(|(from, _)| self.selection.excludes(from)).collect();
+        self.selection.admit_present(&files, cx.store());
+        let mut renames = self.selection.recorded_renames(&moves, log);
+        renames.extend(self.selection.inferred_renames(&files, cx.store()));
+        if !renames.is_empty() {
+            let (old, mut new): (Vec<_>, Vec<_>) = renames.into_iter().unzip();
+            // Old and new names coexist for a while.
+            new.truncate((2 * MAX_EXCLUDED).saturating_sub(self.selection.excluded.len()));
+            let at = (log.name, event.header.seq);
+            self.selection
+                .renamed
+                .extend(old.into_iter().map(|dir| (dir, at)));
+            self.add_exclusions(&new, merge, cx);
+        }
+        self.selection.retire_old_names(cx);
+    }
+}
+
+impl Selection {
+    /// Keeps the files that are present in an excluded directory present under their new names.
+    fn admit_present(&mut self, files: &[(&RelPath, &RelPath)], store: Store<'_>) {
+        for &(from, to) in files {
+            if self.admitted.contains(from) || store.installed(from).is_some_and(|have| !have.is_set_aside())
+            {
+                self.admitted.insert(to.clone());
+            }
+        }
+    }
+
+    /// Returns the old and new name of each exclusion that these moves of a log's newest event affect.
+    fn recorded_renames(&self, moves: &[DirMove], log: &LogState) -> BTreeSet<(RelPath, RelPath)> {
+        let concurrent = self
+            .renamed
+            .iter()
+            .filter(|(_, (by, seq))| *by != log.name && !log.has_seen(*by, *seq));
+        let mut renames = BTreeSet::new();
+        for dir in self.excluded.iter().chain(concurrent.map(|(dir, _)| dir)) {
+            let targets = moves
+                .iter()
+                .filter_map(|moved| dir.rebased(&moved.from, &moved.to));
+            renames.extend(targets.map(|to| (dir.clone(), to)));
+        }
+        renames
+    }
+
+    /// Infers renames that earlier releases record only file by file: the excluded directory was deleted, and its files moved,
+    /// with their relative paths, into a directory of which this device has no content.
+    fn inferred_renames(
+        &self,
+        files: &[(&RelPath, &RelPath)],
+        store: Store<'_>,
+    ) -> BTreeSet<(RelPath, RelPath)> {
+        let mut renames = BTreeSet::new();
+        for (from, to) in files {
+            for dir in from.ancestors().filter(|dir| self.excluded.contains(dir)) {
+                let target = to
+                    .as_bytes()
+                    .strip_suffix(&from.as_bytes()[dir.as_bytes().len()..]);
+                renames.extend(target.and_then(|target| Some((dir, RelPath::parse(target).ok()?))));
+            }
+        }
+        renames.retain(|(dir, to)| {
+            !self.excluded.contains(to) && !store.is_live(dir) && !store.has_content_below(to)
+        });
+        renames
+    }
+
+    /// Ends the exclusion of old names under which the ledger has nothing left.
+    fn retire_old_names(&mut self, cx: &mut Context<'_>) {
+        let before = self.excluded.len();
+        for dir in self.renamed.keys() {
+            if self.excluded.contains(dir) && !cx.store().is_live(dir) && !cx.store().has_live_below(dir) {
+                self.excluded.remove(dir);
+            }
+        }
+        if self.excluded.len() < before {
+            if self.renamed.len() > MAX_RENAMED {
+                self.renamed.retain(|dir, _| self.excluded.contains(dir));
+            }
+            self.save(cx);
+        }
+    }
+}
+
+impl Store<'_> {
+    /// Returns whether a non-empty file is installed below a directory.
+    fn has_content_below(self, dir: &RelPath) -> bool {
+        let next = |after: Option<&RelPath>| self.view.next_installed_below(Some(dir), after);
+        let stored = std::iter::successors(next(None), |path| next(Some(path)));
+        let mut paths = self.installed_below(Some(dir)).into_iter().chain(stored);
+        paths.any(|path| {
+            self.installed(&path)
+                .is_some_and(|have| have.entry.node.size() > 0)
+        })
+    }
+}

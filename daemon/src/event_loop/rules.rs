@@ -1,0 +1,76 @@
+//! Keeps the scanner's ignore rules in step with the engine: the group's current versions, and patterns that followed a rename.
+
+use std::sync::Arc;
+
+use p2p_sync_core::engine::Input;
+use p2p_sync_core::ids::ContentHash;
+use p2p_sync_core::ignore::MovedPattern;
+use tokio::sync::watch;
+
+use super::{EventLoop, LoopError};
+use crate::control::Warning;
+use crate::ignore_rules::{GROUP_FILE, Rules};
+use crate::scan_task::ScanCommand;
+
+/// The number of moved patterns that get a warning each.
+const MAX_WARNINGS: usize = 20;
+
+/// The engine's inputs to the rules, as they were last passed on.
+#[derive(Debug, Default)]
+pub(super) struct RuleFeed {
+    moved: Vec<MovedPattern>,
+    versions: Option<watch::Sender<Vec<(ContentHash, u64)>>>,
+    /// Why a version of the group's ignore file is not stored.
+    pub(super) missing: Option<String>,
+}
+
+impl RuleFeed {
+    pub(super) fn warnings(&self) -> impl Iterator<Item = Warning> {
+        let missing = self.missing.iter().map(|why| Warning {
+            code: "GROUP_RULES_MISSING",
+            message: format!(
+                "Cannot get the current {GROUP_FILE}: {why}. A joining device publishes nothing without it; see: syncctl peers"
+            ),
+        });
+        let moved = self.moved.iter().rev().take(MAX_WARNINGS);
+        missing.chain(moved.map(|MovedPattern { origin, text, .. }| Warning {
+            code: "PATTERN_MOVED",
+            message: format!(
+                "The ignore pattern {origin} also applies as {text} because a directory was renamed; add the new pattern, \
+                 then remove the old one: syncctl ignore --help"
+            ),
+        }))
+    }
+}
+
+impl EventLoop {
+    pub(super) fn new_rules(&mut self, rules: Arc<Rules>) -> Result<(), LoopError> {
+        self.rule_problems = rules.problems().to_vec();
+        self.rules = Some(rules.clone());
+        self.input(Input::IgnoreRules(rules))
+    }
+
+    pub(super) fn reload_rules(&self) {
+        self.to_scan(ScanCommand::ReloadRules(self.rule_feed.moved.clone()));
+    }
+
+    /// Passes on what the last input changed, before any scan that the engine requests.
+    pub(super) fn feed_rules(&mut self) {
+        if self.rule_feed.moved != self.engine.moved_patterns() {
+            self.rule_feed.moved = self.engine.moved_patterns().to_vec();
+            self.reload_rules();
+        }
+        let Some(versions) = self.engine.group_rule_versions() else {
+            return;
+        };
+        match &self.rule_feed.versions {
+            Some(sender) if *sender.borrow() == versions => {}
+            Some(sender) => drop(sender.send_replace(versions.to_vec())),
+            None => {
+                let (sender, receiver) = watch::channel(versions.to_vec());
+                self.rule_feed.versions = Some(sender);
+                self.services.history.store_group_rules(receiver);
+            }
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! Fetches the current versions of the group's ignore file, and stores them where the rules are read from.
+
+use std::io::{self, Read as _};
+use std::sync::Arc;
+use std::time::Duration;
+
+use p2p_sync_core::ids::ContentHash;
+use tokio::sync::watch;
+
+use super::choice::SelectionAsk;
+use super::{Ask, History};
+use crate::backoff::next_wait;
+use crate::control::ControlError;
+use crate::ignore_rules::GroupVersions;
+
+/// The first and the longest delay before a missing version is requested again.
+const RETRY_MIN: Duration = Duration::from_millis(200);
+const RETRY_MAX: Duration = Duration::from_secs(10);
+/// The number of stored versions above which superseded ones are removed although a current one is missing.
+const MAX_STORED: usize = 64;
+
+impl History {
+    /// Starts a task that keeps the stored versions equal to `current`, until its sender is dropped.
+    pub(crate) fn store_group_rules(self: &Arc<Self>, mut current: watch::Receiver<Vec<(ContentHash, u64)>>) {
+        let history = Arc::downgrade(self);
+        tokio::spawn(async move {
+            let mut wait = RETRY_MIN;
+            while let Some(this) = history.upgrade() {
+                let versions = current.borrow_and_update().clone();
+                let failure = this.store_versions(versions).await.err();
+                let reason = failure.as_ref().map(|error| crate::error_chain(error));
+                // The loop is gone only at shutdown.
+                let _ = this.ask(Ask::Selection(SelectionAsk::GroupRulesMissing(reason)));
+                drop(this);
+                tokio::select! {
+                    changed = current.changed() => match changed {
+                        Ok(()) => wait = RETRY_MIN,
+                        Err(_) => return,
+                    },
+                    () = tokio::time::sleep(wait), if failure.is_some() => wait = next_wait(wait, RETRY_MAX),
+                }
+            }
+        });
+    }
+
+    async fn store_versions(self: &Arc<Self>, versions: Vec<(ContentHash, u64)>) -> Result<(), ControlError> {
+        let stored = self.with_group_versions(GroupVersions::read).await?;
+        let mut result = Ok(());
+        for (content, size) in &versions {
+            if !stored.contains_key(content) {
+                result = result.and(self.store_version(*content, *size).await);
+            }
+        }
+        // A superseded version applies until its successor does.
+        let current: Vec<ContentHash> = versions.into_iter().map(|(content, _)| content).collect();
+        if (result.is_ok() || stored.len() > MAX_STORED) && stored.keys().any(|old| !current.contains(old)) {
+            self.with_group_versions(move |store| store.retain(&current))
+                .await?;
+            self.ask(Ask::Selection(SelectionAsk::ReloadRules))?;
+        }
+        result
+    }
+
+    async fn store_version(self: &Arc<Self>, content: ContentHash, size: u64) -> Result<(), ControlError> {
+        let (file, _, _held) = self.open(content, size).await?;
+        self.with_group_versions(move |store| {
+            let mut text = Vec::new();
+            file.take(size).read_to_end(&mut text)?;
+            if ContentHash::of(&text) != content {
+                return Err(io::Error::other("the file changed while it was read"));
+            }
+            store.add(&text)
+        })
+        .await?;
+        self.ask(Ask::Selection(SelectionAsk::ReloadRules))
+    }
+
+    async fn with_group_versions<T: Send + 'static>(
+        self: &Arc<Self>,
+        act: impl FnOnce(&GroupVersions) -> io::Result<T> + Send + 'static,
+    ) -> Result<T, ControlError> {
+        self.blocking(move |this| {
+            let path = this.installer.folder().to_owned();
+            act(&GroupVersions::of(&path)).map_err(|source| ControlError::Io { path, source })
+        })
+        .await
+    }
+}
