@@ -20,6 +20,7 @@ pub(crate) enum ChooseCommand {
     #[command(
         after_help = "Their files are removed from this device only if another connected device has each of them as it is here. Otherwise nothing is
 removed, and the answer says what is in the way. Files that only lie here stay. What others put there later does not come here.
+Files that you put there later are synced as usual, and so is their deletion; run this command again to free their space.
 
 Examples:
   syncctl choose without photos/2019 videos"
