@@ -238,20 +238,18 @@ impl World {
                 self.exchange_all()?;
             }
         }
-        self.run_to_rest()?;
-        for _ in 0..self.plan.happenings.len() {
-            if !self.unlock_for_moves()? {
-                break;
-            }
-            self.run_to_rest()?;
-        }
-        Ok(())
+        self.run_to_rest()
     }
 
     fn run_to_rest(&mut self) -> Result<(), String> {
         let end = self.plan.span_ms.max(self.time_ms) + REST_WITHIN_MS;
-        while !self.is_at_rest() {
+        let mut unlock_at = self.time_ms + REST_MS;
+        while !self.is_at_rest() || self.unlock_for_moves()? {
             self.step()?;
+            if self.time_ms > unlock_at {
+                unlock_at = self.time_ms + REST_MS;
+                self.unlock_for_moves()?;
+            }
             if self.time_ms > end {
                 return Err(self.unrest());
             }

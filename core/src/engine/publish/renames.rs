@@ -65,7 +65,7 @@ struct Rename {
 }
 
 impl Renames {
-    pub(super) fn is_empty(&self) -> bool {
+    pub(in crate::engine) fn is_empty(&self) -> bool {
         self.open.is_empty()
     }
 

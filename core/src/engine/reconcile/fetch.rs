@@ -19,6 +19,16 @@ impl Replica {
 }
 
 impl Folder {
+    /// Returns whether a file that could be the source of a move is part of an unpublished rename, and so not at its path.
+    fn is_being_renamed(&self, content: &ContentHash) -> bool {
+        let sources = self
+            .work
+            .removable
+            .get(content)
+            .filter(|_| !self.local.renames.is_empty());
+        sources.is_some_and(|paths| paths.iter().any(|path| self.local.renames.covers(path)))
+    }
+
     /// Handles contents that are complete in the temporary directory.
     pub(in crate::engine) fn fetched(
         &mut self,
@@ -155,6 +165,7 @@ impl Parts {
         let in_the_way = self.folder.work.was_refused(&path) && store.is_below_file(&path);
         if have.is_none()
             && !in_the_way
+            && !self.folder.is_being_renamed(&content)
             && let Some(from) = self.folder.work.move_source(&content)
         {
             self.folder.work.enqueue(Queued {

@@ -83,7 +83,8 @@ impl Folder {
 
     /// Turns a queued path into a job for the entry that is wanted now.
     fn install_job(&mut self, queued: Queued, merge: &Merge, cx: &mut Context<'_>) -> Option<InstallJob> {
-        let wanted = self.work.stage(&queued.path) == Some(Stage::Queued);
+        let wanted =
+            self.work.stage(&queued.path) == Some(Stage::Queued) && !self.local.renames.covers(&queued.path);
         let want = merge.want(&queued.path, cx.store()).filter(|_| wanted);
         let have = cx.store().installed(&queued.path);
         let want = want.map(|want| self.with_date_in_time(&queued.path, want, have.as_ref()));
@@ -209,6 +210,7 @@ impl Folder {
     ) -> Option<RelPath> {
         self.work.in_want_of(content, from).filter(|taker| {
             store.installed(taker).is_none()
+                && !self.local.renames.covers(taker)
                 && !store.is_below_file(taker)
                 && merge.want(taker, store).and_then(|want| want.content()) == Some(*content)
         })

@@ -42,6 +42,10 @@ impl Folder {
             let Some(path) = self.work.ready_removes.pop_last() else {
                 break;
             };
+            if self.local.renames.covers(&path) {
+                self.work.hold_back(&path);
+                continue;
+            }
             let have = store.installed(&path);
             if self.hold_if_pending(&path, have.as_ref(), store) {
                 continue;
