@@ -42,6 +42,7 @@ mod removing;
 mod restart;
 mod restored;
 mod roles;
+mod selecting;
 mod speed_limits;
 mod switching_off;
 mod three_devices;

@@ -51,6 +51,17 @@ fn what_a19c34f_stored_opens_whole() -> Result<()> {
     )?;
     old_versions_come_back(&devices, &said["atlas"]["history"]["versions"])?;
     ensure!(!devices[1].path("video").exists() && !devices[2].path("ignored.o").exists());
+    let patterns = fs::read_to_string(devices[1].path(".p2p-sync/ignore"))?;
+    ensure!(
+        patterns.is_empty(),
+        "The pattern has become an exclusion: {patterns}"
+    );
+    devices[1].ctl_ok(["choose", "with", "video"])?;
+    wait_for_content(
+        &devices[1],
+        "video/new",
+        &blake3::hash(b"excluded on laptop").to_hex(),
+    )?;
     Ok(())
 }
 

@@ -34,6 +34,7 @@ mod recovering;
 mod recovering_key;
 mod removing;
 mod restored;
+mod selecting;
 mod test_group;
 mod upgrading;
 mod vouching;

@@ -10,6 +10,7 @@ mod locks;
 mod moves;
 mod pairing;
 mod roles;
+mod selection;
 mod services;
 mod spelling;
 
@@ -238,6 +239,8 @@ impl World {
                 self.exchange_all()?;
             }
         }
+        self.run_to_rest()?;
+        self.include_everything()?;
         self.run_to_rest()
     }
 

@@ -35,6 +35,9 @@ pub(in crate::sim) const ACTIONS: &[(&str, u64, Perform)] = &[
     ("mass-change", 5, World::mass_change),
     ("lock", 8, World::lock_existing),
     ("unlock", 6, World::unlock_own),
+    ("exclude", 6, World::exclude_some),
+    ("include", 3, World::include_some),
+    ("put-excluded", 6, World::put_into_excluded),
 ];
 
 /// The action that creates [`FILES`]; every schedule begins with it.
