@@ -277,6 +277,10 @@ fn a_move_of_a_locked_file_waits_for_the_holders_work() {
 #[test]
 fn a_held_move_can_be_undone_or_continued() {
     converges(
+        "1 lock a/x; 2 mv a b; 1 write a/n 3; 1 mv a/n a/m; 1 unlock a/x",
+        "b/m=3 b/s/y=2 b/x=1",
+    );
+    converges(
         "1 lock a/x; 2 mv a b; 1 write a/x 3; 2 mv b a; 1 unlock a/x",
         "a/s/y=2 a/x=3",
     );

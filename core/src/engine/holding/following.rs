@@ -109,7 +109,7 @@ impl Parts {
         };
         let (path, replica) = (from.path(), &self.merge.replica);
         let since = (lock.place, store.read_grant(lock.place)?.hlc);
-        if store.is_live(path) {
+        if is_in_use(path, store) {
             return None;
         }
         let to = if from.is_subtree() {
@@ -163,7 +163,7 @@ impl Parts {
         {
             return true;
         }
-        if cx.store().is_live(moving.from.path()) {
+        if is_in_use(moving.from.path(), cx.store()) {
             // The user locked a name that is in use again, so the lock stays there.
             if let Some(new) = new.filter(|new| moving.attempts > 0 && new.resources.contains(&moving.to)) {
                 self.holding.look_and_release(new, None, cx);
@@ -181,4 +181,10 @@ impl Parts {
         let _ = self.acquire_lock(wish, Duration::ZERO, cx);
         true
     }
+}
+
+/// Returns whether a path has an entry. Conflict copies of saves that the lock has fenced do not count.
+fn is_in_use(path: &RelPath, store: Store<'_>) -> bool {
+    let state = store.path_state(path).unwrap_or_default();
+    state.winner().is_some_and(|winner| winner.entry.is_some())
 }

@@ -177,6 +177,18 @@ impl Folder {
         for from in self.local.dir_moves.record(event, log, &merge.replica, cx) {
             self.local.followers.has_moved = true;
             for path in cx.store().live_within(&from) {
+                // Most of what remains of a large move is in its next events.
+                let is_left_behind = if event.header.author == merge.replica.me {
+                    !self.local.is_waiting(&path)
+                } else {
+                    let state = cx.store().path_state(&path).unwrap_or_default();
+                    state
+                        .standing()
+                        .any(|version| !log.has_seen(version.dot.device, version.dot.seq))
+                };
+                if !is_left_behind && merge.open_fences(&path, cx.store()).is_empty() {
+                    continue;
+                }
                 self.local.followers.unchecked.insert(path.clone());
                 self.look_after_edit(&path, !self.work.needs(&path), merge, cx);
             }

@@ -165,11 +165,11 @@ impl Folder {
         found_by: FoundBy,
         store: Store<'_>,
     ) -> Option<Change> {
-        if self.local.guard.limit.is_none() {
-            return Some(change);
-        }
         if found_by == FoundBy::Scan {
             self.local.guard.before.get_or_insert(self.installed_count);
+        }
+        if self.local.guard.limit.is_none() {
+            return Some(change);
         }
         let Some(after) = &change.after else {
             // What went while it was ignored is never published as a deletion, so it needs no guarding.

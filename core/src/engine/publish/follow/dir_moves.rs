@@ -13,8 +13,9 @@ use crate::ledger::{DirMove, Item, LogState, VerifiedEvent, read_dot, read_path,
 use crate::rel_path::RelPath;
 use crate::time::Hlc;
 
-/// Setting: the most recent moves. CBOR: `[[from bstr, to bstr, dot, hlc uint, vacated bool] …]`.
+/// Setting: the most recent moves. CBOR: `[1, [[from bstr, to bstr, dot, hlc uint, vacated bool] …]]`.
 const DIR_MOVES: &str = "dir_moves";
+const FORMAT: u64 = 1;
 /// The number of moves that are kept. A file written concurrently with an older move stays at its old path.
 const MAX_MOVES: usize = 4_096;
 
@@ -44,7 +45,8 @@ impl DirMoves {
             .unwrap_or_default()
     }
 
-    /// Records the authorized moves of an applied event, and returns their old paths.
+    /// Records the authorized moves of an applied event, and returns the old paths of those that do not merely continue
+    /// a move of the previous event.
     pub(super) fn record(
         &mut self,
         event: &VerifiedEvent,
@@ -57,7 +59,7 @@ impl DirMoves {
             seq: event.header.seq,
             item: 0,
         };
-        let mut sources = Vec::new();
+        let (mut sources, mut has_changed) = (Vec::new(), false);
         for DirMove { from, to } in event.dir_moves() {
             let deletes = |item: &Item| matches!(item, Item::Del { path, .. } if *path == from);
             let vacated = event.body.items.iter().any(deletes) || !cx.store().is_live(&from);
@@ -68,11 +70,15 @@ impl DirMoves {
                 vacated,
             };
             if moved.is_authorized(replica) {
-                sources.push(moved.from.clone());
+                let last = self.0.get(&moved.from).and_then(|moves| moves.last());
+                if !last.is_some_and(|last| moved.continues(last)) {
+                    sources.push(moved.from.clone());
+                }
+                has_changed = true;
                 self.insert(moved);
             }
         }
-        if !sources.is_empty() {
+        if has_changed {
             let mut all: Vec<Recorded> = std::mem::take(&mut self.0).into_values().flatten().collect();
             all.sort_by_key(|moved| moved.at.1);
             let excess = all.len().saturating_sub(MAX_MOVES);
@@ -173,6 +179,8 @@ impl DirMoves {
 
     fn to_bytes(&self) -> Vec<u8> {
         encoding::to_vec(|e| {
+            infallible(e.array(2));
+            infallible(e.u64(FORMAT));
             infallible(e.array(self.0.values().flatten().count() as u64));
             for moved in self.0.values().flatten() {
                 infallible(e.array(5));
@@ -187,6 +195,10 @@ impl DirMoves {
 
     fn from_bytes(bytes: &[u8]) -> Result<Self, ShapeError> {
         let d = &mut Decoder::new(bytes);
+        array_of(d, 2)?;
+        if d.u64()? != FORMAT {
+            return Err(ShapeError::new());
+        }
         let mut moves = Self::default();
         for _ in 0..array_len(d)? {
             array_of(d, 5)?;
@@ -202,6 +214,11 @@ impl DirMoves {
 }
 
 impl Recorded {
+    fn continues(&self, last: &Self) -> bool {
+        let is_next = self.at.0.device == last.at.0.device && self.at.0.seq == last.at.0.seq + 1;
+        is_next && self.to == last.to && self.vacated == last.vacated
+    }
+
     /// Returns whether the move came before an item.
     pub(in crate::engine) fn is_before(&self, item: At, replica: &Replica, store: Store<'_>) -> bool {
         replica.is_before(self.at, item, store)
@@ -224,7 +241,7 @@ mod tests {
 
     #[test]
     fn the_stored_format_is_stable() {
-        let bytes = b"\x81\x85\x41a\x41b\x83\x4812345678\x03\x00\x07\xf5";
+        let bytes = b"\x82\x01\x81\x85\x41a\x41b\x83\x4812345678\x03\x00\x07\xf5";
         let moves = DirMoves::from_bytes(bytes).unwrap();
         let moved = moves.covering(&RelPath::parse("a/x").unwrap()).next().unwrap();
         assert_eq!(
