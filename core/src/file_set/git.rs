@@ -45,6 +45,16 @@ impl GitDir {
         self.0.as_ref()
     }
 
+    /// Returns the top of its work tree, or its own path if it is bare; `None` is the synced folder.
+    pub(crate) fn work_tree(&self) -> Option<RelPath> {
+        let dir = self.path()?;
+        if dir.file_name() == b".git" {
+            dir.parent()
+        } else {
+            Some(dir.clone())
+        }
+    }
+
     /// Returns the path of a file in it, such as `refs/heads/main`; `None` if that is not a valid path.
     #[must_use]
     pub fn file(&self, name: &str) -> Option<RelPath> {

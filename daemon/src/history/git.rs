@@ -157,11 +157,7 @@ impl Check<'_> {
             }
         }
         // Refs are rescued even if some object is lost for good.
-        let objects = if depth == Depth::Objects && !self.survey.is_partial {
-            self.restore_objects()
-        } else {
-            Ok(())
-        };
+        let objects = self.restore_objects(depth);
         if matches!(objects, Err(CheckError::Changing)) {
             return objects;
         }
@@ -175,8 +171,11 @@ impl Check<'_> {
     }
 
     /// Takes missing objects from the old versions, and removes caches that no longer match.
-    fn restore_objects(&self) -> Result<(), CheckError> {
+    fn restore_objects(&self, depth: Depth) -> Result<(), CheckError> {
         let roots: Vec<&str> = self.repository.roots().into_iter().collect();
+        if self.survey.is_partial || (depth < Depth::Objects && self.store.has_all(&roots)?) {
+            return Ok(());
+        }
         if !self.store.is_complete(&roots, self.repository.current(INDEX))? {
             // Waits until the installer has moved the removed files to the old versions.
             self.change(Vec::new())?;

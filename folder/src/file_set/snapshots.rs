@@ -203,8 +203,8 @@ fn attempts(database: &Database<'_>, copy: Option<&Handle>) -> io::Result<Readin
         if matches!(reading, Reading::File(..) | Reading::Logged(..)) || database.root.instant() > end {
             break;
         }
-        pin = pin.or_else(|| database.pin_log());
         std::thread::sleep(PAUSE);
+        pin = pin.or_else(|| database.pin_log());
         copy.map_or(Ok(()), |copy| copy.truncate(0))?;
         reading = database.read(copy)?;
     }

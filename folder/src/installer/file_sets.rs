@@ -104,6 +104,23 @@ impl Installer {
         Ok(guards)
     }
 
+    /// Claims a file that is not synced but moves with its directory. A sidecar is never taken from its database.
+    pub(super) fn guard_untracked(&self, path: &RelPath) -> io::Result<Option<Guard>> {
+        let root = &self.root;
+        let has_database = Sidecar::by_name(path).is_some_and(|(_, database)| self.is_taken(&database));
+        if has_database && is_companion(root, path, || head_at(root, path)) {
+            return Err(io::Error::other(IN_USE));
+        }
+        let Some(stat) = root.lstat(path)? else {
+            return Ok(None);
+        };
+        self.claim(path, &stat.fingerprint())
+            .map_err(|outcome| match outcome {
+                InstallOutcome::Failed(why) => io::Error::other(why),
+                _ => io::Error::other(IN_USE),
+            })
+    }
+
     /// Undoes a change if a program opened the database in the instant before: it would pair the old file with the new one's log.
     pub(super) fn undo_if_opened(
         &self,

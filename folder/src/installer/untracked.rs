@@ -15,7 +15,10 @@ impl Installer {
         let is_intact = self.check_root().is_ok();
         for job in jobs {
             let source = job.untracked_source().filter(|_| is_intact);
-            let outcome = match source.map(|from| rename(from, &job.path, &mut session)) {
+            let outcome = match source.map(|from| {
+                let _guard = self.guard_untracked(from)?;
+                rename(from, &job.path, &mut session)
+            }) {
                 Some(Ok(())) => InstallOutcome::Done(None),
                 Some(Err(error)) => InstallOutcome::Failed(format!("Cannot move the entry: {error}")),
                 None => InstallOutcome::Changed,

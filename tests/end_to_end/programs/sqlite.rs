@@ -147,30 +147,17 @@ fn database_written_on_both_sides_apart_becomes_two_whole_ones() -> Result<()> {
     Ok(())
 }
 
-/// Returns the rows of which the bytes lie anywhere in a device's folder, also in copies and old versions.
-fn rows_anywhere(dir: &Path, found: &mut BTreeSet<String>) -> Result<()> {
-    for entry in fs::read_dir(dir)? {
-        let path = entry?.path();
-        if path.is_dir() {
-            rows_anywhere(&path, found)?;
-            continue;
-        }
-        let bytes = fs::read(&path)?;
-        let starts = bytes.windows(4).enumerate().filter(|(_, part)| part == b"row-");
-        for (at, _) in starts {
-            let end = (at + 20).min(bytes.len());
-            let text = String::from_utf8_lossy(&bytes[at..end]);
-            let row: Vec<&str> = text.splitn(4, '-').take(3).collect();
-            found.insert(row.join("-"));
-        }
-    }
-    Ok(())
-}
-
-fn check_anywhere(group: &Group, wanted: &BTreeSet<String>) -> Result<()> {
+/// Checks that each row is in the database or one of its conflict copies.
+fn check_rows(group: &Group, wanted: &BTreeSet<String>) -> Result<()> {
     let mut found = BTreeSet::new();
-    for device in &group.devices {
-        rows_anywhere(&device.folder(), &mut found)?;
+    for path in group[0].tree()?.items.keys() {
+        let name = path.to_str().context("A name")?;
+        let rows = run(
+            &group[0].folder(),
+            "sqlite3",
+            &[name, "SELECT rtrim(text, '-') FROM rows"],
+        )?;
+        found.extend(rows.lines().map(str::to_owned));
     }
     let lost: Vec<&String> = wanted.difference(&found).collect();
     ensure!(
@@ -208,7 +195,7 @@ fn add_each(
 
 #[test]
 #[ignore = "long: .ci/run includes it"]
-fn database_written_on_both_sides_at_once_leaves_sound_copies_and_the_bytes_of_every_row() -> Result<()> {
+fn database_written_on_both_sides_at_once_leaves_sound_copies_and_every_row() -> Result<()> {
     if !installed(&["sqlite3"]) {
         println!("Skipped: there is no sqlite3");
         return Ok(());
@@ -229,7 +216,7 @@ fn database_written_on_both_sides_at_once_leaves_sound_copies_and_the_bytes_of_e
         group.settle()?;
     }
     ensure!(check_copies(&group)? > 0, "No conflict");
-    check_anywhere(&group, &wanted)
+    check_rows(&group, &wanted)
 }
 
 /// A program that has a transaction open of which much is in the file already, for it did not fit its memory.
@@ -260,7 +247,7 @@ fn begin(database: &Path, who: &str) -> Result<Child> {
 
 #[test]
 #[ignore = "long: .ci/run includes it"]
-fn transactions_open_on_both_sides_while_they_sync_keep_the_bytes_of_every_row() -> Result<()> {
+fn transactions_open_on_both_sides_while_they_sync_keep_every_row() -> Result<()> {
     if !installed(&["sqlite3"]) {
         println!("Skipped: there is no sqlite3");
         return Ok(());
@@ -273,15 +260,14 @@ fn transactions_open_on_both_sides_while_they_sync_keep_the_bytes_of_every_row()
     for (device, who) in group.devices.iter().zip(writers) {
         open.push(begin(&device.path("base.db"), who)?);
     }
-    let copies = group.settle()?.conflict_copies().len();
-    ensure!(copies > 0, "What was in the files was not synced");
+
     for mut shell in open {
         writeln!(shell.stdin.take().context("It has an input")?, "COMMIT;")?;
         let status = shell.wait().context("Waiting for sqlite3")?;
         ensure!(status.success(), "sqlite3 ended with {status}");
     }
     group.settle()?;
-    // Nobody opens what is left: beside it may lie a journal that SQLite would undo it with.
+    ensure!(check_copies(&group)? == 1, "Expected two databases");
     let wanted = writers.map(|who| (0..ROWS).map(move |number| format!("row-{who}-{number:03}")));
-    check_anywhere(&group, &wanted.into_iter().flatten().collect())
+    check_rows(&group, &wanted.into_iter().flatten().collect())
 }

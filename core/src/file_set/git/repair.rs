@@ -147,7 +147,16 @@ impl Repository {
         let logged = entries
             .flat_map(|entry| [entry.old, entry.new])
             .filter_map(object_id);
-        self.refs().map(|(_, id)| id).chain(logged).collect()
+        // git does not keep the objects of a packed entry that a loose ref overrides.
+        let is_visible = |(name, id): &(&str, &str)| {
+            let loose = self.files.get(*name);
+            loose.is_none_or(|loose| loose.all().any(|bytes| object_id(bytes) == Some(*id)))
+        };
+        self.refs()
+            .filter(is_visible)
+            .map(|(_, id)| id)
+            .chain(logged)
+            .collect()
     }
 
     /// Returns the refs that repairs have made, and that their user has not deleted or renamed yet.

@@ -121,6 +121,12 @@ impl ObjectStore<'_> {
             .is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
     }
 
+    /// Returns whether the repository has these objects themselves, which is quick to find out.
+    pub(super) fn has_all(&self, ids: &[&str]) -> io::Result<bool> {
+        let list = ["rev-list", "--no-walk", "--quiet", "--stdin"];
+        Ok(ids.is_empty() || self.run(&[NO_CACHES, list].concat(), ids)? == 0)
+    }
+
     /// Returns whether the repository has every object that these roots and this index need.
     pub(super) fn is_complete(&self, roots: &[&str], index: Option<&[u8]>) -> io::Result<bool> {
         if let Some(index) = index {
@@ -202,7 +208,11 @@ impl Objects for ObjectStore<'_> {
 
     fn history(&self, commits: &[&str]) -> Result<FileStates, RepairError> {
         let log = self.output(
-            &[["log", "--stdin", "--format=", RECENT_COMMITS], RAW_DIFF].concat(),
+            &[
+                &["log", "--ignore-missing", "--stdin", "--format=", RECENT_COMMITS][..],
+                &RAW_DIFF,
+            ]
+            .concat(),
             commits,
         );
         let (mut states, after) = read_diff(&log.map_err(failed)?);

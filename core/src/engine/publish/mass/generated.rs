@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::change::{Change, Kind};
 use crate::engine::Store;
+use crate::file_set::git::GitDir;
 use crate::rel_path::RelPath;
 use crate::time::Hlc;
 use crate::tree::Node;
@@ -36,7 +37,7 @@ impl<'s> Generated<'s> {
     pub(super) fn new(changes: &BTreeMap<RelPath, Change>, store: Store<'s>) -> Self {
         // git never rewrites an object, so such a repository is being destroyed and cannot recreate its work tree.
         let rewritten = changes.iter().filter(|(_, change)| change.kind == Kind::Rewrite);
-        let damaged = rewritten.filter_map(|(path, _)| git_dir_of_object(path));
+        let damaged = rewritten.filter_map(|(path, _)| git_dir_of_object(path, store));
         Self {
             store,
             until: changes
@@ -44,7 +45,10 @@ impl<'s> Generated<'s> {
                 .map(|change| change.hlc)
                 .max()
                 .unwrap_or_default(),
-            known: damaged.map(|git| (git.parent(), false)).collect(),
+            known: damaged
+                .flat_map(|git| [git.work_tree(), git.path().cloned()])
+                .map(|dir| (dir, false))
+                .collect(),
         }
     }
 
@@ -74,15 +78,14 @@ impl<'s> Generated<'s> {
         let is_output = |dir: &RelPath| {
             DIRECTORIES.contains(&dir.file_name()) || MARKERS.iter().any(|name| latest(name).is_some())
         };
-        dir.is_some_and(is_output) || is_file(&b".git/HEAD"[..]) || is_file(&b".git"[..])
+        let is_bare = || is_file(&b"HEAD"[..]) && latest(b"objects").is_some() && latest(b"refs").is_some();
+        dir.is_some_and(is_output) || is_bare() || is_file(&b".git/HEAD"[..]) || is_file(&b".git"[..])
     }
 }
 
-/// Returns the `.git` directory that a loose object or a pack belongs to.
-fn git_dir_of_object(path: &RelPath) -> Option<RelPath> {
+/// Returns the git directory that a loose object or a pack belongs to.
+fn git_dir_of_object(path: &RelPath, store: Store<'_>) -> Option<GitDir> {
     let name = path.file_name();
     let is_object = name.ends_with(b".pack") || (name.len() >= 38 && name.iter().all(u8::is_ascii_hexdigit));
-    is_object
-        .then(|| path.ancestors().nth(2))?
-        .filter(|dir| dir.file_name() == b".git")
+    is_object.then(|| GitDir::containing(path, |entry| store.has_history(entry)))?
 }
