@@ -20,6 +20,7 @@
 //! | many deletions that nobody saw are not published unasked | `guarded` |
 //! | no byte of a user's is lost | `users_bytes` |
 //! | a user's last save is the file, a conflict copy, or was knowingly replaced | `intent` |
+//! | concurrent work follows a renamed directory | `no_stragglers` |
 
 mod answered;
 mod copy_names;
@@ -33,6 +34,7 @@ mod guarded;
 mod idempotent;
 pub(crate) mod intent;
 mod locks;
+mod no_stragglers;
 mod not_blamed;
 mod nothing_vanishes;
 mod silence;
@@ -49,11 +51,12 @@ type Check = fn(&World) -> Result<(), String>;
 type CheckByRules = fn(&World, &Oracle) -> Result<(), String>;
 
 /// Checks of a group at rest, with their names.
-const AT_REST: [(&str, Check); 6] = [
+const AT_REST: [(&str, Check); 7] = [
     ("answered", answered::check),
     ("equal heads", equal_heads::check),
     ("forward", forward::check),
     ("users' bytes", users_bytes::check),
+    ("no stragglers", no_stragglers::check),
     ("strangers", strangers::check),
     ("sound ledger", sound_ledger::check),
 ];

@@ -28,6 +28,8 @@ pub(crate) fn check(world: &World, oracle: &Oracle) -> Result<(), String> {
             .any(|device| shows(device, save) || device.disk.put_aside(&content));
         let is_exempt = users.undone.contains(&content)
             || users.unsynced.contains(&content)
+            || world.plan.restores()
+            || (users.crossed(&content) && !world.plan.has_action("populate"))
             || is_refused(save, world, oracle)
             || is_stranded(&content, world, oracle);
         if !(is_kept && is_exempt) {

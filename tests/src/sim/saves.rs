@@ -29,6 +29,8 @@ impl Save {
 /// The last save of each file by each user.
 #[derive(Debug, Default)]
 pub struct Saves {
+    /// The old and new paths of the `rename-dir` actions, in order.
+    pub dir_renames: Vec<(RelPath, RelPath)>,
     last: BTreeMap<(usize, RelPath), Save>,
     known_lines: BTreeSet<Vec<u8>>,
     /// Files that a user overwrote or deleted while having them in the folder.

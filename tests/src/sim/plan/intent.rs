@@ -39,8 +39,19 @@ impl Plan {
         }
         draw_actions(&mut plan, rng);
         draw_outages(&mut plan, rng);
+        if !plan.changes_roles() && rng.percent(30) {
+            let mover = rng.index(plan.devices.len());
+            plan.happenings.retain(|one| suits_one_mover(one, mover));
+        }
         plan.happenings.sort_by_key(Happening::at);
         plan
+    }
+
+    /// Returns whether one device renames directories, and users otherwise only edit and create files.
+    #[must_use]
+    pub fn has_one_mover(&self) -> bool {
+        let is_mover = |mover| self.happenings.iter().all(|one| suits_one_mover(one, mover));
+        !self.changes_roles() && (0..self.devices.len()).any(is_mover)
     }
 
     /// Returns whether the plan contains the named action.
@@ -48,6 +59,19 @@ impl Plan {
     pub fn has_action(&self, name: &str) -> bool {
         let mut all = self.happenings.iter();
         all.any(|one| matches!(one, Happening::Do { action, .. } if *action == name))
+    }
+}
+
+fn suits_one_mover(happening: &Happening, mover: usize) -> bool {
+    match *happening {
+        Happening::Do {
+            action: "rename-dir",
+            device,
+            ..
+        } => device == mover,
+        Happening::Do { action, .. } => [POPULATE, "edit", "create"].contains(&action),
+        Happening::Cut { .. } | Happening::Crash { power: false, .. } => true,
+        _ => false,
     }
 }
 

@@ -137,7 +137,10 @@ fn rename_dir(hand: &mut Hand<'_>, rng: &mut Rng) -> Option<Action> {
         1 => None,
         _ => from.ancestors().next(),
     };
-    hand.move_to(&from, &some_name(parent, &DIR_NAMES, rng)?)
+    let to = some_name(parent, &DIR_NAMES, rng)?;
+    let action = hand.move_to(&from, &to)?;
+    hand.users.last_saves.dir_renames.push((from, to));
+    Some(action)
 }
 
 fn save(hand: &mut Hand<'_>, path: &RelPath, rng: &mut Rng) -> Option<Action> {
