@@ -39,16 +39,13 @@ fn a_scan_in_the_middle_of_a_save_publishes_no_deletion() -> Result<()> {
     let mut too_slow = 0;
     for n in 0..12 {
         anna.write("db.tmp", n.to_string())?;
-        std::thread::scope(|scope| {
-            let start = Instant::now();
-            fs::remove_file(anna.path("db"))?;
-            scope.spawn(|| anna.ctl(["rescan"]));
-            std::thread::sleep(Duration::from_millis(150));
-            fs::rename(anna.path("db.tmp"), anna.path("db"))?;
-            // On an overloaded machine the file may be absent for long enough to count as deleted.
-            too_slow += usize::from(start.elapsed() > Duration::from_millis(290));
-            anyhow::Ok(())
-        })?;
+        let start = Instant::now();
+        fs::remove_file(anna.path("db"))?;
+        anna.ctl_ok(["rescan", "--json"])?;
+        anna.status()?;
+        fs::rename(anna.path("db.tmp"), anna.path("db"))?;
+        // On an overloaded machine the file may be absent for long enough to count as deleted.
+        too_slow += usize::from(start.elapsed() > Duration::from_millis(290));
         settle_as_left(&group, 0)?;
     }
     let history = group[1].ctl_ok(["history", "db"])?;
