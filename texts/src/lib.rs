@@ -1,9 +1,13 @@
 //! Comparing texts and putting their changes together, line by line. They are bytes: nothing is known of their encoding.
 
+mod data;
+
 use std::io;
 use std::time::Duration;
 
 use similar::{Change, ChangeTag, DiffOp, TextDiff, TextMerge};
+
+pub use self::data::DataFormat;
 
 /// Lines around each difference.
 const CONTEXT: usize = 3;
