@@ -4,6 +4,7 @@ use p2p_sync_proto::v1;
 pub(crate) use p2p_sync_proto::words::{device_text, folder_state, listed, role};
 use serde::Serialize;
 
+use crate::cmds::conflict::MergeJson;
 use crate::output::{JsonPath, or_null};
 
 /// `p2psync.status/1`.
@@ -24,6 +25,8 @@ pub(crate) struct StatusJson {
     bytes_out: u64,
     limits: Option<LimitsNowJson>,
     warnings: Vec<WarningJson>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    merges: Vec<MergeJson>,
 }
 
 /// The speeds in force.
@@ -127,6 +130,7 @@ impl From<v1::Status> for StatusJson {
                 download: limits.download,
                 of_devices: limits.of_devices,
             }),
+            merges: status.merges.iter().map(MergeJson::of).collect(),
             warnings: status
                 .warnings
                 .into_iter()

@@ -30,6 +30,7 @@ mod leasing;
 mod locks;
 mod membership;
 mod merge;
+pub mod merging;
 mod message;
 mod parts;
 mod path_map;
@@ -174,6 +175,7 @@ impl SyncEngine {
         self.parts.folder.mass.recover(&self.parts.merge, &mut cx);
         act(&mut self.parts, &mut cx);
         self.parts.settle(&mut cx);
+        self.parts.folder.merging.save(&mut cx);
         self.outbox.release(&mut self.pending);
     }
 

@@ -24,6 +24,7 @@ mod limits;
 mod locks;
 mod mass_changes;
 mod members;
+pub(crate) mod merges;
 mod naming;
 mod page;
 mod pairing;

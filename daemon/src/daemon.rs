@@ -209,7 +209,16 @@ impl Daemon {
                 stopping: stopping.clone(),
             },
         )?;
-        let server = socket.map(|socket| socket::serve(socket, backend, undo, &options, stopping));
+        let server = socket.map(|socket| {
+            socket::serve(
+                socket,
+                backend,
+                running.event_loop.merge_backend(),
+                undo,
+                &options,
+                stopping,
+            )
+        });
         info!(device = %device.short(), folder = %options.folder.display(), "Started");
         let join = options.join.clone();
         // On a thread of its own: a large event keeps no connection waiting, and the engine's memory is not spread over the heaps
@@ -320,7 +329,7 @@ impl Running {
     fn start(
         options: &Options,
         secret: [u8; 32],
-        engine: SyncEngine,
+        mut engine: SyncEngine,
         opened: Opened,
         ends: Ends,
     ) -> Result<Self, DaemonError> {
@@ -421,6 +430,7 @@ impl Running {
         let (view, installer) = (opened.store.view()?, opened.installer.clone());
         let texts = LastTexts::new(options.state_dir.join(TEXTS));
         let mergers = Mergers::new(options.merge_texts, &options.merge_with, &options.state_dir)?;
+        engine.set_merge_rules(mergers.rules.clone());
         let mergers = Arc::new(mergers);
         let history = History::new(
             view,
@@ -432,7 +442,7 @@ impl Running {
         );
         let history = Arc::new(history);
         let news = ends.notifications.subscribe();
-        let unasked = Unasked::start(options, &history, mergers, news, ends.control, engine.device());
+        let unasked = Unasked::start(options, &history, &mergers, news, ends.control);
         let services = Services {
             view: opened.store.view()?,
             writer: writer.clone(),

@@ -15,6 +15,7 @@ mod failed;
 mod history;
 mod listening;
 mod lock_files;
+mod merging;
 mod network;
 mod own_log;
 mod pairing;
@@ -357,6 +358,7 @@ impl EventLoop {
         while let Some(output) = self.engine.poll_output() {
             self.output(output)?;
         }
+        self.drain_merges();
         self.give_back()
     }
 

@@ -22,6 +22,7 @@ mod parts;
 mod quarantine;
 mod restore;
 mod settling;
+mod unmerge;
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -29,6 +30,7 @@ use std::io::Read;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use p2p_sync_core::access::Role;
+use p2p_sync_core::engine::merging::MergeRecord;
 use p2p_sync_core::engine::{Cause, FetchFailure, InstallJob, Response, Vouch};
 use p2p_sync_core::ids::{ContentHash, ShortId};
 use p2p_sync_core::rel_path::RelPath;
@@ -38,6 +40,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use self::choice::SelectionAsk;
 pub(crate) use self::last_texts::LastTexts;
 pub(crate) use self::merge_program::Mergers;
+pub(crate) use self::merging::MergeAsk;
 use crate::control::{ControlError, ReplyTo};
 use crate::history_query::{HistoryPage, PathVersion, Pick, VersionPart};
 use crate::installer::{Installer, Kept, RestoreJob, RestoreOutcome};
@@ -61,6 +64,8 @@ pub(crate) enum Ask {
     },
     /// Hold it no longer.
     Release(ContentHash),
+    /// Take a step of a merge.
+    Merge(Box<MergeAsk>),
     /// Remove a content that the task itself provided, unless it is needed.
     Drop(ContentHash),
     /// Put versions at their paths.
@@ -97,6 +102,7 @@ pub(crate) struct History {
     old_versions: Arc<Kept>,
     last_texts: LastTexts,
     mergers: Arc<Mergers>,
+    recent_merges: Mutex<Vec<MergeRecord>>,
     writer: Arc<StoreWriter>,
     asks: mpsc::UnboundedSender<Ask>,
     reading: Semaphore,
@@ -120,6 +126,7 @@ impl History {
             installer,
             last_texts,
             mergers,
+            recent_merges: Mutex::default(),
             asks,
             reading: Semaphore::new(MAX_READING),
             restoring: Semaphore::new(1),

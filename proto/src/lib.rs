@@ -8,6 +8,7 @@
 
 pub mod conflict;
 pub mod home_path;
+mod merge;
 pub mod method;
 pub mod reason;
 pub mod socket_path;

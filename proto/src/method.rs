@@ -34,7 +34,7 @@ mod tests {
 
     /// Methods that change something, ask other devices, or reveal the content of files or a secret. A new method is
     /// either marked with the option `read` or, after some thought, named here.
-    const FOR_THE_GROUP_ONLY: [&str; 37] = [
+    const FOR_THE_GROUP_ONLY: [&str; 38] = [
         "AcceptQuarantined",
         "AcquireLock",
         "ApproveJoin",
@@ -71,6 +71,7 @@ mod tests {
         "SettleConflict",
         "ShowRecovery",
         "TakeIn",
+        "UndoMerge",
         "UseRecovery",
     ];
 

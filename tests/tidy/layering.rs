@@ -10,7 +10,7 @@ use crate::source::{self, none};
 
 /// The crates of the project and which of them each may depend on.
 const CRATE_ARROWS: [(&str, &[&str]); 9] = [
-    ("p2p_sync_core", &[]),
+    ("p2p_sync_core", &["p2p_sync_texts"]),
     ("p2p_sync_folder", &["p2p_sync_core"]),
     ("p2p_sync_manual", &[]),
     ("p2p_sync_texts", &[]),
@@ -49,8 +49,8 @@ const CRATE_ARROWS: [(&str, &[&str]); 9] = [
     ),
 ];
 
-/// What the core may depend on: hashing, signing, encoding, errors. Nothing that does IO or knows a runtime.
-const CORE_MAY_USE: [&str; 10] = [
+/// What the core may depend on: hashing, signing, encoding, merging texts, errors. Nothing that does IO or knows a runtime.
+const CORE_MAY_USE: [&str; 11] = [
     "blake3",
     "bs58",
     "data-encoding",
@@ -58,6 +58,7 @@ const CORE_MAY_USE: [&str; 10] = [
     "hmac",
     "jiff",
     "minicbor",
+    "p2p_sync_texts",
     "proptest",
     "sha2",
     "thiserror",

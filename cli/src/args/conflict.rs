@@ -53,6 +53,23 @@ Examples:
   syncctl conflict merge docs/plan.txt --with meld"
     )]
     Merge(MergeArgs),
+    /// Undo a merge
+    #[command(
+        after_help = "The file gets its contents from before the merge, and each other merged version becomes a separate file, such as
+docs/plan (laptop).txt. They are not merged again. If the file has changed since the merge, it is left as it is, and all merged
+versions become separate files.
+
+Examples:
+  syncctl conflict unmerge docs/plan.txt
+  syncctl conflict unmerge --version 3f2a0b0c-17-0"
+    )]
+    Unmerge {
+        #[arg(help = PATH, value_hint = ValueHint::AnyPath, required_unless_present = "version")]
+        path: Option<OsString>,
+        /// The merge, as shown by status, log and history; by default the file's last one
+        #[arg(long, value_name = "ID")]
+        version: Option<String>,
+    },
 }
 
 /// What is to remain of a conflict.

@@ -7,6 +7,7 @@ mod keep;
 mod merge;
 mod program;
 mod show;
+mod unmerge;
 
 use std::ffi::OsString;
 use std::time::Duration;
@@ -17,6 +18,7 @@ use p2p_sync_proto::{reason, v1};
 use serde::Serialize;
 use tonic::transport::Channel;
 
+pub(crate) use self::unmerge::MergeJson;
 use crate::args::ConflictCommand;
 use crate::client::Conflicts;
 use crate::cmds::history::{VersionJson, author, kind, time};
@@ -72,6 +74,7 @@ pub(crate) async fn run(session: &mut Session<'_>, command: Option<ConflictComma
         Some(ConflictCommand::Show { path }) => show::run(session, path).await,
         Some(ConflictCommand::Keep(wanted)) => keep::run(session, wanted).await,
         Some(ConflictCommand::Merge(wanted)) => merge::run(session, wanted).await,
+        Some(ConflictCommand::Unmerge { path, version }) => unmerge::run(session, path, version).await,
     }
 }
 

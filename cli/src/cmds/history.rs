@@ -5,6 +5,7 @@ use std::ffi::OsString;
 use p2p_sync_proto::v1;
 use serde::Serialize;
 
+use crate::cmds::conflict::MergeJson;
 use crate::cmds::place;
 use crate::output::{JsonPath, Stop, escape, hex, or_null, size, table};
 use crate::view::{DeviceJson, device_text, role};
@@ -42,6 +43,8 @@ pub(crate) struct VersionJson {
     conflict: bool,
     moved: Option<JsonPath>,
     at_hand: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    merge: Option<MergeJson>,
 }
 
 fn null_if_empty<S: serde::Serializer>(text: &str, to: S) -> Result<S::Ok, S::Error> {
@@ -68,6 +71,7 @@ impl VersionJson {
             conflict: version.conflict,
             moved: bytes(&version.moved),
             at_hand: at_hand(version.at_hand()),
+            merge: version.merge.as_ref().map(MergeJson::of),
         }
     }
 }
@@ -161,6 +165,7 @@ fn notes(version: &v1::PathVersion) -> String {
             escape(&version.moved)
         ));
     }
+    notes.extend(version.merge.as_ref().map(v1::Merge::sentence));
     notes.join(", ")
 }
 

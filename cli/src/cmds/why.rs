@@ -6,6 +6,7 @@ use std::fmt::Write as _;
 use p2p_sync_proto::v1;
 use serde::Serialize;
 
+use crate::cmds::conflict::MergeJson;
 use crate::cmds::locks::{OneJson, one, sentence};
 use crate::cmds::place;
 use crate::exit::{Exit, Failure};
@@ -35,6 +36,8 @@ struct Json {
     behind: Vec<DeviceJson>,
     locks: Vec<OneJson>,
     needs_lock: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    merge: Option<MergeJson>,
 }
 
 pub(crate) async fn run(session: &mut Session<'_>, path: OsString) -> Result<(), Stop> {
@@ -73,6 +76,7 @@ impl From<v1::WhyResponse> for Json {
                 .map(|path| JsonPath::new(&path)),
             blockers: paths(&answer.blockers),
             needs_lock: answer.needs_lock,
+            merge: answer.merge.as_ref().map(MergeJson::of),
             locks: answer.locks.into_iter().map(one).collect(),
             reason: answer.reason,
             author: answer.author.map(DeviceJson::from),
@@ -206,6 +210,10 @@ fn render(answer: &v1::WhyResponse, again: &str) -> String {
     if answer.needs_lock {
         let text = "a change counts only after: syncctl lock PATH";
         line("policy", text.replace("PATH", again));
+    }
+    if let Some(merge) = &answer.merge {
+        let time = merge.time.map(crate::when::local).unwrap_or_default();
+        line("merge", format!("{time}: {}", merge.sentence()));
     }
     for blocker in &answer.blockers {
         line("holds", escape(blocker));

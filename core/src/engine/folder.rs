@@ -2,6 +2,7 @@
 
 use super::ignoring::Ignoring;
 use super::leasing::Leasing;
+use super::merging::Merging;
 use super::publish::{self, Local, MassChanges};
 use super::reconcile::Work;
 use super::selection::Selection;
@@ -25,6 +26,7 @@ pub(super) struct Folder {
     pub(super) ignoring: Ignoring,
     pub(super) selection: Selection,
     pub(super) leasing: Leasing,
+    pub(super) merging: Merging,
     pub(super) installed_count: u64,
     pub(super) copies_count: u64,
     /// The newest full scan that was requested.
@@ -68,6 +70,7 @@ impl Folder {
             ignoring: Ignoring::recover(settings),
             selection: Selection::recover(recovered),
             leasing: Leasing::new(config.automatic_locks),
+            merging: Merging::recover(settings),
             installed_count: recovered.installed_count,
             copies_count: recovered.copies_count,
             scan_no: ScanNo::default(),

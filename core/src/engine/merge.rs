@@ -281,6 +281,7 @@ impl Folder {
                 shown.push((name, dot));
             }
             if shown != state.shown {
+                self.merging.copies_changed(path, &state.shown, &shown);
                 merge.rename_copies(path, &state.shown, &shown, &mut affected, (bylines, cx));
                 let state = PathState {
                     shown,

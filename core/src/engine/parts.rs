@@ -142,6 +142,7 @@ impl Parts {
         self.join_timeout(cx);
         self.work_timeout(cx.now);
         self.folder.ignoring_timeout(&self.merge, cx);
+        self.folder.merging_timeout(&self.merge, cx);
         self.holding_timeout(cx);
     }
 
@@ -156,6 +157,7 @@ impl Parts {
             self.folder.work.deadline(),
             self.folder.mass.deadline(),
             self.folder.ignoring_deadline(),
+            self.folder.merging_deadline(),
             self.holding.deadline(),
             self.folder
                 .leasing

@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub use self::capabilities::UpgradeStatus;
 use self::record::Record;
+use super::merging::MergeNote;
 use super::{Context, Notification, Parts, Phase, Replica};
 use crate::access::Role;
 use crate::ids::{DeviceId, ShortId};
@@ -137,6 +138,9 @@ impl Parts {
         _delivery: Delivery,
         cx: &mut Context<'_>,
     ) {
+        if tag == MergeNote::TAG {
+            self.folder.merging.note_event(event, log.name, cx);
+        }
         if tag == Capabilities::TAG {
             self.merge.replica.upgrades.note_advertisement(event);
         }

@@ -32,12 +32,12 @@ impl Replica {
             unauthorized.extend(self.unauthorized_locks(log, event));
             unauthorized.sort_unstable();
         }
-        // A byline does nothing, so nobody lacks the right to it.
+        // Bylines and annotations only describe the other items.
         let acts = event
             .body
             .items
             .iter()
-            .filter(|item| !matches!(item, Item::Byline(_)));
+            .filter(|item| !matches!(item, Item::Byline(_) | Item::Unknown { .. }));
         let is_unauthorized = match acts.count() {
             0 => role.is_none(),
             items => unauthorized.len() == items,

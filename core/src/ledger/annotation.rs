@@ -6,6 +6,7 @@
 
 mod capabilities;
 mod dir_move;
+pub(crate) mod merge_note;
 mod restore;
 
 pub(crate) use self::capabilities::Capabilities;

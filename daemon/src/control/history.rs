@@ -99,6 +99,7 @@ pub(super) fn version(version: PathVersion, names: &StatusSnapshot) -> v1::PathV
             .into(),
         void: version.void,
         id: version.id,
+        merge: None,
     }
 }
 

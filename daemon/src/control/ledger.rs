@@ -1,6 +1,7 @@
 //! The rpcs about the ledger.
 
 mod convert;
+mod items;
 
 use std::time::{Duration, SystemTime};
 
@@ -82,18 +83,23 @@ impl LedgerService for Rpcs {
     ) -> Result<Response<v1::ListEventsResponse>, Status> {
         let request = request.into_inner();
         let query = query(&request, &self.backend.status.borrow())?;
-        let shown = Shown {
+        let mut shown = Shown {
             items: items(request.max_items),
             path: query.path.clone(),
             bytes: request.with_bytes,
+            brief: None,
         };
         let asked = query.clone();
         let (page, group) = self
             .ask(|reply| ControlCommand::Ledger(LedgerCommand::List { query, reply }))
             .await?;
+        if request.brief {
+            shown.brief = Some(self.ended_leases(&page.events).await);
+        }
         let names = self.backend.status.borrow().clone();
         let events = page.events.iter();
         let events = events.map(|event| convert::event(event, &shown, &names));
+        let events = events.filter(|event| !request.brief || event.items_total > 0 || event.void);
         Ok(Response::new(v1::ListEventsResponse {
             events: events.collect(),
             next_page_token: page
@@ -112,6 +118,7 @@ impl LedgerService for Rpcs {
             items: items(request.into_inner().max_items),
             path: None,
             bytes: false,
+            brief: None,
         };
         let (parts, inbox) = mpsc::channel(STREAM_QUEUE);
         self.hand_over(ControlCommand::Ledger(LedgerCommand::Follow { parts }))

@@ -18,6 +18,7 @@ mod locks;
 mod log;
 mod mass_change;
 mod members;
+mod merges;
 mod now;
 mod owner;
 mod parts;

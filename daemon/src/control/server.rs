@@ -7,7 +7,7 @@ use std::convert::Infallible;
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -23,6 +23,7 @@ use p2p_sync_proto::v1::ledger_service_server::LedgerServiceServer;
 use p2p_sync_proto::v1::limit_service_server::LimitServiceServer;
 use p2p_sync_proto::v1::lock_service_server::LockServiceServer;
 use p2p_sync_proto::v1::member_service_server::MemberServiceServer;
+use p2p_sync_proto::v1::merge_service_server::MergeServiceServer;
 use p2p_sync_proto::v1::page_service_server::PageServiceServer;
 use p2p_sync_proto::v1::progress_service_server::ProgressServiceServer;
 use p2p_sync_proto::v1::quarantine_service_server::QuarantineServiceServer;
@@ -43,6 +44,7 @@ use self::listener::Listener;
 use super::authority::FixAuthority;
 use super::caller::{Access, Caller, CheckLayer, Reach};
 use super::deadline::DeadlineLayer;
+use super::merges::MergeBackend;
 use super::page::Pages;
 use super::service::Rpcs;
 use super::{Backend, ControlSocket, StatusSnapshot};
@@ -80,6 +82,7 @@ pub struct ControlService {
     backend: Backend,
     undo: Option<tokio::sync::mpsc::Sender<super::UndoCommand>>,
     access: Access,
+    merges: Option<Weak<dyn MergeBackend>>,
 }
 
 impl ControlService {
@@ -88,6 +91,7 @@ impl ControlService {
     pub fn new(backend: Backend, access: Access) -> Self {
         Self {
             backend,
+            merges: None,
             undo: None,
             access,
         }
@@ -99,6 +103,12 @@ impl ControlService {
             undo: Some(undo),
             ..self
         }
+    }
+
+    /// Enables showing and undoing merges.
+    pub(crate) fn with_merges(mut self, merges: Weak<dyn MergeBackend>) -> Self {
+        self.merges = Some(merges);
+        self
     }
 
     /// Serves until `shutdown` is done, then ends the watchers, waits a moment for calls under way and removes the
@@ -130,6 +140,7 @@ impl ControlService {
         let health_of = self.backend.status.clone();
         let rpcs = Rpcs {
             backend: self.backend,
+            merges: self.merges,
             undo: self.undo,
             stopping: stopping.clone(),
         };
@@ -155,6 +166,7 @@ impl ControlService {
             .add_service(LimitServiceServer::new(rpcs.clone()))
             .add_service(LockServiceServer::new(rpcs.clone()))
             .add_service(MemberServiceServer::new(rpcs.clone()))
+            .add_service(MergeServiceServer::new(rpcs.clone()))
             .add_service(InviteServiceServer::new(rpcs.clone()))
             .add_service(PageServiceServer::new(Pages::new(rpcs.clone())))
             .add_service(ProgressServiceServer::new(rpcs.clone()))
@@ -211,6 +223,7 @@ async fn set_health(reporter: &HealthReporter, failed: bool) {
         <LockServiceServer<Rpcs> as NamedService>::NAME,
         <MemberServiceServer<Rpcs> as NamedService>::NAME,
         <InviteServiceServer<Rpcs> as NamedService>::NAME,
+        <MergeServiceServer<Rpcs> as NamedService>::NAME,
         <PageServiceServer<Pages> as NamedService>::NAME,
         <ProgressServiceServer<Rpcs> as NamedService>::NAME,
         <QuarantineServiceServer<Rpcs> as NamedService>::NAME,

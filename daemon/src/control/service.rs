@@ -25,6 +25,7 @@ const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone)]
 pub(super) struct Rpcs {
     pub(super) backend: Backend,
+    pub(super) merges: Option<std::sync::Weak<dyn super::merges::MergeBackend>>,
     /// Takes restores of mass changes; `None` if the service runs without a daemon.
     pub(super) undo: Option<mpsc::Sender<super::UndoCommand>>,
     /// Becomes true when the daemon stops; ends the watchers.
@@ -45,7 +46,8 @@ impl ControlService for Rpcs {
         _request: Request<v1::GetStatusRequest>,
     ) -> Result<Response<v1::GetStatusResponse>, Status> {
         self.refresh().await;
-        let status = convert::status(&self.backend.status.borrow());
+        let mut status = convert::status(&self.backend.status.borrow());
+        status.merges = self.recent_merges();
         Ok(Response::new(v1::GetStatusResponse { status: Some(status) }))
     }
 
@@ -236,6 +238,7 @@ impl ControlService for Rpcs {
         let path = history::path(request.path)?;
         let skip = usize::try_from(request.skip).unwrap_or(usize::MAX);
         let limit = history::limit(request.limit);
+        let merges = self.merges_of(path.clone()).await?;
         let page = self
             .ask(|reply| ControlCommand::GetHistory {
                 path,
@@ -245,7 +248,10 @@ impl ControlService for Rpcs {
             })
             .await?;
         let names = self.backend.status.borrow().clone();
-        let versions = page.versions.into_iter().map(|v| history::version(v, &names));
+        let versions = page.versions.into_iter().map(|version| v1::PathVersion {
+            merge: merges.iter().find(|merge| merge.version == version.id).cloned(),
+            ..history::version(version, &names)
+        });
         Ok(Response::new(v1::GetHistoryResponse {
             versions: versions.collect(),
             more: page.more,
@@ -323,8 +329,10 @@ impl ControlService for Rpcs {
         let Some(path) = path else {
             return Err(invalid(reason::BAD_PATH, "There is no path"));
         };
+        let merge = self.merges_of(path.clone()).await?.pop();
         let answer = self.ask(|reply| ControlCommand::Why { path, reply }).await?;
-        let response = guards::why(answer, &self.backend.status.borrow());
+        let mut response = guards::why(answer, &self.backend.status.borrow());
+        response.merge = merge;
         Ok(Response::new(response))
     }
 

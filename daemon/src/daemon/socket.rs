@@ -1,10 +1,13 @@
 //! The control socket: bound first, so that a second daemon is refused before it touches anything, and served last.
 
+use std::sync::Weak;
+
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tracing::{error, warn};
 
 use super::{DaemonError, Options};
+use crate::control::merges::MergeBackend;
 use crate::control::{Access, Backend, ControlService, ControlSocket, UndoCommand, refuse_waiting};
 
 /// Binds the socket, or takes the one that systemd passed; `None` if none is wanted.
@@ -48,6 +51,7 @@ pub fn refuse_callers(why: &str) {
 pub(super) fn serve(
     socket: ControlSocket,
     backend: Backend,
+    merges: Weak<dyn MergeBackend>,
     undo: mpsc::Sender<UndoCommand>,
     options: &Options,
     mut stopping: watch::Receiver<bool>,
@@ -56,6 +60,7 @@ pub(super) fn serve(
     tokio::spawn(async move {
         let shutdown = async move { drop(stopping.changed().await) };
         if let Err(error) = ControlService::new(backend, access)
+            .with_merges(merges)
             .with_undo(undo)
             .serve(socket, shutdown)
             .await

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use p2p_sync_core::engine::Notification;
-use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::rel_path::RelPath;
 use tokio::sync::{broadcast, mpsc};
 
@@ -25,12 +24,13 @@ impl Unasked {
     pub(super) fn start(
         options: &Options,
         history: &Arc<History>,
-        mergers: Arc<Mergers>,
+        mergers: &Mergers,
         notifications: broadcast::Receiver<Notification>,
         control: mpsc::WeakSender<ControlCommand>,
-        device: DeviceId,
     ) -> Self {
-        merging::spawn(history, mergers, notifications, control.clone(), device);
+        if !mergers.rules.is_empty() {
+            tokio::spawn(merging::keep_ancestors(Arc::downgrade(history), notifications));
+        }
         let (lock_files, inbox) = mpsc::unbounded_channel();
         let document_locks = Arc::new(AtomicBool::new(options.document_locks));
         let is_wanted = document_locks.clone();

@@ -31,6 +31,7 @@ impl EventLoop {
                     similar: None,
                 }]);
             }
+            Ask::Merge(ask) => return self.answer_merge(*ask),
             Ask::Release(content) => {
                 if self.wanted.release(&content) && !self.engine.uses_content(&content) {
                     self.drop_content(vec![content]);
@@ -128,7 +129,7 @@ impl EventLoop {
     }
 
     /// Returns why a change of a path would not be published; `None` if it would.
-    fn may_not_accept(&self, path: &RelPath) -> Option<ControlError> {
+    pub(super) fn may_not_accept(&self, path: &RelPath) -> Option<ControlError> {
         let (path, role) = (path.clone(), self.engine.status().role);
         if role.is_some() && !self.engine.may_write(&path) {
             return Some(ControlError::MayNotWrite { path, role });

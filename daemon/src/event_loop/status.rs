@@ -58,6 +58,7 @@ impl EventLoop {
     /// Publishes what `status` and `peers` show.
     pub(super) fn publish_status(&mut self) {
         self.note_locks();
+        self.publish_merges();
         let mut engine = self.engine.status();
         if engine.state == FolderState::InSync && self.repositories.is_unchecked() {
             engine.state = FolderState::Syncing;

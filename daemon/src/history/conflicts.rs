@@ -7,12 +7,13 @@
 //!
 //! A crash in between leaves some of the copies, or has one come back; the same command then does the rest.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use p2p_sync_core::engine::merging::{Ancestor, MergeChange, common_ancestor};
 use p2p_sync_core::engine::{InstallAction, InstallJob, StateView as _};
-use p2p_sync_core::fold::{PathState, Version, WriteOrder};
+use p2p_sync_core::fold::{PathState, Version};
 use p2p_sync_core::ids::{ContentHash, Dot};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Fingerprint, Node};
@@ -29,8 +30,6 @@ use crate::history_query::{
 use crate::installer::{Installer, Kept, RestoreOutcome};
 use crate::store::StoreView;
 
-/// Versions that are looked at to find where another came from.
-const MAX_LINEAGE: usize = 1_000;
 /// Names that are tried for a copy that becomes a file of its own.
 const MAX_NAMES: u32 = 1_000;
 
@@ -82,6 +81,10 @@ struct Plan {
     own: Vec<OwnFile>,
     /// What the path is to have in the ledger afterwards, if that changes.
     node: Option<Node>,
+    /// The file's new contents if they are a merge. The engine removes the merged copies.
+    merge: Option<MergeChange>,
+    /// All copies that go, merged or not.
+    gone: Vec<RelPath>,
 }
 
 impl History {
@@ -131,29 +134,41 @@ impl History {
             self.blocking(move |this| this.read(|view| plan(view, &this.installer, &choice)))
                 .await?
         };
-        self.put_files(&choice, plan.puts.clone()).await?;
+        let bytes = match &choice.file {
+            NewFile::Content(bytes) => Some(Arc::from(bytes.as_slice())),
+            NewFile::Same | NewFile::Version(_) => None,
+        };
+        match plan.merge {
+            Some(change) => self.write_merge(change, bytes, plan.puts.clone()).await?,
+            None => self.put_files(bytes, plan.puts.clone()).await?,
+        }
         for (job, outcome) in self.change(plan.removals.clone()).await? {
             done(&job.path, outcome)?;
         }
         let changed = plan.puts.iter().chain(&plan.removals);
         self.ask(Ask::Rescan(changed.map(|job| job.path.clone()).collect()))?;
-        self.recorded(&choice.path, &plan).await?;
+        self.recorded(&choice.path, &plan.gone, plan.node).await?;
         Ok(plan.own)
     }
 
-    /// Puts files into the folder, with contents that are here or on other devices.
-    async fn put_files(
+    /// Puts files into the folder, with contents that are here, on other devices, or in `bytes`.
+    pub(super) async fn put_files(
         self: &Arc<Self>,
-        choice: &Arc<ConflictChoice>,
+        bytes: Option<Arc<[u8]>>,
         mut jobs: Vec<InstallJob>,
     ) -> Result<(), ControlError> {
         for _ in 0..TRIES {
-            if jobs.is_empty() {
+            let Some(path) = jobs.last().map(|job| job.path.clone()) else {
                 return Ok(());
+            };
+            if let Some(bytes) = bytes.clone().filter(|bytes| !bytes.is_empty()) {
+                let failed = |error: std::io::Error| ControlError::NotChanged {
+                    path,
+                    why: error.to_string(),
+                };
+                self.blocking(move |this| this.installer.provide(&bytes).map_err(failed))
+                    .await?;
             }
-            let choice = Arc::clone(choice);
-            self.blocking(move |this| provide(&this.installer, &choice))
-                .await?;
             let mut held = Vec::new();
             for (content, size) in jobs.iter().filter_map(content_of) {
                 held.push(self.get(content, size).await?);
@@ -186,16 +201,22 @@ impl History {
     }
 
     /// Waits a moment until the ledger has what was done, so that whoever asks next finds it so.
-    async fn recorded(self: &Arc<Self>, path: &RelPath, plan: &Plan) -> Result<(), ControlError> {
+    pub(super) async fn recorded(
+        self: &Arc<Self>,
+        path: &RelPath,
+        gone: &[RelPath],
+        node: Option<Node>,
+    ) -> Result<(), ControlError> {
         let deadline = Instant::now() + PATIENCE;
-        let gone: Vec<RelPath> = plan.removals.iter().map(|job| job.path.clone()).collect();
         loop {
-            let (path, gone, node) = (path.clone(), gone.clone(), plan.node.clone());
+            let (path, gone, node) = (path.clone(), gone.to_vec(), node.clone());
             let is_recorded = self.blocking(move |this| {
                 this.read(|view| {
                     let state = view.path_state(&path).unwrap_or_default();
                     let stands = state.winner().and_then(Version::node);
-                    let is_shown = |copy: &RelPath| state.shown.iter().any(|(name, _)| name == copy);
+                    let is_shown = |copy: &RelPath| {
+                        view.installed(copy).is_some() || state.shown.iter().any(|(name, _)| name == copy)
+                    };
                     Ok(!gone.iter().any(is_shown) && node.is_none_or(|node| stands == Some(&node)))
                 })
             });
@@ -227,19 +248,6 @@ fn content_of(job: &InstallJob) -> Option<(ContentHash, u64)> {
             _ => None,
         },
         _ => None,
-    }
-}
-
-fn provide(installer: &Installer, choice: &ConflictChoice) -> Result<(), ControlError> {
-    match &choice.file {
-        NewFile::Content(bytes) if !bytes.is_empty() => {
-            let provided = installer.provide(bytes).map(drop);
-            provided.map_err(|error| ControlError::NotChanged {
-                path: choice.path.clone(),
-                why: error.to_string(),
-            })
-        }
-        _ => Ok(()),
     }
 }
 
@@ -275,18 +283,17 @@ fn origin(view: &StoreView, path: &RelPath) -> RelPath {
 fn conflict(view: &StoreView, old_versions: &Kept, path: RelPath) -> Option<Conflict> {
     let standing = Standing::of(view, &path)?;
     let shown = |version: &Version| lookup::standing_row(view, old_versions, version, &standing.state);
-    let before = standing
-        .file
-        .as_ref()
-        .map(|file| lineage(view, &path, file).map(|version| version.dot).collect());
-    let before: BTreeSet<Dot> = before.unwrap_or_default();
+    let heads = |version: &Version| standing.state.heads_with(version.node());
     let file = standing.file.as_ref().map(|file| ConflictVersion {
         version: shown(file),
         copy: None,
         ancestor: None,
     });
     let copies = standing.copies.iter().map(|(name, copy)| {
-        let ancestor = lineage(view, &path, copy).find(|version| before.contains(&version.dot));
+        let ancestor = standing
+            .file
+            .as_ref()
+            .map(|file| common_ancestor(view, &path, &heads(file), &heads(copy)));
         let mut version = shown(copy);
         // Where a directory took the name, the version that would be the file is a copy.
         version.current = false;
@@ -294,31 +301,14 @@ fn conflict(view: &StoreView, old_versions: &Kept, path: RelPath) -> Option<Conf
         ConflictVersion {
             version,
             copy: Some(name.clone()),
-            ancestor: ancestor
-                .filter(|version| version.entry.is_some())
-                .map(|version| shown(&version)),
+            ancestor: match ancestor {
+                Some(Ancestor::Found(version)) => Some(shown(&version)),
+                _ => None,
+            },
         }
     });
     let versions = file.into_iter().chain(copies).collect();
     Some(Conflict { path, versions })
-}
-
-/// Returns a version and those that it came from, newest first.
-fn lineage<'v>(
-    view: &'v StoreView,
-    path: &'v RelPath,
-    version: &Version,
-) -> impl Iterator<Item = Version> + use<'v> {
-    let place = |version: Version| ((version.order(), version.dot), version);
-    let mut open: BTreeMap<(WriteOrder, Dot), Version> = std::iter::once(place(version.clone())).collect();
-    let next = std::iter::from_fn(move || {
-        // What a version came from is older, so none comes twice.
-        let (_, newest) = open.pop_last()?;
-        let bases = newest.base.iter().filter_map(|dot| view.version(path, *dot));
-        open.extend(bases.map(place));
-        Some(newest)
-    });
-    next.take(MAX_LINEAGE)
 }
 
 /// Finds out what a choice means on disk; fails if anything that it touches is not as the store has it.
@@ -343,6 +333,12 @@ fn plan(view: &StoreView, installer: &Installer, choice: &ConflictChoice) -> Res
     if let NewFile::Version(id) = &choice.file {
         gone.insert(id.clone());
     }
+    if let NewFile::Content(bytes) = &choice.file {
+        let merged = choice.give_up.iter().map(|id| Ok(standing.copy(path, id)?.1.dot));
+        let merged = merged.collect::<Result<Vec<Dot>, ControlError>>()?;
+        // Bytes that replace a link or a deleted file are an ordinary edit.
+        plan.merge = MergeChange::manual(view, path, &merged, bytes).ok();
+    }
     if let Some(entry) = new_entry(&standing, choice)? {
         let mut job = put(path.clone(), Some(entry.clone()));
         if let (Some(job), Some(installed)) = (&mut job, view.installed(path)) {
@@ -357,7 +353,7 @@ fn plan(view: &StoreView, installer: &Installer, choice: &ConflictChoice) -> Res
             job.expect = Some(installed.fingerprint);
         }
         plan.node = Some(entry.node);
-        plan.puts.extend(job);
+        plan.puts.extend(job.filter(|_| plan.merge.is_none()));
     }
     for id in gone {
         let (name, _) = standing.copy(path, &id)?;
@@ -365,6 +361,10 @@ fn plan(view: &StoreView, installer: &Installer, choice: &ConflictChoice) -> Res
             .installed(name)
             .ok_or_else(|| ControlError::CopyMissing { path: name.clone() })?;
         check(installer, name, &installed.fingerprint)?;
+        plan.gone.push(name.clone());
+        if plan.merge.is_some() && choice.give_up.contains(&id) {
+            continue;
+        }
         plan.removals.push(InstallJob {
             path: name.clone(),
             expect: Some(installed.fingerprint),
@@ -374,7 +374,7 @@ fn plan(view: &StoreView, installer: &Installer, choice: &ConflictChoice) -> Res
     Ok(plan)
 }
 
-fn put(path: RelPath, entry: Option<Entry>) -> Option<InstallJob> {
+pub(super) fn put(path: RelPath, entry: Option<Entry>) -> Option<InstallJob> {
     let action = InstallAction::Put {
         entry: entry?,
         keep: true,
@@ -386,7 +386,11 @@ fn put(path: RelPath, entry: Option<Entry>) -> Option<InstallJob> {
     })
 }
 
-fn check(installer: &Installer, path: &RelPath, fingerprint: &Fingerprint) -> Result<(), ControlError> {
+pub(super) fn check(
+    installer: &Installer,
+    path: &RelPath,
+    fingerprint: &Fingerprint,
+) -> Result<(), ControlError> {
     if installer.stands(path, fingerprint) {
         return Ok(());
     }
@@ -415,7 +419,7 @@ fn new_entry(standing: &Standing, choice: &ConflictChoice) -> Result<Option<Entr
 }
 
 /// Returns a path if nothing has it, else the same with the first number that is free.
-fn free_name(
+pub(super) fn free_name(
     view: &StoreView,
     installer: &Installer,
     wanted: &RelPath,

@@ -17,7 +17,7 @@ use std::process::{Command, ExitStatus};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use p2p_sync_core::ignore::IgnoreRules as _;
+use p2p_sync_core::engine::merging::{MergeDriver, MergeRules};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::conflict::{MAX_CONTENT, split_name};
 use tempfile::TempDir;
@@ -60,8 +60,9 @@ pub(super) enum ProgramError {
 pub(crate) struct Mergers {
     /// Whether changes of different lines of a text are put together.
     pub(crate) lines: bool,
-    /// The longest pattern first: it says most about its files.
-    programs: Vec<(Rules, Arc<Program>)>,
+    pub(crate) rules: MergeRules,
+    /// Indexed by [`MergeDriver::Program`].
+    programs: Vec<Arc<Program>>,
 }
 
 impl Mergers {
@@ -79,23 +80,32 @@ impl Mergers {
         let _none = fs::remove_dir_all(&dir);
         let mut sorted: Vec<_> = by_pattern.iter().collect();
         sorted.sort_by_key(|(pattern, _)| Reverse(pattern.len()));
-        let programs = sorted.into_iter().map(|(pattern, line)| {
-            let (line, dir) = (line.clone(), dir.clone());
-            Ok((Rules::of(pattern)?, Arc::new(Program { line, dir })))
-        });
-        let programs = programs.collect::<Result<_, IgnoreError>>()?;
-        Ok(Self { lines, programs })
+        let (mut rules, mut programs) = (MergeRules::new(lines), Vec::new());
+        for (pattern, line) in sorted {
+            let driver = match line.as_slice() {
+                [name] if name == ":lines" => MergeDriver::Lines,
+                [name] if name == ":never" => MergeDriver::Never,
+                _ => {
+                    let (line, dir) = (line.clone(), dir.clone());
+                    programs.push(Arc::new(Program { line, dir }));
+                    MergeDriver::Program(programs.len() - 1)
+                }
+            };
+            rules.add_pattern(Arc::new(Rules::of(pattern)?), driver);
+        }
+        Ok(Self {
+            lines,
+            rules,
+            programs,
+        })
     }
 
     /// Returns the program for a file.
     pub(crate) fn program(&self, path: &RelPath) -> Option<&Arc<Program>> {
-        let mut programs = self.programs.iter();
-        programs.find_map(|(pattern, program)| pattern.is_ignored(path, false).then_some(program))
-    }
-
-    /// Returns whether no conflict ends by itself.
-    pub(crate) const fn are_none(&self) -> bool {
-        !self.lines && self.programs.is_empty()
+        match self.rules.driver(path)? {
+            MergeDriver::Program(number) => self.programs.get(number),
+            _ => None,
+        }
     }
 }
 

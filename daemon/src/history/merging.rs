@@ -1,44 +1,41 @@
-//! Conflicts that end without their users: by a program that the configuration names for the file, or, of texts, if no two
-//! devices changed the same lines.
-//!
-//! Of lines the result is a function of the versions, so devices that do this at the same time write the same. Of a program
-//! nobody knows that, so there the devices have turns.
+//! Carries out the merges that the engine plans: reads the versions, runs programs, and writes the result.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
-use p2p_sync_core::engine::StateView as _;
-use p2p_sync_core::ids::DeviceId;
+use p2p_sync_core::engine::merging::{MergeChange, MergeError, MergePlan, MergeWrite};
+use p2p_sync_core::engine::{InstallJob, StateView as _};
+use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_core::tree::Node;
-use p2p_sync_proto::conflict::MAX_CONTENT;
-use p2p_sync_texts::{is_text, merge};
+use p2p_sync_core::tree::Entry;
+use p2p_sync_texts::is_text;
+use tokio::sync::oneshot;
 
+use super::conflicts::check;
 use super::last_texts::{MAX_FILE, MAX_TEXT};
 use super::merge_program::{Program, Sides};
-use super::{History, read_part};
+use super::{Ask, History, lookup, read_part};
 use crate::control::{ControlError, ReplyTo};
 use crate::error_chain;
-use crate::history_query::{ConflictChoice, ConflictVersion, ConflictsWanted, NewFile, PathVersion};
+use crate::history_query::{ConflictChoice, NewFile};
 
-/// Turns of devices that wrote none of the versions.
-const OTHERS: u8 = 4;
-
-/// How two versions become one.
+/// A merge task's request to the engine.
 #[derive(Debug)]
-enum Way {
-    Lines,
-    Program(Arc<Program>),
-}
-
-impl Way {
-    /// The largest version that can be put together so.
-    const fn max_size(&self) -> u64 {
-        match self {
-            Self::Lines => MAX_TEXT,
-            Self::Program(_) => MAX_CONTENT as u64,
-        }
-    }
+pub(crate) enum MergeAsk {
+    /// Approve a change; `durable` is answered when it may be written.
+    Begin {
+        change: MergeChange,
+        reply: oneshot::Sender<Result<MergeWrite, MergeError>>,
+        durable: ReplyTo<()>,
+    },
+    /// The approved change of this file was not written.
+    Cancel(RelPath),
+    /// An automatic merge has ended.
+    Finish(MergePlan, Result<(), MergeError>),
+    /// Return the file of the merge with this version id.
+    PathOf(String, oneshot::Sender<Option<RelPath>>),
+    /// Check that a change of this file would be published.
+    MayWrite(RelPath, ReplyTo<()>),
 }
 
 impl History {
@@ -54,7 +51,7 @@ impl History {
             })?;
             for path in paths {
                 let has_program = this.mergers.program(&path).is_some();
-                if !has_program && !this.mergers.lines {
+                if !this.mergers.lines && this.mergers.rules.driver(&path).is_none() {
                     continue;
                 }
                 let max_size = if has_program { MAX_FILE } else { MAX_TEXT };
@@ -77,32 +74,47 @@ impl History {
         Ok(())
     }
 
-    /// Returns the choice that puts all changes of a conflict together; `None` if its users have to choose.
-    pub(crate) async fn merged_conflict(
-        self: &Arc<Self>,
-        path: RelPath,
-    ) -> Result<Option<ConflictChoice>, ControlError> {
-        // What somebody wrote while a user had locked the file never becomes the file by itself.
-        let place = path.clone();
-        let was_locked = self.blocking(move |this| {
-            this.read(|view| {
-                let state = view.path_state(&place).unwrap_or_default();
-                Ok(!state.fenced.is_empty() && view.was_locked_by_hand(&place))
-            })
+    /// Carries out an automatic merge in a task of its own.
+    pub(crate) fn start_merge(self: &Arc<Self>, plan: MergePlan) {
+        let this = Arc::clone(self);
+        tokio::spawn(async move {
+            let result = this.run_merge(&plan).await.unwrap_or_else(|error| {
+                tracing::debug!(path = %plan.path(), %error, "Cannot carry out a merge");
+                Err(MergeError::Unavailable)
+            });
+            if let Err(reason) = result {
+                tracing::debug!(path = %plan.path(), %reason, "A conflict was not merged");
+            }
+            // The event loop is gone only at shutdown.
+            let _ = this.ask(Ask::Merge(Box::new(MergeAsk::Finish(plan, result))));
         });
-        if was_locked.await? {
-            return Ok(None);
-        }
-        let way = match self.mergers.program(&path) {
-            Some(program) => Way::Program(Arc::clone(program)),
-            None if self.mergers.lines => Way::Lines,
-            None => return Ok(None),
-        };
-        self.put_together(path, &way).await
     }
 
-    /// Answers with the choice that ends a conflict by the file's program, and what that is called. `None`: it has none, or not
-    /// all versions are files at hand.
+    /// The inner error is a verdict on the versions; the outer one may not recur.
+    async fn run_merge(self: &Arc<Self>, plan: &MergePlan) -> Result<Result<(), MergeError>, ControlError> {
+        let merged = if let Some(program) = self.mergers.program(plan.path()) {
+            match self.run_program(program, plan).await {
+                Err(error @ ControlError::NotMerged { .. }) => {
+                    tracing::warn!(%error, "A merge program failed; see: syncctl conflict");
+                    Err(MergeError::Rejected)
+                }
+                merged => Ok(merged?),
+            }
+        } else {
+            let (contents, plan) = (self.read_versions(plan).await?, plan.clone());
+            self.blocking(move |_| Ok(plan.merge_lines(&contents))).await?
+        };
+        match merged {
+            Ok(bytes) => self
+                .write_merge(plan.change(&bytes), Some(bytes.into()), Vec::new())
+                .await
+                .map(Ok),
+            Err(reason) => Ok(Err(reason)),
+        }
+    }
+
+    /// Runs the file's merge program for a user. Answers with its name and the choice that resolves the conflict; `None` if
+    /// the file has no program, or not all versions are available files.
     pub(crate) fn merge_with_program(
         self: &Arc<Self>,
         path: RelPath,
@@ -110,134 +122,150 @@ impl History {
     ) {
         let this = Arc::clone(self);
         tokio::spawn(async move {
-            let merged = async {
-                let Some(program) = this.mergers.program(&path).cloned() else {
-                    return Ok(None);
-                };
-                let name = program.name().to_owned();
-                let choice = this.put_together(path, &Way::Program(program)).await?;
-                Ok(choice.map(|choice| (name, choice)))
-            };
             let result = tokio::select! {
                 // The program ends when its caller has gone.
                 () = reply.closed() => return,
-                result = merged => result,
+                result = this.choose_by_program(path) => result,
             };
             let _ = reply.send(result);
         });
     }
 
-    /// Returns when it is this device's turn to run a program for a conflict: the author of the file is first, then come those of
-    /// the copies, and then others. `None`: the conflict is over.
-    pub(crate) async fn turn(
+    async fn choose_by_program(
         self: &Arc<Self>,
         path: RelPath,
-        device: DeviceId,
-    ) -> Result<Option<u32>, ControlError> {
-        let page = self.conflict_page(ConflictsWanted::Of(path)).await?;
-        let Some(conflict) = page.conflicts.into_iter().next() else {
+    ) -> Result<Option<(String, ConflictChoice)>, ControlError> {
+        let Some(program) = self.mergers.program(&path) else {
             return Ok(None);
         };
-        let is_own = |each: &ConflictVersion| each.version.author == Some(device.short());
-        let own = conflict.versions.iter().position(is_own);
-        let turn = own.unwrap_or(conflict.versions.len() + usize::from(device.as_bytes()[0] % OTHERS));
-        Ok(Some(u32::try_from(turn).unwrap_or(u32::MAX)))
-    }
-
-    async fn put_together(
-        self: &Arc<Self>,
-        path: RelPath,
-        way: &Way,
-    ) -> Result<Option<ConflictChoice>, ControlError> {
-        let page = self.conflict_page(ConflictsWanted::Of(path)).await?;
-        let Some(conflict) = page.conflicts.into_iter().next() else {
-            return Ok(None);
+        let file = path.clone();
+        let plan =
+            self.blocking(move |this| this.read(|view| Ok(MergePlan::new(view, &file, &this.mergers.rules))));
+        let plan = match plan.await? {
+            Ok(plan) => plan,
+            Err(error @ MergeError::NoAncestor) => return Err(refusal(&path, error)),
+            Err(_) => return Ok(None),
         };
-        let (files, copies): (Vec<_>, Vec<_>) =
-            conflict.versions.iter().partition(|each| each.copy.is_none());
-        let [file] = &files[..] else { return Ok(None) };
-        let Some(mut merged) = self.whole(&file.version, way.max_size()).await? else {
-            return Ok(None);
-        };
-        for copy in &copies {
-            let base = match &copy.ancestor {
-                Some(ancestor) => self.whole(ancestor, way.max_size()).await?,
-                None => None,
-            };
-            let Some(theirs) = self.whole(&copy.version, way.max_size()).await? else {
-                return Ok(None);
-            };
-            let next = match way {
-                Way::Lines => by_lines(base, &merged, &theirs),
-                Way::Program(program) => {
-                    let (base, ours) = (base.unwrap_or_default(), merged);
-                    let sides = Sides { base, ours, theirs };
-                    Some(self.by_program(program, &conflict.path, sides).await?)
-                }
-            };
-            let Some(next) = next else { return Ok(None) };
-            merged = next;
-        }
-        let seen = conflict.versions.iter().map(|each| each.version.id.clone());
-        Ok(Some(ConflictChoice {
-            seen: seen.collect(),
-            file: NewFile::Content(merged),
-            give_up: copies.iter().map(|copy| copy.version.id.clone()).collect(),
-            own: Vec::new(),
-            path: conflict.path,
-        }))
-    }
-
-    async fn by_program(
-        &self,
-        program: &Arc<Program>,
-        path: &RelPath,
-        sides: Sides,
-    ) -> Result<Vec<u8>, ControlError> {
-        let merged = tokio::select! {
-            () = self.asks.closed() => return Err(ControlError::Stopping),
-            merged = Arc::clone(program).merge(path, sides) => merged,
-        };
-        merged.map_err(|error| ControlError::NotMerged {
-            program: program.name().to_owned(),
-            why: error_chain(&error),
-        })
-    }
-
-    /// Returns the bytes of a version, if it is a file of at most this size whose bytes can be had.
-    async fn whole(
-        self: &Arc<Self>,
-        version: &PathVersion,
-        max_size: u64,
-    ) -> Result<Option<Vec<u8>>, ControlError> {
-        let Some(Node::File { content, size }) = version.entry.as_ref().map(|entry| &entry.node) else {
-            return Ok(None);
-        };
-        if *size > max_size {
-            return Ok(None);
-        }
-        if *size == 0 {
-            return Ok(Some(Vec::new()));
-        }
-        let (file, size, _held) = match self.open(*content, *size).await {
-            Ok(opened) => opened,
+        let merged = match self.run_program(program, &plan).await {
             Err(ControlError::NotAtHand) => return Ok(None),
-            Err(error) => return Err(error),
+            merged => merged?,
         };
-        let file = Mutex::new(file);
-        self.blocking(move |_| {
-            let bytes = read_part(&file, usize::try_from(size).unwrap_or_default());
-            bytes
-                .map(Some)
-                .map_err(|error| ControlError::Read(error.to_string()))
-        })
-        .await
+        let ids = plan.parents().iter().copied().map(lookup::id_of);
+        let choice = ConflictChoice {
+            path,
+            seen: ids.clone().collect(),
+            file: NewFile::Content(merged),
+            give_up: ids.skip(1).collect(),
+            own: Vec::new(),
+        };
+        Ok(Some((program.name().to_owned(), choice)))
+    }
+
+    async fn run_program(
+        self: &Arc<Self>,
+        program: &Arc<Program>,
+        plan: &MergePlan,
+    ) -> Result<Vec<u8>, ControlError> {
+        let contents = self.read_versions(plan).await?;
+        let bytes = |entry: &Entry| contents.get(&entry.node.content()?).cloned();
+        let mut ours = bytes(plan.file()).ok_or(ControlError::NotAtHand)?;
+        for step in plan.steps() {
+            let base = step.base.as_ref().and_then(bytes).unwrap_or_default();
+            let theirs = bytes(&step.theirs).ok_or(ControlError::NotAtHand)?;
+            let merged = tokio::select! {
+                () = self.asks.closed() => return Err(ControlError::Stopping),
+                merged = Arc::clone(program).merge(plan.path(), Sides { base, ours, theirs }) => merged,
+            };
+            ours = merged.map_err(|error| ControlError::NotMerged {
+                program: program.name().to_owned(),
+                why: error_chain(&error),
+            })?;
+        }
+        Ok(ours)
+    }
+
+    /// Returns the contents of a plan that this device or a connected one has.
+    async fn read_versions(
+        self: &Arc<Self>,
+        plan: &MergePlan,
+    ) -> Result<BTreeMap<ContentHash, Vec<u8>>, ControlError> {
+        let mut contents = BTreeMap::new();
+        for (content, size) in plan.contents() {
+            if size == 0 {
+                contents.insert(content, Vec::new());
+                continue;
+            }
+            let (file, _, _held) = match self.open(content, size).await {
+                Err(ControlError::NotAtHand) => continue,
+                opened => opened?,
+            };
+            let bytes = self.blocking(move |_| {
+                let bytes = read_part(&Mutex::new(file), usize::try_from(size).unwrap_or_default());
+                bytes.map_err(|error| ControlError::Read(error.to_string()))
+            });
+            contents.insert(content, bytes.await?);
+        }
+        Ok(contents)
+    }
+
+    /// Has the engine approve a change, creates the files in `first`, and writes the change. `bytes` are its contents, unless
+    /// they are those of an existing version.
+    pub(super) async fn write_merge(
+        self: &Arc<Self>,
+        change: MergeChange,
+        bytes: Option<Arc<[u8]>>,
+        first: Vec<InstallJob>,
+    ) -> Result<(), ControlError> {
+        let path = change.path().clone();
+        let (durable, is_durable) = oneshot::channel();
+        let write = self
+            .ask_engine(|reply| MergeAsk::Begin {
+                change,
+                reply,
+                durable,
+            })
+            .await?;
+        let MergeWrite { copies, job, .. } = write.map_err(|error| refusal(&path, error))?;
+        is_durable.await.map_err(|_| ControlError::Stopping)??;
+        let written = async {
+            let unchanged = move |this: &Self| {
+                copies
+                    .iter()
+                    .try_for_each(|(copy, seen)| check(&this.installer, copy, seen))
+            };
+            self.blocking(unchanged).await?;
+            self.put_files(None, first).await?;
+            self.put_files(bytes, vec![job]).await
+        };
+        let written = written.await;
+        // After these two errors the file may have been written all the same.
+        if !matches!(
+            written,
+            Ok(()) | Err(ControlError::Stopping | ControlError::Read(_))
+        ) {
+            self.ask(Ask::Merge(Box::new(MergeAsk::Cancel(path.clone()))))?;
+        }
+        self.ask(Ask::Rescan(vec![path]))?;
+        written
+    }
+
+    pub(super) async fn ask_engine<T>(
+        &self,
+        ask: impl FnOnce(oneshot::Sender<T>) -> MergeAsk,
+    ) -> Result<T, ControlError> {
+        let (reply, answer) = oneshot::channel();
+        self.ask(Ask::Merge(Box::new(ask(reply))))?;
+        answer.await.map_err(|_| ControlError::Stopping)
     }
 }
 
-/// Puts texts together; `None` if they are none, if they touch, or if nobody knows whose lines are new.
-fn by_lines(base: Option<Vec<u8>>, ours: &[u8], theirs: &[u8]) -> Option<Vec<u8>> {
-    let base = base.filter(|base| [base.as_slice(), ours, theirs].into_iter().all(is_text))?;
-    let together = merge(Some(&base), ("", ours), ("", theirs));
-    (together.touching == 0).then_some(together.text)
+/// Returns the error for a user whose merge or undo the engine refused.
+pub(super) fn refusal(path: &RelPath, error: MergeError) -> ControlError {
+    match error {
+        MergeError::Busy => ControlError::Changed { path: path.clone() },
+        _ => ControlError::NotMerged {
+            program: format!("Cannot change {path}:"),
+            why: error.to_string(),
+        },
+    }
 }

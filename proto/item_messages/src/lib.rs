@@ -129,6 +129,7 @@ fn put(put: &Put) -> v1::PutItem {
         is_import: put.flags.import,
         is_metadata: put.flags.metadata,
         moved_from: path_or_empty(put.moved_from.as_ref()),
+        merge: None,
     }
 }
 

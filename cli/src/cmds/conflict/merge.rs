@@ -148,7 +148,7 @@ fn say(session: &mut Session<'_>, named: &Named, touching: usize) -> Result<(), 
     session.out.answer(&json, || {
         if is_merged {
             format!(
-                "{path} has the changes of all versions\nwhat they were is kept: syncctl history {}",
+                "{path} has the changes of all versions\nto undo: syncctl conflict unmerge {}",
                 named.file_again()
             )
         } else {
@@ -161,9 +161,7 @@ fn say(session: &mut Session<'_>, named: &Named, touching: usize) -> Result<(), 
 fn touch(named: &Named, touching: usize, is_marked: bool, lacks_ancestor: bool) -> Failure {
     let places = number(u64::try_from(touching).unwrap_or(u64::MAX));
     let mut text = if lacks_ancestor {
-        format!(
-            "The version that both came from is not at hand, so nobody knows whose lines are new at {places} places"
-        )
+        format!("The common ancestor is unavailable or ambiguous, and the versions differ at {places} places")
     } else {
         format!("The same lines were changed at {places} places")
     };

@@ -56,6 +56,7 @@ pub(super) async fn list(session: &mut Session<'_>, args: LogArgs) -> Result<(),
         since: args.since.map(Into::into),
         order: order.into(),
         oldest_first: args.oldest_first,
+        brief: !session.out.json,
         ..Default::default()
     };
     let listed = pages(session, request, args.limit.unwrap_or(DEFAULT_LIMIT)).await?;

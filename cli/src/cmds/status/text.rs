@@ -18,6 +18,8 @@ use crate::when;
 const NAME: usize = 10;
 /// Warnings, and causes of stuck paths, that are shown; the rest is counted.
 const MAX_ROWS: usize = 5;
+/// Recent merges that are shown.
+const MAX_MERGES: usize = 3;
 /// Addresses that are shown.
 const MAX_ADDRESSES: usize = 3;
 /// Directories that are not held here, and shown.
@@ -58,6 +60,7 @@ pub(super) fn render(
     rows.add("Limit", &limit(status.limits).into_iter().collect::<Vec<_>>());
     rows.add("Warning", &warnings(status));
     rows.add("Stuck", &stuck(&folder));
+    rows.add("Merged", &merges(&status.merges));
     let files = counted(folder.files_total, "entry", "entries");
     rows.add("Folder", &[format!("{}, {files}", escape(&folder.path))]);
     rows.add(
@@ -100,6 +103,20 @@ impl Rows {
             self.text.push('\n');
         }
     }
+}
+
+/// Returns the recent merges. Each undo command has a line of its own, so that it is not wrapped.
+fn merges(merges: &[v1::Merge]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for merge in merges.iter().take(MAX_MERGES) {
+        let time = merge.time.map(when::local).unwrap_or_default();
+        lines.push(format!("{}: {}, {time}", escape(&merge.path), merge.summary()));
+        lines.extend(merge.undo_command().map(|command| format!("to undo: {command}")));
+    }
+    if merges.len() > MAX_MERGES {
+        lines.push("for earlier merges see: syncctl log".to_owned());
+    }
+    lines
 }
 
 /// Returns what this device lacks, and how fast it comes.

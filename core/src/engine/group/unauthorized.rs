@@ -21,8 +21,11 @@ impl Group {
         let mut is_unauthorized = |i: u32, item| match event.header.kind {
             EventKind::Work => match Item::path(item) {
                 Some(path) => !writable.covers(path) || is_second(&mut written, path, item),
+                None if matches!(item, Item::Reviewed { .. }) => {
+                    !self.role_at(author, log, seq).is_some_and(Role::may_write)
+                }
                 // Items about locks are checked by the engine (`unauthorized_locks`).
-                None => !matches!(item, Item::Unknown { .. }) && !item.is_of_lock(),
+                None => !matches!(item, Item::Byline(_) | Item::Unknown { .. }) && !item.is_of_lock(),
             },
             EventKind::Genesis | EventKind::Admin => {
                 let place = Dot {

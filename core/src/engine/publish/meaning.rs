@@ -191,7 +191,11 @@ impl Folder {
         let moved_from = moved_from.or_else(|| self.local.vanished.take_file(&path, &after));
         let mut base = Vec::new();
         let mut metadata = false;
-        if !is_copy && !import {
+        let pending = self.merging.take_pending(&path, have.as_ref(), &after.entry.node);
+        if let Some((note, _)) = &pending {
+            base = merge.base_of_merge(note, cx.store());
+            draft.annotate(note);
+        } else if !is_copy && !import {
             let state = cx.store().path_state(&path).unwrap_or_default();
             base = self.moves_shared(have.as_ref(), &after, &state, cx.store());
             metadata = have
@@ -211,7 +215,10 @@ impl Folder {
         }
         let dot = draft.next_dot(merge.replica.own_log().name);
         let flags = PutFlags { import, metadata };
-        let entry = merge.published_entry(&path, have.as_ref(), &entry, cx.store());
+        let mut entry = merge.published_entry(&path, have.as_ref(), &entry, cx.store());
+        if let Some((_, Some(mode))) = pending.filter(|_| !merge.keeps_modes) {
+            entry.mode = mode;
+        }
         let installed = Installed {
             entry: after.entry,
             fingerprint: after.fingerprint,

@@ -22,6 +22,7 @@ pub(in crate::control) fn status(snapshot: &StatusSnapshot) -> v1::Status {
             .filter(|p| p.role.is_some() && Some(p.device) != engine.device)
     };
     v1::Status {
+        merges: Vec::new(),
         version: snapshot.version.to_owned(),
         device: Some(match engine.device {
             Some(id) => own_device(id, snapshot),

@@ -1,9 +1,11 @@
 //! Between the ledger's events and messages.
 
-use p2p_sync_core::ledger::{EventKind, Header, Item};
+use std::collections::BTreeSet;
+
+use p2p_sync_core::ids::Dot;
+use p2p_sync_core::ledger::{EventKind, Header};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::v1;
-use p2p_sync_proto::v1::event_item::What;
 
 use crate::control::{StatusSnapshot, convert, history};
 use crate::error_chain;
@@ -18,6 +20,8 @@ pub(super) struct Shown {
     pub(super) path: Option<RelPath>,
     /// The signed bytes, too.
     pub(super) bytes: bool,
+    /// Set to omit bookkeeping; holds the automatic locks that the events end.
+    pub(super) brief: Option<BTreeSet<Dot>>,
 }
 
 impl Shown {
@@ -26,6 +30,7 @@ impl Shown {
             items: usize::MAX,
             path: None,
             bytes: true,
+            brief: None,
         }
     }
 }
@@ -36,12 +41,7 @@ pub(super) fn event(judged: &JudgedEvent, shown: &Shown, names: &StatusSnapshot)
     let header = &read.header;
     let (device, role) = history::author(header.author.short(), names);
     let id = header.author.to_hex();
-    // What a byline says is in the author and the time of the event.
-    let items = (0..)
-        .zip(&read.body.items)
-        .filter(|(_, item)| !matches!(item, Item::Byline(_)));
-    let items_total = items.clone().count();
-    let wanted = items.filter(|(_, item)| shown.path.is_none() || item.path() == shown.path.as_ref());
+    let (items, items_total) = super::items::of(judged, shown, names);
     let mut message = v1::Event {
         id: read.id.to_hex(),
         author: Some(v1::Device {
@@ -54,13 +54,7 @@ pub(super) fn event(judged: &JudgedEvent, shown: &Shown, names: &StatusSnapshot)
         hlc: header.hlc.bits(),
         kind: kind(header.kind).into(),
         items_total: u32::try_from(items_total).unwrap_or(u32::MAX),
-        items: wanted
-            .take(shown.items)
-            .map(|(i, item)| v1::EventItem {
-                void: verdict.unauthorized.binary_search(&i).is_ok(),
-                ..self::item(i, item)
-            })
-            .collect(),
+        items,
         arrival: event.arrival,
         role_then: verdict
             .role
@@ -134,23 +128,6 @@ pub(super) fn verify(step: VerifyStep, names: &StatusSnapshot) -> v1::VerifyLedg
             .map_or(0, |(logs, _)| u32::try_from(logs).unwrap_or(u32::MAX)),
         group_id: step.done.map(|(_, group)| group.to_hex()).unwrap_or_default(),
     }
-}
-
-/// Returns an item as a message.
-fn item(index: u32, item: &Item) -> v1::EventItem {
-    let other = || What::Other(v1::OtherItem { tag: tag(item) });
-    v1::EventItem {
-        index,
-        what: Some(convert::what(item, convert::persons_device).unwrap_or_else(other)),
-        void: false,
-    }
-}
-
-/// Returns the tag of an item that has no message of its own.
-fn tag(item: &Item) -> u64 {
-    let bytes = item.to_bytes();
-    let mut d = minicbor::Decoder::new(&bytes);
-    d.array().and_then(|_| d.u64()).unwrap_or_default()
 }
 
 /// Page tokens: a place in an order, bound to the question.

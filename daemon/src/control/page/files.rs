@@ -254,7 +254,9 @@ fn version_line(
             strong { (version.time.map(time::local).unwrap_or_default()) }
             span.way { (what) }
             p { (who) @if !remark.is_empty() { "; " (remark) } }
+            @if let Some(merge) = &version.merge { p { (merge.summary()) } }
             div.acts {
+                @if let Some(merge) = &version.merge { (super::merges::undo_button(visitor, merge)) }
                 @if kind == v1::VersionKind::File { a href=(at("/download")) { "Download" } }
                 @if let Some(other) = other {
                     a href=(differences::address(path, &version.id, &other.id)) { "Compare with the present one" }

@@ -27,6 +27,7 @@ pub(super) async fn view(site: &Site, query: &Query) -> Result<Markup, Status> {
         page_size: PAGE,
         page_token: query.text("from"),
         max_items: ITEMS,
+        brief: true,
         ..Default::default()
     };
     let found = site.rpcs.list_events(Request::new(request)).await;
@@ -48,7 +49,7 @@ pub(super) async fn view(site: &Site, query: &Query) -> Result<Markup, Status> {
                 button { "Show" }
             }
             @if let Some(problem) = &problem { p.notice role="status" { (problem.message()) } }
-            @else if found.events.is_empty() { p { "Nothing was done there." } }
+            @else if found.events.is_empty() && found.next_page_token.is_empty() { p { "Nothing was done there." } }
             ul.devices { @for event in &found.events { (told(event)) } }
             @if !found.next_page_token.is_empty() {
                 p { a href=(link(&here, "from", found.next_page_token.as_bytes())) { "What was before" } }
@@ -76,6 +77,12 @@ fn said(item: &v1::EventItem) -> Markup {
     let of = |device: &Option<v1::Device>| device.as_ref().map(device_text).unwrap_or_default();
     let role = |given: v1::Role| role(given).unwrap_or("no member");
     match &item.what {
+        Some(What::Put(v1::PutItem {
+            merge: Some(merge), ..
+        })) => html! { (file(&merge.path)) ": " (merge.sentence()) },
+        Some(What::DirMove(moved)) => {
+            html! { "moved " (escape(&moved.from)) "/ to " (escape(&moved.to)) "/" }
+        }
         Some(What::Put(put)) => {
             let (verb, more) = match put.kind() {
                 _ if put.is_metadata => ("changed the time or rights of ", String::new()),
@@ -122,6 +129,7 @@ fn said(item: &v1::EventItem) -> Markup {
             html! { (verb) " many deletions and rewrites by " (of(&item.device)) }
         }
         Some(What::Policy(_)) => html! { "said where files must be locked" },
+        Some(What::Other(item)) if !item.description.is_empty() => html! { (item.description) },
         Some(What::Other(_)) | None => html! { "did something that this version does not know" },
     }
 }

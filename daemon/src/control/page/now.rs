@@ -130,6 +130,7 @@ impl Now {
                 (concerns(&self.warnings(false)))
                 (stuck(&folder))
             }
+            (super::merges::recent(visitor, &self.status.merges))
             (self.devices())
             (self.files())
             @if let Some(graph) = &self.graph { (drawn(graph)) }

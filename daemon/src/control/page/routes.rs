@@ -142,6 +142,7 @@ async fn act(site: &Site, visitor: &Visitor, path: &str, query: &Query, form: &Q
             let file = query.get("path").unwrap_or_default();
             (link("/file", "path", file), files::restore(site, query).await)
         }
+        "/unmerge" => super::merges::undo(site, query).await,
         "/take-in" => (parts::back(query), parts::take_in(site, query).await),
         "/leave-out" => (parts::back(query), parts::leave_out(site, query).await),
         "/approve" => (QUESTIONS.to_owned(), questions::approve(site, form).await),

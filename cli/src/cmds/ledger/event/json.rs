@@ -4,6 +4,7 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::event_item::What;
 use serde::Serialize;
 
+use crate::cmds::conflict::MergeJson;
 use crate::cmds::history;
 use crate::cmds::policy::PolicyJson;
 use crate::output::{JsonPath, hex};
@@ -120,6 +121,10 @@ enum WhatJson {
         grant: String,
         reason: String,
     },
+    DirMove {
+        from: JsonPath,
+        to: JsonPath,
+    },
     Other {
         tag: u64,
     },
@@ -145,6 +150,8 @@ struct PutJson {
     import: bool,
     metadata: bool,
     moved_from: Option<JsonPath>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    merge: Option<MergeJson>,
 }
 
 impl EventJson {
@@ -231,6 +238,10 @@ impl WhatJson {
                     keep: (!until_seen).then(|| item.keep.iter().map(head).collect()),
                 }
             }
+            What::DirMove(item) => Self::DirMove {
+                from: JsonPath::new(&item.from),
+                to: JsonPath::new(&item.to),
+            },
             What::Cancel(item) => Self::Cancel { key: hex(&item.key) },
             What::Name(item) => Self::Name {
                 name: item.name.clone(),
@@ -247,6 +258,7 @@ impl WhatJson {
                 import: item.is_import,
                 metadata: item.is_metadata,
                 moved_from: path_or_null(&item.moved_from),
+                merge: item.merge.as_ref().map(MergeJson::of),
             })),
             What::Del(item) => Self::Del {
                 path: JsonPath::new(&item.path),

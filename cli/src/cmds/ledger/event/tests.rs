@@ -92,7 +92,13 @@ fn items_are_short_and_names_are_escaped() {
             ["voters", "0a0a0a0a, 0b0b0b0b", "epoch 2, by force"],
         ),
         (What::LockBreak(broken), ["break lock", "0a0a0a0a-1-0", "left"]),
-        (What::Other(v1::OtherItem { tag: 40 }), ["item", "of kind 40", ""]),
+        (
+            What::Other(v1::OtherItem {
+                tag: 40,
+                ..Default::default()
+            }),
+            ["item", "of kind 40", ""],
+        ),
     ] {
         assert_eq!(render(&item(what)), expected);
     }

@@ -102,7 +102,12 @@ pub(in crate::cmds::ledger) fn render(item: &v1::EventItem) -> [String; 3] {
             )
         }
         Some(What::Name(item)) => ("name", escape(item.name.as_bytes()), String::new()),
-        Some(What::Other(item)) => ("item", format!("of kind {}", item.tag), String::new()),
+        Some(What::DirMove(item)) => (
+            "moved",
+            format!("{}/ to {}/", escape(&item.from), escape(&item.to)),
+            String::new(),
+        ),
+        Some(What::Other(item)) => other_text(item),
         None => ("item", String::new(), String::new()),
     };
     [verb.to_owned(), about, more]
@@ -117,7 +122,22 @@ fn scope_text(paths: &[Vec<u8>]) -> String {
     format!(" for {}", paths.join(", "))
 }
 
+fn other_text(item: &v1::OtherItem) -> (&str, String, String) {
+    match item.description.split_once(' ') {
+        Some((verb, about)) => (verb, escape(about.as_bytes()), String::new()),
+        None => ("item", format!("of kind {}", item.tag), String::new()),
+    }
+}
+
 fn put_text(item: &v1::PutItem) -> (&'static str, String, String) {
+    if let Some(merge) = &item.merge {
+        let verb = if merge.kind() == v1::MergeKind::Undo {
+            "unmerge"
+        } else {
+            "merge"
+        };
+        return (verb, escape(&item.path), merge.sentence());
+    }
     let mut more = match item.kind() {
         v1::VersionKind::File => size(item.size),
         v1::VersionKind::Link => format!("link to {}", escape(&item.target)),

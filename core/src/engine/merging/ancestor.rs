@@ -1,0 +1,181 @@
+//! Finds the version that both sides of a conflict were derived from.
+//!
+//! A version's base lists what it *replaces*, which is not always what it was *derived from*. An ancestor that is too old
+//! brings deleted lines back, and one that is too new drops changes. So every version between the ancestor and the two sides
+//! must be a plain edit or a recorded merge; otherwise the ancestor is ambiguous.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::record::{note_in, parents_of, read_event};
+use crate::engine::StateView;
+use crate::fold::{Version, WriteOrder};
+use crate::ids::Dot;
+use crate::ledger::annotation::merge_note::same_item;
+use crate::ledger::{Item, VerifiedEvent};
+use crate::rel_path::RelPath;
+use crate::tree::Node;
+
+/// The maximum number of versions that one search visits.
+const MAX_VERSIONS: usize = 1_000;
+
+/// Flags of a visited version: the sides that reach it, and whether a common ancestor does.
+const OURS: u8 = 1;
+const THEIRS: u8 = 2;
+const BOTH: u8 = OURS | THEIRS;
+const BEHIND: u8 = 4;
+
+/// The result of [`common_ancestor`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Ancestor {
+    /// The newest version that both sides were derived from.
+    Found(Box<Version>),
+    /// The sides were created independently.
+    Unrelated,
+    /// The sides share history, but the ledger does not show which changes each already contains.
+    Ambiguous,
+}
+
+/// The versions of a path since two sides diverged.
+#[derive(Default)]
+struct Divergence {
+    ours: Vec<Version>,
+    theirs: Vec<Version>,
+    /// Common ancestors that no other common ancestor descends from, newest first.
+    common: Vec<Version>,
+}
+
+/// Returns the common ancestor of two sets of versions of a path.
+#[must_use]
+pub fn common_ancestor(view: &dyn StateView, path: &RelPath, ours: &[Dot], theirs: &[Dot]) -> Ancestor {
+    let Some(Divergence { ours, theirs, common }) = diverge(view, path, ours, theirs) else {
+        return Ancestor::Ambiguous;
+    };
+    let since: Vec<&Version> = ours.iter().chain(&theirs).collect();
+    let Some(ancestor) = common.iter().find(|version| version.entry.is_some()) else {
+        return Ancestor::Unrelated;
+    };
+    let mode = |version: &Version| version.entry.as_ref().map(|entry| entry.mode);
+    let is_unique =
+        (common.iter()).all(|other| other.node() == ancestor.node() && mode(other) == mode(ancestor));
+    // Equal contents on both sides suggest that the file was copied between the devices by other means.
+    let our_nodes: BTreeSet<_> = ours.iter().map(Version::node).collect();
+    let has_met =
+        (theirs.iter().map(Version::node)).any(|node| node != ancestor.node() && our_nodes.contains(&node));
+    if is_unique
+        && !has_met
+        && since
+            .iter()
+            .all(|version| derives_from_base(view, path, version) == Some(true))
+        && !any_discarded(view, path, &since, ancestor)
+    {
+        Ancestor::Found(Box::new(ancestor.clone()))
+    } else {
+        Ancestor::Ambiguous
+    }
+}
+
+/// Walks back from both sides, newest first. Returns `None` if the history is too long.
+fn diverge(view: &dyn StateView, path: &RelPath, ours: &[Dot], theirs: &[Dot]) -> Option<Divergence> {
+    type Queue = BTreeMap<(WriteOrder, Dot), (Version, u8)>;
+    let enqueue = |queue: &mut Queue, dots: &[Dot], flags: u8| {
+        for version in dots.iter().filter_map(|dot| view.version(path, *dot)) {
+            queue
+                .entry((version.order(), version.dot))
+                .or_insert((version, 0))
+                .1 |= flags;
+        }
+    };
+    let (mut queue, mut found) = (Queue::new(), Divergence::default());
+    enqueue(&mut queue, ours, OURS);
+    enqueue(&mut queue, theirs, THEIRS);
+    for _ in 0..MAX_VERSIONS {
+        if queue.values().all(|(_, flags)| flags & BEHIND != 0) {
+            return Some(found);
+        }
+        // A base is older than its version, so the flags of the newest entry are final.
+        let (_, (version, flags)) = queue.pop_last()?;
+        enqueue(
+            &mut queue,
+            &version.base,
+            if flags == BOTH { BOTH | BEHIND } else { flags },
+        );
+        match flags {
+            OURS => found.ours.push(version),
+            THEIRS => found.theirs.push(version),
+            BOTH => found.common.push(version),
+            _ => {}
+        }
+    }
+    None
+}
+
+/// Returns whether a version's content was derived from all of its base; `None` if part of the record is missing.
+fn derives_from_base(view: &dyn StateView, path: &RelPath, version: &Version) -> Option<bool> {
+    version.node()?.content()?;
+    let base = base_of(view, path, version)?;
+    let nodes: BTreeSet<Option<&Node>> = base.iter().map(Version::node).collect();
+    let event = read_event(view, version.dot)?;
+    if let Some(note) = note_in(&event, version.dot) {
+        let parents = parents_of(view, version, &note)?;
+        return Some(note.kind.is_merge() && nodes == parents.iter().map(Version::node).collect());
+    }
+    match (moved_from(&event, version.dot), base.first()) {
+        _ if nodes.len() > 1 => Some(false),
+        (Some(from), Some(base)) => {
+            let edit = source_of(view, from, version).filter(|_| from != path)?;
+            Some(last_shared(view, from, &edit, path)?.node() == base.node())
+        }
+        _ => Some(true),
+    }
+}
+
+/// Returns a version's base; `None` if part of it has lost its authorization.
+fn base_of(view: &dyn StateView, path: &RelPath, version: &Version) -> Option<Vec<Version>> {
+    version.base.iter().map(|dot| view.version(path, *dot)).collect()
+}
+
+pub(super) fn moved_from(event: &VerifiedEvent, dot: Dot) -> Option<&RelPath> {
+    match event.body.items.get(usize::try_from(dot.item).ok()?)? {
+        Item::Put(put) => put.moved_from.as_ref(),
+        _ => None,
+    }
+}
+
+/// Returns the version at `from` that a moved version carries, if only one has its content.
+pub(super) fn source_of(view: &dyn StateView, from: &RelPath, moved: &Version) -> Option<Version> {
+    let [dot] = view.versions_with(from, moved.node()?)[..] else {
+        return None;
+    };
+    view.version(from, dot)
+}
+
+/// Follows plain edits at `from` back to the newest version whose content also existed at `to`.
+fn last_shared(view: &dyn StateView, from: &RelPath, edit: &Version, to: &RelPath) -> Option<Version> {
+    let mut version = edit.clone();
+    for _ in 0..MAX_VERSIONS {
+        let event = read_event(view, version.dot)?;
+        if moved_from(&event, version.dot).is_some() || note_in(&event, version.dot).is_some() {
+            return None;
+        }
+        [version] = <[Version; 1]>::try_from(base_of(view, from, &version)?).ok()?;
+        if !view.versions_with(to, version.node()?).is_empty() {
+            return Some(version);
+        }
+    }
+    None
+}
+
+/// Returns whether one of the versions was discarded as a conflict copy. Its changes may have been rejected, copied to the
+/// other side by hand, or merged by a release that did not record parents.
+fn any_discarded(view: &dyn StateView, path: &RelPath, versions: &[&Version], ancestor: &Version) -> bool {
+    let is_among = |dot: &Dot| versions.iter().any(|version| same_item(version.dot, *dot));
+    let mentions = view.mentions(path);
+    mentions.chunk_by(|a, b| a.device == b.device).any(|of_log| {
+        let events = of_log.iter().rev().filter_map(|dot| read_event(view, *dot));
+        let newer = events.take_while(|event| event.header.hlc > ancestor.hlc);
+        newer.flat_map(|event| event.body.items).any(
+            |item| matches!(item, Item::Discard { path: of, drop } if of == *path && drop.iter().any(is_among)),
+        )
+    })
+}

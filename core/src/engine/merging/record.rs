@@ -1,0 +1,190 @@
+//! Reads merges from the ledger, and tracks the recent ones for `status`.
+
+use std::collections::BTreeSet;
+
+use super::ancestor::{moved_from, source_of};
+use super::{MergeKind, MergeNote, Merging};
+use crate::engine::{Context, StateView, SyncEngine};
+use crate::fold::Version;
+use crate::ids::{Dot, ShortId};
+use crate::ledger::VerifiedEvent;
+use crate::ledger::annotation::merge_note::same_item;
+use crate::rel_path::RelPath;
+
+/// How long a merge counts as recent: a week.
+const RECENT_MS: u64 = 7 * 24 * 3_600_000;
+/// The maximum number of recent merges. Older ones remain in the ledger.
+const MAX_RECENT: usize = 32;
+/// The maximum number of notices that wait for the caller.
+const MAX_NOTICES: usize = 1_024;
+
+/// A version with a [`MergeNote`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MergeRecord {
+    /// The version; its device published the merge.
+    pub dot: Dot,
+    /// When it was published, in milliseconds since 1970.
+    pub time_ms: u64,
+    /// Its annotation.
+    pub note: MergeNote,
+    /// Whether a later version undid it. Only [`merges_of`] determines this.
+    pub is_undone: bool,
+}
+
+impl MergeRecord {
+    /// Returns the records in an event of a log, whether or not its author was allowed to write the files.
+    #[must_use]
+    pub fn all_in(event: &VerifiedEvent, log: ShortId) -> Vec<Self> {
+        let record = |(item, note)| Self {
+            dot: Dot {
+                device: log,
+                seq: event.header.seq,
+                item,
+            },
+            time_ms: event.header.hlc.wall_ms(),
+            note,
+            is_undone: false,
+        };
+        event.merge_notes().into_iter().map(record).collect()
+    }
+
+    const fn is_recent(&self, now_ms: u64) -> bool {
+        now_ms.saturating_sub(self.time_ms) < RECENT_MS
+    }
+}
+
+/// Returns the merges of a path and the versions that undid them, oldest first.
+#[must_use]
+pub fn merges_of(view: &dyn StateView, path: &RelPath) -> Vec<MergeRecord> {
+    let mut versions = view.versions_of(path);
+    versions.sort_by_key(Version::order);
+    let mut records: Vec<MergeRecord> = Vec::new();
+    let mut merged = BTreeSet::new();
+    for version in &versions {
+        let replaced = || {
+            version
+                .base
+                .iter()
+                .filter_map(|dot| view.version(path, *dot)?.entry)
+                .map(|entry| entry.node)
+        };
+        // Most versions are plain edits, whose events need not be read.
+        if version.base.len() < 2 && (merged.is_empty() || !replaced().any(|node| merged.contains(&node))) {
+            continue;
+        }
+        let Some(note) = read_event(view, version.dot).and_then(|event| note_in(&event, version.dot)) else {
+            continue;
+        };
+        match note.kind {
+            MergeKind::Partial => continue,
+            MergeKind::Undo => {
+                let undone: Vec<Dot> = replaced()
+                    .flat_map(|node| view.versions_with(path, &node))
+                    .collect();
+                for record in &mut records {
+                    record.is_undone |= undone.contains(&record.dot);
+                }
+            }
+            _ => merged.extend(version.node().cloned()),
+        }
+        records.push(MergeRecord {
+            dot: version.dot,
+            time_ms: version.hlc.wall_ms(),
+            note,
+            is_undone: false,
+        });
+    }
+    records
+}
+
+pub(super) fn read_event(view: &dyn StateView, dot: Dot) -> Option<VerifiedEvent> {
+    view.event(dot.device, dot.seq)?.event.read_stored().ok()
+}
+
+/// Returns the note on one Put of an event.
+pub(super) fn note_in(event: &VerifiedEvent, put: Dot) -> Option<MergeNote> {
+    let mut notes = event.merge_notes().into_iter();
+    notes.find_map(|(item, note)| (item == put.item).then_some(note))
+}
+
+/// Returns the parents that a version's note names; `None` if one cannot be identified.
+pub(super) fn parents_of(view: &dyn StateView, version: &Version, note: &MergeNote) -> Option<Vec<Version>> {
+    let mut unused = version.base.clone();
+    let find = |parent: &Dot| {
+        let at = unused.iter().position(|dot| same_item(*dot, *parent))?;
+        view.version(&note.path, unused.remove(at))
+    };
+    note.parents.iter().map(find).collect()
+}
+
+/// Returns the devices that wrote a version's content, rather than those that merged, moved or touched it.
+pub(super) fn authors_of(view: &dyn StateView, version: &Version) -> Vec<ShortId> {
+    let dot = version.origins.first().map_or(version.dot, |origin| origin.dot);
+    let indirect = read_event(view, dot).and_then(|event| match note_in(&event, dot) {
+        Some(note) => note.kind.is_merge().then_some(note.authors),
+        None => Some(vec![
+            source_of(view, moved_from(&event, dot)?, version)?.dot.device,
+        ]),
+    });
+    indirect.unwrap_or_else(|| vec![dot.device])
+}
+
+impl Merging {
+    /// Records the merges in an event that was just applied.
+    pub(in crate::engine) fn note_event(&mut self, event: &VerifiedEvent, log: ShortId, cx: &Context<'_>) {
+        for record in MergeRecord::all_in(event, log) {
+            let MergeNote { path, kind, .. } = &record.note;
+            let is_authorized = cx.store().version(path, record.dot).is_some();
+            if !is_authorized || *kind == MergeKind::Partial || !record.is_recent(cx.now.wall_ms) {
+                continue;
+            }
+            self.recent.retain(|other| other.note.path != *path);
+            if kind.is_merge() {
+                self.recent.insert(0, record.clone());
+                self.recent.truncate(MAX_RECENT);
+            }
+            self.is_dirty = true;
+            if self.notices.len() < MAX_NOTICES {
+                self.notices.push_back(record);
+            }
+        }
+    }
+}
+
+impl SyncEngine {
+    /// Returns the next merge or undo that was published here or has arrived, for the log.
+    pub fn poll_merge_notice(&mut self) -> Option<MergeRecord> {
+        self.parts.folder.merging.notices.pop_front()
+    }
+
+    /// Returns the last merge of each file that was merged in the past week, newest first, unless it was undone.
+    #[must_use]
+    pub fn recent_merges(&self, now_ms: u64, view: &dyn StateView) -> Vec<MergeRecord> {
+        let is_valid =
+            |record: &MergeRecord| self.store(view).version(&record.note.path, record.dot).is_some();
+        let recent = self.parts.folder.merging.recent.iter();
+        recent
+            .filter(|record| record.is_recent(now_ms) && is_valid(record))
+            .cloned()
+            .collect()
+    }
+
+    /// Returns the file that a merge wrote, given its version id `LABEL-SEQ-ITEM`.
+    #[must_use]
+    pub fn path_of_merge(&self, id: &str, view: &dyn StateView) -> Option<RelPath> {
+        let (label, rest) = id.split_once('-')?;
+        let (seq, item) = rest.split_once('-')?;
+        let (seq, item) = (seq.parse().ok()?, item.parse().ok()?);
+        let logs = self.parts.merge.replica.logs.values();
+        logs.filter(|log| log.name.label() == label && seq < log.size())
+            .find_map(|log| {
+                let dot = Dot {
+                    device: log.name,
+                    seq,
+                    item,
+                };
+                Some(note_in(&read_event(view, dot)?, dot)?.path)
+            })
+    }
+}

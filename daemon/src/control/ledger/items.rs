@@ -1,0 +1,140 @@
+//! Selects and converts the items of an event that are shown.
+
+use std::collections::BTreeSet;
+
+use p2p_sync_core::engine::merging::MergeRecord;
+use p2p_sync_core::ids::Dot;
+use p2p_sync_core::ledger::{DirMove, Item, VerifiedEvent};
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_proto::v1;
+use p2p_sync_proto::v1::event_item::What;
+use p2p_sync_proto::words::device_text;
+
+use super::LedgerCommand;
+use super::convert::Shown;
+use crate::control::service::Rpcs;
+use crate::control::{ControlCommand, StatusSnapshot, convert, history, merges};
+use crate::ledger_query::{EventRef, JudgedEvent};
+
+const TAG_CAPABILITIES: u64 = 24;
+const TAG_DIR_MOVE: u64 = 25;
+const TAG_MERGE: u64 = 26;
+const TAG_RESTORE: u64 = 27;
+
+/// Returns the items to show, and how many there would be without a limit.
+pub(super) fn of(judged: &JudgedEvent, shown: &Shown, names: &StatusSnapshot) -> (Vec<v1::EventItem>, usize) {
+    let JudgedEvent { read, verdict, .. } = judged;
+    let is_void = |index: &u32| verdict.unauthorized.binary_search(index).is_ok();
+    let moves = read.dir_moves();
+    let is_restore = read.restore().is_some();
+    let merged = MergeRecord::all_in(read, read.header.author.short());
+    // A byline is shown as the event's author and time, and a merge note as part of its Put.
+    let mut items: Vec<(u32, &Item)> = (0..).zip(&read.body.items).collect();
+    items.retain(|(_, item)| !matches!(item, Item::Byline(_) | Item::Unknown { tag: TAG_MERGE }));
+    let mut total = items.len();
+    items.retain(|(_, item)| shown.path.is_none() || item.path() == shown.path.as_ref());
+    if let Some(leases) = &shown.brief {
+        let is_implied = |item: &Item| match item {
+            Item::LockGrant(grant) => !grant.durable,
+            Item::LockEnd(end) => leases.contains(&end.grant),
+            Item::Reviewed { .. } => is_restore,
+            _ => shown.path.is_none() && moves.iter().any(|moved| is_part_of(item, moved)),
+        };
+        items.retain(|(index, item)| is_void(index) || !is_implied(item));
+        // Annotations summarize the event, so the limit must not cut them off.
+        items.sort_by_key(|(_, item)| !matches!(item, Item::Unknown { tag } if *tag != TAG_CAPABILITIES));
+        total = items.len();
+    }
+    let mut moves = moves.into_iter();
+    let message = |(index, item): (u32, &Item)| {
+        let mut what = match item {
+            Item::Unknown { tag: TAG_DIR_MOVE } => Some(
+                moves
+                    .next()
+                    .map_or_else(|| describe(TAG_DIR_MOVE, read, names), dir_move),
+            ),
+            Item::Unknown { tag } => Some(describe(*tag, read, names)),
+            _ => convert::what(item, convert::persons_device),
+        };
+        let void = is_void(&index) || (verdict.is_unauthorized && matches!(what, Some(What::DirMove(_))));
+        if let Some(What::Put(put)) = what.as_mut().filter(|_| !void) {
+            let record = merged.iter().find(|record| record.dot.item == index);
+            put.merge = record.and_then(|record| merges::message(record, names));
+        }
+        if let Some(What::Reviewed(reviewed)) = &mut what {
+            // A restore is encoded as a confirmation, so that older releases do not restore a second time.
+            reviewed.restore |= is_restore;
+        }
+        v1::EventItem { index, what, void }
+    };
+    (items.into_iter().take(shown.items).map(message).collect(), total)
+}
+
+fn dir_move(moved: DirMove) -> What {
+    What::DirMove(v1::DirMoveItem {
+        from: moved.from.as_bytes().to_vec(),
+        to: moved.to.as_bytes().to_vec(),
+    })
+}
+
+/// Describes an annotation that has no message of its own, starting with a verb.
+fn describe(tag: u64, event: &VerifiedEvent, names: &StatusSnapshot) -> What {
+    let description = match tag {
+        TAG_CAPABILITIES => Some("advertised its capabilities".to_owned()),
+        TAG_RESTORE => event.restore().map(|restore| {
+            let device = history::author(restore.device.short(), names)
+                .0
+                .unwrap_or_default();
+            format!("restored files after a mass change by {}", device_text(&device))
+        }),
+        _ => None,
+    };
+    What::Other(v1::OtherItem {
+        tag,
+        description: description.unwrap_or_default(),
+    })
+}
+
+/// Returns whether an item only moves an entry along with its directory.
+fn is_part_of(item: &Item, moved: &DirMove) -> bool {
+    fn inside<'a>(path: &'a RelPath, dir: &RelPath) -> Option<&'a [u8]> {
+        let rest = path.as_bytes().strip_prefix(dir.as_bytes());
+        rest.filter(|rest| rest.is_empty() || rest.starts_with(b"/"))
+    }
+    let (from, to) = match item {
+        Item::Put(put) => (put.moved_from.as_ref(), Some(&put.path)),
+        Item::Del { path, moved_to, .. } => (Some(path), moved_to.as_ref()),
+        _ => return false,
+    };
+    match (
+        from.map(|from| inside(from, &moved.from)),
+        to.map(|to| inside(to, &moved.to)),
+    ) {
+        (Some(Some(from)), Some(Some(to))) => from == to,
+        (Some(Some(rest)), None) | (None, Some(Some(rest))) => rest.is_empty(),
+        _ => false,
+    }
+}
+
+impl Rpcs {
+    /// Returns the automatic locks that these events end. A lock whose grant cannot be read counts as a user's.
+    pub(super) async fn ended_leases(&self, events: &[JudgedEvent]) -> BTreeSet<Dot> {
+        let items = events.iter().flat_map(|event| &event.read.body.items);
+        let ended: BTreeSet<Dot> = items.filter_map(Item::ended_lock).collect();
+        let mut leases = BTreeSet::new();
+        for grant in ended {
+            let event = EventRef::At(grant.device, grant.seq);
+            let found = self
+                .ask(|reply| ControlCommand::Ledger(LedgerCommand::Get { event, reply }))
+                .await;
+            let item = found
+                .as_ref()
+                .ok()
+                .and_then(|(event, _)| event.read.body.items.get(grant.item as usize));
+            if matches!(item, Some(Item::LockGrant(lock)) if !lock.durable) {
+                leases.insert(grant);
+            }
+        }
+        leases
+    }
+}

@@ -1,0 +1,146 @@
+//! The rpc that undoes a merge, and the merges that other answers show.
+
+use std::sync::{Arc, Weak};
+
+use p2p_sync_core::engine::merging::{MergeKind, MergeRecord};
+use p2p_sync_core::ids::{Dot, ShortId};
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_proto::conflict::own_file;
+use p2p_sync_proto::v1::merge_service_server::MergeService;
+use p2p_sync_proto::{reason, v1};
+use tonic::{Request, Response, Status};
+
+use super::service::Rpcs;
+use super::status::{from_error, invalid};
+use super::{ControlError, StatusSnapshot, convert, history};
+
+/// Returns the name for a device's version of a file; `None` if no valid name exists.
+pub(crate) type NameFor = Box<dyn Fn(&RelPath, ShortId) -> Option<RelPath> + Send + Sync>;
+
+/// Looks up and undoes merges for the control service.
+#[tonic::async_trait]
+pub(crate) trait MergeBackend: Send + Sync {
+    /// Returns the recent merges, newest first, without blocking.
+    fn recent(&self) -> Vec<MergeRecord>;
+
+    /// Returns the merges of a file and their undos, oldest first.
+    async fn merges_of(self: Arc<Self>, path: RelPath) -> Result<Vec<MergeRecord>, ControlError>;
+
+    /// Undoes the merge with this version id, or the last merge of `path` if the id is empty.
+    async fn unmerge(
+        self: Arc<Self>,
+        path: Option<RelPath>,
+        version: String,
+        name_for: NameFor,
+    ) -> Result<Unmerged, ControlError>;
+}
+
+/// The result of [`MergeBackend::unmerge`].
+#[derive(Debug)]
+pub(crate) struct Unmerged {
+    pub(crate) path: RelPath,
+    pub(crate) is_restored: bool,
+    pub(crate) files: Vec<RelPath>,
+}
+
+#[tonic::async_trait]
+impl MergeService for Rpcs {
+    async fn undo_merge(
+        &self,
+        request: Request<v1::UndoMergeRequest>,
+    ) -> Result<Response<v1::UndoMergeResponse>, Status> {
+        let v1::UndoMergeRequest { path, version } = request.into_inner();
+        let path = convert::rel_path(path)?;
+        if path.is_none() && version.is_empty() {
+            return Err(invalid(
+                reason::INVALID_ARGUMENT,
+                "Name a file or the version of a merge",
+            ));
+        }
+        let names = self.backend.status.borrow().clone();
+        let undone = async {
+            if let Some(failure) = &names.failure {
+                return Err(ControlError::Failed(failure.clone()));
+            }
+            let backend = self.merge_backend().ok_or(ControlError::Stopping)?;
+            let name_for: NameFor = Box::new(move |path, author| {
+                let author = history::author(author, &names).0;
+                let version = v1::PathVersion {
+                    author,
+                    ..Default::default()
+                };
+                RelPath::parse(own_file(path.as_bytes(), &version).path).ok()
+            });
+            // A task of its own, so that a caller who disconnects does not interrupt it.
+            let task = tokio::spawn(backend.unmerge(path, version, name_for));
+            task.await.unwrap_or(Err(ControlError::Stopping))
+        };
+        let undone = undone.await.map_err(|error| from_error(&error))?;
+        Ok(Response::new(v1::UndoMergeResponse {
+            path: undone.path.as_bytes().to_vec(),
+            restored: undone.is_restored,
+            files: undone.files.iter().map(|file| file.as_bytes().to_vec()).collect(),
+        }))
+    }
+}
+
+impl Rpcs {
+    fn merge_backend(&self) -> Option<Arc<dyn MergeBackend>> {
+        self.merges.as_ref().and_then(Weak::upgrade)
+    }
+
+    pub(super) fn recent_merges(&self) -> Vec<v1::Merge> {
+        self.merge_messages(
+            &self
+                .merge_backend()
+                .map(|backend| backend.recent())
+                .unwrap_or_default(),
+        )
+    }
+
+    /// Returns the merges of a file and their undos, oldest first.
+    pub(super) async fn merges_of(&self, path: RelPath) -> Result<Vec<v1::Merge>, Status> {
+        let Some(backend) = self.merge_backend() else {
+            return Ok(Vec::new());
+        };
+        let records = backend
+            .merges_of(path)
+            .await
+            .map_err(|error| from_error(&error))?;
+        Ok(self.merge_messages(&records))
+    }
+
+    fn merge_messages(&self, records: &[MergeRecord]) -> Vec<v1::Merge> {
+        let names = self.backend.status.borrow();
+        records
+            .iter()
+            .filter_map(|record| message(record, &names))
+            .collect()
+    }
+}
+
+/// Returns a record as a message; `None` if it is neither a merge nor an undo.
+pub(crate) fn message(record: &MergeRecord, names: &StatusSnapshot) -> Option<v1::Merge> {
+    let note = &record.note;
+    let kind = match note.kind {
+        MergeKind::Lines => v1::MergeKind::Lines,
+        MergeKind::Program => v1::MergeKind::Program,
+        MergeKind::Manual => v1::MergeKind::Manual,
+        MergeKind::Undo => v1::MergeKind::Undo,
+        _ => return None,
+    };
+    let id = |dot: &Dot| format!("{}-{}-{}", dot.device.label(), dot.seq, dot.item);
+    let device = |log: &ShortId| history::author(*log, names).0;
+    let mut authors: Vec<v1::Device> = note.authors.iter().filter_map(device).collect();
+    authors.sort_by(|a, b| a.name.cmp(&b.name));
+    Some(v1::Merge {
+        path: note.path.as_bytes().to_vec(),
+        version: id(&record.dot),
+        kind: kind.into(),
+        authors,
+        parents: note.parents.iter().map(id).collect(),
+        device: device(&record.dot.device),
+        time: Some(convert::time(record.time_ms)),
+        undone: record.is_undone,
+    })
+}

@@ -1,0 +1,73 @@
+//! Passes merges between the engine and the tasks that carry them out.
+
+use std::sync::{Arc, Weak};
+
+use p2p_sync_core::engine::CommandId;
+
+use super::{EventLoop, LoopError, Waiting};
+use crate::clock;
+use crate::control::merges::{self, MergeBackend};
+use crate::history::{History, MergeAsk};
+
+impl EventLoop {
+    pub(crate) fn merge_backend(&self) -> Weak<dyn MergeBackend> {
+        Arc::<History>::downgrade(&self.services.history)
+    }
+
+    /// Starts the merges that the engine has planned, and logs those that were published.
+    pub(super) fn drain_merges(&mut self) {
+        while let Some(plan) = self.engine.poll_merge() {
+            self.services.history.start_merge(plan);
+        }
+        while let Some(record) = self.engine.poll_merge_notice() {
+            if let Some(merge) = merges::message(&record, &self.services.status.borrow()) {
+                tracing::info!("Conflict resolved: {}", merge.sentence());
+                tracing::debug!(path = %record.note.path, version = merge.version, "Path of the merge");
+            }
+        }
+    }
+
+    /// Updates the merges that `status` shows.
+    pub(super) fn publish_merges(&self) {
+        let recent = self
+            .engine
+            .recent_merges(clock::now().wall_ms, &self.services.view);
+        self.services.history.set_recent_merges(recent);
+    }
+
+    /// Answers a task; one that has ended needs no reply.
+    pub(super) fn answer_merge(&mut self, ask: MergeAsk) -> Result<(), LoopError> {
+        match ask {
+            MergeAsk::Begin {
+                change,
+                reply,
+                durable,
+            } => {
+                self.next_command += 1;
+                let id = CommandId(self.next_command);
+                let engine = &mut self.engine;
+                let write =
+                    (self.services.view).together(|view| engine.begin_merge(id, change, clock::now(), view));
+                if write.is_ok() {
+                    self.waiting.insert(id, Waiting::Done(durable));
+                }
+                let _ = reply.send(write);
+                self.drain()
+            }
+            MergeAsk::Cancel(path) => {
+                self.with_engine(|engine, now, view| engine.cancel_merge(&path, now, view))
+            }
+            MergeAsk::Finish(plan, result) => {
+                self.with_engine(|engine, now, view| engine.finish_merge(&plan, result, now, view))
+            }
+            MergeAsk::PathOf(version, reply) => {
+                let _ = reply.send(self.engine.path_of_merge(&version, &self.services.view));
+                Ok(())
+            }
+            MergeAsk::MayWrite(path, reply) => {
+                let _ = reply.send(self.may_not_accept(&path).map_or(Ok(()), Err));
+                Ok(())
+            }
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! Looks up merges and undoes them.
+
+use std::sync::{Arc, PoisonError};
+
+use p2p_sync_core::engine::merging::{MergeRecord, Unmerge, merges_of};
+use p2p_sync_core::rel_path::RelPath;
+
+use super::conflicts::{free_name, put};
+use super::merging::refusal;
+use super::{Ask, History, MergeAsk, lookup};
+use crate::control::ControlError;
+use crate::control::merges::{MergeBackend, NameFor, Unmerged};
+use crate::history_query::OwnFile;
+
+impl History {
+    pub(crate) fn set_recent_merges(&self, merges: Vec<MergeRecord>) {
+        *self.recent_merges.lock().unwrap_or_else(PoisonError::into_inner) = merges;
+    }
+
+    async fn find_merge(
+        self: &Arc<Self>,
+        path: Option<RelPath>,
+        version: &str,
+    ) -> Result<MergeRecord, ControlError> {
+        let path = match path {
+            Some(path) => Some(path),
+            None => {
+                self.ask_engine(|reply| MergeAsk::PathOf(version.to_owned(), reply))
+                    .await?
+            }
+        };
+        let path = path.ok_or_else(|| {
+            ControlError::NoVersion(format!("Version {version} is not a merge; see: syncctl log"))
+        })?;
+        let records = Arc::clone(self).merges_of(path.clone()).await?;
+        let mut merges = records.into_iter().filter(|record| record.note.kind.is_merge());
+        let found = merges.rfind(|record| version.is_empty() || lookup::id_of(record.dot) == version);
+        found.ok_or_else(|| {
+            ControlError::NoVersion(format!(
+                "Found no matching merge of {path}; see: syncctl history PATH"
+            ))
+        })
+    }
+
+    /// Plans an undo, and picks an unused name for each separate version.
+    fn plan_unmerge(
+        &self,
+        record: &MergeRecord,
+        name_for: &NameFor,
+    ) -> Result<(Unmerge, Vec<RelPath>), ControlError> {
+        let path = &record.note.path;
+        self.read(|view| {
+            let plan = Unmerge::new(view, record).map_err(|error| refusal(path, error))?;
+            let mut files = Vec::new();
+            for (author, _) in &plan.separate {
+                let wanted = name_for(path, *author).unwrap_or_else(|| path.clone());
+                let path = free_name(view, &self.installer, &wanted, &files)?;
+                files.push(OwnFile {
+                    version: String::new(),
+                    path,
+                });
+            }
+            Ok((plan, files.into_iter().map(|file| file.path).collect()))
+        })
+    }
+}
+
+#[tonic::async_trait]
+impl MergeBackend for History {
+    fn recent(&self) -> Vec<MergeRecord> {
+        self.recent_merges
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+    }
+
+    async fn merges_of(self: Arc<Self>, path: RelPath) -> Result<Vec<MergeRecord>, ControlError> {
+        self.blocking(move |this| this.read(|view| Ok(merges_of(view, &path))))
+            .await
+    }
+
+    async fn unmerge(
+        self: Arc<Self>,
+        path: Option<RelPath>,
+        version: String,
+        name_for: NameFor,
+    ) -> Result<Unmerged, ControlError> {
+        let _permit = self
+            .restoring
+            .try_acquire()
+            .map_err(|_| ControlError::Restoring)?;
+        let record = self.find_merge(path, &version).await?;
+        let path = record.note.path.clone();
+        let (plan, files) = self
+            .blocking(move |this| this.plan_unmerge(&record, &name_for))
+            .await?;
+        for file in std::iter::once(&path).chain(&files) {
+            self.ask_engine(|reply| MergeAsk::MayWrite(file.clone(), reply))
+                .await??;
+        }
+        // Nothing is written unless every version is available.
+        let restored = plan.restore.as_ref().map(|change| change.node().clone());
+        let mut nodes: Vec<_> = plan
+            .separate
+            .iter()
+            .map(|(_, entry)| entry.node.clone())
+            .collect();
+        nodes.extend(restored.clone());
+        let mut held = Vec::new();
+        for node in nodes {
+            if let Some(content) = node.content().filter(|_| node.size() > 0) {
+                held.push(self.get(content, node.size()).await?);
+            }
+        }
+        let jobs = files
+            .iter()
+            .zip(plan.separate)
+            .filter_map(|(file, (_, entry))| put(file.clone(), Some(entry)))
+            .collect();
+        match plan.restore {
+            Some(change) => self.write_merge(change, None, jobs).await?,
+            None => self.put_files(None, jobs).await?,
+        }
+        self.ask(Ask::Rescan(files.clone()))?;
+        let is_restored = restored.is_some();
+        self.recorded(&path, &[], restored).await?;
+        Ok(Unmerged {
+            path,
+            is_restored,
+            files,
+        })
+    }
+}

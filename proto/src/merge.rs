@@ -1,0 +1,61 @@
+//! The wording of merges, shared by `syncctl`, the web UI and the daemon's log.
+
+use crate::v1::{Merge, MergeKind, UndoMergeResponse};
+use crate::words::{device_text, escape};
+
+impl Merge {
+    /// Returns what happened and whose changes were involved, such as `auto-merged anna + ben`.
+    #[must_use]
+    pub fn summary(&self) -> String {
+        let authors = self
+            .authors
+            .iter()
+            .map(device_text)
+            .collect::<Vec<_>>()
+            .join(" + ");
+        let text = match self.kind() {
+            MergeKind::Lines => format!("auto-merged {authors}"),
+            MergeKind::Program => format!("auto-merged {authors} by program"),
+            MergeKind::Undo => format!("undid the merge of {authors}"),
+            MergeKind::Manual | MergeKind::Unspecified => format!("merged {authors}"),
+        };
+        if self.undone { text + " (undone)" } else { text }
+    }
+
+    /// Returns the command that undoes the merge from any directory; `None` if there is nothing to undo.
+    #[must_use]
+    pub fn undo_command(&self) -> Option<String> {
+        let can_undo = !self.undone && self.kind() != MergeKind::Undo;
+        can_undo.then(|| format!("syncctl conflict unmerge --version {}", self.version))
+    }
+
+    /// Returns the summary and the undo command on one line.
+    #[must_use]
+    pub fn sentence(&self) -> String {
+        match self.undo_command() {
+            Some(command) => format!("{}; to undo: {command}", self.summary()),
+            None => self.summary(),
+        }
+    }
+}
+
+impl UndoMergeResponse {
+    /// Returns what the undo did to the folder.
+    #[must_use]
+    pub fn summary(&self) -> String {
+        let path = escape(&self.path);
+        let files = self
+            .files
+            .iter()
+            .map(|file| escape(file))
+            .collect::<Vec<_>>()
+            .join(", ");
+        if self.restored {
+            format!("{path} is as it was before the merge; the other changes are in {files}")
+        } else {
+            format!(
+                "{path} has changed since the merge and was left as it is; the merged versions are in {files}"
+            )
+        }
+    }
+}
