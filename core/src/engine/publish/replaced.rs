@@ -29,11 +29,6 @@ impl Replica {
         state: &PathState,
         store: Store<'_>,
     ) -> Vec<Dot> {
-        // A database or a ref is changed from its state on disk, so a later save does not contain the one that lost.
-        if is_database_size(after.node.size()) || GitDir::member(path, |entry| store.is_live(entry)).is_some()
-        {
-            return Vec::new();
-        }
         let is_it = |write: &&Version| {
             // Neither time suffices alone: a file saved long ago may have been found only now, and a program can set any file
             // time. A link or a directory is no save of a file.
@@ -73,6 +68,11 @@ impl Merge {
         state: &PathState,
         store: Store<'_>,
     ) -> Vec<Dot> {
+        // A database or a ref is changed from its state on disk, so a later save does not contain the one that lost.
+        if is_database_size(after.node.size()) || GitDir::member(path, |entry| store.is_live(entry)).is_some()
+        {
+            return Vec::new();
+        }
         let mut saves = self.replica.saved_just_now(path, after, wall_ms, state, store);
         if matches!(after.node, Node::File { .. }) {
             saves.extend(self.own_fenced_writes(path, state, store).map(|write| write.dot));
