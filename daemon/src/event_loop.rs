@@ -173,6 +173,8 @@ pub(crate) struct EventLoop {
     /// The choice for differing files once a join has found them.
     join_choice: Option<JoinChoice>,
     scan_problems: Vec<(RelPath, String)>,
+    /// The newest files that a program went on writing to after they were replaced.
+    displaced: Vec<RelPath>,
     /// New files that a program was still writing when they were looked at last.
     unfinished: BTreeSet<RelPath>,
     /// Ignore patterns that were left out, with the reason.
@@ -218,6 +220,7 @@ impl EventLoop {
             ticket: None,
             join_choice: None,
             scan_problems: Vec::new(),
+            displaced: Vec::new(),
             unfinished: BTreeSet::new(),
             rule_problems: Vec::new(),
             rules_failed: None,
@@ -457,6 +460,7 @@ impl EventLoop {
                 Ok(())
             }
             DiskEvent::Displaced(paths) => {
+                self.note_displaced(&paths);
                 self.rescan(paths);
                 Ok(())
             }

@@ -467,7 +467,18 @@ impl ScanWorker {
         let result = scanner.scan_paths(paths, below, &self.stop, &mut |changes| {
             outlet.send(witnessed(changes, hints));
         });
-        let report = self.report(result.map(|report| outlet.finish(report)))?;
+        let result = result.map(|report| outlet.finish(report));
+        if let Ok(report) = &result {
+            // A retry that has backed off would delay `syncctl wait` long after the writer has stopped.
+            for path in paths.iter().filter(|path| hints.contains(*path)) {
+                if let Some((_, due)) = self.again.waits.get(path)
+                    && !report.retry.contains(path)
+                {
+                    self.again.due.remove(&(*due, path.clone()));
+                }
+            }
+        }
+        let report = self.report(result)?;
         (!report.stopped).then_some(report.problems)
     }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use p2p_sync_core::engine::{FolderState, Input, StateView as _};
+use p2p_sync_core::rel_path::RelPath;
 use tracing::info;
 
 use super::{EventLoop, LoopError};
@@ -17,6 +18,8 @@ use crate::progress::{DeviceSample, FileSample, Progress, Sample, Tracker};
 pub(super) const MEASURE_INTERVAL: Duration = Duration::from_secs(1);
 /// Paths that could not be looked at which a snapshot names.
 const MAX_UNREADABLE: usize = 100;
+/// Displaced files that the status names.
+const MAX_DISPLACED: usize = 10;
 
 /// The warning about file systems that other machines change, too.
 fn shared() -> Warning {
@@ -82,6 +85,7 @@ impl EventLoop {
             .chain(self.rule_feed.warnings())
             .chain(self.local_only_warning())
             .chain(self.repositories.warnings())
+            .chain(self.displaced_warnings())
             .chain(self.services.is_shared.then(shared))
             .chain(upgrades::warnings(&releases, &engine))
             .collect();
@@ -122,6 +126,26 @@ impl EventLoop {
             }
             changed
         });
+    }
+
+    pub(super) fn note_displaced(&mut self, paths: &[RelPath]) {
+        self.displaced = paths
+            .iter()
+            .chain(&self.displaced)
+            .take(MAX_DISPLACED)
+            .cloned()
+            .collect();
+    }
+
+    fn displaced_warnings(&self) -> impl Iterator<Item = Warning> {
+        let exists =
+            move |path: &&RelPath| self.fatal.is_none() && self.services.view.installed(path).is_some();
+        self.displaced.iter().filter(exists).map(|path| Warning {
+            code: "FILE_DISPLACED",
+            message: format!(
+                "A program kept writing to a replaced file; its data is in {path}. Rename or delete that file"
+            ),
+        })
     }
 
     fn rule_warnings(&self) -> impl Iterator<Item = Warning> {
