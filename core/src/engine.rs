@@ -8,7 +8,7 @@
 //! |---|---|---|
 //! | `Replica` | the local ledger: logs, forks, members, roles | `forks`, `group`, `replica`, `rollback`, `upgrade`, `verdict` |
 //! | `Merge` | the wanted tree, and the locks that affect it | `merge`, `locks` |
-//! | `Folder` | changes to publish; contents to fetch, versions to install | `publish`, `reconcile`, `ignoring`, `selection`, `leasing` |
+//! | `Folder` | changes to publish; contents to fetch, versions to install | `publish`, `reconcile`, `ignoring`, `selection`, `leasing`, `merging` |
 //! | `Peers` | connected devices, and the exchanges in progress with them | `replication` |
 //! | `Joining` | admission of devices | `joining`, `membership` |
 //! | `Holding`, `Choosing`, `Voting` | locks as holder, as choosing owner, as voter | `holding`, `choosing`, `voting` |
