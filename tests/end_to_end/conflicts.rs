@@ -44,7 +44,7 @@ fn changes_of_different_lines_are_put_together_by_themselves() -> Result<()> {
 }
 
 /// Writes a file twice, which means that somebody works on it, and waits until these devices keep what is in it.
-fn work_on(group: &Group, path: &str, text: &str, keepers: &[Device]) -> Result<()> {
+pub(crate) fn work_on(group: &Group, path: &str, text: &str, keepers: &[Device]) -> Result<()> {
     for text in ["one\n", text] {
         group[0].write(path, text)?;
         settle_as_left(group, 0)?;

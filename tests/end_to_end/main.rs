@@ -22,6 +22,7 @@ mod ledger;
 mod limits;
 mod locks;
 mod malicious;
+mod merges;
 mod moving;
 mod new_key;
 mod offline;

@@ -121,3 +121,19 @@ fn a_conflict_and_an_old_version_show_their_lines_and_all_of_it_is_text() -> Res
     }
     Ok(())
 }
+
+#[test]
+fn a_merge_is_shown_with_its_authors_and_a_way_to_undo_it() -> Result<()> {
+    let group = crate::merges::merged()?;
+    let browser = Browser::open(&group[0])?;
+    for path in ["/", "/file?path=plan.txt", "/log"] {
+        let page = browser.get(path)?;
+        ensure!(
+            page.contains("auto-merged anna + ben")
+                && page.contains("unmerge")
+                && !page.contains("does not know"),
+            "{page}"
+        );
+    }
+    Ok(())
+}

@@ -72,7 +72,7 @@ const BY_RULES: [(&str, CheckByRules); 7] = [
     ("locks", locks::check),
 ];
 
-fn observers() -> Vec<Box<dyn Observer>> {
+pub(crate) fn observers() -> Vec<Box<dyn Observer>> {
     vec![
         Box::new(durable_first::DurableFirst),
         Box::new(guarded::Guarded),

@@ -25,6 +25,7 @@ mod lacking;
 mod leaving;
 mod locking;
 mod mass_changing;
+mod merging;
 mod moving;
 mod pairing_by_name;
 mod pausing;

@@ -47,6 +47,7 @@ pub(crate) fn sample_status() -> v1::Status {
         bytes_in: 5,
         bytes_out: 6,
         limits: None,
+        merges: Vec::new(),
     }
 }
 

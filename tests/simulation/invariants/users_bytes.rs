@@ -26,6 +26,7 @@ pub(super) fn check(world: &World) -> Result<(), String> {
             let may_be_aside = world.plan.restores()
                 || world.plan.changes_roles()
                 || world.plan.locks()
+                || world.users.merged.contains(content)
                 || world.users.unsynced.contains(content)
                 || world.users.saved_again.contains(content)
                 || world.users.undone.contains(content)

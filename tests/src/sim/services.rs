@@ -15,7 +15,7 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Fingerprint, Installed};
 use p2p_sync_folder::error_chain;
 use p2p_sync_folder::ignore_rules::Rules;
-use p2p_sync_folder::installer::{Believed, InstallToken, Installer, Recovery};
+use p2p_sync_folder::installer::{Believed, InstallToken, Installer, Recovery, RestoreOutcome};
 use p2p_sync_folder::journal::{JournalService, OwnLog};
 use p2p_sync_folder::scanner::{Below, DirWatch, InstalledIndex, ScanError, ScanReport, Scanner};
 use p2p_sync_folder::vfs::{Modes, Root};
@@ -29,6 +29,8 @@ use super::thread::Thread;
 pub enum InstallTask {
     /// Install.
     Install(Vec<InstallJob>),
+    /// Write the result of a merge.
+    Merge(InstallJob),
     /// The store has recorded installs.
     Finish(InstallToken),
     /// Nobody needs these temporary files.
@@ -53,6 +55,8 @@ pub enum InstallDone {
     },
     /// Old versions may be looked after.
     Finished,
+    /// Whether the result of a merge was written to this path.
+    Merged(RelPath, bool),
     /// These were put beside their paths.
     Displaced(Vec<RelPath>),
     /// Nothing that anybody needs to know.
@@ -261,6 +265,13 @@ fn install(installer: &Installer, clock: &Root, task: InstallTask) -> InstallDon
             // What failed is tried again.
             let _ = installer.finish(token);
             InstallDone::Finished
+        }
+        InstallTask::Merge(job) => {
+            let outcomes = installer.change_for_user(std::slice::from_ref(&job));
+            InstallDone::Merged(
+                job.path,
+                outcomes.is_ok_and(|outcomes| outcomes == [RestoreOutcome::Done]),
+            )
         }
         InstallTask::Drop(contents) => {
             for content in contents {

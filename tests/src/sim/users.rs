@@ -17,6 +17,8 @@ pub struct Users {
     pub authors: BTreeMap<ContentHash, usize>,
     /// Contents that some user replaced or deleted; they may be gone.
     pub given_up: BTreeSet<ContentHash>,
+    /// Contents that went into a merge; the intent check looks for their lines.
+    pub merged: BTreeSet<ContentHash>,
     /// What was written into the daemon's own directory, where nothing is synced and copies come and go.
     pub unsynced: BTreeSet<ContentHash>,
     /// What was saved and, a moment later on the same device, saved again: of the two, the second is in a folder.

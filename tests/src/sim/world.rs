@@ -7,6 +7,7 @@ mod guarding;
 pub(super) mod intent;
 mod links;
 mod locks;
+pub(super) mod merging;
 mod moves;
 mod pairing;
 mod roles;
@@ -17,6 +18,7 @@ mod spelling;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use p2p_sync_core::engine::merging::MergePlan;
 use p2p_sync_core::engine::{Command, CommandId, FetchJob, FoundBy, Input, LookNo, Output, RequestId};
 use p2p_sync_core::ids::{ContentHash, DeviceId};
 use p2p_sync_core::rel_path::RelPath;
@@ -126,6 +128,8 @@ enum Work {
     InstallStep,
     LookAfter,
     LanPeer(usize),
+    Merge(Box<MergePlan>),
+    Merged(RelPath, bool),
 }
 
 /// What an observer is shown: an output, before it takes effect.
@@ -168,6 +172,7 @@ pub struct World {
     next_event: u64,
     wakes: BTreeMap<usize, u64>,
     links: Links,
+    merges: merging::Merges,
     next_command: u64,
     tickets: BTreeMap<usize, String>,
     invite_asked: BTreeMap<CommandId, usize>,
@@ -209,6 +214,7 @@ impl World {
             next_event: 0,
             wakes: BTreeMap::new(),
             links: Links::new(&mut rng),
+            merges: merging::Merges::default(),
             next_command: 0,
             tickets: BTreeMap::new(),
             invite_asked: BTreeMap::new(),

@@ -5,6 +5,7 @@ use p2p_sync_core::access::Role;
 use super::{Happening, MINUTE_MS, Plan};
 use crate::sim::rng::Rng;
 use crate::sim::world::intent::{ACTIONS, POPULATE};
+use crate::sim::world::merging::POPULATE_TEXTS;
 
 /// The time that devices get to join and fetch the initial tree.
 const SETUP_MS: u64 = 30_000;
@@ -38,6 +39,14 @@ impl Plan {
             draw_roles(&mut plan, rng);
         }
         draw_actions(&mut plan, rng);
+        if plan.has_action("edit-text") {
+            plan.happenings.push(Happening::Do {
+                at: 0,
+                device: 0,
+                action: POPULATE_TEXTS,
+                seed: 0,
+            });
+        }
         draw_outages(&mut plan, rng);
         if !plan.changes_roles() && rng.percent(30) {
             let mover = rng.index(plan.devices.len());

@@ -33,6 +33,7 @@ impl World {
             }
         };
         self.wakes.remove(&device);
+        self.enable_merges(device);
         self.trace
             .line(format_args!("{:>8} {device} starts: {recovery:?}", self.time_ms));
         self.last_activity_ms = self.time_ms;
@@ -74,6 +75,7 @@ impl World {
         for _ in 0..OUTPUTS_MAX {
             let engine = self.devices[device].engine.as_mut();
             let Some(output) = engine.and_then(|engine| engine.poll_output()) else {
+                self.poll_merges(device);
                 self.set_alarm(device);
                 return Ok(());
             };
@@ -154,7 +156,10 @@ impl World {
                 let delay = self.devices[device].dice.between(1, 500);
                 self.later(device, delay, Work::LookFor(no, paths));
             }
-            Output::Reply { id, reply } => self.replied(device, id, reply),
+            Output::Reply { id, reply } => {
+                self.write_merge(device, id);
+                self.replied(device, id, reply);
+            }
             Output::Notify(_) => {}
         }
         Ok(())
@@ -186,6 +191,8 @@ impl World {
                 self.queue_install(device, InstallTask::LookAfter);
                 Ok(())
             }
+            Work::Merge(plan) => self.run_merge(device, &plan),
+            Work::Merged(path, is_written) => self.merge_written(device, path, is_written),
             Work::LanPeer(other) => self.lan_peer(device, other),
         }
     }

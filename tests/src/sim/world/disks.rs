@@ -72,6 +72,7 @@ impl World {
                     token,
                     touched,
                 } => self.installed(device, results, token, touched)?,
+                InstallDone::Merged(path, is_written) => self.merge_written(device, path, is_written)?,
                 InstallDone::Finished => self.look_after(device),
                 InstallDone::Displaced(paths) if !paths.is_empty() => {
                     self.trace

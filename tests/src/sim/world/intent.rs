@@ -33,6 +33,9 @@ pub(in crate::sim) const ACTIONS: &[(&str, u64, Perform)] = &[
         world.by_hand(device, rng, rename_dir)
     }),
     ("mass-change", 5, World::mass_change),
+    (super::merging::POPULATE_TEXTS, 0, World::populate_texts),
+    ("edit-text", 20, World::edit_text),
+    ("unmerge", 4, World::unmerge_some),
     ("lock", 8, World::lock_existing),
     ("unlock", 6, World::unlock_own),
     ("exclude", 6, World::exclude_some),
