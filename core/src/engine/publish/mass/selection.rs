@@ -32,19 +32,21 @@ pub(super) fn select(
     store: Store<'_>,
 ) -> BTreeSet<RelPath> {
     let mut generated = Generated::new(changes, store);
-    let (counted, uncounted): (Vec<Changed<'_>>, Vec<Changed<'_>>) = changes
+    let (counted, mut incidental): (Vec<Changed<'_>>, Vec<Changed<'_>>) = changes
         .iter()
         .filter(|(path, _)| !generated.covers(path))
         .partition(|(path, change)| {
             !change.is_routine && !change.before.node.is_dir() && !copied.contains(*path)
         });
     let swept = swept_directories(&counted, limit, store);
+    // Moving a file over another deletes that one, and restoring it takes nothing away.
+    incidental.extend(counted.iter().copied().filter(|(_, change)| change.keep_both));
     let mut selected = BTreeSet::new();
     for kind in [Kind::Deletion, Kind::Rewrite] {
         // A few edits beside a mass deletion are unrelated, and so are a few deletions beside a mass rewrite.
         let count = counted.iter().filter(|(_, change)| change.kind == kind).count();
         if count > limit || count * 4 >= counted.len() {
-            selected.extend(select_kind(kind, &swept, &uncounted, limit).into_keys().cloned());
+            selected.extend(select_kind(kind, &swept, &incidental, limit).into_keys().cloned());
         }
     }
     // A deleted directory comes back whole, with its generated files and empty subdirectories.
@@ -137,7 +139,7 @@ fn count_untouched(
 fn select_kind<'c>(
     kind: Kind,
     swept: &[Swept<'c>],
-    uncounted: &[Changed<'c>],
+    incidental: &[Changed<'c>],
     limit: usize,
 ) -> BTreeMap<&'c RelPath, &'c Change> {
     let remaining = |swept: &Swept<'c>, selected: &BTreeMap<&RelPath, &Change>| -> Vec<Changed<'c>> {
@@ -176,9 +178,9 @@ fn select_kind<'c>(
         }
     }
     let is_in_scope = |(path, change): &Changed<'_>| {
-        change.kind == kind && directories_of(path).any(|dir| scopes.contains(&dir))
+        (change.kind == kind || change.keep_both) && directories_of(path).any(|dir| scopes.contains(&dir))
     };
-    selected.extend(uncounted.iter().copied().filter(is_adjacent).filter(is_in_scope));
+    selected.extend(incidental.iter().copied().filter(is_adjacent).filter(is_in_scope));
     selected
 }
 
