@@ -98,6 +98,7 @@ impl Burst {
     pub(super) fn add(&mut self, event: &VerifiedEvent, log: ShortId, store: Store<'_>) {
         let discards = items(event, log).filter(|(.., item)| matches!(item, Item::Discard { .. }));
         let discarded: BTreeSet<&RelPath> = discards.map(|(_, path, _)| path).collect();
+        let merges: BTreeSet<u32> = event.merge_notes().into_iter().map(|(put, _)| put).collect();
         let dir_moves = event.dir_moves();
         let mut moves = Vec::new();
         // Puts come first: they look up the files that they were moved from.
@@ -107,7 +108,8 @@ impl Burst {
             moves.extend(put.moved_from.as_ref().map(|from| (from, &put.entry.node)));
             if !put.base.is_empty() {
                 // Together with a Discard, a Put resolves a conflict.
-                self.add_change(path, dot, discarded.contains(path), !is_new, store);
+                let is_lossless = discarded.contains(path) || merges.contains(&dot.item);
+                self.add_change(path, dot, is_lossless, !is_new, store);
             }
         }
         for (dot, path, item) in items(event, log) {
