@@ -37,15 +37,6 @@ pub(super) struct Upgrades {
     has_advertised: bool,
 }
 
-/// When an annotation is applied.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Delivery {
-    /// Its event has just arrived, or was just published.
-    Live,
-    /// An earlier release stored its event. Later events are already applied, and the folder has not been scanned yet.
-    Replay,
-}
-
 impl Default for Upgrades {
     fn default() -> Self {
         Self {
@@ -130,14 +121,8 @@ impl Replica {
 impl Parts {
     /// Applies an event's annotations of one tag, after its ordinary items. All state that is derived from annotations is
     /// updated here. `log` is the author's log with this event as its last; the handler checks the author's rights.
-    fn apply_annotations(
-        &mut self,
-        tag: u64,
-        event: &VerifiedEvent,
-        log: &LogState,
-        _delivery: Delivery,
-        cx: &mut Context<'_>,
-    ) {
+    /// During a replay, later events are already applied and the folder has not been scanned yet.
+    fn apply_annotations(&mut self, tag: u64, event: &VerifiedEvent, log: &LogState, cx: &mut Context<'_>) {
         if tag == MergeNote::TAG {
             self.folder.merging.note_event(event, log.name, cx);
         }
@@ -155,7 +140,7 @@ impl Parts {
         if !is_critical || self.admit_critical(event, log, cx) {
             self.apply_items(event, log, cx);
             for tag in &tags & &self.merge.replica.upgrades.supported.0 {
-                self.apply_annotations(tag, event, log, Delivery::Live, cx);
+                self.apply_annotations(tag, event, log, cx);
             }
         }
         let replica = &mut self.merge.replica;

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Delivery, extension_tags, is_critical, understands};
+use super::{extension_tags, is_critical, understands};
 use crate::engine::{Context, MAX_PAGE_BYTES, Parts, Replica, StateView, Store};
 use crate::ids::ShortId;
 use crate::ledger::annotation::Capabilities;
@@ -126,7 +126,7 @@ impl Parts {
         }
         for tag in &extension_tags(event) & &self.merge.replica.upgrades.supported.0 {
             if was_skipped || !reader.contains(tag) {
-                self.apply_annotations(tag, event, log, Delivery::Replay, cx);
+                self.apply_annotations(tag, event, log, cx);
             }
         }
     }
