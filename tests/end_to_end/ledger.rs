@@ -69,7 +69,8 @@ fn the_log_shows_what_both_devices_did_and_is_the_same_on_both() -> Result<()> {
     ] {
         ensure!(all.contains(&expected), "{expected:?} is not in {all:?}");
     }
-    ensure!(all.last() == Some(&format!("{anna} grant ")), "{all:?}");
+    let founding = ["genesis", "grant", "other"].map(|item| format!("{anna} {item} "));
+    ensure!(all.ends_with(&founding), "{all:?}");
     ensure!(
         said(&events(&group[1], &[])?) == all,
         "Both devices have one history"

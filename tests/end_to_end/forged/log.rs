@@ -129,7 +129,7 @@ fn the_log_says_in_which_role_an_event_was_made_and_what_of_it_counts_nowhere() 
         let followed = judged(&follow.event(&event.id().to_hex())?);
         ensure!(followed == *expected, "{followed}");
     }
-    let text = anna.ctl_ok(["log", "-n", "3"])?;
+    let text = anna.ctl_ok(["log"])?;
     let void = |line: &&str| line.contains("counts nowhere");
     ensure!(text.lines().filter(void).count() == 2, "{text}");
 
