@@ -242,9 +242,13 @@ fn an_exclusion_follows_a_chain_of_renames() {
 fn an_exclusion_follows_a_rename_recorded_file_by_file() {
     each_timing(|rig| {
         rig.exclude_archive();
+        // The deletion is in a later event than the moves.
+        rig.command(LAPTOP, Command::SetPaused { paused: true });
         rig.rename(NAS, "data/archive/a", "old/a");
         rig.rename(NAS, "data/archive/deep/b", "old/deep/b");
         rig.0.devices[NAS].disk.remove_all(&path("data/archive"));
+        rig.rest();
+        rig.command(LAPTOP, Command::SetPaused { paused: false });
         rig.expect(&[ALL[2], "old/a=a", "old/deep/b=b"], &[ALL[2]]);
     });
 }
@@ -253,6 +257,11 @@ fn an_exclusion_follows_a_rename_recorded_file_by_file() {
 fn entries_moved_out_of_an_excluded_directory_arrive() {
     each_timing(|rig| {
         rig.exclude_archive();
+        // Removing the empty directory here is not part of a rename, and deletes no file.
+        rig.make_parents(LAPTOP, "data/archive/a");
+        rig.rest();
+        rig.0.devices[LAPTOP].disk.remove_all(&path("data/archive"));
+        rig.expect(&ALL, &[ALL[2]]);
         rig.rename(NAS, "data/archive/a", "out/a");
         rig.rename(NAS, "data/archive/deep", "out/deep");
         let files = [ALL[2], "out/a=a", "out/deep/b=b"];

@@ -62,6 +62,8 @@ pub(super) struct Selection {
     excluded: BTreeSet<RelPath>,
     /// Old names of excluded directories, each with the log and number of the event that renamed it.
     renamed: BTreeMap<RelPath, (ShortId, u64)>,
+    /// Excluded directories from which files were just moved, each with their new directory and the log and number of the event.
+    suspected: BTreeMap<RelPath, (RelPath, (ShortId, u64))>,
     /// Excluded paths that are installed nevertheless, because a file that is present here moves to them.
     admitted: BTreeSet<RelPath>,
     /// Excluded paths with a stored need, which may have been admitted before a restart.

@@ -36,8 +36,8 @@ impl RuleFeed {
         missing.chain(moved.map(|MovedPattern { origin, text, .. }| Warning {
             code: "PATTERN_MOVED",
             message: format!(
-                "The ignore pattern {origin} also applies as {text} because a directory was renamed; add the new pattern, \
-                 then remove the old one: syncctl ignore --help"
+                "The ignore pattern {origin} also applies as {text} because a directory was renamed; to make that \
+                 permanent, add the new pattern: syncctl ignore add [--group] PATTERN"
             ),
         }))
     }

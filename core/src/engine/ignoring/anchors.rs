@@ -32,7 +32,7 @@ pub(super) struct Anchors {
     /// The last reported inode of each directory that a pattern names, and when the directory was reported gone.
     reported: BTreeMap<RelPath, (u64, Option<BootInstant>)>,
     /// Renames that arrived before the content of the group's rules.
-    early: VecDeque<(RelPath, RelPath)>,
+    pub(super) early: VecDeque<(RelPath, RelPath)>,
 }
 
 impl Anchors {

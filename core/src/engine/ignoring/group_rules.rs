@@ -49,6 +49,13 @@ impl Ignoring {
                 _ => None,
             });
         let files: Vec<_> = files.take(MAX_VERSIONS).collect();
+        if files
+            .iter()
+            .all(|(content, size, _)| !self.group.versions.contains(&(*content, *size)))
+        {
+            // These rules were written after the renames that arrived so far.
+            self.anchors.early.clear();
+        }
         let foreign = files.iter().filter(|(.., log)| !merge.replica.is_own(*log));
         self.group.foreign = foreign.map(|(content, ..)| *content).collect();
         self.group.versions = files.iter().map(|(content, size, _)| (*content, *size)).collect();

@@ -8,11 +8,14 @@ use std::collections::BTreeSet;
 
 use super::{MAX_EXCLUDED, Selection};
 use crate::engine::{Context, Folder, Merge, Store};
+use crate::ids::ShortId;
 use crate::ledger::{DirMove, Item, LogState, VerifiedEvent};
 use crate::rel_path::RelPath;
 
 /// The number of old names that are remembered after their exclusion has ended.
 const MAX_RENAMED: usize = 256;
+/// How many events after the moves of its files the deletion of a directory still counts as part of one rename.
+const DELETED_WITHIN: u64 = 4;
 
 impl Folder {
     /// Makes exclusions and anchored ignore patterns follow the renames of an event whose items have just been applied.
@@ -40,12 +43,13 @@ impl Folder {
         let files: Vec<_> = files.filter(|(from, _)| self.selection.excludes(from)).collect();
         self.selection.admit_present(&files, cx.store());
         let mut renames = self.selection.recorded_renames(&moves, log);
-        renames.extend(self.selection.inferred_renames(&files, cx.store()));
+        let at = (log.name, event.header.seq);
+        self.selection.suspect_renames(&files, at, cx.store());
+        renames.extend(self.selection.confirmed_renames(event, at, cx.store()));
         if !renames.is_empty() {
             let (old, mut new): (Vec<_>, Vec<_>) = renames.into_iter().unzip();
             // Old and new names coexist for a while.
             new.truncate((2 * MAX_EXCLUDED).saturating_sub(self.selection.excluded.len()));
-            let at = (log.name, event.header.seq);
             self.selection
                 .renamed
                 .extend(old.into_iter().map(|dir| (dir, at)));
@@ -82,13 +86,9 @@ impl Selection {
         renames
     }
 
-    /// Infers renames that earlier releases record only file by file: the excluded directory was deleted, and its files moved,
-    /// with their relative paths, into a directory of which this device has no content.
-    fn inferred_renames(
-        &self,
-        files: &[(&RelPath, &RelPath)],
-        store: Store<'_>,
-    ) -> BTreeSet<(RelPath, RelPath)> {
+    /// Notes possible renames, which earlier releases record only file by file: files of an excluded directory moved, with their
+    /// relative paths, into a directory of which this device has no content.
+    fn suspect_renames(&mut self, files: &[(&RelPath, &RelPath)], at: (ShortId, u64), store: Store<'_>) {
         let mut renames = BTreeSet::new();
         for (from, to) in files {
             for dir in from.ancestors().filter(|dir| self.excluded.contains(dir)) {
@@ -98,10 +98,35 @@ impl Selection {
                 renames.extend(target.and_then(|target| Some((dir, RelPath::parse(target).ok()?))));
             }
         }
-        renames.retain(|(dir, to)| {
-            !self.excluded.contains(to) && !store.is_live(dir) && !store.has_content_below(to)
+        for (dir, to) in renames {
+            let continues = self.suspected.get(&dir).is_some_and(|(known, _)| *known == to);
+            if !self.excluded.contains(&to) && (continues || !store.has_content_below(&to)) {
+                self.suspected.insert(dir, (to, at));
+            }
+        }
+    }
+
+    /// Returns the suspected renames whose directory this event deletes, or was renamed before.
+    fn confirmed_renames(
+        &mut self,
+        event: &VerifiedEvent,
+        (log, seq): (ShortId, u64),
+        store: Store<'_>,
+    ) -> Vec<(RelPath, RelPath)> {
+        self.suspected.retain(|dir, (_, at)| {
+            self.excluded.contains(dir) && (at.0 != log || seq <= at.1 + DELETED_WITHIN)
         });
-        renames
+        let deletes = |dir: &RelPath| {
+            event
+                .body
+                .items
+                .iter()
+                .any(|item| matches!(item, Item::Del { path, .. } if path == dir))
+        };
+        let confirmed = self.suspected.extract_if(.., |dir, (_, at)| {
+            at.0 == log && !store.is_live(dir) && (self.renamed.contains_key(dir) || deletes(dir))
+        });
+        confirmed.map(|(dir, (to, _))| (dir, to)).collect()
     }
 
     /// Ends the exclusion of old names under which the ledger has nothing left.
