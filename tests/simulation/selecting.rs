@@ -198,6 +198,28 @@ fn a_file_moved_into_an_excluded_directory_stays_synced() {
 }
 
 #[test]
+fn a_repository_in_an_excluded_directory_stays_complete_until_it_is_evicted() {
+    each_timing(|rig| {
+        rig.exclude_archive();
+        let [head, old, new, file] = [
+            "data/archive/r/.git/HEAD=h",
+            "data/archive/r/.git/objects/1=1",
+            "data/archive/r/.git/objects/2=2",
+            "data/archive/r/new=n",
+        ];
+        rig.write(LAPTOP, head);
+        rig.write(LAPTOP, old);
+        rig.rest();
+        rig.write(NAS, new);
+        rig.write(NAS, file);
+        let all = [ALL[0], ALL[1], head, old, new, file, ALL[2]];
+        rig.expect(&all, &all[2..]);
+        rig.start_excluding(LAPTOP);
+        rig.expect(&all, &[ALL[2]]);
+    });
+}
+
+#[test]
 fn a_new_file_does_not_replace_one_that_was_excluded() {
     for scans_first in [false, true] {
         each_timing(|rig| {

@@ -155,6 +155,9 @@ impl Selection {
         if is_present || !self.excludes(origin.unwrap_or(path)) || self.admitted.contains(path) {
             return false;
         }
+        if self.is_in_present_repository(origin.unwrap_or(path), store) {
+            return false;
+        }
         // A local file that loses a conflict stays as the copy: no other device may have its bytes yet.
         let is_displaced = |at: &RelPath| {
             let node = &want.entry.node;
@@ -170,6 +173,19 @@ impl Selection {
             return false;
         }
         true
+    }
+
+    /// Returns whether a path belongs to a git repository that the user put into an excluded directory. It must stay complete:
+    /// its refs and index are present, and so are updated to name new objects and files.
+    fn is_in_present_repository(&self, path: &RelPath, store: Store<'_>) -> bool {
+        let has = |dir: &RelPath, name: &[u8]| {
+            let row = dir.join(name).ok().and_then(|path| store.installed(&path));
+            row.is_some_and(|row| !row.is_set_aside())
+        };
+        let is_git_dir = |dir: &RelPath| has(dir, b"HEAD") && has(dir, b"objects");
+        let mut dirs = path.ancestors().take_while(|dir| self.excludes(dir));
+        !self.is_evicting(path)
+            && dirs.any(|dir| is_git_dir(&dir) || dir.join(b".git").is_ok_and(|git| is_git_dir(&git)))
     }
 
     /// Notes that a path has no need.

@@ -53,6 +53,7 @@ pub struct EvictionReport {
 #[derive(Debug)]
 pub(super) struct Eviction {
     id: CommandId,
+    dirs: Vec<RelPath>,
     /// The directories that were not excluded before.
     added: Vec<RelPath>,
     verified: BTreeMap<RelPath, Fingerprint>,
@@ -106,6 +107,13 @@ impl Selection {
             .is_some_and(|eviction| !eviction.removing.is_empty())
     }
 
+    pub(super) fn is_evicting(&self, path: &RelPath) -> bool {
+        self.eviction
+            .iter()
+            .flat_map(|eviction| &eviction.dirs)
+            .any(|dir| path.is_within(dir))
+    }
+
     pub(super) fn abort_eviction(&mut self, cx: &mut Context<'_>) {
         if let Some(Eviction { id, .. }) = self.eviction.take() {
             cx.emit(Output::Reply {
@@ -155,18 +163,19 @@ impl Folder {
                 .map(|path| (path, CHANGED))
                 .collect(),
         };
-        self.add_exclusions(&dirs, merge, cx);
         self.selection.eviction = Some(Eviction {
             id,
             added,
             verified,
-            unlisted: dirs,
+            dirs: dirs.clone(),
+            unlisted: dirs.clone(),
             cursor: None,
             unchecked: BTreeSet::new(),
             asking: Vec::new(),
             removable: BTreeMap::new(),
             removing: Vec::new(),
         });
+        self.add_exclusions(&dirs, merge, cx);
         Ok(())
     }
 
