@@ -45,6 +45,7 @@ fn refs_and_removals_wait_for_a_pack_that_is_still_being_fetched() {
         ".git/packed-refs",
     );
     let mut peers = TestGroup::pair();
+    peers.report_dirs(0, &[".git", ".git/objects", ".git/refs"].map(path));
     publish(&mut peers, &[(loose, Some(1)), (branch, Some(2))]);
     peers.devices[1].installs.clear();
     peers.holds_fetches = true;

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
-from programs_group import Group, expect
+from programs_group import Group, expect, wait_until_published
 from twohosts import Failed, eventually, run
 
 IN_USE = "has it open or locked"
@@ -169,6 +169,7 @@ def an_open_database_follows_a_rename_when_it_is_closed(group: Group) -> None:
     desk.parent.mkdir()
     writer = Session(desk, f"PRAGMA journal_mode=wal; {CREATE} {insert('base')}")
     wait_for_rows([laptop], 100)
+    wait_until_published(group.devices[1])
     laptop.parent.rename(laptop.parent.with_name("after"))
     group.wait_for_status(0, IN_USE)
     writer.execute(insert("desk"))

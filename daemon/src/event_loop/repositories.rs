@@ -155,6 +155,14 @@ impl EventLoop {
         if check.due <= Instant::now() {
             let dir = dir.clone();
             state.pending.remove(&dir);
+            // An excluded repository is incomplete here by design.
+            if dir
+                .file("objects")
+                .is_some_and(|objects| self.engine.is_excluded(&objects))
+            {
+                state.warnings.remove(&dir);
+                return true;
+            }
             let may_write = dir.file("HEAD").is_some_and(|head| self.engine.may_write(&head));
             state.running = Some(spawn_blocking(move || {
                 let result =

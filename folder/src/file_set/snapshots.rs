@@ -30,8 +30,10 @@ const ACTIVE: Duration = Duration::from_secs(10);
 const MAX_ATTEMPTS: u32 = 100;
 const MAX_SEARCH: Duration = Duration::from_millis(250);
 const PAUSE: Duration = Duration::from_millis(1);
-/// After a snapshot, the next of that database waits for as long as its bytes take at this rate, to spare the disk.
-const BYTES_PER_SECOND: u64 = 16 << 20;
+/// After a snapshot, the next of that database waits for as long as its bytes take at this rate, up to [`MAX_REST`]. This
+/// spares the disk, and lets peers finish fetching one state before the next replaces it.
+const BYTES_PER_SECOND: u64 = 2 << 20;
+const MAX_REST: Duration = Duration::from_secs(120);
 
 /// Returns the path of the snapshot with a content, if there is one. `versions` is the directory of the old versions, beside
 /// which the snapshots are.
@@ -125,8 +127,9 @@ impl Snapshots {
                 Fingerprint { ctime_ns: 0, ..file },
             ));
         }
-        let rest = Duration::from_secs(last.manifest.size() / BYTES_PER_SECOND);
-        (root.instant() < last.taken_at + rest).then_some(Reading::Unstable)
+        let rest = Duration::from_secs(last.manifest.size() / BYTES_PER_SECOND).min(MAX_REST);
+        let was_closed = source.is_none() && last.source.is_some();
+        (!was_closed && root.instant() < last.taken_at + rest).then_some(Reading::Unstable)
     }
 
     fn take(&self, database: &Database<'_>, size: u64) -> io::Result<Reading> {
