@@ -57,7 +57,7 @@ fn a_merge_is_shown_everywhere_and_the_command_shown_undoes_it() -> Result<()> {
     for command in [
         "status",
         "log",
-        "log --path plan.txt",
+        "log plan.txt",
         "history plan.txt",
         "why plan.txt",
     ] {
@@ -107,7 +107,7 @@ fn undoing_a_manual_merge_keeps_later_edits() -> Result<()> {
     change_apart(&mut group, &["a.csv"], ANNAS, BENS)?;
     group[0].ctl_ok(["conflict", "merge", "a.csv"])?;
     settle_without_conflict(&group)?;
-    let log = group[1].ctl_json(["log", "--path", "a.csv", "--json"])?;
+    let log = group[1].ctl_json(["log", "a.csv", "--json"])?;
     let put = &log["events"][0]["items"][0];
     ensure!(
         put["merge"]["kind"] == "manual" && put["base"].as_array().map(Vec::len) == Some(2),

@@ -31,7 +31,8 @@ fn plan(offline: &[(usize, u64, u64)]) -> Plan {
     let mut plan: Plan = text.parse().expect("a valid plan");
     (plan.span_ms, plan.lan) = (8 * STEP_MS, true);
     for &(a, first, last) in offline {
-        let (at, until) = (first * STEP_MS - 1, (last + 1) * STEP_MS);
+        // A cut must end before the next one of the same link begins, or it ends both.
+        let (at, until) = (first * STEP_MS - 1, (last + 1) * STEP_MS - 2);
         let others = (0..3).filter(|b| *b != a);
         plan.happenings
             .extend(others.map(|b| Happening::Cut { at, until, a, b }));
@@ -182,9 +183,12 @@ fn a_file_moved_over_another_is_not_an_edit_of_it() {
     script.edit(DESK, "other.txt", |lines| {
         lines.extend((5..20).map(|n| format!("plan.txt {n}")))
     });
+    // While paused, both ends of the rename are collected for one event.
+    script.command(DESK, Command::SetPaused { paused: true });
     script.change_disk(DESK, &path(PLAN), |disk| {
         disk.rename(&path("other.txt"), &path(PLAN))
     });
+    script.command(DESK, Command::SetPaused { paused: false });
     script.set_line(LAPTOP, 17, "laptop");
     assert_eq!(script.outcome(PLAN).1, 1);
 }

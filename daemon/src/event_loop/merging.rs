@@ -21,7 +21,7 @@ impl EventLoop {
         }
         while let Some(record) = self.engine.poll_merge_notice() {
             if let Some(merge) = merges::message(&record, &self.services.status.borrow()) {
-                tracing::info!("Conflict resolved: {}", merge.sentence());
+                tracing::info!("Merge: {}", merge.sentence());
                 tracing::debug!(path = %record.note.path, version = merge.version, "Path of the merge");
             }
         }
