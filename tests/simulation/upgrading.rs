@@ -92,6 +92,19 @@ fn an_outdated_viewer_is_named_until_it_upgrades_even_while_offline() {
 }
 
 #[test]
+fn a_member_that_is_still_joining_is_not_called_outdated() {
+    let mut group = TestGroup::new(2, false);
+    let ticket = group.invite(0, Role::Editor);
+    group.connect(0, 1);
+    group.command(1, Command::Join { ticket });
+    group.disconnect(0, 1);
+    assert_eq!(upgrades(&group, 0), UpgradeStatus::default());
+    group.pass(300_000);
+    save(&mut group, 0, "notes");
+    assert_eq!(upgrades(&group, 0).older, [group.devices[1].id()]);
+}
+
+#[test]
 fn both_sides_know_who_has_the_newer_release() {
     let mut group = TestGroup::pair();
     run_release(&mut group, 1, future());

@@ -58,13 +58,6 @@ pub(super) struct Peer {
     refusals: u32,
 }
 
-impl Peer {
-    /// Returns whether the peer has reported on this connection that it is in sync, or how much it lacks.
-    pub(super) const fn has_reported(&self) -> bool {
-        self.received_digest.is_some() || self.lacks.is_some()
-    }
-}
-
 /// Whether a connected device is on the local network.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Place {

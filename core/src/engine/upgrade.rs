@@ -18,6 +18,7 @@ use crate::access::Role;
 use crate::ids::{DeviceId, ShortId};
 use crate::ledger::annotation::Capabilities;
 use crate::ledger::{Annotation, DirMove, EventKind, Item, LogState, VerifiedEvent};
+use crate::time::BootInstant;
 
 /// Setting: the [`Record`].
 const RECORD: &str = "upgrades";
@@ -35,6 +36,8 @@ pub(super) struct Upgrades {
     unsaved_bytes: usize,
     /// Whether this run has advertised. Two releases that share a cloned key would otherwise correct each other forever.
     has_advertised: bool,
+    /// Recently admitted devices, with the time until which they may take to advertise.
+    newcomers: BTreeMap<DeviceId, BootInstant>,
 }
 
 impl Default for Upgrades {
@@ -44,6 +47,7 @@ impl Default for Upgrades {
             record: Record::default(),
             unsaved_bytes: 0,
             has_advertised: false,
+            newcomers: BTreeMap::new(),
         }
     }
 }
@@ -144,6 +148,7 @@ impl Parts {
             }
         }
         let replica = &mut self.merge.replica;
+        replica.note_newcomers(event, cx.now.boot);
         replica.upgrades.unsaved_bytes += event.signed.len();
         if is_critical || !tags.is_empty() || replica.upgrades.unsaved_bytes >= SAVE_INTERVAL_BYTES {
             replica.save_upgrade_record(cx);

@@ -2,12 +2,17 @@
 //!
 //! An advertisement is an event, so it is signed, needs no right to write, and is known while its author is offline.
 
+use std::time::Duration;
+
 use super::Upgrades;
-use crate::engine::replication::Peer;
 use crate::engine::{Context, Parts, Phase, Replica, SyncEngine};
 use crate::ids::DeviceId;
 use crate::ledger::annotation::Capabilities;
-use crate::ledger::{Annotation, EventKind, VerifiedEvent};
+use crate::ledger::{Annotation, EventKind, Item, VerifiedEvent};
+use crate::time::BootInstant;
+
+/// How long a new member may take to fetch the ledger and advertise before it is reported as outdated.
+const JOIN_GRACE: Duration = Duration::from_mins(5);
 
 /// How this device's release compares with those of the other members.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -64,6 +69,19 @@ impl Replica {
         self.other_members().filter(lacks)
     }
 
+    /// Starts the grace period of the members that an applied event admits.
+    pub(super) fn note_newcomers(&mut self, event: &VerifiedEvent, now: BootInstant) {
+        for item in &event.body.items {
+            if let Item::Grant(grant) = item
+                && self.is_member(&grant.device)
+            {
+                self.upgrades
+                    .newcomers
+                    .insert(grant.device, now.after(JOIN_GRACE));
+            }
+        }
+    }
+
     fn other_members(&self) -> impl Iterator<Item = DeviceId> {
         let members = self.group.iter().flat_map(|group| group.members());
         members
@@ -75,6 +93,8 @@ impl Replica {
 impl Parts {
     /// Publishes this release's capabilities unless the ledger has them already.
     pub(in crate::engine) fn advertise(&mut self, cx: &mut Context<'_>) {
+        let newcomers = &mut self.merge.replica.upgrades.newcomers;
+        newcomers.retain(|_, until| cx.now.boot < *until);
         let replica = &self.merge.replica;
         let upgrades = &replica.upgrades;
         if upgrades.has_advertised || upgrades.advertised_by(&replica.me) == Some(&upgrades.supported) {
@@ -113,10 +133,12 @@ impl SyncEngine {
             .extend(own.0.iter().flat_map(|tag| replica.members_lacking(*tag)));
         status.older.sort_unstable();
         status.older.dedup();
-        // A new member advertises once it has fetched the ledger, which is before it reports any progress.
+        // A new member advertises in its first event, and before it reports being in sync.
+        let peers = &self.parts.peers;
         status.older.retain(|device| {
-            let peer = self.parts.peers.get(device);
-            replica.logs.contains_key(&device.short()) || peer.is_none_or(Peer::has_reported)
+            !replica.upgrades.newcomers.contains_key(device)
+                || replica.logs.contains_key(&device.short())
+                || peers.get(device).is_some_and(|peer| peers.holds_all(peer))
         });
         let is_newer = |device: &DeviceId| {
             replica
