@@ -58,11 +58,19 @@ fn shows(device: &Device, save: &Save) -> bool {
 /// Returns whether the group never accepted a save because its author's role did not cover the path at some time.
 fn is_refused(save: &Save, world: &World, oracle: &Oracle) -> bool {
     let content = Some(ContentHash::of(&save.bytes));
-    let mut versions = oracle.paths.values().flat_map(|history| &history.versions);
+    let (author, logs) = (
+        world.devices[save.device].id,
+        &world.devices[0].store.durable().logs,
+    );
+    let histories = save.paths.iter().filter_map(|path| oracle.paths.get(path));
+    let mut versions = histories.flat_map(|history| &history.versions).filter(|version| {
+        logs.get(&version.dot.device)
+            .is_some_and(|log| log.author == author)
+    });
     if versions.any(|version| version.node().and_then(Node::content) == content) {
         return false;
     }
-    let grants = oracle.rights.grants(&world.devices[save.device].id);
+    let grants = oracle.rights.grants(&author);
     grants.is_empty()
         || grants.iter().any(|grant| {
             let covers = save.paths.iter().all(|path| grant.scopes.covers(path));
