@@ -279,3 +279,49 @@ fn files_in_a_git_directory_are_never_merged() {
     script.edit(LAPTOP, HOOK, |lines| lines[17] = "laptop".to_owned());
     assert_eq!(script.outcome(HOOK).1, 1);
 }
+
+#[test]
+fn a_version_copied_outside_the_ledger_makes_the_ancestor_ambiguous() {
+    let mut script = Script::new(plan(&[(LAPTOP, 1, 1)]));
+    for device in [DESK, LAPTOP] {
+        script.edit(device, PLAN, |lines| lines.insert(3, "pay 5000".to_owned()));
+    }
+    script.set_line(DESK, 10, "desk");
+    script.set_line(LAPTOP, 17, "laptop");
+    script.edit(LAPTOP, PLAN, |lines| drop(lines.remove(3)));
+    assert_eq!(script.outcome(PLAN).1, 1);
+}
+
+#[test]
+fn edits_of_two_independent_merges_have_no_unique_ancestor() {
+    let in_conflict = |plan: Plan| {
+        let mut script = Script::new(plan);
+        script.set_line(DESK, 2, "desk");
+        script.set_line(LAPTOP, 17, "laptop");
+        while script
+            .0
+            .devices
+            .iter()
+            .any(|device| device.status().conflicts == 0)
+        {
+            script.0.pass(10).unwrap();
+            assert!(script.0.time_ms() < 3 * STEP_MS);
+        }
+        script
+    };
+    // The run is repeated with the laptop cut off as soon as all have the conflict.
+    let mut plan = plan(&[(LAPTOP, 1, 1)]);
+    let (at, until) = (in_conflict(plan.clone()).0.time_ms(), 4 * STEP_MS);
+    plan.happenings.extend([NAS, DESK].map(|b| Happening::Cut {
+        at,
+        until,
+        a: LAPTOP,
+        b,
+    }));
+    let mut script = in_conflict(plan);
+    script.go_to(3);
+    script.set_line(DESK, 7, "desk again");
+    script.set_line(LAPTOP, 12, "laptop again");
+    assert_eq!(script.outcome(PLAN).1, 1);
+    assert_eq!(script.merges(PLAN).len(), 2);
+}
