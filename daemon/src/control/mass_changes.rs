@@ -115,7 +115,7 @@ mod tests {
         }];
         assert!(text(&snapshot).starts_with("300 deletions from laptop await confirmation. To restore"));
         snapshot.engine.mass_changes.push(change(me));
-        assert!(text(&snapshot).contains("from atlas await"));
+        assert!(text(&snapshot).contains("300 deletions from 01010101"));
         assert!(only_device(&snapshot.engine).is_err());
         snapshot.engine.deletions_held = 1;
         assert_eq!(only_device(&snapshot.engine).unwrap(), None);
