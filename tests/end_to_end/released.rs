@@ -68,6 +68,20 @@ fn what_a19c34f_stored_opens_whole() -> Result<()> {
     Ok(())
 }
 
+#[test]
+fn migrating_an_exclusion_publishes_no_file_that_was_ignored() -> Result<()> {
+    let mut laptop = Device::new("laptop")?;
+    unpack(include_bytes!("released/a19c34f.tar.gz"), &laptop)?;
+    laptop.write("video/private", "secret")?;
+    laptop.start()?;
+    laptop.wait_in_sync()?;
+    laptop.restart()?;
+    laptop.wait_in_sync()?;
+    let why = laptop.ctl_json(["why", "video/private", "--json"])?;
+    ensure!(why["cause"] == "ignored" && why["present"] == false, "{why}");
+    Ok(())
+}
+
 /// Starts the devices of an archive, and checks that each keeps its files and reports what it did before.
 fn open(archive: &[u8], said: [&Value; 3]) -> Result<Vec<Device>> {
     let mut devices = Vec::new();

@@ -5,6 +5,7 @@
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{Command, CommandId, FolderState, Input, StateView as _, SyncEngine};
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::ignore_rules::{GroupVersions, RuleSource};
 use p2p_sync_tests::sim::device;
 use p2p_sync_tests::sim::disk::Kind;
 use p2p_sync_tests::sim::plan::Plan;
@@ -310,6 +311,36 @@ fn a_rename_does_not_publish_an_ignored_file() {
                 assert!(!rig.0.devices[NAS].store.durable().has_history(&path("shop/.env")));
             });
         }
+    }
+}
+
+#[test]
+fn a_joiner_waits_for_the_group_rules_and_keeps_its_own_until_they_are_stored() {
+    let mut plan = Plan::quiet(2);
+    plan.devices[LAPTOP].join_ms = Some(30_000);
+    let mut rig = Rig(World::with_plan(plan, Sink::Drop, Vec::new()));
+    let (theirs, ours) = (".p2psyncignore=.env", ".p2psyncignore=*.own");
+    rig.write(NAS, theirs);
+    for file in [ours, "app/.env=secret", "app/main=m"] {
+        rig.write(LAPTOP, file);
+    }
+    rig.0.pass(20_000).unwrap();
+    rig.engine(LAPTOP).track_group_rules();
+    rig.rest();
+    rig.rest();
+    assert_eq!(rig.files(NAS), [theirs]);
+    assert_eq!(rig.engine(LAPTOP).status().state, FolderState::Scanning);
+
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::create_dir(folder.path().join(".p2p-sync")).unwrap();
+    for (stored, installed) in [(".env", ours), ("*.own", theirs)] {
+        GroupVersions::of(folder.path()).add(stored.as_bytes()).unwrap();
+        let rules = RuleSource::new(false, Vec::new(), folder.path()).read().unwrap();
+        rig.0.ignore(LAPTOP, rules.into()).unwrap();
+        rig.0.pass(120_000).unwrap();
+        assert_eq!(rig.files(LAPTOP)[0], installed);
+        let ledger = rig.0.devices[NAS].store.durable();
+        assert!(ledger.has_history(&path("app/main")) && !ledger.has_history(&path("app/.env")));
     }
 }
 
