@@ -181,6 +181,30 @@ impl Folder {
         )
     }
 
+    /// Drops and rescans the deletions that overlap an install, since they could not be published with the rest of their rename.
+    /// Returns whether there were any.
+    fn rescan_stale(&mut self, cx: &mut Context<'_>) -> bool {
+        let is_stale = |(path, change): &(&RelPath, &Change)| {
+            change.after.is_none() && (self.work.is_busy(path) || self.is_outdated(path, change, cx.store()))
+        };
+        let stale = self.local.renames.parked.iter().filter(is_stale);
+        let stale: Vec<RelPath> = stale.map(|(path, _)| path.clone()).collect();
+        if stale.is_empty() {
+            return false;
+        }
+        let renames = &mut self.local.renames;
+        for path in &stale {
+            renames.parked.remove(path);
+        }
+        renames.open.values_mut().for_each(|rename| rename.cursor = None);
+        renames.last_report_at = cx.now.boot;
+        renames.deadline = Some(cx.now.boot.after(QUIET));
+        let (busy, idle): (Vec<_>, Vec<_>) = stale.into_iter().partition(|path| self.work.is_busy(path));
+        busy.into_iter().for_each(|path| self.work.rescan_after(path));
+        cx.emit(Output::Rescan(idle));
+        true
+    }
+
     /// Rescans the held renames that nothing forbids any more.
     fn retry_held(&mut self, merge: &Merge, cx: &mut Context<'_>) {
         let version = merge.rights_version();
@@ -288,6 +312,9 @@ impl Parts {
         let due = waits.max().unwrap_or_default().max(folder.local.next_at());
         if now < due {
             folder.local.renames.deadline = Some(due);
+            return;
+        }
+        if folder.rescan_stale(cx) {
             return;
         }
         let mut allowed: Vec<_> = open.into_iter().map(|(from, rename)| (from, rename.to)).collect();

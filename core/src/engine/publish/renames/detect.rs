@@ -126,11 +126,11 @@ impl Folder {
     fn has_entries_of(&self, from: &RelPath, to: &RelPath, reported: &[RelPath], store: Store<'_>) -> bool {
         let next = |after: Option<&RelPath>| store.ask(|view| view.next_installed_below(Some(from), after));
         let paths = std::iter::successors(next(None), |path| next(Some(path))).take(SAMPLE);
+        let paths = paths.chain(store.installed_below(Some(from)));
+        let rows = paths.filter_map(|path| Some((path.clone(), store.installed(&path)?)));
+        let rows = rows.filter(|(_, row)| !row.is_set_aside());
         let mut has_all = None;
-        for path in paths {
-            let Some(row) = store.installed(&path).filter(|row| !row.is_set_aside()) else {
-                continue;
-            };
+        for (path, row) in rows {
             let there = path.rebased(from, to).and_then(|new| self.current(&new, store));
             let is_unchanged = |(fingerprint, node): &(Fingerprint, Node)| {
                 !node.is_dir() && *node == row.entry.node && fingerprint.mtime_ns == row.fingerprint.mtime_ns
@@ -140,7 +140,14 @@ impl Folder {
             }
             has_all = Some(has_all.unwrap_or(true) && there.is_some());
         }
-        has_all.unwrap_or_else(|| reported.contains(to))
+        // The rename may have overtaken the installs of the directory's files.
+        let has_wanted = |path: RelPath| {
+            let there = path.rebased(from, to).and_then(|new| self.current(&new, store));
+            let state = store.path_state(&path).unwrap_or_default();
+            there.is_some_and(|(_, node)| node.size() > 0 && !state.heads_with(Some(&node)).is_empty())
+        };
+        has_all
+            .unwrap_or_else(|| reported.contains(to) || store.live_within(from).into_iter().any(has_wanted))
     }
 
     /// Returns the outermost directory whose rename took `from` to `to`, with its inode.
