@@ -22,10 +22,10 @@ impl Merge {
         if self.undone { text + " (undone)" } else { text }
     }
 
-    /// Returns the command that undoes the merge from any directory; `None` if there is nothing to undo.
+    /// Returns the command that undoes the merge from any directory; `None` if it cannot be undone.
     #[must_use]
     pub fn undo_command(&self) -> Option<String> {
-        let can_undo = !self.undone && self.kind() != MergeKind::Undo;
+        let can_undo = !self.undone && self.kind() != MergeKind::Undo && self.path != b".p2psyncignore";
         can_undo.then(|| format!("syncctl conflict unmerge --version {}", self.version))
     }
 

@@ -263,3 +263,24 @@ fn the_log_describes_annotations_and_shows_a_directory_move_as_one_line() -> Res
     );
     Ok(())
 }
+
+#[test]
+fn concurrent_ignore_rules_are_merged_and_an_undo_cannot_drop_them() -> Result<()> {
+    const RULES: &str = ".p2psyncignore";
+    let mut group = Group::of(2)?;
+    change_apart(&mut group, &[RULES], "/x\n", "/y\n")?;
+    wait_until("the merge of the rules", Duration::from_secs(90), || {
+        let shown = group[0].ctl_ok(["why", RULES])?;
+        Ok(if shown.contains("auto-merged") {
+            Ok(())
+        } else {
+            Err(shown)
+        })
+    })?;
+    let refused = group[0].ctl(["conflict", "unmerge", RULES])?;
+    ensure!(refused.stderr.contains("would drop ignore rules"), "{refused:?}");
+    settle_without_conflict(&group)?;
+    let rules = fs::read_to_string(group[1].path(RULES))?;
+    ensure!(rules.contains("/x\n") && rules.contains("/y\n"), "{rules}");
+    Ok(())
+}

@@ -65,4 +65,7 @@ pub enum MergeError {
     /// The merge was undone before.
     #[error("the merge is already undone")]
     AlreadyUndone,
+    /// Undoing a merge of the group's ignore rules would publish the files that one side excluded.
+    #[error("the undo would drop ignore rules and publish the files they cover; edit the rules instead")]
+    DropsIgnoreRules,
 }

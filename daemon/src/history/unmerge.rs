@@ -29,17 +29,12 @@ impl History {
                     .await?
             }
         };
-        let path = path.ok_or_else(|| {
-            ControlError::NoVersion(format!("Version {version} is not a merge; see: syncctl log"))
-        })?;
+        let path =
+            path.ok_or_else(|| ControlError::NoVersion(format!("Version {version} is not a merge")))?;
         let records = Arc::clone(self).merges_of(path.clone()).await?;
         let mut merges = records.into_iter().filter(|record| record.note.kind.is_merge());
         let found = merges.rfind(|record| version.is_empty() || lookup::id_of(record.dot) == version);
-        found.ok_or_else(|| {
-            ControlError::NoVersion(format!(
-                "Found no matching merge of {path}; see: syncctl history PATH"
-            ))
-        })
+        found.ok_or_else(|| ControlError::NoVersion(format!("Found no matching merge of {path}")))
     }
 
     /// Plans an undo, and picks an unused name for each separate version.

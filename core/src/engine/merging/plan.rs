@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use p2p_sync_texts::{is_text, merge};
 
 use super::record::{authors_of, parents_of};
-use super::rules::Method;
+use super::rules::{GROUP_IGNORE_FILE, Method};
 use super::{Ancestor, MergeError, MergeKind, MergeNote, MergeRecord, MergeRules, common_ancestor};
 use crate::engine::StateView;
 use crate::file_set::git::GitDir;
@@ -280,12 +280,15 @@ impl Unmerge {
     /// Plans the undo of a merge from [`merges_of`](super::merges_of).
     ///
     /// # Errors
-    /// If the merge is already undone, or a parent has lost its authorization.
+    /// If the merge is already undone or is of the ignore rules, or a parent has lost its authorization.
     pub fn new(view: &dyn StateView, record: &MergeRecord) -> Result<Self, MergeError> {
         if record.is_undone || !record.note.kind.is_merge() {
             return Err(MergeError::AlreadyUndone);
         }
         let path = &record.note.path;
+        if path.as_bytes() == GROUP_IGNORE_FILE {
+            return Err(MergeError::DropsIgnoreRules);
+        }
         let merged = view.version(path, record.dot).ok_or(MergeError::Unavailable)?;
         let mut separate = Vec::new();
         for parent in parents_of(view, &merged, &record.note).ok_or(MergeError::Unavailable)? {

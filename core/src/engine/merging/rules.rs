@@ -7,6 +7,7 @@ use p2p_sync_texts::DataFormat;
 use crate::ignore::IgnoreRules;
 use crate::rel_path::RelPath;
 
+pub(super) const GROUP_IGNORE_FILE: &[u8] = b".p2psyncignore";
 /// Extensions of prose.
 const PROSE: &str =
     "adoc asciidoc fountain markdown md mdx org pod qmd rmd rst tex texi text textile txt typ wiki";
@@ -98,7 +99,7 @@ impl MergeRules {
 }
 
 fn default_method(path: &RelPath) -> Option<Method> {
-    if path.as_bytes() == b".p2psyncignore" {
+    if path.as_bytes() == GROUP_IGNORE_FILE {
         return Some(Method::Patterns);
     }
     let name = String::from_utf8_lossy(path.file_name()).to_ascii_lowercase();
