@@ -13,7 +13,7 @@
 pub(crate) mod choice;
 mod conflicts;
 pub(crate) mod git;
-mod group_rules;
+pub(crate) mod group_rules;
 mod last_texts;
 mod lookup;
 mod merge_program;

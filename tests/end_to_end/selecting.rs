@@ -129,6 +129,44 @@ fn an_anchored_rule_follows_its_directory() -> Result<()> {
 }
 
 #[test]
+fn swapping_directories_publishes_no_ignored_file() -> Result<()> {
+    let group = Group::of(2)?;
+    group[0].ctl_ok(["ignore", "add", "--group", "/x/.env"])?;
+    for name in ["x/i", "y/i", "x/.env"] {
+        group[0].write(name, name)?;
+    }
+    flush(&group[0], &group[1], "before")?;
+    for (from, to) in [("x", "tmp"), ("y", "x"), ("tmp", "y")] {
+        fs::rename(group[0].path(from), group[0].path(to))?;
+    }
+    group[0].ctl_ok(["wait", "--for", "others"])?;
+    flush(&group[0], &group[1], "after")?;
+    ensure_unpublished(&group[0], "y/.env")
+}
+
+#[test]
+fn group_rules_survive_a_mass_deletion_that_is_restored() -> Result<()> {
+    let mut group = Group::of(2)?;
+    group[0].ctl_ok(["ignore", "add", "--group", "*.secret"])?;
+    for number in 0..150 {
+        group[0].write(&format!("photos/{number}"), number.to_string())?;
+    }
+    settle_as_left(&group, 0)?;
+    group[0].write("my.secret", "private")?;
+    fs::remove_file(group[1].path(".p2psyncignore"))?;
+    fs::remove_dir_all(group[1].path("photos"))?;
+    wait_for_output(&group[0], &["status"], "confirm-deletes")?;
+    group[0].restart()?;
+    group[0].write("marker", "m")?;
+    wait_for(&group[1], "marker")?;
+    group[0].ctl_ok(["confirm-deletes", &group[1].name, "--restore"])?;
+    wait_for(&group[1], ".p2psyncignore")?;
+    flush(&group[0], &group[1], "after")?;
+    ensure!(!group[1].path("my.secret").exists());
+    Ok(())
+}
+
+#[test]
 fn moves_into_an_excluded_directory_reach_the_others() -> Result<()> {
     let group = without_archive()?;
     let (nas, laptop) = (&group[0], &group[1]);

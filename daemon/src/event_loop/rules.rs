@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use p2p_sync_core::engine::Input;
-use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::ignore::MovedPattern;
 use tokio::sync::watch;
 
 use super::{EventLoop, LoopError};
 use crate::control::Warning;
+use crate::history::group_rules::CurrentRules;
 use crate::ignore_rules::{GROUP_FILE, Rules};
 use crate::scan_task::ScanCommand;
 
@@ -19,7 +19,7 @@ const MAX_WARNINGS: usize = 20;
 #[derive(Debug, Default)]
 pub(super) struct RuleFeed {
     moved: Vec<MovedPattern>,
-    versions: Option<watch::Sender<Vec<(ContentHash, u64)>>>,
+    versions: Option<watch::Sender<CurrentRules>>,
     /// Why a version of the group's ignore file is not stored.
     pub(super) missing: Option<String>,
 }
@@ -63,11 +63,15 @@ impl EventLoop {
         let Some(versions) = self.engine.group_rule_versions() else {
             return;
         };
+        let current = CurrentRules {
+            versions: versions.to_vec(),
+            keeps_old: self.engine.keeps_old_group_rules(),
+        };
         match &self.rule_feed.versions {
-            Some(sender) if *sender.borrow() == versions => {}
-            Some(sender) => drop(sender.send_replace(versions.to_vec())),
+            Some(sender) if *sender.borrow() == current => {}
+            Some(sender) => drop(sender.send_replace(current)),
             None => {
-                let (sender, receiver) = watch::channel(versions.to_vec());
+                let (sender, receiver) = watch::channel(current);
                 self.rule_feed.versions = Some(sender);
                 self.services.history.store_group_rules(receiver);
             }

@@ -18,32 +18,48 @@ const RETRY_MIN: Duration = Duration::from_millis(200);
 const RETRY_MAX: Duration = Duration::from_secs(10);
 /// The number of stored versions above which superseded ones are removed although a current one is missing.
 const MAX_STORED: usize = 64;
+/// How long superseded versions still apply. The mass-change guard may be about to ask about the change that replaced them.
+const GRACE: Duration = Duration::from_secs(5);
+
+/// The versions that the engine wants stored.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct CurrentRules {
+    pub(crate) versions: Vec<(ContentHash, u64)>,
+    /// Whether superseded versions stay, too.
+    pub(crate) keeps_old: bool,
+}
 
 impl History {
     /// Starts a task that keeps the stored versions equal to `current`, until its sender is dropped.
-    pub(crate) fn store_group_rules(self: &Arc<Self>, mut current: watch::Receiver<Vec<(ContentHash, u64)>>) {
+    pub(crate) fn store_group_rules(self: &Arc<Self>, mut current: watch::Receiver<CurrentRules>) {
         let history = Arc::downgrade(self);
         tokio::spawn(async move {
-            let mut wait = RETRY_MIN;
+            let (mut wait, mut prunes) = (RETRY_MIN, false);
             while let Some(this) = history.upgrade() {
-                let versions = current.borrow_and_update().clone();
-                let failure = this.store_versions(versions).await.err();
+                prunes &= !current.has_changed().unwrap_or(true);
+                let CurrentRules { versions, keeps_old } = current.borrow_and_update().clone();
+                let failure = this.store_versions(versions, prunes).await.err();
                 let reason = failure.as_ref().map(|error| crate::error_chain(error));
                 // The loop is gone only at shutdown.
                 let _ = this.ask(Ask::Selection(SelectionAsk::GroupRulesMissing(reason)));
                 drop(this);
                 tokio::select! {
                     changed = current.changed() => match changed {
-                        Ok(()) => wait = RETRY_MIN,
+                        Ok(()) => (wait, prunes) = (RETRY_MIN, false),
                         Err(_) => return,
                     },
+                    () = tokio::time::sleep(GRACE), if !prunes && !keeps_old => prunes = true,
                     () = tokio::time::sleep(wait), if failure.is_some() => wait = next_wait(wait, RETRY_MAX),
                 }
             }
         });
     }
 
-    async fn store_versions(self: &Arc<Self>, versions: Vec<(ContentHash, u64)>) -> Result<(), ControlError> {
+    async fn store_versions(
+        self: &Arc<Self>,
+        versions: Vec<(ContentHash, u64)>,
+        prunes: bool,
+    ) -> Result<(), ControlError> {
         let stored = self.with_group_versions(GroupVersions::read).await?;
         let mut result = Ok(());
         for (content, size) in &versions {
@@ -53,7 +69,9 @@ impl History {
         }
         // A superseded version applies until its successor does.
         let current: Vec<ContentHash> = versions.into_iter().map(|(content, _)| content).collect();
-        if (result.is_ok() || stored.len() > MAX_STORED) && stored.keys().any(|old| !current.contains(old)) {
+        if ((prunes && result.is_ok()) || stored.len() > MAX_STORED)
+            && stored.keys().any(|old| !current.contains(old))
+        {
             self.with_group_versions(move |store| store.retain(&current))
                 .await?;
             self.ask(Ask::Selection(SelectionAsk::ReloadRules))?;

@@ -24,13 +24,17 @@ const FORMAT: u64 = 1;
 const MAX_MOVED: usize = 1000;
 /// How long a vanished directory may take to be reported under its new name. File systems reuse inode numbers, so this is short.
 const REAPPEARS_WITHIN: Duration = Duration::from_secs(2);
+/// The same if another directory took its place: the scanner reads all of that one first.
+const SWAPPED_WITHIN: Duration = Duration::from_secs(60);
 
 /// The state of anchored patterns.
 #[derive(Debug, Default)]
 pub(super) struct Anchors {
     moved: Vec<MovedPattern>,
-    /// The last reported inode of each directory that a pattern names, and when the directory was reported gone.
-    reported: BTreeMap<RelPath, (u64, Option<BootInstant>)>,
+    /// The last reported inode of each directory that a pattern names, for those without an installed row.
+    reported: BTreeMap<RelPath, u64>,
+    /// The inodes that have just left such a path, each with the path and the time at which it is forgotten.
+    departed: BTreeMap<u64, (RelPath, BootInstant)>,
     /// Renames that arrived before the content of the group's rules.
     pub(super) early: VecDeque<(RelPath, RelPath)>,
 }
@@ -109,14 +113,33 @@ impl Ignoring {
                 self.follow_rename(anchor, to, cx);
             }
         }
-        for change in changes {
-            if self.rules.anchors().binary_search(&change.path).is_ok() {
-                let vanished = || Some((self.inode_of(&change.path, cx)?, Some(cx.now.boot)));
-                let state = dir_inode(change).map(|ino| (ino, None)).or_else(vanished);
-                self.anchors
-                    .reported
-                    .extend(state.map(|state| (change.path.clone(), state)));
+        self.anchors
+            .departed
+            .retain(|_, (_, until)| cx.now.boot <= *until);
+        for (ino, to) in &dirs {
+            if let Some((anchor, _)) = self.anchors.departed.remove(ino) {
+                self.follow_rename(&anchor, to, cx);
             }
+        }
+        for change in changes {
+            if self.rules.anchors().binary_search(&change.path).is_err() {
+                continue;
+            }
+            let (was, is) = (self.inode_of(&change.path, cx), dir_inode(change));
+            if let Some(ino) = was.filter(|_| was != is) {
+                let within = if is.is_some() {
+                    SWAPPED_WITHIN
+                } else {
+                    REAPPEARS_WITHIN
+                };
+                self.anchors
+                    .departed
+                    .insert(ino, (change.path.clone(), cx.now.boot.after(within)));
+            }
+            self.anchors.reported.remove(&change.path);
+            self.anchors
+                .reported
+                .extend(is.map(|ino| (change.path.clone(), ino)));
         }
     }
 
@@ -125,12 +148,8 @@ impl Ignoring {
             .store()
             .installed(anchor)
             .filter(|have| have.entry.node.is_dir() && !have.is_set_aside());
-        row.map(|have| have.fingerprint.ino).or_else(|| {
-            let (ino, gone_at) = self.anchors.reported.get(anchor)?;
-            gone_at
-                .is_none_or(|at| cx.now.boot <= at.after(REAPPEARS_WITHIN))
-                .then_some(*ino)
-        })
+        row.map(|have| have.fingerprint.ino)
+            .or_else(|| self.anchors.reported.get(anchor).copied())
     }
 }
 

@@ -112,6 +112,13 @@ impl SyncEngine {
         self.parts.folder.ignoring.group.is_tracked = true;
     }
 
+    /// Returns whether superseded versions of the group's ignore file must keep applying: a mass change that awaits an answer
+    /// may have deleted or overwritten the file.
+    #[must_use]
+    pub fn keeps_old_group_rules(&self) -> bool {
+        !self.parts.folder.mass_changes(&self.parts.merge).is_empty()
+    }
+
     /// Returns the content and size of each current version of the group's ignore file; `None` while the ledger is incomplete.
     #[must_use]
     pub fn group_rule_versions(&self) -> Option<&[(ContentHash, u64)]> {
