@@ -191,7 +191,7 @@ fn judge(reason: &str, code: Code) -> (Exit, Option<&'static str>) {
         reason::NO_SUCH_VERSION => (Exit::No, Some("see what there is: syncctl history PATH")),
         reason::PATH_IGNORED => (
             Exit::No,
-            Some("do it on a device that does not ignore the path, or change the patterns"),
+            Some("use a device that holds the path, or see: syncctl ignore test PATH, syncctl choose"),
         ),
         reason::BYTES_NOT_AT_HAND => (
             Exit::No,

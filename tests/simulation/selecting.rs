@@ -277,6 +277,17 @@ fn an_exclusion_follows_a_rename_recorded_file_by_file() {
 }
 
 #[test]
+fn a_new_directory_under_the_old_name_is_not_excluded() {
+    each_timing(|rig| {
+        rig.exclude_archive();
+        rig.rename(NAS, "data/archive", "old");
+        let new = "data/archive/new=n";
+        rig.write(NAS, new);
+        rig.expect(&[new, ALL[2], "old/a=a", "old/deep/b=b"], &[new, ALL[2]]);
+    });
+}
+
+#[test]
 fn entries_moved_out_of_an_excluded_directory_arrive() {
     each_timing(|rig| {
         rig.exclude_archive();

@@ -19,7 +19,7 @@ use super::merge::Want;
 use super::{Context, Folder, Merge, Recovered, StateView, Store, SyncEngine};
 use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, bytes_of, infallible};
 use crate::ids::ShortId;
-use crate::ledger::read_path;
+use crate::ledger::{DirMove, read_path};
 use crate::rel_path::RelPath;
 use crate::time::Now;
 use crate::tree::Installed;
@@ -64,6 +64,8 @@ pub(super) struct Selection {
     renamed: BTreeMap<RelPath, (ShortId, u64)>,
     /// Excluded directories from which files were just moved, each with their new directory and the log and number of the event.
     suspected: BTreeMap<RelPath, (RelPath, (ShortId, u64))>,
+    /// The newest event of each log with directory moves, and these moves. A large move repeats them in the next event.
+    last_moves: BTreeMap<ShortId, (u64, Vec<DirMove>)>,
     /// Excluded paths that are installed nevertheless, because a file that is present here moves to them.
     admitted: BTreeSet<RelPath>,
     /// Excluded paths with a stored need, which may have been admitted before a restart.

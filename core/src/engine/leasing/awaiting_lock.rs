@@ -60,6 +60,8 @@ impl Folder {
         let state = store.path_state(path).unwrap_or_default();
         let after = change.after().map(|after| &after.entry.node);
         have.copy_of.is_none()
+// A file that went missing while it was ignored is not published as a deletion.
+&& (after.is_some() || !have.is_set_aside())
             && after != Some(&have.entry.node)
             && merge.lacks_lock(path, &state)
             && merge.open_lock_of_other(path, store).is_none()

@@ -1,7 +1,7 @@
 //! Makes exclusions follow renamed directories.
 //!
 //! The new name is excluded in the batch that stores the event, before any need is computed from it. The old name stays excluded
-//! until the ledger has nothing there, since a move can span several events. After that it is still remembered, because another
+//! until nothing old is left there, since a move can span several events. After that it is still remembered, because another
 //! device may have renamed the same directory concurrently.
 
 use std::collections::BTreeSet;
@@ -42,6 +42,8 @@ impl Folder {
         });
         let files: Vec<_> = files.filter(|(from, _)| self.selection.excludes(from)).collect();
         self.selection.admit_present(&files, cx.store());
+        self.selection
+            .drop_repeated(&mut moves, log.name, event.header.seq);
         let mut renames = self.selection.recorded_renames(&moves, log);
         let at = (log.name, event.header.seq);
         self.selection.suspect_renames(&files, at, cx.store());
@@ -56,10 +58,60 @@ impl Folder {
             self.add_exclusions(&new, merge, cx);
         }
         self.selection.retire_old_names(cx);
+        if self.selection.retire_reused_names(log, at.1, cx) {
+            self.ignoring.restart_walk(cx);
+        }
     }
 }
 
 impl Selection {
+    /// Removes the moves that only continue those of the log's previous event. Applied twice, a swap would undo itself.
+    fn drop_repeated(&mut self, moves: &mut Vec<DirMove>, log: ShortId, seq: u64) {
+        if !moves.is_empty()
+            && let Some((last, earlier)) = self.last_moves.insert(log, (seq, moves.clone()))
+            && last + 1 == seq
+        {
+            moves.retain(|moved| !earlier.contains(moved));
+        }
+    }
+
+    /// Ends the exclusion of old names that now belong to another directory: all its files were written with or after the rename.
+    /// `seq` is the newest event of `log`. Returns whether there were any.
+    fn retire_reused_names(&mut self, log: &LogState, seq: u64, cx: &mut Context<'_>) -> bool {
+        let (store, before) = (cx.store(), self.excluded.len());
+        for (dir, &(by, at)) in &self.renamed {
+            let is_newer = |path: RelPath| {
+                let state = store.path_state(&path)?;
+                let dot = state
+                    .winner()
+                    .filter(|winner| winner.node().is_some_and(|node| !node.is_dir()))?
+                    .dot;
+                Some(
+                    (dot.device == by && dot.seq >= at)
+                        || (dot.device == log.name && dot.seq == seq && log.has_seen(by, at)),
+                )
+            };
+            let next = |after: Option<&RelPath>| store.view.next_live_below(Some(dir), after);
+            // The stored paths are tried first, since an old file ends the search.
+            if self.excluded.contains(dir)
+                && std::iter::successors(next(None), |path| next(Some(path)))
+                    .filter_map(is_newer)
+                    .all(|is| is)
+            {
+                let verdicts: BTreeSet<bool> =
+                    store.live_within(dir).into_iter().filter_map(is_newer).collect();
+                if verdicts == BTreeSet::from([true]) {
+                    self.excluded.remove(dir);
+                }
+            }
+        }
+        let is_changed = self.excluded.len() < before;
+        if is_changed {
+            self.save(cx);
+        }
+        is_changed
+    }
+
     /// Keeps the files that are present in an excluded directory present under their new names.
     fn admit_present(&mut self, files: &[(&RelPath, &RelPath)], store: Store<'_>) {
         for &(from, to) in files {
