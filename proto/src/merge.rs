@@ -54,7 +54,7 @@ impl UndoMergeResponse {
             format!("{path} is as it was before the merge; the other changes are in {files}")
         } else {
             format!(
-                "{path} has changed since the merge and was left as it is; the merged versions are in {files}"
+                "{path} was changed or deleted after the merge and stays that way; the merged versions are in {files}"
             )
         }
     }

@@ -284,3 +284,20 @@ fn concurrent_ignore_rules_are_merged_and_an_undo_cannot_drop_them() -> Result<(
     ensure!(rules.contains("/x\n") && rules.contains("/y\n"), "{rules}");
     Ok(())
 }
+
+#[test]
+fn an_undo_follows_a_rename() -> Result<()> {
+    let group = merged()?;
+    fs::rename(group[0].path("plan.txt"), group[0].path("new.txt"))?;
+    group.settle()?;
+    let undone = group[1].ctl_json(["conflict", "unmerge", "new.txt", "--json"])?;
+    ensure!(
+        undone["restored"] == true && undone["path"] == "new.txt",
+        "{undone}"
+    );
+    ensure!(settle_without_conflict(&group)?.file_count() == 2);
+    ensure!(group[0].ctl_json(["status", "--json"])?["merges"].is_null());
+    let refused = group[0].ctl(["conflict", "unmerge", "plan.txt"])?;
+    ensure!(refused.stderr.contains("already undone"), "{refused:?}");
+    Ok(())
+}

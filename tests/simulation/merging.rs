@@ -325,3 +325,12 @@ fn edits_of_two_independent_merges_have_no_unique_ancestor() {
     assert_eq!(script.outcome(PLAN).1, 1);
     assert_eq!(script.merges(PLAN).len(), 2);
 }
+
+#[test]
+fn a_file_edited_before_its_rename_is_merged_from_the_ancestor_at_the_old_path() {
+    let mut script = Script::new(plan(&[(LAPTOP, 1, 1)]));
+    script.edit(DESK, "d/notes.txt", |lines| lines[2] = "desk".to_owned());
+    script.change_disk(DESK, &path("e"), |disk| disk.rename(&path("d"), &path("e")));
+    script.edit(LAPTOP, "d/notes.txt", |lines| lines[17] = "laptop".to_owned());
+    script.assert_merged("e/notes.txt");
+}

@@ -13,6 +13,7 @@
 mod ancestor;
 mod plan;
 mod record;
+mod renames;
 mod rules;
 mod schedule;
 mod state;

@@ -302,7 +302,10 @@ fn conflict(view: &StoreView, old_versions: &Kept, path: RelPath) -> Option<Conf
             version,
             copy: Some(name.clone()),
             ancestor: match ancestor {
-                Some(Ancestor::Found(version)) => Some(shown(&version)),
+                // Callers read the ancestor as a version of this path.
+                Some(Ancestor::Found(version)) if view.version(&path, version.dot).is_some() => {
+                    Some(shown(&version))
+                }
                 _ => None,
             },
         }

@@ -48,7 +48,7 @@ impl History {
             let plan = Unmerge::new(view, record).map_err(|error| refusal(path, error))?;
             let mut files = Vec::new();
             for (author, _) in &plan.separate {
-                let wanted = name_for(path, *author).unwrap_or_else(|| path.clone());
+                let wanted = name_for(&plan.path, *author).unwrap_or_else(|| plan.path.clone());
                 let path = free_name(view, &self.installer, &wanted, &files)?;
                 files.push(OwnFile {
                     version: String::new(),
@@ -85,10 +85,10 @@ impl MergeBackend for History {
             .try_acquire()
             .map_err(|_| ControlError::Restoring)?;
         let record = self.find_merge(path, &version).await?;
-        let path = record.note.path.clone();
         let (plan, files) = self
             .blocking(move |this| this.plan_unmerge(&record, &name_for))
             .await?;
+        let path = plan.path.clone();
         for file in std::iter::once(&path).chain(&files) {
             self.ask_engine(|reply| MergeAsk::MayWrite(file.clone(), reply))
                 .await??;

@@ -28,7 +28,7 @@ const BEHIND: u8 = 4;
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Ancestor {
-    /// The newest version that both sides were derived from.
+    /// The newest version that both sides were derived from; it may belong to the file's previous name.
     Found(Box<Version>),
     /// The sides were created independently.
     Unrelated,
@@ -48,12 +48,19 @@ struct Divergence {
 /// Returns the common ancestor of two sets of versions of a path.
 #[must_use]
 pub fn common_ancestor(view: &dyn StateView, path: &RelPath, ours: &[Dot], theirs: &[Dot]) -> Ancestor {
+    find(view, path, ours, theirs, true)
+}
+
+fn find(view: &dyn StateView, path: &RelPath, ours: &[Dot], theirs: &[Dot], follow_rename: bool) -> Ancestor {
     let Some(Divergence { ours, theirs, common }) = diverge(view, path, ours, theirs) else {
         return Ancestor::Ambiguous;
     };
     let since: Vec<&Version> = ours.iter().chain(&theirs).collect();
     let Some(ancestor) = common.iter().find(|version| version.entry.is_some()) else {
-        return Ancestor::Unrelated;
+        let earlier = follow_rename
+            .then(|| before_rename(view, path, &ours, &theirs))
+            .flatten();
+        return earlier.map_or(Ancestor::Unrelated, Ancestor::Found);
     };
     let mode = |version: &Version| version.entry.as_ref().map(|entry| entry.mode);
     let is_unique =
@@ -72,6 +79,35 @@ pub fn common_ancestor(view: &dyn StateView, path: &RelPath, ours: &[Dot], their
         Ancestor::Found(Box::new(ancestor.clone()))
     } else {
         Ancestor::Ambiguous
+    }
+}
+
+/// Returns the common ancestor of two sides that were moved here separately from one path. They must be the whole history of
+/// this path: an earlier arrival may have been resolved by hand.
+fn before_rename(
+    view: &dyn StateView,
+    path: &RelPath,
+    ours: &[Version],
+    theirs: &[Version],
+) -> Option<Box<Version>> {
+    let source = |side: &[Version]| {
+        let (first, later) = side.split_last()?;
+        let is_edit = |version: &Version| {
+            !version.base.is_empty() && derives_from_base(view, path, version) == Some(true)
+        };
+        let from = moved_from(&read_event(view, first.dot)?, first.dot)?.clone();
+        let source = source_of(view, &from, first)?;
+        (first.base.is_empty() && later.iter().all(is_edit)).then_some((from, source.dot))
+    };
+    let ((from, our_source), (their_from, their_source)) = (source(ours)?, source(theirs)?);
+    let since: Vec<&Version> = ours.iter().chain(theirs).collect();
+    let nodes: BTreeSet<_> = since.iter().map(|version| version.node()).collect();
+    if from != their_from || from == *path || view.versions_of(path).len() != nodes.len() {
+        return None;
+    }
+    match find(view, &from, &[our_source], &[their_source], false) {
+        Ancestor::Found(ancestor) if !any_discarded(view, path, &since, &ancestor) => Some(ancestor),
+        _ => None,
     }
 }
 

@@ -270,6 +270,8 @@ impl MergeChange {
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Unmerge {
+    /// The file's present name.
+    pub path: RelPath,
     /// The parents to write beside the file first, each with its author.
     pub separate: Vec<(ShortId, Entry)>,
     /// Puts the first parent back. `None` if the file has changed since the merge; all parents are then in `separate`.
@@ -295,18 +297,24 @@ impl Unmerge {
             let author = authors_of(view, &parent).first().copied();
             separate.push((author.unwrap_or(parent.dot.device), file_entry(&parent)?));
         }
-        let state = view.path_state(path).unwrap_or_default();
+        let path = record.current_path(view);
+        let state = view.path_state(&path).unwrap_or_default();
         let unchanged = state.winner().filter(|file| file.node() == merged.node());
         let restore = unchanged.map(|file| {
             let (_, Entry { node, mode, .. }) = separate.remove(0);
             let note = MergeNote {
+                path: path.clone(),
                 kind: MergeKind::Undo,
                 parents: vec![file.dot],
-                ..record.note.clone()
+                authors: record.note.authors.clone(),
             };
             MergeChange { note, node, mode }
         });
-        Ok(Self { separate, restore })
+        Ok(Self {
+            path,
+            separate,
+            restore,
+        })
     }
 }
 

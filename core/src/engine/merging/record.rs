@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::ancestor::{moved_from, source_of};
+use super::renames::{MAX_RENAMES, previous_name};
 use super::{MergeKind, MergeNote, Merging};
 use crate::engine::{Context, StateView, SyncEngine};
 use crate::fold::Version;
@@ -54,9 +55,25 @@ impl MergeRecord {
     }
 }
 
-/// Returns the merges of a path and the versions that undid them, oldest first.
+/// Returns the merges of a path and the versions that undid them, oldest first. For a file that was not merged under
+/// this name, returns its last merge under an earlier one.
 #[must_use]
 pub fn merges_of(view: &dyn StateView, path: &RelPath) -> Vec<MergeRecord> {
+    let mut records = merges_at(view, path);
+    if records.is_empty() {
+        let names = std::iter::successors(previous_name(view, path), |name| previous_name(view, name));
+        let mut earlier = names
+            .take(MAX_RENAMES)
+            .filter_map(|name| merges_at(view, &name).pop());
+        records.extend(earlier.find(|record| record.current_path(view) == *path));
+    }
+    if let Some(last) = records.last_mut() {
+        last.is_undone |= last.is_undone_after_rename(view);
+    }
+    records
+}
+
+fn merges_at(view: &dyn StateView, path: &RelPath) -> Vec<MergeRecord> {
     let mut versions = view.versions_of(path);
     versions.sort_by_key(Version::order);
     let mut records: Vec<MergeRecord> = Vec::new();
@@ -143,6 +160,8 @@ impl Merging {
             if kind.is_merge() {
                 self.recent.insert(0, record.clone());
                 self.recent.truncate(MAX_RECENT);
+            } else {
+                self.recent.retain(|other| other.current_path(cx.view) != *path);
             }
             self.is_dirty = true;
             if self.notices.len() < MAX_NOTICES {

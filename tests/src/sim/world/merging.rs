@@ -158,6 +158,7 @@ impl World {
         else {
             return Ok(());
         };
+        let path = &change.path().clone();
         let nodes = separate
             .iter()
             .map(|(_, entry)| &entry.node)
