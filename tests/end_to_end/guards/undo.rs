@@ -162,3 +162,64 @@ fn the_web_ui_refuses_an_outdated_answer_and_reports_the_restore() -> Result<()>
     ensure!(settle(&[&anna, &nas])? == before);
     Ok(())
 }
+
+fn overwrite(device: &Device, dir: &str, numbers: std::ops::Range<u32>) -> Result<()> {
+    numbers
+        .into_iter()
+        .try_for_each(|number| device.write(&format!("{dir}/{number}.jpg"), format!("junk {number}")))
+}
+
+/// Restores on anna, and checks that the photos are intact in `pics` and nowhere else.
+fn restore_pics(anna: &mut Device, nas: &mut Device) -> Result<()> {
+    wait_for_question(nas)?;
+    wait_for_question(anna)?;
+    anna.ctl_ok(["confirm-deletes", "--restore"])?;
+    let tree = settle(&[anna, nas])?;
+    for number in 0..150 {
+        let text = fs::read_to_string(anna.path(&format!("pics/{number}.jpg")))?;
+        ensure!(text == format!("photo {number}"), "{text}");
+    }
+    ensure!(
+        fs::read_dir(anna.path("pics"))?.count() == 151 && !anna.path("photos").exists(),
+        "{tree:?}"
+    );
+    Ok(())
+}
+
+#[test]
+fn a_held_rewrite_follows_a_rename_on_either_device() -> Result<()> {
+    for mover in 0..2 {
+        let (mut anna, mut nas) = pair("editor")?;
+        overwrite(&nas, "photos", 0..60)?;
+        settle(&[&anna, &nas])?;
+        overwrite(&nas, "photos", 60..150)?;
+        wait_for_question(&mut anna)?;
+        let mover = [&anna, &nas][mover];
+        fs::rename(mover.path("photos"), mover.path("pics"))?;
+        wait_until("the rename", PATIENCE, || {
+            let has_arrived = [&anna, &nas]
+                .iter()
+                .all(|device| device.path("pics/99.jpg").exists());
+            Ok(has_arrived.then_some(()).ok_or_else(String::new))
+        })?;
+        anna.restart()?;
+        restore_pics(&mut anna, &mut nas)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_rewrite_after_a_rename_is_held_by_a_device_that_was_offline() -> Result<()> {
+    let (mut anna, mut nas) = pair("editor")?;
+    anna.stop()?;
+    fs::rename(nas.path("photos"), nas.path("pics"))?;
+    nas.ctl_ok(["rescan"])?;
+    settle(&[&nas])?;
+    overwrite(&nas, "pics", 0..150)?;
+    wait_for_question(&mut nas)?;
+    anna.start()?;
+    wait_for_question(&mut anna)?;
+    let is_intact = |path: &&str| fs::read(anna.path(path)).is_ok_and(|bytes| bytes == b"photo 7");
+    ensure!(["photos/7.jpg", "pics/7.jpg"].iter().any(is_intact));
+    restore_pics(&mut anna, &mut nas)
+}

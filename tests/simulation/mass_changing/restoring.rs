@@ -355,3 +355,21 @@ fn merging_many_conflicts_raises_no_question() {
     assert_eq!(counts(&peers), [0; 3]);
     assert_everywhere(&peers, &merged);
 }
+
+#[test]
+fn files_that_were_encrypted_and_then_renamed_come_back() {
+    let before = [files("d", 150, 1), one("top", 1), files("rest", 400, 3)].concat();
+    let mut peers = group(&before);
+    change(&mut peers, &files("d", 3, 2));
+    let encrypted = files("d", 150, 2)
+        .into_iter()
+        .map(|(name, file)| (path(&format!("{name}.enc")), file));
+    let changes: Found = encrypted
+        .chain(gone("d", 150))
+        .chain([(path("top"), None)])
+        .collect();
+    peers.witness(0, &changes);
+    peers.pass(60_000);
+    answer(&mut peers, 1, true);
+    assert_everywhere(&peers, &before);
+}

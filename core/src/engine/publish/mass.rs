@@ -9,6 +9,7 @@ mod answer;
 mod burst;
 mod change;
 mod generated;
+mod relocation;
 mod report;
 mod restore;
 mod selection;
@@ -160,8 +161,12 @@ impl MassChanges {
         if self
             .trackers
             .values()
-            .flat_map(Tracker::bursts)
-            .any(|burst| burst.selected.contains(path))
+            .any(|tracker| tracker.relocated.changes.contains_key(path))
+            || self
+                .trackers
+                .values()
+                .flat_map(Tracker::bursts)
+                .any(|burst| burst.selected.contains(path))
         {
             self.dirty.insert(path.clone());
         }
@@ -228,6 +233,27 @@ impl MassChanges {
                 .any(|burst| burst.unevaluated.contains(path))
     }
 
+    /// Returns whether an unanswered mass change replaced this file's content at some path.
+    fn endangers(&self, have: &Installed) -> bool {
+        let logs = self.pending.iter().filter(|(_, files)| !files.is_empty());
+        let mut bursts = logs
+            .filter_map(|(log, _)| self.trackers.get(log))
+            .flat_map(Tracker::bursts);
+        have.entry
+            .node
+            .content()
+            .is_some_and(|content| bursts.any(|burst| burst.lost.contains(&content)))
+    }
+
+    /// Returns whether a file's rewrite awaits an answer, as of the last applied event.
+    pub(in crate::engine) fn is_rewrite_pending(&self, path: &RelPath, store: Store<'_>) -> bool {
+        let mut changes = self
+            .trackers
+            .keys()
+            .filter_map(|log| self.current(*log, path, store));
+        changes.any(|change| change.kind == Kind::Rewrite && !change.before.node.is_dir())
+    }
+
     fn update_pending(&mut self, path: &RelPath, store: Store<'_>) {
         for log in self.trackers.keys() {
             let change = self
@@ -248,7 +274,15 @@ impl MassChanges {
         }
         self.pending.clear();
         let bursts = self.trackers.values().flat_map(Tracker::bursts);
-        let paths: Vec<RelPath> = bursts.flat_map(|burst| &burst.selected).cloned().collect();
+        let relocated = self
+            .trackers
+            .values()
+            .flat_map(|tracker| tracker.relocated.changes.keys());
+        let paths: Vec<RelPath> = bursts
+            .flat_map(|burst| &burst.selected)
+            .chain(relocated)
+            .cloned()
+            .collect();
         for path in &paths {
             self.update_pending(path, store);
         }
@@ -259,32 +293,47 @@ impl MassChanges {
                     .get(log)
                     .is_some_and(|files| files.contains_key(path))
             };
-            tracker
-                .closed
-                .retain(|(burst, _)| burst.selected.iter().any(is_pending));
+            if !tracker.relocated.changes.keys().any(is_pending) {
+                tracker
+                    .closed
+                    .retain(|(burst, _)| burst.selected.iter().any(is_pending));
+            }
         }
     }
 }
 
 impl Folder {
     /// Updates the pending changes, and resumes the installs that are no longer held.
-    fn update_holds(&mut self, cx: &mut Context<'_>) {
+    fn update_holds(&mut self, merge: &Merge, cx: &mut Context<'_>) {
         let dirty = std::mem::take(&mut self.mass.dirty);
         if std::mem::take(&mut self.mass.selection_changed) {
+            relocation::relocate(
+                &mut self.mass.trackers,
+                &self.local.dir_moves,
+                &merge.replica,
+                cx.store(),
+            );
             self.mass.rebuild_pending(cx.store());
             self.mass.save(cx);
-            for path in std::mem::take(&mut self.mass.waiting).into_keys() {
-                self.work.let_go(&path);
-            }
-            return;
-        }
-        for path in dirty {
-            self.mass.update_pending(&path, cx.store());
-            if self.mass.is_waiting(&path) {
-                for path in self.mass.stop_waiting(&path).into_iter().chain([path]) {
-                    self.work.let_go(&path);
+        } else {
+            let questions =
+                |mass: &MassChanges| mass.pending.values().filter(|files| !files.is_empty()).count();
+            let before = questions(&self.mass);
+            for path in dirty {
+                self.mass.update_pending(&path, cx.store());
+                if self.mass.is_waiting(&path) {
+                    for path in self.mass.stop_waiting(&path).into_iter().chain([path]) {
+                        self.work.let_go(&path);
+                    }
                 }
             }
+            if questions(&self.mass) == before {
+                return;
+            }
+        }
+        // The scheduler holds again whatever is still pending.
+        for path in std::mem::take(&mut self.mass.waiting).into_keys() {
+            self.work.let_go(&path);
         }
     }
 
@@ -295,17 +344,19 @@ impl Folder {
         have: Option<&Installed>,
         store: Store<'_>,
     ) -> bool {
-        let Some(have) = have.filter(|have| have.copy_of.is_none()) else {
-            return false;
-        };
-        let is_guarded = if have.entry.node.is_dir() {
-            crate::engine::below(&self.mass.waiting, path).next().is_some()
-        } else {
-            self.mass.holds(path)
+        let was_moved = || !self.local.dir_moves.vacated(path, store).is_empty();
+        let is_guarded = match have {
+            None => self.mass.holds(path) && was_moved(),
+            Some(have) if have.copy_of.is_some() => false,
+            Some(have) if have.entry.node.is_dir() => {
+                crate::engine::below(&self.mass.waiting, path).next().is_some()
+            }
+            // A file in a moved directory may be the last copy of one whose change is pending under the new name.
+            Some(have) => self.mass.holds(path) || (self.mass.endangers(have) && was_moved()),
         };
         let is_held = is_guarded && {
             let state = store.path_state(path).unwrap_or_default();
-            state.winner().and_then(Version::node) != Some(&have.entry.node)
+            state.winner().and_then(Version::node) != have.map(|have| &have.entry.node)
         };
         if is_held {
             self.work.hold_back(path);
@@ -368,6 +419,7 @@ impl Parts {
             .iter()
             .filter_map(Item::path)
             .for_each(|path| mass.mark_dirty(path));
+        mass.selection_changed |= !mass.pending.is_empty() && !event.dir_moves().is_empty();
         self.apply_answers(event, log, limit, cx);
         self.folder.mass.save(cx);
     }
@@ -377,9 +429,9 @@ impl Parts {
         if self.folder.mass.evaluate_at.is_some_and(|at| at <= cx.now.boot) {
             self.folder.mass.evaluate(cx.store());
         }
-        self.folder.update_holds(cx);
+        self.folder.update_holds(&self.merge, cx);
         self.forward_confirmation(cx);
         self.advance_restore(cx);
-        self.folder.update_holds(cx);
+        self.folder.update_holds(&self.merge, cx);
     }
 }

@@ -102,6 +102,10 @@ impl Folder {
         if let Some(why) = [path, to]
             .into_iter()
             .find_map(|end| merge.why_locked(end, cx.store()))
+            .or_else(|| {
+                let is_held = self.mass.is_rewrite_pending(path, cx.store());
+                is_held.then(|| "its change awaits confirmation; see syncctl status".to_owned())
+            })
         {
             self.local
                 .followers

@@ -7,7 +7,7 @@ use super::selection::select;
 use crate::engine::Store;
 use crate::fold::Version;
 use crate::ids::{ContentHash, Dot, ShortId};
-use crate::ledger::{Item, Put, VerifiedEvent};
+use crate::ledger::{DirMove, Item, Put, VerifiedEvent};
 use crate::rel_path::RelPath;
 use crate::time::Hlc;
 
@@ -21,6 +21,8 @@ const OWN_WORK_MS: u64 = 24 * 3_600 * 1_000;
 const EVALUATE_EACH: usize = 1_000;
 /// The number of recent writes that are remembered to recognise a copy followed by a deletion.
 const MAX_WRITES: usize = 1 << 15;
+/// The number of events whose directory moves are cached.
+const MAX_CACHED: usize = 1_024;
 
 /// A file that the log wrote recently and has not replaced since.
 #[derive(Debug)]
@@ -48,7 +50,9 @@ pub(super) struct Burst {
     written: BTreeMap<RelPath, Written>,
     write_order: Timeline,
     /// The contents that the selected changes replaced.
-    lost: BTreeSet<ContentHash>,
+    pub(super) lost: BTreeSet<ContentHash>,
+    /// Cache of the directory moves in events of this log.
+    dir_moves: BTreeMap<u64, Vec<DirMove>>,
 }
 
 impl Burst {
@@ -122,6 +126,10 @@ impl Burst {
             }
             if dir_moves.iter().any(|moved| path.is_within(&moved.from)) {
                 moves.push((path, &crate::tree::Node::Dir));
+            } else if let Some(change) = self.changes.get_mut(path).filter(|change| change.last == dot) {
+                // A file that is overwritten and then renamed is published either in two steps or as one deletion.
+                (change.kind, change.keep_both) = (Kind::Deletion, false);
+                self.unevaluated.insert(path.clone());
             }
         }
         for (from, node) in moves {
@@ -207,7 +215,12 @@ impl Burst {
             let is_second_write =
                 is_step && version.entry.is_some() && !change.is_routine && !change.keep_both;
             if is_second_write || is_lossless || change.after.is_none() || self.selected.contains(path) {
-                change.keep_both = version.entry.is_some() && (change.keep_both || moved_here || !is_step);
+                if let Some(node) = version.node() {
+                    change.keep_both |= moved_here || !is_step;
+                    change.written = Some(node.clone());
+                } else if !is_lossless {
+                    change.keep_both = false;
+                }
                 (change.last, change.after) = (dot, after);
                 return;
             }
@@ -220,8 +233,9 @@ impl Burst {
         } else {
             Kind::Deletion
         };
-        let is_routine =
-            kind == Kind::Rewrite && !continues_counted && store.is_routine(path, before, &version);
+        let is_routine = kind == Kind::Rewrite
+            && !continues_counted
+            && (self.is_own_work(path, before, &version, store) || store.is_revert(path, &version));
         let change = Change {
             kind,
             first: dot,
@@ -230,6 +244,7 @@ impl Burst {
             before: entry.clone(),
             before_hlc: before.hlc,
             after,
+            written: version.node().cloned(),
             is_routine,
             keep_both: moved_here,
             lost_copy: false,
@@ -239,6 +254,26 @@ impl Burst {
         if !is_routine || !self.selected.is_empty() {
             self.unevaluated.insert(path.clone());
         }
+    }
+
+    /// Returns whether a rewrite replaces its author's recent work. Restoring a file, or moving its directory, is not such work.
+    fn is_own_work(&mut self, path: &RelPath, before: &Version, version: &Version, store: Store<'_>) -> bool {
+        let Dot { device, seq, .. } = before.dot;
+        if device != version.dot.device
+            || elapsed_ms(before.hlc, version.hlc) >= OWN_WORK_MS
+            || store.is_revert(path, before)
+        {
+            return false;
+        }
+        if self.dir_moves.len() >= MAX_CACHED {
+            self.dir_moves.clear();
+        }
+        let read = || Some(store.event(device, seq)?.event.read_stored().ok()?.dir_moves());
+        let moves = self
+            .dir_moves
+            .entry(seq)
+            .or_insert_with(|| read().unwrap_or_default());
+        !moves.iter().any(|moved| path.is_below(&moved.to))
     }
 
     /// Returns whether an evaluation is cheap compared with the changes since the last one.
@@ -300,14 +335,7 @@ impl Store<'_> {
         Some((version, base))
     }
 
-    /// Returns whether a rewrite replaces its author's own recent work, or returns to an earlier content.
-    fn is_routine(self, path: &RelPath, before: &Version, version: &Version) -> bool {
-        let is_own =
-            before.dot.device == version.dot.device && elapsed_ms(before.hlc, version.hlc) < OWN_WORK_MS;
-        // A restored file is not the work of the device that restored it.
-        (is_own && !self.is_revert(path, before)) || self.is_revert(path, version)
-    }
-
+    /// Returns whether a version returns to an earlier content of its path.
     fn is_revert(self, path: &RelPath, version: &Version) -> bool {
         let node = version
             .node()

@@ -6,7 +6,7 @@ use crate::ids::{ContentHash, Dot};
 use crate::ledger::{Put, PutFlags};
 use crate::rel_path::RelPath;
 use crate::time::Hlc;
-use crate::tree::Entry;
+use crate::tree::{Entry, Node};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
@@ -28,6 +28,8 @@ pub(super) struct Change {
     pub(super) before_hlc: Hlc,
     /// The content of `last`, unless it is empty.
     pub(super) after: Option<ContentHash>,
+    /// The last entry that the change wrote, even if it was moved away since.
+    pub(super) written: Option<Node>,
     /// Whether this is ordinary work, which does not count towards the limit.
     pub(super) is_routine: bool,
     /// Whether `last` may be a user's work: a later save, or a file that was moved here.
@@ -77,8 +79,16 @@ impl Change {
             let mut base = version.base.iter().filter_map(|dot| versions.get(dot));
             version.hlc > self.before_hlc && base.any(is_before)
         };
+        // A concurrent deletion or move does not remove a rewritten file.
+        let is_rewritten = state
+            .heads
+            .iter()
+            .any(|head| self.led_to(head) && head.entry.is_some());
         let is_rival = |version: &Version| {
-            version.dot.device != self.first.device && replaces_before(version) && !is_mass(version.dot)
+            (version.entry.is_some() || !is_rewritten)
+                && version.dot.device != self.first.device
+                && replaces_before(version)
+                && !is_mass(version.dot)
         };
         if is_head && !writes().any(is_rival) {
             Effect::Current

@@ -157,6 +157,7 @@ impl Parts {
                     .change(path)
                     .map(|change| mass.effect(&change, path, store))
                 {
+                    None if tracker.relocated.old_paths.contains(path) => {}
                     None => report.push((path.clone(), RestoreOutcome::Unrelated)),
                     Some(Effect::Superseded) => report.push((path.clone(), RestoreOutcome::Superseded)),
                     Some(Effect::Current | Effect::Reverted) => {}

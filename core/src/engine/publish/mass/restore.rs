@@ -190,7 +190,7 @@ impl Parts {
             return;
         }
         self.folder.mass.evaluate(cx.store());
-        self.folder.update_holds(cx);
+        self.folder.update_holds(&self.merge, cx);
         let (mass, answer) = (&self.folder.mass, &mut run.answer);
         answer.size = answer.size.min(self.merge.replica.log_size(answer.device));
         answer.from = answer.size;
@@ -344,7 +344,7 @@ impl Parts {
     fn finish_restore(&mut self, mut run: Restoring, cx: &mut Context<'_>) {
         let Some(id) = run.command else { return };
         let Restore { device, size, .. } = run.answer;
-        self.folder.update_holds(cx);
+        self.folder.update_holds(&self.merge, cx);
         let (mass, store) = (&self.folder.mass, cx.store());
         let is_left = |log, path| {
             mass.current(log, path, store)

@@ -41,7 +41,7 @@ pub(super) fn select(
     let swept = swept_directories(&counted, limit, store);
     // Moving a file over another deletes that one, and restoring it takes nothing away.
     incidental.extend(counted.iter().copied().filter(|(_, change)| change.keep_both));
-    let mut selected = BTreeSet::new();
+    let mut selected = BTreeSet::<RelPath>::new();
     for kind in [Kind::Deletion, Kind::Rewrite] {
         // A few edits beside a mass deletion are unrelated, and so are a few deletions beside a mass rewrite.
         let count = counted.iter().filter(|(_, change)| change.kind == kind).count();
@@ -49,6 +49,17 @@ pub(super) fn select(
             selected.extend(select_kind(kind, &swept, &incidental, limit).into_keys().cloned());
         }
     }
+    // `rm -r photos notes.txt` is one operation: deletions in the same event belong together.
+    let deletions = || counted.iter().filter(|(_, change)| change.kind == Kind::Deletion);
+    let events: BTreeSet<Hlc> = deletions()
+        .filter(|(path, _)| selected.contains(*path))
+        .map(|(_, change)| change.hlc)
+        .collect();
+    selected.extend(
+        deletions()
+            .filter(|(_, change)| events.contains(&change.hlc))
+            .map(|(path, _)| (*path).clone()),
+    );
     // A deleted directory comes back whole, with its generated files and empty subdirectories.
     let is_deleted = |path: &RelPath| {
         changes

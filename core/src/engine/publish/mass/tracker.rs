@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use super::burst::{Burst, WINDOW_MS, elapsed_ms};
 use super::change::Change;
+use super::relocation::Relocated;
 use crate::engine::Store;
 use crate::ids::ShortId;
 use crate::ledger::{EventKind, LogState, VerifiedEvent};
@@ -37,6 +38,7 @@ pub(super) struct Tracker {
     /// The number of events that answers cover.
     answered: u64,
     last_event: Hlc,
+    pub(super) relocated: Relocated,
 }
 
 impl Tracker {
@@ -118,16 +120,23 @@ impl Tracker {
 
     /// Returns the unanswered mass change of a path. Consecutive ones, such as a rewrite and a later deletion, count as one.
     pub(super) fn change(&self, path: &RelPath) -> Option<Change> {
+        if self.relocated.old_paths.contains(path) {
+            return None;
+        }
         let bursts = self.bursts().filter(|burst| burst.selected.contains(path));
         let mut changes = bursts
             .filter_map(|burst| burst.changes.get(path))
             .filter(|change| self.is_unanswered(change));
-        let mut change = changes.next()?.clone();
+        let mut change = changes
+            .next()
+            .or_else(|| self.relocated.changes.get(path))?
+            .clone();
         for earlier in changes {
             if earlier.hlc == change.before_hlc && !earlier.keep_both {
                 change = Change {
                     last: change.last,
                     after: change.after,
+                    written: change.written,
                     keep_both: change.keep_both,
                     ..earlier.clone()
                 };
