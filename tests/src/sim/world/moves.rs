@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{FoundBy, LockCommand};
 use p2p_sync_core::lock::Resource;
 use p2p_sync_core::rel_path::RelPath;
@@ -117,8 +118,11 @@ impl World {
         };
         let locked: Vec<Resource> = stuck.filter_map(named).collect();
         for resource in &locked {
+            // On a trusted network any device may have founded the group.
+            let is_owner = |device: &usize| self.devices[*device].status().role == Some(Role::Owner);
+            let owner = (0..self.devices.len()).find(is_owner).unwrap_or(0);
             let (resource, reason) = (resource.clone(), String::new());
-            self.lock_command(0, LockCommand::Break { resource, reason })?;
+            self.lock_command(owner, LockCommand::Break { resource, reason })?;
         }
         Ok(!locked.is_empty())
     }
