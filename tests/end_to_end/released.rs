@@ -29,10 +29,7 @@ fn what_f20f8cf_stored_opens_whole() -> Result<()> {
 #[test]
 fn what_a19c34f_stored_opens_whole() -> Result<()> {
     const STORED_EVENTS: u64 = 30;
-    let mut said: Value = serde_json::from_str(include_str!("released/a19c34f.json"))?;
-    // That release also counted the entries of the excluded directory, which are not on the disk.
-    let folder = said["laptop"]["status"]["folder"].as_object_mut();
-    folder.context("The status has a folder")?.remove("files_total");
+    let said: Value = serde_json::from_str(include_str!("released/a19c34f.json"))?;
     let devices = open(
         include_bytes!("released/a19c34f.tar.gz"),
         NAMES.map(|name| &said[name]),
