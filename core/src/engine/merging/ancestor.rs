@@ -157,7 +157,7 @@ fn derives_from_base(view: &dyn StateView, path: &RelPath, version: &Version) ->
         return Some(note.kind.is_merge() && nodes == parents.iter().map(Version::node).collect());
     }
     match (moved_from(&event, version.dot), base.first()) {
-        _ if nodes.len() > 1 => Some(false),
+        _ if nodes.len() > 1 || event.restore().is_some() => Some(false),
         (Some(from), Some(base)) => {
             let edit = source_of(view, from, version).filter(|_| from != path)?;
             Some(last_shared(view, from, &edit, path)?.node() == base.node())
