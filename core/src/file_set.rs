@@ -42,4 +42,4 @@ pub const WITHHELD: Fingerprint = Fingerprint {
 
 /// The reason of an install that waits for a local program. The engine retries it at short intervals.
 pub const IN_USE: &str =
-    "a program on this device has it open or locked; it is updated when the program closes it";
+    "a program on this device has it open or locked; it cannot be changed until the program closes it";

@@ -18,6 +18,16 @@ use rustix::fs::FileType;
 pub use self::snapshots::find_snapshot;
 use crate::vfs::{Handle, Root};
 
+pub(crate) const IN_TRANSACTION: &str =
+    "The database is in a transaction and is sent when that ends; if its program crashed, open it once";
+pub(crate) const NO_SNAPSHOT: &str = "Cannot take a snapshot of the database";
+
+/// Returns whether a problem of a scan means that a database may have commits that are not published yet.
+#[must_use]
+pub fn is_unsent_database(problem: &str) -> bool {
+    problem == IN_TRANSACTION || problem.starts_with(NO_SNAPSHOT)
+}
+
 /// Returns the first bytes of a file, enough for its signature.
 pub(crate) fn head(file: &Handle) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0; MAGIC.len()];

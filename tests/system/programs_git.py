@@ -2,6 +2,7 @@
 
 import os
 import random
+import shutil
 import subprocess
 from dataclasses import dataclass
 from pathlib import Path
@@ -37,6 +38,7 @@ class Case:
 
 CASES = [
     Case("status", "commit", "refresh", 0),
+    Case("reset", "git reset -q --hard HEAD~", "refresh", 0, "init; commit; SIDE=secret edit; git commit -qm oops"),
     Case("commits", "commit; commit", "commit", 1),
     Case("same-file", "echo 1 | tee base-*; git add .; commit", "echo 2 | tee base-*; git add .; commit", 1),
     Case("branches", "git checkout -qb x; commit; git gc -q", "git checkout -qb y; commit; git gc -q", 0),
@@ -132,8 +134,25 @@ def a_commit_follows_the_rename_of_its_repository(group: Group) -> None:
     verify(group, "final/app", 0, '[ -z "$(git status --porcelain)" ]')
 
 
+def incomplete_repositories_are_reported(group: Group) -> None:
+    expect(group.devices[0].ctl("ignore", "add", "build/").returncode, 0, "adding a pattern")
+    for name in ("a-deleted", "a-ignored"):
+        shell(group, group.paths(name)[0], "init; commit")
+    group.settle()
+    with group.alone(1) as folder:
+        shell(group, folder / "a-deleted", "commit")
+    with group.alone(0) as folder:
+        shutil.rmtree(folder / "a-deleted")
+    group.start()
+    shell(group, folder / "a-ignored", "git checkout -qb build/fix; commit")
+    group.wait_for_status(0, "build/fix is not synced")
+    group.wait_for_status(1, "deleted on one device and changed on another")
+    shutil.rmtree(folder / "a-ignored")
+
+
 TESTS = [
     work_in_turns_needs_no_repair,
+    incomplete_repositories_are_reported,
     gc_in_a_bare_repository_is_not_a_mass_deletion,
     work_on_disconnected_devices_keeps_every_commit,
     a_commit_follows_the_rename_of_its_repository,

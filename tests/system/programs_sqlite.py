@@ -48,14 +48,18 @@ def query(path: Path, sql: str) -> str:
     return str(answer).strip()
 
 
-def has_rows(path: Path, count: int) -> bool:
-    exists = path.exists() and query(path, "SELECT name FROM sqlite_schema") != ""
+def has_rows(path: Path, count: int, checked: set[int]) -> bool:
+    """Opens each version only once, since a database that is opened all the time is never replaced."""
+    if not path.exists() or (version := path.stat().st_ctime_ns) in checked:
+        return False
+    checked.add(version)
+    exists = query(path, "SELECT name FROM sqlite_schema") != ""
     return exists and query(path, "SELECT count(*) FROM t") == str(count)
 
 
 def wait_for_rows(paths: list[Path], count: int) -> None:
     for path in paths:
-        eventually(f"{count} rows in {path}", partial(has_rows, path, count))
+        eventually(f"{count} rows in {path}", partial(has_rows, path, count, set()))
 
 
 def expect_databases(group: Group, stem: str, *writers: str) -> None:
@@ -110,6 +114,7 @@ def busy_writer(group: Group, mode: str) -> None:
             done.set()
     last = str(writing.result())
     writer.close()
+    eventually("the last version", lambda: all(path.stat().st_mtime_ns == desk.stat().st_mtime_ns for path in others))
     eventually("the last commit", lambda: all(query(path, "SELECT DISTINCT who FROM t") == last for path in [desk, *others]))
 
 
@@ -124,6 +129,7 @@ def an_open_transaction_is_not_sent_and_commits(group: Group) -> None:
     wait_for_rows(others, 100)
     writer.execute(f"PRAGMA cache_size=5; BEGIN; {insert('desk', 2000)}")
     group.wait_for_status(0, "long.db")
+    expect(group.devices[0].is_in_sync(), False, "in sync during the transaction")
     wait_for_rows(others, 100)
     writer.execute("COMMIT;")
     wait_for_rows(others, 2100)

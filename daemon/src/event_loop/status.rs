@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use p2p_sync_core::engine::{FolderState, Input, StateView as _};
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::file_set::is_unsent_database;
 use tracing::info;
 
 use super::{EventLoop, LoopError};
@@ -63,7 +64,8 @@ impl EventLoop {
         self.note_locks();
         self.publish_merges();
         let mut engine = self.engine.status();
-        if engine.state == FolderState::InSync && self.repositories.is_unchecked() {
+        let has_unsent = self.scan_problems.iter().any(|(_, why)| is_unsent_database(why));
+        if engine.state == FolderState::InSync && (has_unsent || self.repositories.is_unchecked()) {
             engine.state = FolderState::Syncing;
         }
         if self.fatal.is_none() && engine.state == FolderState::InSync && !self.left.is_empty() {

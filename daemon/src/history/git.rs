@@ -55,6 +55,14 @@ pub(crate) enum CheckError {
     /// The disk is ahead of the ledger, because of git or the check's own repair. The check is to be repeated.
     #[error("its files keep changing")]
     Changing,
+    #[error(
+        "it was deleted on one device and changed on another; bring the rest back with syncctl restore, or delete it"
+    )]
+    HalfDeleted,
+    #[error(
+        "the branch {0} is not synced; if a pattern ignores it, run: syncctl ignore add --group '!**/refs/heads/**'"
+    )]
+    LocalBranch(RelPath),
     #[error("{0}")]
     Failed(String),
     #[error(transparent)]
@@ -101,11 +109,22 @@ impl History {
     /// Checks and repairs a repository; returns its rescue refs. Blocks.
     pub(crate) fn check_repository(&self, dir: &GitDir, depth: Depth) -> Result<Vec<String>, CheckError> {
         let survey = self.read(|view| Ok(view.together(|view| Survey::of(dir, view))))?;
-        let repository = survey.read(&self.installer)?;
+        let mut repository = survey.read(&self.installer)?;
+        if !repository.roots().is_empty()
+            && dir
+                .file("HEAD")
+                .is_some_and(|head| !self.installer.is_taken(&head))
+        {
+            return Err(CheckError::HalfDeleted);
+        }
         let objects = dir
             .file("objects")
             .filter(|_| survey.files.contains_key("objects") && survey.files.contains_key("HEAD"));
         if let Some(objects) = objects.filter(|_| depth > Depth::Report) {
+            let local = survey.local_branches(dir, &self.installer);
+            for (name, path) in &local {
+                repository.add_local_ref(name, self.installer.read_up_to(path, MAX_BYTES)?);
+            }
             let shallow = survey
                 .files
                 .get("shallow")
@@ -129,6 +148,9 @@ impl History {
                 Err(CheckError::Io(_) | CheckError::Repair(RepairError::Objects(_)))
                     if survey.copies.is_empty() && !check.store.is_available() => {}
                 other => other?,
+            }
+            if let Some((_, path)) = local.into_iter().next() {
+                return Err(CheckError::LocalBranch(path));
             }
         }
         Ok(repository.rescue_refs().into_iter().map(str::to_owned).collect())

@@ -171,6 +171,11 @@ impl Repository {
         self.refs().filter(is_rescue).map(|(name, _)| name).collect()
     }
 
+    /// Adds a ref that exists only on this device, so that its objects are kept.
+    pub fn add_local_ref(&mut self, name: &str, bytes: Vec<u8>) {
+        self.files.entry(name.to_owned()).or_default().current = Some(bytes);
+    }
+
     /// Returns the bytes at a file's path.
     #[must_use]
     pub fn current(&self, name: &str) -> Option<&[u8]> {
@@ -198,6 +203,20 @@ impl Repository {
         self.current(name).and_then(symbolic).unwrap_or(name)
     }
 
+    /// Returns the commits that `HEAD` has left, such as by a reset or an amend. A reflog that does not end at `head` is skipped:
+    /// it may have arrived before its branch.
+    fn former_heads(&self, head: &str) -> Vec<&str> {
+        let logs = self.files.get("logs/HEAD").into_iter().flat_map(Versions::all);
+        let logs = logs.filter(|log| {
+            read_log(log)
+                .last()
+                .is_some_and(|entry| entry.new == head.as_bytes())
+        });
+        logs.flat_map(read_log)
+            .filter_map(|entry| object_id(entry.old))
+            .collect()
+    }
+
     /// Returns the index that goes with the commit `head`; `None` if the current one stays.
     ///
     /// An index that stages a file state from the history was made for another commit. Of the others, one with staged work is
@@ -223,6 +242,10 @@ impl Repository {
                 .refs()
                 .filter(|(name, _)| *name == HEAD || name.starts_with("refs/heads/"));
             committed.extend(objects.history(&branches.map(|(_, id)| id).collect::<Vec<_>>())?);
+        }
+        let abandoned = self.former_heads(head);
+        if !self.is_merging && !abandoned.is_empty() {
+            committed.extend(objects.history(&abandoned)?);
         }
         staged.retain(|(states, _)| states.is_disjoint(&committed));
         match staged.iter().min_by_key(|(states, _)| states.is_empty()) {

@@ -9,6 +9,7 @@ use p2p_sync_core::file_set::git::{GitDir, role_of};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Installed;
+use p2p_sync_folder::vfs::Root;
 
 use super::{CheckError, MAX_BYTES};
 use crate::installer::Installer;
@@ -65,9 +66,14 @@ impl Survey {
             let state = view.path_state(&path).unwrap_or_default();
             // A write against a user's lock never takes effect by itself.
             let is_fenced = !state.fenced.is_empty() && view.was_locked_by_hand(&path);
+            // The only copy of an object is never redundant.
+            let is_object = dir
+                .name_of(&path)
+                .is_some_and(|name| role_of(name.as_bytes()) == Role::Object);
+            let stays = is_fenced || (is_object && row(&path).is_none());
             if let Some(name) = dir
                 .name_of(&path)
-                .filter(|name| role_of(name.as_bytes()) != Role::Plain && !is_fenced)
+                .filter(|name| role_of(name.as_bytes()) != Role::Plain && !stays)
             {
                 let copies = state.shown.iter().filter_map(|(copy, _)| row(copy));
                 survey.copies.extend(
@@ -79,6 +85,28 @@ impl Survey {
             after = Some(path);
         }
         survey
+    }
+
+    /// Returns the branches on disk that are not synced, with their paths.
+    pub(super) fn local_branches(&self, dir: &GitDir, installer: &Installer) -> Vec<(String, RelPath)> {
+        let Ok(root) = Root::open(installer.folder()) else {
+            return Vec::new();
+        };
+        let (mut open, mut found) = (Vec::from_iter(dir.file("refs/heads")), Vec::new());
+        while let Some(path) = open.pop() {
+            if let Ok(names) = root.open_dir(Some(&path)).and_then(|dir| dir.names()) {
+                open.extend(names.iter().filter_map(|name| path.join(name).ok()));
+            } else if let Some(name) = dir.name_of(&path)
+&& role_of(name.as_bytes()) == Role::Ref
+&& !self.files.contains_key(name)
+// No ref has these names; editors, file managers and older releases leave such files.
+&& !name.contains("/.") && !name.contains([' ', '~'])
+&& installer.is_taken(&path)
+            {
+                found.push((name.to_owned(), path.clone()));
+            }
+        }
+        found
     }
 
     /// Reads the files that a repair depends on; each must be as the ledger has it.

@@ -11,11 +11,9 @@ use p2p_sync_core::tree::Installed;
 use super::super::hash::Hashed;
 use super::{Found, Walk, is_file};
 use crate::file_set::database::{Database, Reading};
-use crate::file_set::{head_at, is_companion, wal};
+use crate::file_set::{IN_TRANSACTION, NO_SNAPSHOT, head_at, is_companion, wal};
 use crate::in_use::Purpose;
 
-const IN_TRANSACTION: &str =
-    "The database is in a transaction and is sent when that ends; if its program crashed, open it once";
 const OLD_WRITER: &str = "A device with an older release has this database open; the copy here may be incomplete until it is closed there";
 
 impl Walk<'_> {
@@ -100,7 +98,7 @@ impl Walk<'_> {
             Ok(Reading::Unstable) => Hashed::Unstable,
             Err(_) if self.stopped() => Hashed::Stopped,
             Err(error) if error.kind() == io::ErrorKind::NotFound => Hashed::Unstable,
-            Err(error) => Hashed::Postponed(format!("Cannot take a snapshot of the database: {error}")),
+            Err(error) => Hashed::Postponed(format!("{NO_SNAPSHOT}: {error}")),
         }
     }
 }
