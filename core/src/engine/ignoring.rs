@@ -23,7 +23,7 @@ use self::anchors::Anchors;
 use self::group_rules::GroupRules;
 use super::merge::Want;
 use super::{Context, Folder, Merge, Observed, Phase, Store};
-use crate::ignore::{GROUP_FILE, IgnoreNothing, IgnoreRules};
+use crate::ignore::{IgnoreNothing, IgnoreRules};
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
 use crate::tree::{Fingerprint, Installed, Node};
@@ -109,8 +109,7 @@ impl Ignoring {
 
     /// Returns whether fetches for a path have to wait for the scan, or for the rules to contain the installed ignore file.
     pub(super) fn holds(&self, path: &RelPath) -> bool {
-        (self.waiting && self.unseen.contains(path))
-            || (path.as_bytes() == GROUP_FILE.as_bytes() && self.pins_group_file())
+        (self.waiting && self.unseen.contains(path)) || self.pins(path)
     }
 
     fn set_rules(&mut self, rules: Arc<dyn IgnoreRules>, cx: &mut Context<'_>) {

@@ -78,6 +78,11 @@ impl Ignoring {
             .any(|content| !self.rules.has_group_version(content))
     }
 
+    /// Returns whether a path is the group's ignore file and must not be replaced yet.
+    pub(in crate::engine) fn pins(&self, path: &RelPath) -> bool {
+        path.as_bytes() == GROUP_FILE.as_bytes() && self.pins_group_file()
+    }
+
     /// Returns whether the installed ignore file is the only source of a current version.
     pub(super) fn pins_group_file(&self) -> bool {
         self.group
