@@ -83,8 +83,9 @@ impl Folder {
 
     /// Turns a queued path into a job for the entry that is wanted now.
     fn install_job(&mut self, queued: Queued, merge: &Merge, cx: &mut Context<'_>) -> Option<InstallJob> {
-        let wanted =
-            self.work.stage(&queued.path) == Some(Stage::Queued) && !self.local.renames.covers(&queued.path);
+        let wanted = self.work.stage(&queued.path) == Some(Stage::Queued)
+            && !self.local.renames.covers(&queued.path)
+            && !self.ignoring.pins(&queued.path);
         let want = merge.want(&queued.path, cx.store()).filter(|_| wanted);
         let have = cx.store().installed(&queued.path);
         let want = want.map(|want| self.with_date_in_time(&queued.path, want, have.as_ref()));
