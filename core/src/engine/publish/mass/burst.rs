@@ -51,8 +51,8 @@ pub(super) struct Burst {
     write_order: Timeline,
     /// The contents that the selected changes replaced.
     pub(super) lost: BTreeSet<ContentHash>,
-    /// Cache of the directory moves in events of this log.
-    dir_moves: BTreeMap<u64, Vec<DirMove>>,
+    /// Cache of the directory moves in events of this log, and of whether each event is a restore.
+    dir_moves: BTreeMap<u64, (Vec<DirMove>, bool)>,
 }
 
 impl Burst {
@@ -103,6 +103,7 @@ impl Burst {
         let discards = items(event, log).filter(|(.., item)| matches!(item, Item::Discard { .. }));
         let discarded: BTreeSet<&RelPath> = discards.map(|(_, path, _)| path).collect();
         let merges: BTreeSet<u32> = event.merge_notes().into_iter().map(|(put, _)| put).collect();
+        let is_restore = event.restore().is_some();
         let dir_moves = event.dir_moves();
         let mut moves = Vec::new();
         // Puts come first: they look up the files that they were moved from.
@@ -112,7 +113,7 @@ impl Burst {
             moves.extend(put.moved_from.as_ref().map(|from| (from, &put.entry.node)));
             if !put.base.is_empty() {
                 // Together with a Discard, a Put resolves a conflict.
-                let is_lossless = discarded.contains(path) || merges.contains(&dot.item);
+                let is_lossless = is_restore || discarded.contains(path) || merges.contains(&dot.item);
                 self.add_change(path, dot, is_lossless, !is_new, store);
             }
         }
@@ -268,12 +269,15 @@ impl Burst {
         if self.dir_moves.len() >= MAX_CACHED {
             self.dir_moves.clear();
         }
-        let read = || Some(store.event(device, seq)?.event.read_stored().ok()?.dir_moves());
-        let moves = self
+        let read = || {
+            let event = store.event(device, seq)?.event.read_stored().ok()?;
+            Some((event.dir_moves(), event.restore().is_some()))
+        };
+        let (moves, is_restore) = self
             .dir_moves
             .entry(seq)
             .or_insert_with(|| read().unwrap_or_default());
-        !moves.iter().any(|moved| path.is_below(&moved.to))
+        !*is_restore && !moves.iter().any(|moved| path.is_below(&moved.to))
     }
 
     /// Returns whether an evaluation is cheap compared with the changes since the last one.
