@@ -170,6 +170,17 @@ impl Services {
         installer.set_believed(Box::new(Replaced(believes.clone())));
         let recovery = installer.recover().map_err(|error| refused(&error))?;
         for content in installer.sweep_tmp().map_err(|error| refused(&error))? {
+            // Like the daemon, keep a fetched content that is still needed: after a restore it may be the only copy.
+            let needed = tables
+                .needs
+                .iter()
+                .map(|path| tables.copy_names.get(path).unwrap_or(path));
+            let mut heads = needed
+                .filter_map(|path| tables.path_states.get(path))
+                .flat_map(|state| &state.heads);
+            if heads.any(|head| head.node().is_some_and(|node| node.content() == Some(content))) {
+                continue;
+            }
             installer
                 .drop_content(&content)
                 .map_err(|error| refused(&error))?;
