@@ -80,4 +80,4 @@ class Group:
 
     def wait_for_status(self, number: int, text: str) -> None:
         device = self.devices[number]
-        eventually(f"the status of host{number} to say {text!r}", lambda: text in device.ctl("status").stdout)
+        eventually(f"the status of host{number} to say {text!r}", lambda: text in device.ctl("status", "--json").stdout)
