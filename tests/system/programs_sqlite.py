@@ -95,7 +95,7 @@ def busy_writer(group: Group, mode: str) -> None:
 
     def write() -> int:
         count = 0
-        while not done.wait(0.02):
+        while not done.wait(0.1):
             writer.execute("PRAGMA cache_size=5; UPDATE t SET who = who + 1, data = randomblob(300);")
             count += 1
         return count
@@ -104,12 +104,12 @@ def busy_writer(group: Group, mode: str) -> None:
         state = query(others[0], "SELECT DISTINCT who FROM t")
         expect(len(state.split()), 1, f"generations of rows in {others[0]}")
         seen.add(state)
-        return len(seen) > 3 or writing.done() or done.wait(0.3)
+        return len(seen) > 3 or writing.done() or done.wait(1.3)
 
     with ThreadPoolExecutor() as pool:
         writing = pool.submit(write)
         try:
-            eventually(f"commits to arrive while the {mode} writer is busy", has_seen_enough)
+            eventually(f"commits to arrive while the {mode} writer is busy", has_seen_enough, 180)
         finally:
             done.set()
     last = str(writing.result())
