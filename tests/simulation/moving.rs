@@ -375,3 +375,17 @@ fn an_open_document_follows_when_it_is_closed() {
 fn a_copy_of_a_locked_file_is_writable() {
     converges("1 lock a/x; 2 cp a/x w; 1 unlock a/x", "a/s/y=2 a/x=1 w=1");
 }
+
+#[test]
+fn a_carried_conflict_copy_is_named_after_its_author() {
+    each_timing(|group| {
+        group.play("2 offline; 1 mv a b; 1 lock b/x; 1 write b/x 3; 1 unlock b/x; 2 write a/x 4; 2 online");
+        group.all_have("b/s/y=2 b/x=3 b/x~=4");
+        let tree = group.0.devices[0].disk.tree();
+        assert!(
+            tree.keys()
+                .any(|path| path.to_string().contains("(conflict device 2,")),
+            "{tree:?}"
+        );
+    });
+}

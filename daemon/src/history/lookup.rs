@@ -125,7 +125,14 @@ pub(super) fn standing_row(
     version: &Version,
     state: &PathState,
 ) -> PathVersion {
-    complete(view, old_versions, row(version, state))
+    let mut shown = complete(view, old_versions, row(version, state));
+    // The sides of a conflict are known by the devices that wrote them, not by the one that renamed the file.
+    let sources = shown.moved.iter().flat_map(|from| view.versions_of(from));
+    let written = sources.filter(|source| source.entry == version.entry && source.hlc < version.hlc);
+    if let Some(source) = written.max_by_key(Version::order) {
+        shown.author = Some(source.dot.device);
+    }
+    shown
 }
 
 /// Returns all versions of a path, newest first.

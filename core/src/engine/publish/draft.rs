@@ -35,6 +35,8 @@ pub(in crate::engine) struct Draft {
     pub(super) moved: BTreeMap<RelPath, RelPath>,
     /// The rows that renamed files had at their old paths.
     pub(super) moved_rows: BTreeMap<RelPath, Installed>,
+    /// The name for the byline, if the files were written by another device and are only moved.
+    pub(super) author: Option<String>,
     /// The directory moves among the annotations.
     pub(super) dir_moves: BTreeSet<DirMove>,
 }
@@ -82,10 +84,8 @@ impl Draft {
     pub(super) fn sign(&mut self, name: &str, utc_offset: i16) {
         let is_file = |item: &Item| matches!(item, Item::Put(put) if !put.entry.node.is_dir());
         if self.items.iter().any(is_file) {
-            self.add(Item::Byline(Byline {
-                name: name.to_owned(),
-                utc_offset,
-            }));
+            let name = self.author.take().unwrap_or_else(|| name.to_owned());
+            self.add(Item::Byline(Byline { name, utc_offset }));
         }
     }
 

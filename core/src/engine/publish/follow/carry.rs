@@ -65,6 +65,13 @@ impl Folder {
         cx: &mut Context<'_>,
     ) {
         self.check_carry(path, is_settled, merge, cx);
+        // The path may be a conflict copy whose content a carry waited for.
+        if is_settled
+            && !self.local.followers.unchecked.is_empty()
+            && let Some(origin) = cx.store().copy_origin(path)
+        {
+            self.check_carry(&origin, !self.work.needs(&origin), merge, cx);
+        }
     }
 
     /// Like [`Self::look_after_edit`]; returns the version that is ready to be carried.
@@ -81,6 +88,7 @@ impl Folder {
         if !followers.unchecked.remove(path) && !was_blocked && since.is_none() {
             return None;
         }
+        let is_settled = is_settled && self.missing_copy(path, cx.store()).is_none();
         let local = &self.local;
         // A held deletion is not known to be the user's intention yet.
         let is_pending =
@@ -194,6 +202,7 @@ impl Parts {
                 && [&path, &carry.route.to]
                     .iter()
                     .all(|end| !draft.written.contains(*end))
+                && self.credit_author(&carry, &mut draft, cx.store())
             {
                 carry.add_to(path, &mut draft, cx.store());
             }
@@ -215,6 +224,15 @@ impl Parts {
             self.publish_draft(draft, cx);
             self.hold(cx);
         }
+    }
+
+    /// Has a draft name the author of a version that may become a conflict copy; returns `false` if it names another device.
+    fn credit_author(&self, carry: &Carry, draft: &mut Draft, store: Store<'_>) -> bool {
+        let group = self.merge.replica.group.as_ref();
+        let name = group.and_then(|group| Some(group.name_of(&group.device(carry.version.dot.device)?)));
+        let may_conflict = carry.has_lost || store.is_live(&carry.route.to);
+        name.filter(|_| may_conflict)
+            .is_none_or(|name| draft.author.get_or_insert_with(|| name.to_owned()).as_str() == name)
     }
 
     /// Returns how long to leave a version to the device that made the move.
