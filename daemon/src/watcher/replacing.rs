@@ -24,7 +24,14 @@ const MARGIN: Duration = Duration::from_millis(2);
 impl FileWatcher {
     /// Removes the deletions that were observed too soon after the file vanished, and returns their paths to be scanned again.
     pub(crate) fn take_early_deletions(&self, changes: &mut Vec<LocalChange>) -> Vec<RelPath> {
-        if changes.iter().all(|change| change.after.is_some()) {
+        // An empty directory is recognized as renamed only if both of its ends are reported together.
+        let is_dir = |change: &LocalChange| {
+            change
+                .after
+                .as_ref()
+                .is_some_and(|after| after.entry.node.is_dir())
+        };
+        if changes.iter().all(|change| change.after.is_some()) || changes.iter().any(is_dir) {
             return Vec::new();
         }
         let state = self.drained();

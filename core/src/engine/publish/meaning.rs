@@ -129,6 +129,9 @@ impl Folder {
             have.entry == after.entry || merge.has_bits_back(path, have, &after.entry, cx.store())
         };
         if let Some(have) = have.filter(is_same) {
+            if have.entry.node.is_dir() && have.fingerprint.ino != after.fingerprint.ino {
+                self.local.vanished.insert(path, have);
+            }
             if have.fingerprint != after.fingerprint {
                 let installed = Installed {
                     entry: after.entry.clone(),

@@ -86,7 +86,10 @@ impl Local {
     /// Adds a change; `from` is the path that the file was moved from, if any.
     pub(super) fn add(&mut self, path: RelPath, change: Change, from: Option<RelPath>, now: BootInstant) {
         self.moves.last_report_at = now;
-        self.renames.reported.push(path.clone());
+        // The deletion of a deep tree is reported again for each of its levels.
+        if change.after.is_some() || self.queue.get(&path).is_none_or(|queued| queued.after.is_some()) {
+            self.renames.reported.push(path.clone());
+        }
         if change.after.is_none() {
             self.unfinished.remove(&path);
         }
