@@ -8,7 +8,7 @@ use super::{extension_tags, is_critical, understands};
 use crate::engine::{Context, MAX_PAGE_BYTES, Parts, Replica, StateView, Store};
 use crate::ids::ShortId;
 use crate::ledger::annotation::Capabilities;
-use crate::ledger::{Header, Item, LogState, VerifiedEvent};
+use crate::ledger::{Annotation as _, DirMove, Header, Item, LogState, VerifiedEvent};
 use crate::rel_path::RelPath;
 
 /// Returns the stored events beyond these log sizes with the local names of their logs, in order of arrival.
@@ -123,6 +123,8 @@ impl Parts {
             self.apply_items(event, log, cx);
             // Later events were applied without the versions of this one.
             self.judge_again(&[(log.name, event.header.seq, log.size())], cx);
+        } else if !reader.contains(DirMove::TAG) {
+            self.folder.move_patterns(event, log, &self.merge, cx);
         }
         for tag in &extension_tags(event) & &self.merge.replica.upgrades.supported.0 {
             if was_skipped || !reader.contains(tag) {
