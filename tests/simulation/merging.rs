@@ -181,12 +181,12 @@ fn an_edit_carried_across_a_rename_is_merged() {
 fn a_file_moved_over_another_is_not_an_edit_of_it() {
     let mut script = Script::new(plan(&[(LAPTOP, 1, 1)]));
     script.edit(DESK, "other.txt", |lines| {
-        lines.extend((5..20).map(|n| format!("plan.txt {n}")))
+        lines.extend((5..20).map(|n| format!("plan.txt {n}")));
     });
     // While paused, both ends of the rename are collected for one event.
     script.command(DESK, Command::SetPaused { paused: true });
     script.change_disk(DESK, &path(PLAN), |disk| {
-        disk.rename(&path("other.txt"), &path(PLAN))
+        disk.rename(&path("other.txt"), &path(PLAN));
     });
     script.command(DESK, Command::SetPaused { paused: false });
     script.set_line(LAPTOP, 17, "laptop");
@@ -272,7 +272,7 @@ fn files_in_a_git_directory_are_never_merged() {
     const HOOK: &str = "r/.git/hooks/check.sh";
     let mut script = Script::new(plan(&[(LAPTOP, 2, 2)]));
     script.edit(NAS, HOOK, |lines| {
-        lines.extend((0..20).map(|n| format!("echo {n}")))
+        lines.extend((0..20).map(|n| format!("echo {n}")));
     });
     script.go_to(2);
     script.edit(DESK, HOOK, |lines| lines[2] = "desk".to_owned());

@@ -150,7 +150,7 @@ impl Snapshots {
         let reading = attempts(database, Some(&copy));
         match &reading {
             Ok(Reading::File(manifest, _) | Reading::Logged(manifest, _)) => {
-                dir.rename(UNFINISHED, &dir, manifest.content().to_hex())?
+                dir.rename(UNFINISHED, &dir, manifest.content().to_hex())?;
             }
             _ => dir.remove(UNFINISHED)?,
         }

@@ -58,7 +58,7 @@ fn at_rest(progress: &v1::Progress) -> Vec<String> {
             lines.push(format!("This device is {state}"));
         }
         _ if !progress.local_only.is_empty() => {
-            lines.push(crate::output::escape(progress.local_only.as_bytes()))
+            lines.push(crate::output::escape(progress.local_only.as_bytes()));
         }
         _ if is_looking(progress) => lines.push("What changed in this folder is being looked at".to_owned()),
         _ if folder.files_to_go == 0 => lines.push("This device lacks nothing that it knows of".to_owned()),

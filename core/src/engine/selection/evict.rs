@@ -277,7 +277,7 @@ impl SyncEngine {
     ) -> Result<(), SelectionError> {
         let mut result = Ok(());
         self.with(now, view, |parts, cx| {
-            result = parts.folder.exclude(id, request, &parts.merge, cx)
+            result = parts.folder.exclude(id, request, &parts.merge, cx);
         });
         result
     }

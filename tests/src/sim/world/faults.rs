@@ -85,7 +85,7 @@ impl World {
     fn expect_crash(&mut self, device: usize, at: u64, until: u64, power: bool) {
         // Of daemons that end alone some were told to, and had a moment.
         let ends_at = until.min(at + STOP_MS);
-        let is_told = !power && at % 4 == 0 && ends_at < self.plan.span_ms;
+        let is_told = !power && at.is_multiple_of(4) && ends_at < self.plan.span_ms;
         if is_told {
             self.at(at, Event::Fault(Fault::Stop(device)));
         }

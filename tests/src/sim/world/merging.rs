@@ -68,7 +68,7 @@ impl World {
         TEXTS.iter().try_for_each(|name| {
             let path = RelPath::parse(*name).map_err(|error| error.to_string())?;
             self.change_text(device, &path, |lines| {
-                lines.extend((0..INITIAL_LINES).map(|n| format!("{name} {n}")))
+                lines.extend((0..INITIAL_LINES).map(|n| format!("{name} {n}")));
             })
         })
     }
@@ -217,7 +217,7 @@ impl World {
         ));
         if begun.is_err() {
             self.call_engine(device, |engine, now, view| {
-                engine.finish_merge(plan, begun, now, view)
+                engine.finish_merge(plan, begun, now, view);
             });
         }
         self.drain(device)

@@ -87,7 +87,7 @@ impl World {
             match (words, disk.lstat(&path)) {
                 (["write", _, text], Some(_)) => disk.write(&path, (*text).into(), hand.now_ns),
                 (["write", _, text], None) => {
-                    disk.create(&path, Kind::File((*text).into()), 0o644, hand.now_ns)
+                    disk.create(&path, Kind::File((*text).into()), 0o644, hand.now_ns);
                 }
                 (["mkdir", _], None) => disk.create(&path, Kind::Dir, 0o755, 0),
                 (["rm", _], Some(_)) => disk.remove_all(&path),

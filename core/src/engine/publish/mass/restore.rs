@@ -222,7 +222,7 @@ impl Parts {
             (Some(failure), _) => run.fail(path.clone(), failure),
             (None, Some(_)) if cx.now.boot < run.wait_until => drop(run.leased.insert(target.clone())),
             (None, Some(lease)) if self.peers.get(&lease.holder).is_some() => {
-                run.fail(path.clone(), RestoreFailure::Locked)
+                run.fail(path.clone(), RestoreFailure::Locked);
             }
             (None, _) => return Some(put),
         }
