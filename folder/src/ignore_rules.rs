@@ -6,7 +6,7 @@
 //! bytes in any encoding.
 //!
 //! Rules are applied from the top of a path downwards, and the first ignored directory decides: a `!pattern` cannot re-include
-//! anything below it, as with git.
+//! anything below it, as with git. Patterns for the work tree do not apply inside `.git`.
 
 mod built_in;
 mod edit;
@@ -110,6 +110,8 @@ pub struct Pattern {
 #[derive(Debug)]
 pub struct Rules {
     matcher: Gitignore,
+    /// The patterns of `matcher` that apply inside `.git`; `None` if all do.
+    in_git: Option<Gitignore>,
     /// The patterns of `matcher` in its order, then those that only `others` have.
     patterns: Vec<Pattern>,
     /// The patterns of `matcher` without the moved ones.
@@ -250,7 +252,19 @@ impl Rules {
 
     fn matched(&self, path: &[u8], is_dir: bool) -> Match<&Glob> {
         let path = Path::new(std::ffi::OsStr::from_bytes(path));
-        self.matcher.matched(path, is_dir)
+        let found = self.matcher.matched(path, is_dir);
+        match &self.in_git {
+            Some(in_git) if found.is_ignore() && self.is_in_synced_git_dir(path) => {
+                in_git.matched(path, is_dir)
+            }
+            _ => found,
+        }
+    }
+
+    /// Rules that ignore `HEAD`, such as `*` with `!*/`, ignore the repository; its history must not be published.
+    fn is_in_synced_git_dir(&self, path: &Path) -> bool {
+        let dir = path.ancestors().skip(1).find(|dir| dir.ends_with(".git"));
+        dir.is_some_and(|dir| !self.matcher.matched(dir.join("HEAD"), false).is_ignore())
     }
 
     /// Returns whether these rules were read from the same patterns and group versions as others.
@@ -294,6 +308,12 @@ impl Rules {
 fn above(path: &[u8]) -> impl Iterator<Item = &[u8]> {
     let slashes = path.iter().enumerate().filter(|(_, b)| **b == b'/');
     slashes.map(|(at, _)| &path[..at])
+}
+
+/// Returns whether a pattern applies inside `.git`, where `build/` would otherwise match the branch `build/fix`.
+fn applies_in_git(pattern: &str, place: Place) -> bool {
+    let names_git = |name: &str| name.trim_matches('*') == ".git";
+    place == Place::BuiltIn || pattern.starts_with('!') || pattern.split('/').any(names_git)
 }
 
 fn is_group_file(path: &[u8]) -> bool {
@@ -379,6 +399,7 @@ fn reason(error: &ignore::Error) -> String {
 #[derive(Debug)]
 struct Building {
     builder: GitignoreBuilder,
+    in_git: GitignoreBuilder,
     patterns: Vec<Pattern>,
     written: Vec<Pattern>,
     hasher: blake3::Hasher,
@@ -390,6 +411,7 @@ impl Default for Building {
     fn default() -> Self {
         Self {
             builder: builder(),
+            in_git: builder(),
             patterns: Vec::new(),
             written: Vec::new(),
             hasher: blake3::Hasher::new(),
@@ -438,6 +460,11 @@ impl Building {
         let translated = git_syntax::translate(pattern);
         let added = check(pattern).and_then(|()| {
             let number = PathBuf::from(self.patterns.len().to_string());
+            if applies_in_git(pattern, place) {
+                self.in_git
+                    .add_line(Some(number.clone()), &translated)
+                    .map_err(|e| reason(&e))?;
+            }
             let result = self.builder.add_line(Some(number), &translated);
             result.map(drop).map_err(|e| reason(&e))
         });
@@ -452,11 +479,23 @@ impl Building {
         }
     }
 
-    fn build(self) -> Result<Rules, IgnoreError> {
+    fn build(mut self) -> Result<Rules, IgnoreError> {
         let matcher = self
             .builder
             .build()
             .map_err(|e| IgnoreError::Compile(e.to_string()))?;
+        let differs = self
+            .patterns
+            .iter()
+            .any(|pattern| !applies_in_git(&pattern.text, pattern.place));
+        let in_git = differs
+            .then(|| self.in_git.build())
+            .transpose()
+            .map_err(|e| IgnoreError::Compile(e.to_string()))?;
+        if differs {
+            // Earlier releases ignored more with the same patterns. A new id makes the engine fetch those files.
+            self.hasher.update(b"\0.git");
+        }
         let anchors = self
             .patterns
             .iter()
@@ -464,6 +503,7 @@ impl Building {
         let anchors: BTreeSet<RelPath> = anchors.collect();
         Ok(Rules {
             matcher,
+            in_git,
             written: self.written,
             moved: Vec::new(),
             anchors: anchors.into_iter().collect(),

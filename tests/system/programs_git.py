@@ -134,8 +134,19 @@ def a_commit_follows_the_rename_of_its_repository(group: Group) -> None:
     verify(group, "final/app", 0, '[ -z "$(git status --porcelain)" ]')
 
 
+def work_tree_patterns_do_not_apply_in_git(group: Group) -> None:
+    device, patterns = group.devices[0], ["build/", "logs/", "*.pack", "/notes/**", "!/notes/**/"]
+    expect(device.ctl("ignore", "add", *patterns).returncode, 0, "adding patterns")
+    shell(group, group.paths("patterns")[0], "init; commit; git gc -q; git checkout -qb build/fix; commit")
+    group.settle()
+    verify(group, "patterns", 0, "git reflog exists refs/heads/build/fix")
+    for path, pattern in (("patterns/a.pack", "*.pack"), ("notes/.git/index", "/notes/**")):
+        expect(pattern in device.ctl("ignore", "test", path).stdout, True, f"{pattern} ignores {path}")
+    expect(device.ctl("ignore", "remove", *patterns).returncode, 0, "removing patterns")
+
+
 def incomplete_repositories_are_reported(group: Group) -> None:
-    expect(group.devices[0].ctl("ignore", "add", "build/").returncode, 0, "adding a pattern")
+    expect(group.devices[0].ctl("ignore", "add", "**/.git/refs/heads/local/").returncode, 0, "adding a pattern")
     for name in ("a-deleted", "a-ignored"):
         shell(group, group.paths(name)[0], "init; commit")
     group.settle()
@@ -144,14 +155,15 @@ def incomplete_repositories_are_reported(group: Group) -> None:
     with group.alone(0) as folder:
         shutil.rmtree(folder / "a-deleted")
     group.start()
-    shell(group, folder / "a-ignored", "git checkout -qb build/fix; commit")
-    group.wait_for_status(0, "build/fix is not synced")
+    shell(group, folder / "a-ignored", "git checkout -qb local/fix; commit")
+    group.wait_for_status(0, "local/fix is not synced")
     group.wait_for_status(1, "deleted on one device and changed on another")
     shutil.rmtree(folder / "a-ignored")
 
 
 TESTS = [
     work_in_turns_needs_no_repair,
+    work_tree_patterns_do_not_apply_in_git,
     incomplete_repositories_are_reported,
     gc_in_a_bare_repository_is_not_a_mass_deletion,
     work_on_disconnected_devices_keeps_every_commit,
