@@ -132,7 +132,7 @@ impl Session<'_> {
     }
 
     pub(crate) async fn channel(&self) -> Result<Channel, Failure> {
-        let patience = self.timeout(CALL_TIMEOUT).min(CONNECT_PATIENCE);
+        let patience = (self.timeout(CALL_TIMEOUT) / 2).min(CONNECT_PATIENCE);
         client::reach(&self.global, self.environment, patience).await
     }
 

@@ -199,7 +199,7 @@ async fn failures_have_their_exit_code_and_a_hint() {
 async fn without_a_daemon_the_socket_and_the_way_to_start_it_are_named() {
     let temp = tempfile::tempdir().unwrap();
     let socket = temp.path().join("none");
-    let (exit, err) = run_at(&socket, "status --timeout 50ms", &mut Vec::new()).await;
+    let (exit, err) = run_at(&socket, "status --timeout 1s", &mut Vec::new()).await;
     assert_eq!(exit, Exit::Unavailable);
     assert!(
         err.contains(socket.to_str().unwrap()) && err.contains("p2p_sync_daemon"),
