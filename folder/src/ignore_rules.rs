@@ -6,7 +6,7 @@
 //! bytes in any encoding.
 //!
 //! Rules are applied from the top of a path downwards, and the first ignored directory decides: a `!pattern` cannot re-include
-//! anything below it, as with git. Patterns for the work tree do not apply inside `.git`.
+//! anything below it, as with git. Patterns for the work tree do not apply to the objects, refs and reflogs in `.git`.
 
 mod built_in;
 mod edit;
@@ -254,7 +254,7 @@ impl Rules {
         let path = Path::new(std::ffi::OsStr::from_bytes(path));
         let found = self.matcher.matched(path, is_dir);
         match &self.in_git {
-            Some(in_git) if found.is_ignore() && self.is_in_synced_git_dir(path) => {
+            Some(in_git) if found.is_ignore() && self.is_synced_git_history(path) => {
                 in_git.matched(path, is_dir)
             }
             _ => found,
@@ -262,9 +262,15 @@ impl Rules {
     }
 
     /// Rules that ignore `HEAD`, such as `*` with `!*/`, ignore the repository; its history must not be published.
-    fn is_in_synced_git_dir(&self, path: &Path) -> bool {
+    fn is_synced_git_history(&self, path: &Path) -> bool {
         let dir = path.ancestors().skip(1).find(|dir| dir.ends_with(".git"));
-        dir.is_some_and(|dir| !self.matcher.matched(dir.join("HEAD"), false).is_ignore())
+        let is_history = |dir: &&Path| {
+            ["objects", "refs", "logs"]
+                .iter()
+                .any(|name| path.starts_with(dir.join(name)))
+        };
+        dir.filter(is_history)
+            .is_some_and(|dir| !self.matcher.matched(dir.join("HEAD"), false).is_ignore())
     }
 
     /// Returns whether these rules were read from the same patterns and group versions as others.
