@@ -41,9 +41,7 @@ impl Observer for NotBlamed {
                 // What was put beside its path was his, though a power cut may have torn it.
                 let displaced = put.path.to_string().contains("(displaced ");
                 let by_user = displaced || put.entry.node.is_dir() || stood.contains(&put.entry.node);
-                let versions = moment.device.store.durable().versions_of(&put.path);
-                let is_former = |version: &Version| version.node() == Some(&put.entry.node);
-                let is_restored = moment.device.undoes && versions.iter().any(is_former);
+                let is_restored = !by_user && moment.device.undoes && is_former_version(put, moment);
                 if !by_user && !is_restored && !is_edit_that_follows(put, &event.body.items, moment) {
                     return Err(format!(
                         "not blamed: {} publishes {:?} at {}, which its user never put there",
@@ -67,4 +65,31 @@ fn is_edit_that_follows(put: &Put, items: &[Item], moment: &Moment<'_>) -> bool 
     let there = moment.device.store.durable().versions_of(from);
     let mut there = there.iter().filter_map(Version::node);
     items.iter().any(is_other_end) && there.any(|node| *node == put.entry.node)
+}
+
+/// Returns whether a file had this content before, under its current name or one that it was renamed from.
+fn is_former_version(put: &Put, moment: &Moment<'_>) -> bool {
+    let tables = moment.device.store.durable();
+    let mut names = vec![put.path.clone()];
+    let mut checked = 0;
+    while let Some(name) = names.get(checked) {
+        checked += 1;
+        for version in tables.versions_of(name) {
+            if version.node() == Some(&put.entry.node) {
+                return true;
+            }
+            let stored = tables.event(version.dot.device, version.dot.seq);
+            let event = stored.and_then(|stored| stored.event.read_stored().ok());
+            let item = event.and_then(|event| event.body.items.into_iter().nth(version.dot.item as usize));
+            if let Some(Item::Put(Put {
+                moved_from: Some(from),
+                ..
+            })) = item
+                && !names.contains(&from)
+            {
+                names.push(from);
+            }
+        }
+    }
+    false
 }
