@@ -34,15 +34,16 @@ impl Observer for NotBlamed {
                     }
                 }
                 let Item::Put(put) = item else { continue };
-                if moment.device.half_copied.contains(&put.path) && !put.entry.node.is_dir() {
+                let is_restored = || moment.device.undoes && is_former_version(put, moment);
+                if moment.device.half_copied.contains(&put.path) && !is_restored() && !put.entry.node.is_dir()
+                {
                     let index = moment.device.index;
                     return Err(format!("not blamed: {index} publishes half of {}", put.path));
                 }
                 // What was put beside its path was his, though a power cut may have torn it.
                 let displaced = put.path.to_string().contains("(displaced ");
                 let by_user = displaced || put.entry.node.is_dir() || stood.contains(&put.entry.node);
-                let is_restored = !by_user && moment.device.undoes && is_former_version(put, moment);
-                if !by_user && !is_restored && !is_edit_that_follows(put, &event.body.items, moment) {
+                if !by_user && !is_restored() && !is_edit_that_follows(put, &event.body.items, moment) {
                     return Err(format!(
                         "not blamed: {} publishes {:?} at {}, which its user never put there",
                         moment.device.index, put.entry.node, put.path
