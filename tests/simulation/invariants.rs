@@ -33,6 +33,7 @@ mod forward;
 mod guarded;
 mod idempotent;
 pub(crate) mod intent;
+pub(crate) mod known_faults;
 mod locks;
 mod no_stragglers;
 mod not_blamed;
