@@ -2,10 +2,13 @@
 //! folder by his own doing, also after crashes, and no file that is still being copied; or somebody's edit of a file that
 //! moves with it. Nor is a file locked for an edit that was none.
 
+use std::collections::BTreeSet;
+
 use p2p_sync_core::engine::{Output, StateView as _, Write};
 use p2p_sync_core::fold::Version;
 use p2p_sync_core::ledger::{Item, Put};
 use p2p_sync_core::lock::Resource;
+use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_tests::sim::world::{Moment, Observer};
 
 pub(super) struct NotBlamed;
@@ -71,26 +74,29 @@ fn is_edit_that_follows(put: &Put, items: &[Item], moment: &Moment<'_>) -> bool 
 /// Returns whether a file had this content before, under its current name or one that it was renamed from.
 fn is_former_version(put: &Put, moment: &Moment<'_>) -> bool {
     let tables = moment.device.store.durable();
-    let mut names = vec![put.path.clone()];
-    let mut checked = 0;
-    while let Some(name) = names.get(checked) {
-        checked += 1;
-        for version in tables.versions_of(name) {
-            if version.node() == Some(&put.entry.node) {
-                return true;
-            }
-            let stored = tables.event(version.dot.device, version.dot.seq);
-            let event = stored.and_then(|stored| stored.event.read_stored().ok());
-            let item = event.and_then(|event| event.body.items.into_iter().nth(version.dot.item as usize));
-            if let Some(Item::Put(Put {
-                moved_from: Some(from),
-                ..
-            })) = item
-                && !names.contains(&from)
-            {
-                names.push(from);
-            }
+    let mut names = BTreeSet::from([put.path.clone()]);
+    let events = tables
+        .arrival
+        .iter()
+        .rev()
+        .filter_map(|key| tables.events.get(key)?.event.read_stored().ok());
+    for event in events {
+        let dirs = event.dir_moves().into_iter().map(|moved| (moved.from, moved.to));
+        let files = event.body.items.into_iter().filter_map(|item| match item {
+            Item::Put(put) => Some((put.moved_from?, put.path)),
+            _ => None,
+        });
+        for (from, to) in dirs.chain(files) {
+            let moved = names.iter().filter(|name| **name == to || name.is_below(&to));
+            let old = |name: &RelPath| {
+                RelPath::parse([from.as_bytes(), &name.as_bytes()[to.as_bytes().len()..]].concat()).ok()
+            };
+            let before: Vec<RelPath> = moved.filter_map(old).collect();
+            names.extend(before);
         }
     }
-    false
+    names
+        .iter()
+        .flat_map(|name| tables.versions_of(name))
+        .any(|version| version.node() == Some(&put.entry.node))
 }
