@@ -53,16 +53,26 @@ mod watching;
 use anyhow::{Result, ensure};
 use p2p_sync_tests::harness::{Device, Group, PATIENCE, Tree, wait_until};
 
-/// Says that a device was meant to delete so many files, as soon as it asks.
+/// Confirms a device's mass deletion until the others have applied it. An answer covers only the deletions published before it.
 fn confirm_mass_changes(device: &Device) -> Result<()> {
-    wait_until("a question about many deletions", PATIENCE, || {
+    let mut was_asked = false;
+    wait_until("a confirmed mass deletion", PATIENCE, || {
         let status = device.status()?.0;
         let changes = &status["folder"]["mass_changes"];
-        let is_asked = changes.as_array().is_some_and(|changes| !changes.is_empty());
-        Ok(if is_asked { Ok(()) } else { Err(status.to_string()) })
-    })?;
-    device.ctl_ok(["confirm-deletes", &device.name])?;
-    Ok(())
+        if changes.as_array().is_some_and(|changes| !changes.is_empty()) {
+            was_asked = true;
+            device.ctl_ok(["confirm-deletes", &device.name])?;
+        }
+        let is_applied = was_asked
+            && device
+                .ctl_ok(["wait", "--for", "others", "--timeout", "5s"])
+                .is_ok();
+        Ok(if is_applied {
+            Ok(())
+        } else {
+            Err(status.to_string())
+        })
+    })
 }
 
 /// Settles the group and checks that no conflict copy came about.
