@@ -69,7 +69,13 @@ fn find(view: &dyn StateView, path: &RelPath, ours: &[Dot], theirs: &[Dot], foll
     let our_nodes: BTreeSet<_> = ours.iter().map(Version::node).collect();
     let has_met =
         (theirs.iter().map(Version::node)).any(|node| node != ancestor.node() && our_nodes.contains(&node));
+    // Sides that were both carried here may share a newer ancestor at their old path.
+    let is_carried = |version: &Version| {
+        read_event(view, version.dot).is_none_or(|event| moved_from(&event, version.dot).is_some())
+    };
+    let both_carried = ours.iter().any(is_carried) && theirs.iter().any(is_carried);
     if is_unique
+        && !both_carried
         && !has_met
         && since
             .iter()
