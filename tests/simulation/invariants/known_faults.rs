@@ -7,6 +7,12 @@ const KNOWN: &[(u64, &str)] = &[
         18,
         "equal trees: device 0 has Some(Entry { node: File { content: ContentHash(2e03cea3f1b9)",
     ),
+    // `--intent`: a holder's release counts even if its removal cuts the event off, so devices that received it disagree with
+    // the others about which later writes are fenced.
+    (
+        296,
+        "equal states: device 2 has [Version { dot: Dot { device: ShortId(47b4fe994cf1), seq: 11,",
+    ),
     // A restore is published before its fetched content is durable. After a power cut, a user deletes the last other copy.
     (
         507,
