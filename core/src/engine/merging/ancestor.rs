@@ -70,10 +70,9 @@ fn find(view: &dyn StateView, path: &RelPath, ours: &[Dot], theirs: &[Dot], foll
     let has_met =
         (theirs.iter().map(Version::node)).any(|node| node != ancestor.node() && our_nodes.contains(&node));
     // Sides that were both carried here may share a newer ancestor at their old path.
-    let is_carried = |version: &Version| {
-        read_event(view, version.dot).is_none_or(|event| moved_from(&event, version.dot).is_some())
-    };
-    let both_carried = ours.iter().any(is_carried) && theirs.iter().any(is_carried);
+    let both_carried = [&ours, &theirs]
+        .iter()
+        .all(|side| side.iter().any(|version| is_carried(view, version)));
     if is_unique
         && !both_carried
         && !has_met
@@ -99,7 +98,9 @@ fn before_rename(
     let source = |side: &[Version]| {
         let (first, later) = side.split_last()?;
         let is_edit = |version: &Version| {
-            !version.base.is_empty() && derives_from_base(view, path, version) == Some(true)
+            !version.base.is_empty()
+                && !is_carried(view, version)
+                && derives_from_base(view, path, version) == Some(true)
         };
         let from = moved_from(&read_event(view, first.dot)?, first.dot)?.clone();
         let source = source_of(view, &from, first)?;
@@ -115,6 +116,11 @@ fn before_rename(
         Ancestor::Found(ancestor) if !any_discarded(view, path, &since, &ancestor) => Some(ancestor),
         _ => None,
     }
+}
+
+/// Returns whether a version was moved here from another path, or may have been.
+fn is_carried(view: &dyn StateView, version: &Version) -> bool {
+    read_event(view, version.dot).is_none_or(|event| moved_from(&event, version.dot).is_some())
 }
 
 /// Walks back from both sides, newest first. Returns `None` if the history is too long.
