@@ -63,14 +63,14 @@ gzip -9n < "$root/CHANGELOG.md" > "$stage/usr/share/doc/p2p-sync/CHANGELOG.md.gz
 gzip -9n > "$stage/usr/share/doc/p2p-sync/changelog.gz" <<CHANGELOG
 p2p-sync ($version) unstable; urgency=medium
 
-  * CHANGELOG.md.gz says what is new.
+  * See CHANGELOG.md.gz for the changes.
 
  -- $maintainer  $(LC_ALL=C date --utc --date="@$epoch" '+%a, %d %b %Y %H:%M:%S %z')
 CHANGELOG
 
 # The newest version of glibc that a program asks for is the oldest that it runs with.
 glibc=$(objdump -p "$stage"/usr/bin/* | sed -n 's/.* GLIBC_\([0-9.]*\)$/\1/p' | sort -Vu | tail -n 1)
-: "${glibc:?objdump names no version of glibc}"
+: "${glibc:?cannot determine the required glibc version}"
 
 install -d "$stage/DEBIAN"
 for script in postinst prerm postrm; do
@@ -90,13 +90,13 @@ Depends: libc6 (>= $glibc), libgcc-s1
 Recommends: systemd
 Section: net
 Priority: optional
-Description: keeps a folder the same on many machines, peer to peer
- A daemon that synchronises a folder between machines without a server, and
- syncctl to drive it. Every device keeps a whole copy and can work offline;
- what two people change at the same time is kept twice.
+Description: peer-to-peer file sync with locks, roles and signed history
+ Syncs a folder between Linux machines without a server. Devices can work
+ offline; concurrent edits are merged or kept as conflict copies. Includes
+ the daemon and its command-line client, syncctl.
  .
- The machine's own daemon keeps /srv/sync for the members of a group. Users
- keep their own ~/Sync with: systemctl --user enable --now p2p-sync
+ The system service syncs /srv/sync for members of the p2p-sync group.
+ To sync your own ~/Sync, run: systemctl --user enable --now p2p-sync
 CONTROL
 
 find "$stage" -exec touch --no-dereference --date="@$epoch" {} +
