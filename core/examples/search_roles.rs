@@ -1,7 +1,7 @@
-//! Checks random histories of roles until one fails; what `cargo test` does with a few, for as many as there is time for.
+//! Checks random role histories until one fails. `cargo test` runs the same check on a few seeds.
 //!
-//! `search_roles FROM COUNT` checks the histories of so many seeds from `FROM` on; several processes share a search by
-//! ranges. `search_roles mistakes FROM COUNT` counts how often each mistake in the rules shows.
+//! `search_roles FROM COUNT` checks `COUNT` seeds starting at `FROM`; use disjoint ranges to search in parallel.
+//! `search_roles mistakes FROM COUNT` counts how often each deliberate bug in the rules is detected.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command-line tool")]
 

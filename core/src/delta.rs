@@ -1,14 +1,14 @@
-//! Finds the bytes of a new version of a content in older ones, wherever they lie there.
+//! Delta matching: finds the bytes of a new version in older versions, at any offset.
 //!
-//! Both devices cut what they have into pieces. Where a cut is depends only on the bytes around it, so that an insertion changes
-//! the pieces at its place and no others. The device with the new version lists its [`Piece`]s, 8 bytes each; the other device
-//! looks them up among those of its older versions ([`PieceIndex`]) and asks for what it does not find. To keep lists short,
-//! both cut coarsely first, and finely only where that leaves something to be found.
+//! Both devices split their data into pieces by content-defined chunking, so an insertion changes only the
+//! pieces around it. The sender lists its [`Piece`]s, 8 bytes each; the receiver looks them up in its older
+//! versions ([`PieceIndex`]) and requests the missing ones. To keep the lists short, both split coarsely
+//! first, and finely only where the coarse pieces do not match.
 //!
-//! What is put together in this way is checked against the hash of its chunk like anything else that arrives. So pieces need no
-//! strong hash: two different ones that look equal cost a chunk that is sent whole.
+//! A rebuilt chunk is verified against its hash like any received chunk. Pieces therefore need no strong
+//! hash: a collision only causes one chunk to be sent in full.
 //!
-//! Where the cuts are is part of the protocol between devices.
+//! The piece boundaries are part of the wire protocol.
 
 use std::ops::Range;
 

@@ -1,18 +1,18 @@
 //! The engine: inputs in, outputs out; no IO, no clock (ARCHITECTURE.md).
 //!
-//! [`SyncEngine`] passes each input to its parts with a `Context` (the time, the store's state with unsaved writes over it,
-//! randomness, the outbox), and releases an output once the writes that it depends on are durable. The parts are layers. Each can
-//! call only those above it in this list:
+//! [`SyncEngine`] passes each input to its layers with a `Context` (the time, the store's state overlaid with
+//! unsaved writes, randomness, the outbox), and releases an output once the writes that it depends on are durable.
+//! A layer can call only those below it in this table. Its `impl` blocks are not limited to its main modules.
 //!
-//! | type | knows | modules |
+//! | type | responsibility | main modules |
 //! |---|---|---|
-//! | `Replica` | the local ledger: logs, forks, members, roles | `forks`, `group`, `replica`, `rollback`, `upgrade`, `verdict` |
-//! | `Merge` | the wanted tree, and the locks that affect it | `merge`, `locks` |
-//! | `Folder` | changes to publish; contents to fetch, versions to install | `publish`, `reconcile`, `ignoring`, `selection`, `leasing`, `merging` |
-//! | `Peers` | connected devices, and the exchanges in progress with them | `replication` |
+//! | `Parts` | operations that span layers, such as accepting an event | `parts`, and next to the code of the layer concerned |
+//! | `Holding`, `Choosing`, `Voting` | holding locks, changing voters, voting | `holding`, `choosing`, `voting` |
 //! | `Joining` | admission of devices | `joining`, `membership` |
-//! | `Holding`, `Choosing`, `Voting` | locks as holder, as choosing owner, as voter | `holding`, `choosing`, `voting` |
-//! | `Parts` | what involves several layers, such as a new event | `parts`, and next to the code of the layer concerned |
+//! | `Peers` | connected devices, and the exchanges in progress with them | `replication` |
+//! | `Folder` | changes to publish; contents to fetch, versions to install | `publish`, `reconcile`, `ignoring`, `selection`, `leasing`, `merging` |
+//! | `Merge` | the wanted tree, and the locks that affect it | `merge`, `locks` |
+//! | `Replica` | the local ledger: logs, forks, members, roles | `forks`, `group`, `replica`, `rollback`, `upgrade`, `verdict` |
 //!
 //! A crash loses everything that no [`Input::Persisted`] covers; no output that depends on it has left the engine.
 

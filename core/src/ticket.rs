@@ -1,4 +1,4 @@
-//! Tickets: the information that a joining device needs, as one word that can be copied.
+//! Tickets: the information that a joining device needs, as one string that can be copied.
 //!
 //! A ticket consists of `p2ps1` and, in base32 (RFC 4648) without padding, a version and data in the format of that version.
 //! There are two versions with equivalent contents, and both can be read:

@@ -1,6 +1,6 @@
-//! The cases in which an earlier version of the rules failed (docs/internals/merge.md), each over the rules as they are written
-//! ([`fold_set`]) and over one version at a time ([`PathState::apply`]). Case (b) is about leases and has no form
-//! without them.
+//! Regression cases for the fold rules (docs/internals/merge.md), each run against the reference
+//! implementation ([`fold_set`]) and the incremental one ([`PathState::apply`]). Case (b) applies only to
+//! leases.
 
 use std::collections::{BTreeMap, BTreeSet};
 

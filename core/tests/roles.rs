@@ -1,8 +1,8 @@
-//! Roles (docs/internals/roles.md) over random histories of groups whose devices fork, back-date and work together.
+//! Tests roles (docs/internals/roles.md) over random histories in which devices fork, backdate and collude.
 //!
-//! [`p2p_sync_core::access::evaluate`] settles each grant once, in an order that it knows to be right. The oracle knows no
-//! order: it applies the definitions, over explicit pasts, until nothing changes. `cargo run -p p2p_sync_core --example
-//! search_roles -- FROM COUNT` checks as many histories as you like.
+//! [`p2p_sync_core::access::evaluate`] evaluates each grant once, in dependency order. The oracle instead
+//! iterates the definitions over explicit causal pasts to a fixed point. To check more histories, run
+//! `cargo run -p p2p_sync_core --example search_roles -- FROM COUNT`.
 
 use std::ops::Range;
 

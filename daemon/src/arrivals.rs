@@ -1,10 +1,10 @@
-//! Runs a program of the user's after files have arrived.
+//! Runs the arrival hook after files have been received.
 //!
 //! With the argument `{paths}` it runs in `/` and gets absolute paths in place of that argument. Without it, it runs in the folder
 //! and gets relative paths on its standard input.
 //!
-//! What arrives without a pause is one list. The program may take its time: what arrives meanwhile is the next list, and there is
-//! never more than one program.
+//! Files that arrive in one burst form one batch. Only one hook runs at a time, with no time limit; files
+//! that arrive meanwhile form the next batch.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;

@@ -1,5 +1,4 @@
-//! What can be asked of the choice of directories that this device holds: types that `history`, which answers, and the control
-//! API, which asks, have in common.
+//! Selective sync requests and responses, shared by the control API and `history`, which answers them.
 
 use p2p_sync_core::rel_path::RelPath;
 

@@ -1,8 +1,8 @@
 //! Configuration: the command line, the environment, the file, and the defaults, in that order of precedence.
 //!
-//! All four are read into the same [`Layer`], then laid over each other; [`Settings`] is what the daemon runs with.
-//! An unknown key or a value of the wrong type is an error with its place, and all errors of a file are shown at
-//! once. Members and policies are not configured here: they live in the ledger.
+//! Each source is parsed into a [`Layer`], and the layers are merged into [`Settings`]. Unknown keys and
+//! values of the wrong type are reported with their locations, all at once. Members and policies are not
+//! configured here: they are stored in the ledger.
 
 mod cli;
 mod file;

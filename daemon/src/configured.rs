@@ -1,4 +1,4 @@
-//! The daemon as configured: at the start, and after the configuration is reloaded.
+//! Applies the configuration at startup and on reload.
 //!
 //! A reload is all or nothing. After an error nothing changes, and the log and `systemctl status` show the reason.
 //! Otherwise all settings that can change in a running daemon take effect, and the keys that need a restart are listed.

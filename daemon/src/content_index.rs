@@ -1,5 +1,5 @@
-//! The seams between services that do not know each other: the store as transfer and scanner see it, the network as
-//! transfer sees it, the watcher as the scanner sees it.
+//! Adapters between independent services: the store for transfer and the scanner, the network for transfer,
+//! and the watcher for the scanner.
 
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};

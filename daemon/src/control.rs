@@ -1,9 +1,9 @@
 //! The control service: the gRPC API `p2psync.v1` on a Unix socket.
 //!
-//! It owns no state. What reads is answered from the published [`StatusSnapshot`]; what acts becomes a
-//! [`ControlCommand`] with a oneshot for the answer, which the event loop hands to the engine, the network or the
-//! journal; what happens is passed from the [`Notification`] channel to the watchers. A crash loses nothing but the
-//! calls under way.
+//! The service is stateless. Queries are answered from the published [`StatusSnapshot`]. Actions become a
+//! [`ControlCommand`] with a oneshot reply, which the event loop passes to the engine, the network or the
+//! journal. Events are streamed from the [`Notification`] channel to subscribers. A crash loses only the
+//! calls in progress.
 //!
 //! The rights of a caller are determined once per connection, from the kernel's credentials of the peer ([`Access`]);
 //! every rpc, health and reflection included, is refused to others with `PERMISSION_DENIED` (`control/caller.rs`).

@@ -1,11 +1,11 @@
 //! Starts all services around the event loop, and stops them in order.
 //!
-//! Start: lock and recover the folder (journal), open the store, put right what a crash left, then network, content,
-//! scanner and watcher, and last the control socket, so that a caller never meets a half-started daemon.
+//! Startup: lock the folder and replay its journal, open the store, recover from a crash, start the network,
+//! transfer, scanner and watcher, and serve the control socket last, so that no caller sees a half-started daemon.
 //!
-//! Stop: 1 the control socket takes no more calls, 2 the event loop ends, 3 installs and writes under way end, 4 the
-//! network says goodbye, 5 scanner, watcher and installer end, 6 the store is closed, 7 the journal is marked clean. A
-//! daemon whose store or journal failed does the same at shutdown, except for 3 and 7.
+//! Shutdown: (1) stop accepting calls, (2) end the event loop, (3) finish pending installs and writes, (4)
+//! disconnect from peers, (5) stop the scanner, watcher and installer, (6) close the store, (7) mark the
+//! journal clean. After a store or journal failure, steps 3 and 7 are skipped.
 
 mod binding;
 mod network;

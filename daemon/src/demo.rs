@@ -1,4 +1,4 @@
-//! `p2p_sync_daemon demo`: two devices on loopback share a folder, in a temporary place, for everybody to see.
+//! `p2p_sync_daemon demo`: two devices sync a temporary folder over loopback.
 //!
 //! It runs the same code as the service, twice in one process. It succeeds only if both folders hold the same tree at
 //! each step: paths, kinds, bytes, permissions, modification times.

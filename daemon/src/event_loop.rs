@@ -1,8 +1,8 @@
-//! The task that owns the engine: it turns what happens into inputs and carries out the outputs.
+//! The task that owns the engine: it converts service events to inputs and executes the outputs.
 //!
-//! Order of a turn: shutdown, what became durable, what was installed, timers, commands, content, the network, the
-//! scanner. The scanner comes last and is held back while many changes wait, since the disk can always be looked at
-//! again. Nothing here waits for a service; services wait for this task.
+//! Priority order: shutdown, store commits, install results, timers, commands, transfers, the network, the
+//! scanner. The scanner comes last and is throttled while many changes are queued, since the disk can always
+//! be rescanned. This task never waits for a service; services wait for it.
 
 mod activity;
 mod at_start;

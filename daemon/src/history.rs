@@ -1,14 +1,14 @@
-//! Versions of paths: what is known of them, and how they come back.
+//! Version history: lists, reads and restores the versions of a path.
 //!
-//! Each question is a task of its own. It reads the store and the kept versions by itself; what it wants done it asks
-//! of the event loop ([`Ask`]), which alone drives fetcher and installer: a content comes into the temporary directory
-//! as every content does, from this device's files, its kept versions, or other devices, and is held there until the
-//! task lets go of it. A restore is then put at its path by the installer and found by the scanner, like an edit.
+//! Each query runs in its own task, which reads the store and the old versions directly. It sends actions to
+//! the event loop ([`Ask`]), which alone drives the fetcher and the installer. Content is fetched into the
+//! temporary directory from local files, old versions or peers, and stays there until the task releases it.
+//! The installer then writes the restored file, and the scanner reports it like an edit.
 //!
-//! What was written without the right to is in quarantine until the user decides about it ([`quarantine`]). Of a conflict he
-//! chooses what remains ([`conflicts`]). He also chooses which directories this device holds ([`choice`]).
+//! Submodules handle unauthorized writes that await the user's decision ([`quarantine`]), conflict resolution
+//! ([`conflicts`]) and selective sync ([`choice`]).
 //!
-//! A crash ends a restore between two files; what was restored by then stays, and what it replaced is kept.
+//! A crash interrupts a restore between two files. Restored files stay, and the files they replaced are kept.
 
 pub(crate) mod choice;
 mod conflicts;

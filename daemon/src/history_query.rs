@@ -1,5 +1,5 @@
-//! What can be asked of the history of paths and of the quarantine: types that `history`, which answers, and the control
-//! API, which asks, have in common.
+//! History and quarantine requests and responses, shared by the control API and `history`, which answers
+//! them.
 
 use std::collections::BTreeSet;
 use std::time::SystemTime;

@@ -1,7 +1,7 @@
 //! The device's key: 32 secret bytes in `identity.key`, readable by its owner only.
 //!
-//! Lost with it: the device's name in the group. A copy of it on another machine is a second device that claims to be
-//! the same one, and every peer will notice.
+//! Losing the key loses the device's identity in the group. A copy on another machine creates a second device
+//! with the same identity, which every peer detects.
 
 use std::io::{self, Read};
 use std::os::unix::fs::PermissionsExt;

@@ -1,9 +1,8 @@
-//! The ledger for people: pages, single events, events as they arrive, checks, proofs.
+//! Ledger queries: paging, single events, following new events, verification and proofs.
 //!
-//! Each question is a task of its own, with a connection to the store of its own. The event loop signals durable
-//! events, so that followers read again, and judges which items are authorised ([`Judge`]); it is not involved
-//! otherwise. The store is the followers' queue: a slow reader only reads later. A crash loses nothing but the answers
-//! under way.
+//! Each query runs in its own task with its own store connection. The event loop only wakes followers when
+//! events become durable, and decides which items are authorized ([`Judge`]). Followers read from the store,
+//! so a slow one needs no queue. A crash loses only the responses in progress.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,5 +1,4 @@
-//! What can be asked of the ledger: types that the store and `ledger`, which answer, and the
-//! control API, which asks, have in common.
+//! Ledger requests and responses, shared by the control API and by the store and `ledger`, which answer them.
 
 use std::sync::Arc;
 

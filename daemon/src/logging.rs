@@ -1,8 +1,8 @@
-//! The log: lines on the standard error.
+//! Logging to standard error.
 //!
-//! A level alone, as in `log = "debug"`, is this program's: libraries only log warnings. A filter with parts, as in
-//! `p2p_sync_daemon=info,libp2p_swarm=debug`, is taken as it is. Where the standard error is systemd's journal, each
-//! line begins with its priority, and without a time, which the journal adds.
+//! A bare level, as in `log = "debug"`, applies to this program; libraries log only warnings. A full filter,
+//! as in `p2p_sync_daemon=info,libp2p_swarm=debug`, is used unchanged. If standard error is the systemd
+//! journal, each line starts with its priority and omits the timestamp, which the journal adds.
 
 use std::io::{self, IsTerminal as _, Write};
 use std::os::fd::AsFd;

@@ -1,5 +1,4 @@
-//! The daemon's command: reads the configuration, runs the daemon until shutdown, and reports in one line why it
-//! cannot.
+//! The daemon's entry point: reads the configuration, runs until shutdown, and reports a failure in one line.
 
 mod last_failure;
 mod signals;

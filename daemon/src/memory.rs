@@ -1,4 +1,4 @@
-//! The allocator, and how memory goes back to the system after work.
+//! Sets up the allocator and returns idle memory to the operating system.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};

@@ -1,21 +1,21 @@
-//! The peers: a task that owns the libp2p swarm, commands in, events out.
+//! The network service: a task that owns the libp2p swarm, commands in, events out.
 //!
-//! TCP, TLS and yamux; mDNS finds devices on the local network, addresses given by hand reach the rest, and members
-//! share the addresses of members. There are eight protocols: `/p2p-sync/ledger/1` (requests about the ledger),
-//! `/p2p-sync/content/1` (streams of chunks), `/p2p-sync/delta/1` (what changed in a content),
-//! `/p2p-sync/addresses/1` and gossip (hints of new events) are for members only: towards anybody else this device
-//! does not even offer them (`gate`). `/p2p-sync/join/1` is open to all, within narrow limits; `/p2p-sync/lan/1`
-//! exists only if the local network is trusted. `/p2p-sync/seen/1` is offered by relays alone, and asked by devices.
+//! TCP, TLS and yamux; mDNS finds devices on the local network, addresses given by hand reach the rest, and
+//! members share the addresses of members. There are eight protocols: `/p2p-sync/ledger/1` (requests about
+//! the ledger), `/p2p-sync/content/1` (streams of chunks), `/p2p-sync/delta/1` (what changed in a content),
+//! `/p2p-sync/addresses/1` and gossip (hints of new events) are for members only: they are not offered to
+//! other peers (`gate`). `/p2p-sync/join/1` is open to all, within narrow limits; `/p2p-sync/lan/1` exists
+//! only if the local network is trusted. `/p2p-sync/seen/1` is offered only by relays.
 //!
-//! A connection keeps the rights it was made with. When a device becomes or stops being a member, its connections are
-//! closed as soon as the exchange that is under way is finished ([`REGATE_PATIENCE`] at most), and made anew. Until
-//! then what a former member sends is dropped here. Both sides decide for themselves: if the other side does not take
-//! this device for a member, requests fail, and the engine presents itself over the join protocol.
+//! A connection's permissions are fixed when it is established. When a device's membership changes, its
+//! connections are closed after the current exchange ([`REGATE_PATIENCE`] at most) and reopened. Until then,
+//! messages from a former member are dropped. Each side decides independently: if the peer does not consider
+//! this device a member, requests fail, and the engine proves its membership over the join protocol.
 //!
 //! The task never waits for the event loop: when its outbox is full it stops polling the swarm, so that back-pressure
 //! reaches the peers, and still takes commands, so that the two cannot wait for each other.
 //!
-//! Nothing here need survive a crash: requests are asked again. Addresses at which members answered are stored
+//! Nothing here need survive a crash: requests are retried. Addresses at which members answered are stored
 //! (`book`), so that two members find each other without the third that shared them.
 
 mod address;

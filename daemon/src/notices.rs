@@ -1,7 +1,7 @@
-//! Runs a program of the user's when something waits for a person: a conflict, a request to join, something stuck or held.
+//! Runs the notification hook for conflicts, join requests, and stuck or held changes.
 //!
-//! What to tell is read off the status, a moment after it has changed, so that a hundred conflicts are one notice. A program that
-//! hangs is ended, and the next notice waits for it: there is never more than one.
+//! Notices are derived from the status after a short delay, so a hundred conflicts produce one notice. Only
+//! one hook runs at a time: the next notice waits, and a hook that hangs is killed.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;

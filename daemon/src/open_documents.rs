@@ -1,12 +1,12 @@
-//! Has a document locked for as long as an office program has it open here, so that others find it read-only before the first
-//! change and not after the first save.
+//! Locks a document while a local office program has it open, so that it becomes read-only on other devices
+//! before the first edit, not after the first save.
 //!
-//! What is open is seen by the programs' [lock files](crate::lock_files). The watcher and full scans name those that may have come
-//! or gone; whether a document is open is looked up when something is done about it, and every minute as long as it has a lock
-//! file (`lookup`). The lock is the engine's ([`LockCommand::DocumentOpened`]) and stands in the ledger. So nothing is remembered
-//! here: after a restart all such locks are compared with what is open then.
+//! Open documents are detected by their [lock files](crate::lock_files), which the watcher and full scans
+//! report. A document is checked before each action, and every minute while it has a lock file (`lookup`).
+//! The engine takes the lock ([`LockCommand::DocumentOpened`]) and records it in the ledger, so this module
+//! stores nothing: after a restart, all such locks are compared with the documents that are open.
 //!
-//! A lock that somebody ended while the document is open is not taken again before it was closed: whoever did it wants that.
+//! If a user deliberately ends the lock on an open document, it is not taken again until the document is reopened.
 
 mod lookup;
 

@@ -1,4 +1,4 @@
-//! Where things are (the only module that knows): folder, state directory, configuration, control socket.
+//! The single source of the paths of the folder, state directory, configuration and control socket.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;

@@ -1,8 +1,8 @@
-//! How far things are: what this device lacks, what the others lack, and each large file on its way.
+//! Sync progress of this device, of its peers, and of each large file in transfer.
 //!
-//! All that is shown of it is derived here, from what the engine and the transfer know at some moment (`Sample`). What is
-//! done is what was to be done before and is no more; it counts from when there was nothing to do. Nothing survives a
-//! restart but the parts of files that are here, and these are counted as done.
+//! All displayed progress is derived here from snapshots of the engine and the transfer (`Sample`). Completed
+//! work is the decrease in outstanding work since the device was last idle. Only partial downloads survive a
+//! restart, and they count as completed.
 
 mod pace;
 

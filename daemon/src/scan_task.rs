@@ -1,9 +1,9 @@
-//! The thread that looks at the folder: full scans when asked and every hour, single paths as the watcher hints. Where
-//! not all of the folder is watched, or not all could be looked at, full scans come as often as is cheap.
+//! The scanner thread: runs full scans hourly and on request, and scans the paths that the watcher reports.
+//! If part of the folder is unwatched or unreadable, full scans run as often as their cost allows.
 //!
-//! What cannot be synced is remembered (`problems`), so that it is named from the moment it is seen until it is mended.
+//! Paths that cannot be synced are tracked (`problems`) and reported until they are fixed.
 //!
-//! The first full scan begins with what a crash may have left half done (`first`).
+//! The first full scan starts with the paths that a crash may have affected (`first`).
 //!
 //! Hints that arrive during a full scan are processed between two directories (`full`), so that a save need not wait
 //! for the whole scan.

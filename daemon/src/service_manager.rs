@@ -1,6 +1,6 @@
-//! Talking to systemd: ready, what is going on, stopping, still alive. Without systemd all of it does nothing.
+//! systemd notifications: readiness, status, stopping and watchdog. They do nothing without systemd.
 //!
-//! A message that cannot be sent is worth a line in the log, never a failure: the daemon's work is the folder.
+//! A failed notification is logged and never interrupts sync.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;

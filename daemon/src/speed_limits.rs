@@ -1,11 +1,11 @@
-//! How fast contents may go to other devices and come from them: in all, with each device, and by the hour.
+//! Upload and download bandwidth limits: in total, per device, and on a schedule.
 //!
-//! What was said stands in the configuration, and `syncctl limit` goes before it ([`Limits`], [`Rule`]). A stream of contents
-//! is handed out with the limits around it, whatever is spoken on it, so that no protocol can forget them. Events, locks and
-//! pings travel on other streams and never wait. The limits count what is written to streams and read from them; headers and
-//! encryption add some hundredths on the line.
+//! Limits come from the configuration, and `syncctl limit` overrides them ([`Limits`], [`Rule`]). Every
+//! content stream is wrapped in the limiter, so no protocol can bypass it. Events, locks and pings use other
+//! streams and are never throttled. Limits count stream payload; headers and encryption add a few percent on
+//! the wire.
 //!
-//! A choice is on the disk before it holds. A crash loses at most the choice that was not confirmed yet.
+//! An override is saved before it takes effect. A crash loses at most an unconfirmed one.
 
 mod limiter;
 mod near;

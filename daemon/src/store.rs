@@ -1,15 +1,15 @@
-//! The store: what this device knows durably, in one SQLite file.
+//! The store: this device's durable state, in one SQLite file.
 //!
-//! It holds the ledger's events, what the fold made of them, what is believed to stand on disk, and transfer's notes.
-//! One thread writes ([`StoreWriter`]), in the engine's order; any number of views read ([`StoreView`]), each on a
-//! connection of its own, and see whole transactions only. Nothing here decides anything.
+//! It holds the ledger's events, the folded path states, the installed entries and the transfer state. One
+//! thread writes ([`StoreWriter`]), in the engine's order; any number of views read ([`StoreView`]), each on
+//! a connection of its own, and see whole transactions only. Nothing here decides anything.
 //!
 //! SQLite runs with a write-ahead log and `synchronous=FULL`: what was reported as persisted survives the loss of
 //! power. With `NORMAL` a committed own event could be lost after it was sent, and the next one would fork the log.
 //! A crash loses the batches not yet reported, from the end and never a part of one.
 //!
-//! Rows are keyed by path bytes, so that path order is key order: scans and imports, which go in path order, append
-//! to the trees instead of scattering over them, and what lies below a directory is one range.
+//! Rows are keyed by path bytes, so that path order is key order: scans and imports, which go in path order,
+//! append to the trees instead of scattering over them, and a directory's subtree is one range.
 //!
 //! The file has mode 0600, since it holds names of files; SQLite gives `-wal` and `-shm` beside it the same mode.
 

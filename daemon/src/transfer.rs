@@ -1,20 +1,19 @@
-//! Content transfer: gets the bytes of contents from this device's own files or from other members, and hands the
-//! bytes of this folder's files to members.
+//! Content transfer: fetches content from local files or other members, and serves this folder's files to
+//! members.
 //!
-//! A [`Provider`] answers requests on streams that members open; a [`Fetcher`] opens one long-lived stream to each
-//! member it needs, writes requests ahead of the answers (no round trip per chunk or per small file), and puts
-//! verified bytes into `.p2p-sync/tmp`. Both are independent of the transport ([`StreamSource`]) and of the store
-//! ([`ContentIndex`]). The wire format is described in `transfer/wire.rs`.
+//! A [`Provider`] answers requests on streams that members open; a [`Fetcher`] opens one long-lived stream to
+//! each member it needs, pipelines its requests (no round trip per chunk or per small file), and puts
+//! verified bytes into `.p2p-sync/tmp`. Both are independent of the transport ([`StreamSource`]) and of the
+//! store ([`ContentIndex`]). The wire format is described in `transfer/wire.rs`.
 //!
 //! * **Nothing unverified passes.** A provider checks what it read before it sends it (a file may have changed or
 //!   rotted); a fetcher hashes what it got before it writes it, and what it finds on its own disk before it counts it.
 //! * **Names in `.p2p-sync/tmp`.** `<hash in hex>` is a complete verified content, ready to install; `<hash>.part` a
-//!   content of more than one chunk under way. Contents of at most one chunk are written under their final name in one
-//!   go: if that fails the file is removed, a file that already has the name is verified before it is believed, and
-//!   at start the lead sweeps every name without `.part`, so no crash leaves a wrong one. Nothing is synced here; the
-//!   installer does that.
-//! * **Lost in a crash:** contents under way are taken up again from `.part` and the bitmap in the store, whose claims
-//!   are checked by hash (so neither needs to be synced); at most a second or 64 MiB is fetched twice.
+//!   partial multi-chunk download. Contents of at most one chunk are written under their final name in one go: if that
+//!   fails the file is removed, a file that already has the name is verified before it is used, and startup recovery
+//!   removes every name without `.part`, so no crash leaves a wrong one. Nothing is synced here; the installer does that.
+//! * **Lost in a crash:** partial downloads resume from `.part` and the bitmap in the store, whose claims are checked by
+//!   hash (so neither needs to be synced); at most a second or 64 MiB is fetched twice.
 
 mod disk;
 mod fetcher;

@@ -1,4 +1,4 @@
-//! What people type to say where a device is.
+//! Parses peer addresses entered by users.
 
 use std::net::{IpAddr, Ipv6Addr};
 use std::num::NonZeroU16;

@@ -1,6 +1,6 @@
-//! Runs programs that the user named in the configuration. No shell reads their arguments.
+//! Runs the hooks named in the configuration. Their arguments are not interpreted by a shell.
 //!
-//! Each has a thread that waits for it, and that is none of the runtime's: the end of the daemon would wait for the program.
+//! Each hook is awaited on a dedicated thread, because a runtime thread would block the daemon's shutdown.
 
 mod command_line;
 mod untrusted;

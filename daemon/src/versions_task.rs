@@ -1,5 +1,5 @@
-//! The thread that looks after old versions: it finds the contents of those that lack one, and removes what is too old
-//! or too much, hourly and after much was replaced.
+//! The maintenance thread for old versions: fills in missing content hashes and enforces the age and size
+//! limits, hourly and after many replacements.
 
 use std::collections::BTreeSet;
 use std::io;

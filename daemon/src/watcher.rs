@@ -1,8 +1,8 @@
 //! The watcher: hints of changes, as soon as the kernel reports them. The scan is authoritative.
 //!
-//! `notify` watches each directory by itself; the scanner names them as it walks ([`FileWatcher::watch`]). Its handler
-//! only puts names into a coalescing set (`watcher/coalesce.rs` has their delays), from which [`Hints::next`] takes.
-//! The daemon's own directory and everything that is no path of the folder are dropped.
+//! `notify` watches each directory by itself; the scanner names them as it walks ([`FileWatcher::watch`]).
+//! Its handler only puts names into a coalescing set (`watcher/coalesce.rs` has their delays), from which
+//! [`Hints::next`] takes. The daemon's own directory and paths outside the folder are dropped.
 //!
 //! When the kernel drops events, or too many paths wait, [`Hint::Overflow`] asks for a full scan. When it gives no more
 //! watches, or no inotify instance at all, [`FileWatcher::degraded`] names the limit to raise; full scans carry on,

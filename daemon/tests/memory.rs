@@ -1,4 +1,4 @@
-//! Memory goes back to the system. A program of its own, since it sets the allocator and looks at the whole process.
+//! Tests that memory is returned to the system. A separate binary: it sets the allocator and measures the whole process.
 #![cfg(target_pointer_width = "64")]
 
 use p2p_sync_daemon::memory::{Allocator, give_back};

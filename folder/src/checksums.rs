@@ -1,8 +1,8 @@
-//! Checksums of chunks that were hashed lately, by which they are recognised in a tenth of the time.
+//! A cache of checksums of recently hashed chunks, which verify a chunk ten times faster than its hash.
 //!
-//! A chunk is checked before it is sent, since its file may have changed or rotted without a sign. That is a guard against
-//! accidents, for which 64 bits of XXH3 do; the receiver checks the hash. A CRC would not: it stays the same when a page of a
-//! database or disk image changes that ends in its own CRC. Nothing here is stored or sent.
+//! A chunk is verified before it is sent, since its file may have changed or been corrupted silently. 64 bits
+//! of XXH3 suffice against accidents; the receiver verifies the hash. A CRC would miss changes to a database
+//! or disk image page that ends in its own CRC. The checksums are never stored or sent.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -1,4 +1,4 @@
-//! Reads the clocks for the engine; no other module does.
+//! Reads the system clocks to produce the time that is passed to the engine.
 
 use std::time::SystemTime;
 

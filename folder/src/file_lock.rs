@@ -1,4 +1,4 @@
-//! Locks on files, by which one daemon keeps others away.
+//! File locks that keep a second daemon out.
 
 use std::fs::File;
 use std::io;

@@ -1,4 +1,4 @@
-//! The space that stays free on a file system whatever is fetched, because a full disk would also stop the user's own programs.
+//! The disk space reserve, which downloads never use because a full disk would also stop the user's programs.
 //!
 //! Contents are not fetched or copied into the reserved space. Deletions, renames, modes and directories need little space and
 //! often free some, so they are not limited.

@@ -1,9 +1,9 @@
 //! The rules for paths that this device ignores: patterns as in a `.gitignore`.
 //!
-//! There are four sources, of which later ones take precedence: the built-in set (can be switched off), `[folder] ignore` of the
-//! configuration, the file [`GROUP_FILE`], which is synced as any other and holds for all devices, and the file [`IGNORE_FILE`],
-//! which is never synced. Both files are read again before each full scan. Patterns are text, but they are matched against names as
-//! bytes in any encoding.
+//! There are four sources, of which later ones take precedence: the built-in set (can be switched off),
+//! `[folder] ignore` of the configuration, the file [`GROUP_FILE`], which is synced and applies to all
+//! devices, and the file [`IGNORE_FILE`], which is never synced. Both files are read again before each full
+//! scan. Patterns are text, but they are matched against names as bytes in any encoding.
 //!
 //! Rules are applied from the top of a path downwards, and the first ignored directory decides: a `!pattern` cannot re-include
 //! anything below it, as with git. Patterns for the work tree do not apply to the objects, refs and reflogs in `.git`.

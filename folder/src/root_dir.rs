@@ -1,5 +1,5 @@
-//! The synced folder as descriptors of the kernel, for components that pass its files on. All other access goes through
-//! [`crate::vfs`].
+//! Opens the synced folder's files as real file descriptors, for components that pass them on. All other
+//! access goes through [`crate::vfs`].
 
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};

@@ -1,4 +1,4 @@
-//! Writes the inputs that a search begins with to `corpus`, each under the hash of its bytes.
+//! Writes the fuzzing seed inputs to `corpus`, each named by its hash.
 
 use std::{fs, io};
 

@@ -1,4 +1,4 @@
-//! An event's body.
+//! Fuzzes the event body decoder.
 
 #![no_main]
 

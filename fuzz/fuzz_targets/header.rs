@@ -1,4 +1,4 @@
-//! An event's header.
+//! Fuzzes the event header decoder.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! What peers send each other. Of the daemon only the module that reads messages is built.
+//! Fuzzes the peer message decoder, the only daemon module that is built for this target.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! A proof file.
+//! Fuzzes the proof file decoder.
 
 #![no_main]
 

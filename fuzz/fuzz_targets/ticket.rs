@@ -1,4 +1,4 @@
-//! A ticket.
+//! Fuzzes the ticket parser.
 
 #![no_main]
 

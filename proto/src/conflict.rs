@@ -1,4 +1,4 @@
-//! What the callers of `SettleConflict` and the daemon must agree on.
+//! Conventions shared by the daemon and the callers of `SettleConflict`.
 
 use crate::v1;
 use crate::words::short;

@@ -1,4 +1,4 @@
-//! `~` in paths that no shell has seen, as in `--sync-dir=~/Sync` or `path = "~/Sync"` in a configuration file.
+//! Expands `~` where no shell has done so, as in `--sync-dir=~/Sync` or `path = "~/Sync"` in a configuration file.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;

@@ -1,7 +1,7 @@
 //! Wire formats of p2p-sync: the control API ([`v1`]) and the messages between daemons ([`peer`]), with the conventions
 //! that client and server share.
 //!
-//! Which methods only read stands in the `.proto` files, too ([`method`]).
+//! The `.proto` files also mark the read-only methods ([`method`]).
 //!
 //! The messages are generated from `p2psync/`; domain types are converted to and from them by hand at the edge of the
 //! daemon.

@@ -1,4 +1,4 @@
-//! The stable identifiers of why a call failed: `reason` in `google.rpc.ErrorInfo`, domain [`DOMAIN`].
+//! Stable error identifiers: `reason` in `google.rpc.ErrorInfo`, domain [`DOMAIN`].
 //!
 //! The daemon sends them, `syncctl` maps them to exit codes and hints, scripts may match on them. None is ever renamed.
 

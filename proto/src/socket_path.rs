@@ -1,4 +1,4 @@
-//! Where control sockets are: the rules by which a daemon places its socket and `syncctl` finds it.
+//! The rules by which a daemon places its control socket and `syncctl` finds it.
 //!
 //! A daemon run by hand puts its socket into the user's runtime directory under the name of its folder's hash, and
 //! claims the common name `control.sock` too if no other daemon holds that. Outside a synced folder `syncctl` reaches

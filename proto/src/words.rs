@@ -1,4 +1,4 @@
-//! How people are told what the daemon says: the same words on a terminal and on the page in a browser.
+//! User-facing wording shared by `syncctl` and the web UI.
 
 use std::fmt::Write as _;
 

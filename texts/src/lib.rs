@@ -1,4 +1,4 @@
-//! Comparing texts and putting their changes together, line by line. They are bytes: nothing is known of their encoding.
+//! Line-based diff and merge. Texts are treated as bytes, with no assumption about their encoding.
 
 mod data;
 

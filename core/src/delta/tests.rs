@@ -1,4 +1,4 @@
-//! Cuts, and new versions put together from old ones.
+//! Tests piece boundaries, and rebuilding new versions from old ones.
 
 use proptest::prelude::*;
 

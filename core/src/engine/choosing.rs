@@ -1,9 +1,9 @@
-//! The choice of voters by an owner: the new voters agree to stand, a majority of the previous ones make room, and the result
-//! is recorded in the ledger (docs/internals/locks.md).
+//! Changes the lock voters on an owner's command: the new voters accept, a majority of the previous ones hand
+//! over, and the result is recorded in the ledger (docs/internals/locks.md).
 //!
-//! A voter that made room is sealed: it grants nothing until the ledger contains the new voters, or until the attempt is
-//! called off. Its seal is valid for this attempt only. Attempts to call off are stored in a setting, so that one interrupted
-//! by a crash is called off too.
+//! A voter that handed over is sealed: it grants nothing until the ledger contains the new voters or the
+//! attempt is aborted. Its seal is valid for this attempt only. Attempts to abort are stored in a setting, so
+//! that one interrupted by a crash is aborted too.
 
 mod asking;
 mod types;

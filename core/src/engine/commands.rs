@@ -1,4 +1,4 @@
-//! Commands of this device's user.
+//! Handles user commands.
 
 use crate::engine::{Command, CommandId, Context, Output, Parts, Reply};
 use crate::ledger::Invite;

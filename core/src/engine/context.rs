@@ -1,5 +1,5 @@
-//! What every layer can use while one input is handled: the time, the state including the latest writes, randomness, and the
-//! outbox.
+//! The context that every layer can use while an input is handled: the time, the state including the latest
+//! writes, randomness, and the outbox.
 
 use std::collections::VecDeque;
 

@@ -1,9 +1,9 @@
 //! Locks that this device's user requests or holds: from the command to the ledger, and back to the voters
 //! (docs/internals/locks.md).
 //!
-//! The [`LockManager`] sends the requests to the voters. A granted lock is recorded once all events that the voters know for
-//! its path are present, in the ledger and on the disk (the *quorum read*), so the holder of a lock has the newest version. A
-//! lock is released after its user's last changes were looked for and published, so the next holder has those.
+//! The [`LockManager`] sends the requests to the voters. A granted lock is recorded once all events that the voters know
+//! for its path are present, in the ledger and on the disk (the *quorum read*), so the holder of a lock has the newest
+//! version. A lock is released after its user's last changes were scanned and published, so the next holder has those.
 
 mod asking;
 mod documents;

@@ -1,13 +1,13 @@
 //! Ignored paths, and changes of the ignore rules.
 //!
-//! An ignored path has no need, and reports about it have no effect. Its installed row is retained, but *set aside*
-//! ([`Installed::is_set_aside`]): its fingerprint matches nothing, so the path is checked again once it is no longer ignored.
-//! Equal bytes then restore the row, other bytes are an edit of the version in the row, and a missing file is no deletion, since
-//! it was removed while the path was ignored.
+//! An ignored path has no need, and reports about it have no effect. Its installed row is retained, but *set
+//! aside* ([`Installed::is_set_aside`]): its fingerprint matches nothing, so the path is checked again once
+//! it is no longer ignored. Equal bytes then restore the row, other bytes are an edit of the version in the
+//! row, and a missing file is not a deletion, since it was removed while the path was ignored.
 //!
-//! New rules apply at once to new changes. Known paths are updated in portions: first all installed rows, then all paths that are
-//! live in the ledger. A live path that had no need before was ignored until now, and its place on disk was never scanned. The
-//! file there is compared like a joiner's, and nothing is fetched for the path before the scan that follows has ended.
+//! New rules apply at once to new changes. Known paths are updated in batches: first all installed rows, then all paths that
+//! are live in the ledger. A live path that had no need before was ignored until now, and its place on disk was never scanned.
+//! The file there is compared like a joiner's, and nothing is fetched for the path before the scan that follows has ended.
 //!
 //! A setting identifies the rules that were last applied to all paths. If a crash interrupts the update, it starts again from the
 //! beginning.

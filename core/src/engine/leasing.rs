@@ -1,9 +1,9 @@
 //! Automatic locks, which are taken for a save without a request by the user (docs/internals/locks.md).
 //!
-//! Before a change of an existing file is published, it waits for a lock on the file: a **lease**. It waits a fraction of a
-//! second for the voters ([`MAX_WAIT`]), and longer only if another device has a lease: then that device is asked to end it,
-//! and its changes come first. Without a lock the change is published all the same. A lease is recorded in the same event as
-//! its save. It is held while saves continue, and ends soon after the last one.
+//! Before a change of an existing file is published, it waits for a lock on the file: a **lease**. It waits a
+//! fraction of a second for the voters ([`MAX_WAIT`]), and longer only if another device has a lease: then that
+//! device is asked to end it, and its changes come first. Without a lock the change is published anyway. A lease is
+//! recorded in the same event as its save. It is held while saves continue, and ends soon after the last one.
 //!
 //! Only the items in the ledger are durable: after a start, the leases of the previous run are ended.
 

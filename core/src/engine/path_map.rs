@@ -1,8 +1,8 @@
-//! Maps by path in which finding a path is cheap.
+//! Maps keyed by path, optimised for lookup.
 //!
-//! A tree in the order of paths compares a dozen of them for each that is looked for, each elsewhere in memory and all with the
-//! same directories at their beginning. These trees are in the order of a hash, which is kept beside the path; paths are compared
-//! only where that is equal. Whoever chooses paths with equal hashes gets a tree in the order of paths, and nothing worse.
+//! A lookup in a tree ordered by path compares a dozen paths, which are scattered in memory and share long
+//! prefixes. These trees are ordered by a hash stored beside the path, and compare paths only if the hashes
+//! are equal. Deliberate collisions merely degrade the map to a tree ordered by path.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,4 @@
-//! Writes that are not durable yet, laid over the store's view.
+//! An overlay on the store's view for writes that are not durable yet.
 //!
 //! Every change of state goes through this module: the engine sees it at once, and [`Pending::close`] turns what changed since
 //! the last call into one [`Batch`](super::Batch). When the batch is durable, its entries are dropped.

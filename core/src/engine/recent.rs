@@ -1,7 +1,7 @@
-//! Rows that were read from the store or written to it a moment ago.
+//! A cache of rows recently read from or written to the store.
 //!
-//! Between the event of a file and the end of its install, the same rows are read half a dozen times. Only the engine writes
-//! them, so what the store holds stays true until the engine writes again.
+//! The same rows are read about six times between a file's event and the end of its install. Only the engine
+//! writes them, so a cached row stays valid until the engine's next write.
 
 use std::cell::RefCell;
 use std::sync::Arc;

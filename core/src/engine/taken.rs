@@ -1,4 +1,4 @@
-//! Tells how much of each log must be in a stored ledger, for programs that check it from outside.
+//! Reports the log sizes that a stored ledger must have, for external verification.
 
 use super::group::Group;
 use super::joining;

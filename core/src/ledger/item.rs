@@ -7,9 +7,9 @@
 //! | 2 | Invite | key bstr32, role uint, expires_ms uint/null, max_uses uint, scopes, [person text] |
 //! | 3 | Revoke | device bstr32, keep: null (until the device has seen it) or an array of at most 8 [size uint, root bstr32], reason text |
 //! | 5 | InviteCancel | key bstr32 |
-//! | 7 | Name | name text: what the author is called |
-//! | 9 | Person | device bstr32, person text/null: whose device it is |
-//! | 10 | Voters | epoch uint, nonce bstr16, voters [bstr32 …], seals: null (by the author's word) or [[voter bstr32, sig bstr64, slots bstr: [`slots_to_bytes`](crate::lock::slots_to_bytes)] …]; at most 5 of both |
+//! | 7 | Name | name text: the author's display name |
+//! | 9 | Person | device bstr32, person text/null: the device's user |
+//! | 10 | Voters | epoch uint, nonce bstr16, voters [bstr32 …], seals: null (forced) or [[voter bstr32, sig bstr64, slots bstr: [`slots_to_bytes`](crate::lock::slots_to_bytes)] …]; at most 5 of both |
 //! | 11 | Policy | path bstr/null (the whole folder), policy uint (0 auto, 1 required, 2 off) |
 //! | 16 | Put | path bstr, kind uint (0 file, 1 dir, 2 link), mode uint, mtime_ns int, size uint, content bstr (BLAKE3 or link text, empty for a directory), base dots, flags uint, moved_from bstr/null |
 //! | 17 | Del | path bstr, base dots, moved_to bstr/null |
@@ -18,7 +18,7 @@
 //! | 20 | LockEnd | grant dot, reason uint (0 released, 1 lapsed) |
 //! | 21 | LockBreak | grant dot, reason text |
 //! | 22 | Reviewed | device bstr32, size uint, restore bool: the answer about the mass changes in its first `size` events |
-//! | 23 | Byline | name text, UTC offset int: what the author of an event with files was called then, and the minutes from UTC to its clock |
+//! | 23 | Byline | name text, UTC offset int: in events with files, the author's name and its offset in minutes at that time |
 //!
 //! `dots` is an array of dots. A dot is `[device bstr8, seq uint, item uint]`. `scopes` is an array of at most 32 paths in byte
 //! order; an empty one means the whole folder. Flags of a Put: 1 import, 2 metadata; of a Grant: 1 archive, 2 voter, 4 admit. A

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! 0 | length u8, text      an address as text
-//! 1 | device id 32         whose the addresses of kinds 2 and up are that follow
+//! 1 | device id 32         the device of the following addresses of kinds 2 and up
 //! 2 | IPv4 4, port u16     /ip4/…/tcp/…
 //! 3 | IPv6 16, port u16    /ip6/…/tcp/…
 //! 4 | length u8, name, port u16    /dns/…/tcp/…; 5 the same for /dns4/, 6 for /dns6/

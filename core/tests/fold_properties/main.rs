@@ -1,10 +1,10 @@
-//! Random histories of one path on four devices: taking up one version at a time equals the rules over the whole set,
-//! all devices come to the same, and nothing vanishes.
+//! Property tests over random histories of one path on four devices: the incremental fold equals the
+//! reference fold, all devices converge, and no content is lost.
 //!
-//! A history has new contents and repeated ones, links, partial gossip that respects `seen`, edits of copies of the file that
-//! are older than what the device knows, joins, touches, deletions, edits that replace several heads, Discards; and, in
-//! a second run, locks: held and released, lapsed without their holder's knowledge, and with tokens that no voter gave.
-//! What a base may name and what is void is decided before the fold, so void versions are left out.
+//! A history has new contents and repeated ones, links, partial gossip that respects `seen`, edits of copies of the file
+//! that are older than what the device knows, joins, touches, deletions, edits that replace several heads, Discards; and,
+//! in a second run, locks: held and released, lapsed without their holder's knowledge, and with tokens that no voter
+//! gave. The validity of bases and versions is decided before the fold, so void versions are left out.
 
 mod replica;
 

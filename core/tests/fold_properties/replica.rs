@@ -1,4 +1,4 @@
-//! Events of one path, and what a device knows of them.
+//! The events of one path, and a device's view of them.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Small histories in which an evaluation once went wrong, and those that show what the rules mean.
+//! Small role histories: regression cases, and examples of the rules.
 
 use p2p_sync_core::access::Role;
 

@@ -1,5 +1,5 @@
-//! Random worlds, in which what is hard to judge is common: mutual removals, low cuts, branches that hide what they knew,
-//! invites of those who are gone.
+//! Generates random worlds biased towards hard cases: mutual removals, early cuts, branches that hide events
+//! they had seen, and invites by removed members.
 
 mod items;
 mod schemes;

@@ -1,4 +1,4 @@
-//! Who could do what to whom, read off an outcome.
+//! Derives each device's authority over the others from an outcome.
 
 use std::collections::BTreeMap;
 

@@ -1,8 +1,7 @@
-//! Role evaluation as docs/internals/roles.md defines it, over explicit pasts, by trying until nothing changes.
+//! Reference role evaluation (docs/internals/roles.md): fixed-point iteration over explicit causal pasts.
 //!
-//! The definitions refer to each other. The oracle starts from any assignment, computes everything anew from it again and
-//! again, and stops when that changes nothing: then the assignment is a solution. It knows nothing of the order in which
-//! things can be settled.
+//! The definitions are mutually recursive. The oracle starts from any assignment and recomputes it until it
+//! stops changing; the result is a solution. It assumes no evaluation order.
 
 use std::collections::BTreeSet;
 

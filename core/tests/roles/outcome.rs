@@ -1,4 +1,4 @@
-//! What `evaluate` says about a world, in the world's own terms.
+//! Runs `evaluate` on a world and converts the result to the world's types.
 //!
 //! The world's events arrive one by one, in an order that respects their pasts. The order decides how the logs of a device
 //! that forked are named, and nothing else.

@@ -1,4 +1,4 @@
-//! What must hold for every world. A check returns how often it had something to say, or what is wrong.
+//! Properties of every world. Each check returns the number of cases that it covered, or the violation.
 
 use std::collections::BTreeMap;
 

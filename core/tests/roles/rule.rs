@@ -1,4 +1,4 @@
-//! The rules to judge by.
+//! The rule variants under which a world is evaluated.
 
 /// The rules, or rules with one mistake in them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

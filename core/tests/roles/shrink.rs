@@ -1,4 +1,4 @@
-//! Makes a world that fails a check smaller.
+//! Shrinks a world that fails a check.
 
 use crate::roles::generate::{Rng, world};
 use crate::roles::outcome::evaluated;

@@ -1,6 +1,6 @@
-//! A group whose devices lie: their logs fork, and their events hide what their authors knew.
+//! A model of a group with dishonest devices: logs fork, and events omit what their authors had seen.
 //!
-//! Every event has the set of all events in its past, written out. Events stand in an order that respects their pasts.
+//! Every event lists its whole causal past. Events are stored in causal order.
 
 use std::fmt;
 

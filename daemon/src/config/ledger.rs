@@ -1,4 +1,4 @@
-//! `[ledger]`: how much of the ledger one author's events may take before there is a warning.
+//! `[ledger]`: the ledger size per author above which a warning is shown.
 
 use super::ConfigError;
 use super::retention::bytes;

@@ -1,4 +1,4 @@
-//! `[limit]`: how fast contents may travel.
+//! `[limit]`: bandwidth limits.
 
 use super::ConfigError;
 use super::layer::Limit;

@@ -1,4 +1,4 @@
-//! `[folder] merge_with`: programs that put versions of files together, by the pattern of the files.
+//! `[folder] merge_with`: external merge programs, selected by file pattern.
 
 use std::collections::BTreeMap;
 use std::path::Path;

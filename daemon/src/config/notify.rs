@@ -1,4 +1,4 @@
-//! `[notify] command`: the program that tells a person what waits for one.
+//! `[notify] command`: the hook that runs when something needs the user's attention.
 
 use super::ConfigError;
 use crate::user_program::is_shell;

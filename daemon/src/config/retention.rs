@@ -1,4 +1,4 @@
-//! `[versions]`: for how long old versions are kept, and how much room they may take.
+//! `[versions]`: age and disk space limits for old versions.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The configuration in force, for people (`--check-config`) and as a file (`--print-config`).
+//! Prints the effective configuration, as a summary (`--check-config`) or as a file (`--print-config`).
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

@@ -1,4 +1,4 @@
-//! Values that are given as text and may make no sense.
+//! Parses and validates configuration values given as text.
 
 use std::time::Duration;
 

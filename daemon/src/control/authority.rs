@@ -1,11 +1,11 @@
 //! Lets stock gRPC clients reach tonic over a Unix socket.
 //!
-//! gRPC's C core (Python, C++, Ruby, PHP) and grpc-java send the socket's path as `:authority`, percent-encoded or as
-//! it is. `http::uri::Authority` has no place for `%` and `/`, so h2 answers with PROTOCOL_ERROR. [`FixAuthority`]
-//! follows the client's HTTP/2 frames and, in the header blocks of HEADERS frames, writes `-` over those two bytes in
-//! a plain (not Huffman-coded) literal `:authority`. Lengths never change: the framing stays right, and since client
-//! and server enter the same lengths into their HPACK tables, those stay in step. What it does not understand passes
-//! untouched, to be judged by h2.
+//! gRPC's C core (Python, C++, Ruby, PHP) and grpc-java send the socket's path as `:authority`,
+//! percent-encoded or as it is. `http::uri::Authority` rejects `%` and `/`, so h2 answers with
+//! PROTOCOL_ERROR. [`FixAuthority`] follows the client's HTTP/2 frames and, in the header blocks of HEADERS
+//! frames, writes `-` over those two bytes in a plain (not Huffman-coded) literal `:authority`. Lengths never
+//! change: the framing stays right, and since client and server enter the same lengths into their HPACK
+//! tables, those stay in step. Unrecognised input is passed to h2 unchanged.
 
 use std::io;
 use std::pin::Pin;

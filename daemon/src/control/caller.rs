@@ -1,12 +1,12 @@
-//! Who is on the other end of a connection, and what they may call.
+//! Authenticates and authorizes callers of the control API.
 //!
-//! One layer around all services ([`CheckLayer`]) asks for each call whether its caller may make it, and logs who makes one
-//! that does more than read. Whether a method only reads stands in the `.proto` files; one that is not marked is for root,
-//! the daemon's user and its group.
+//! A layer around all services ([`CheckLayer`]) authorizes each call, and logs the caller unless the call is
+//! read-only. Read-only methods are marked in the `.proto` files; all others are restricted to root, the
+//! daemon's user and its group.
 //!
-//! The kernel names the peer's user and group (`SO_PEERCRED`). Supplementary groups are not among that, so membership
-//! is read from the group file by the user's name; a user from a directory service counts only if the group is the
-//! process's own (`sg p2p-sync -c …`).
+//! `SO_PEERCRED` gives the peer's user and primary group but no supplementary groups, so membership is looked
+//! up in the group file by user name. A user from a directory service is accepted only if the group is the
+//! process's primary group (`sg p2p-sync -c …`).
 
 use std::path::Path;
 use std::task::{Context, Poll};

@@ -1,4 +1,4 @@
-//! The rpcs about which directories this device holds.
+//! Selective sync RPCs.
 
 use std::collections::BTreeSet;
 

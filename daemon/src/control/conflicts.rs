@@ -1,4 +1,4 @@
-//! The rpcs about conflicts: files that several devices changed without having each other's change.
+//! RPCs for conflicts: files that several devices changed concurrently.
 
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::conflict::MAX_CONTENT;

@@ -1,4 +1,4 @@
-//! Between the messages of `p2psync.v1` and the daemon's own types.
+//! Conversions between `p2psync.v1` messages and domain types.
 
 mod argument;
 mod change;

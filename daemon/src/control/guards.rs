@@ -1,4 +1,4 @@
-//! Between messages and the daemon's types: why a path is as it is, what is stuck, what a joiner brought.
+//! Converts path explanations, stuck paths and a joining device's files to messages.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The rpcs about versions of paths: conversions of their requests and answers.
+//! Converts the requests and responses of the version history RPCs.
 
 use std::pin::Pin;
 use std::time::{Duration, SystemTime};

@@ -1,4 +1,4 @@
-//! The rpcs about paths that are ignored.
+//! RPCs for ignore rules.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;

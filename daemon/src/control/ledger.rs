@@ -1,4 +1,4 @@
-//! The rpcs about the ledger.
+//! Ledger RPCs.
 
 mod convert;
 mod items;

@@ -1,4 +1,4 @@
-//! The rpcs about how fast contents may travel.
+//! Bandwidth limit RPCs.
 
 use p2p_sync_proto::v1::limit_service_server::LimitService;
 use p2p_sync_proto::{reason, v1};

@@ -1,4 +1,4 @@
-//! The rpcs about locks.
+//! Lock RPCs.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

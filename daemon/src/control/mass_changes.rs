@@ -1,4 +1,4 @@
-//! Many deletions and rewrites by one device, as messages, as warnings, and as what an answer is about.
+//! Converts mass changes to messages and warnings, and finds the mass change that an answer refers to.
 
 use p2p_sync_core::engine::{MassCounts, Status as Engine};
 use p2p_sync_core::ids::DeviceId;

@@ -1,4 +1,4 @@
-//! The rpcs about members and invites.
+//! RPCs for members and invites.
 
 use std::time::{Duration, SystemTime};
 

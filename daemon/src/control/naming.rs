@@ -1,4 +1,4 @@
-//! What users call devices and invites: an id, the beginning of one, a name, a ticket.
+//! Resolves devices and invites from an id, an id prefix, a name or a ticket.
 
 use libp2p::identity::ed25519;
 use p2p_sync_core::engine::{InviteReport, MemberReport};

@@ -1,13 +1,13 @@
-//! The page that shows the daemon in a browser of this machine.
+//! The web UI, for browsers on this machine.
 //!
-//! It is off until somebody calls `OpenPage` (`syncctl open`). Then a server listens on a free port of 127.0.0.1, and ends
-//! when nobody has a session any more. What it shows and does goes through the rpcs, called in this process ([`Rpcs`]); it
-//! has no state of its own but sessions and the samples of a graph, which a crash may take.
+//! It is off until `OpenPage` is called (`syncctl open`). A server then listens on a free port of 127.0.0.1
+//! until the last session ends. All queries and actions are in-process RPCs ([`Rpcs`]). Its only state is the
+//! sessions and the throughput samples, which are not persisted.
 //!
-//! Every user of the machine can connect to loopback, and a browser sends the cookies of 127.0.0.1 to all of its ports. So
-//! neither the address that opens the page nor the cookie is enough: a session belongs to one user of the machine, and the
-//! kernel says whose each connection is (`page/owner.rs`). What other pages in the same browser can do is bounded by
-//! `page/guard.rs`.
+//! Any local user can connect to loopback, and browsers send the cookies of 127.0.0.1 to every port, so
+//! neither the login URL nor the cookie is sufficient. Each session is bound to one local user, and the
+//! kernel identifies the owner of each connection (`page/owner.rs`). `page/guard.rs` protects against other
+//! sites in the same browser.
 
 mod conflicts;
 mod differences;

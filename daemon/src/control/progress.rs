@@ -1,4 +1,4 @@
-//! The rpcs about progress: once, or as a stream.
+//! Progress RPCs, unary and streaming.
 
 use std::pin::Pin;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The rpcs about the quarantine: what was written without the right to.
+//! RPCs for the quarantine of unauthorized writes.
 
 use p2p_sync_core::ids::{Dot, ShortId};
 use p2p_sync_core::rel_path::RelPath;

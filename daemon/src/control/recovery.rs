@@ -1,4 +1,4 @@
-//! The rpcs about the recovery key. Its secret passes through here and is never logged.
+//! Recovery key RPCs. The secret passes through this module and is never logged.
 
 use p2p_sync_core::engine::{MembersCommand, RecoverySecret};
 use p2p_sync_proto::v1::recovery_service_server::RecoveryService;

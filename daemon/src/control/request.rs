@@ -1,8 +1,7 @@
-//! Commands for the engine, each with the answer that belongs to it.
+//! Pairs each engine command with its reply type.
 //!
-//! The engine replies to all commands of a kind with one type. A [`Request`] selects the one that belongs to its
-//! command, so that a request for members returns members. A reply to another command is a fault of the daemon:
-//! [`own_reply`] is the one place that would meet it.
+//! The engine uses one reply type for each family of commands. A [`Request`] extracts the variant that
+//! belongs to its command. A mismatched reply is a bug in the daemon, and is handled only in [`own_reply`].
 
 use p2p_sync_core::engine::{
     InviteReport, LockCommand, LockReply, LockReport, MemberReport, MembersCommand, MembersReply,

@@ -1,4 +1,4 @@
-//! Serving: accepting connections, finding out who calls, health and reflection, and stopping.
+//! The gRPC server: connections, caller identification, health, reflection and shutdown.
 
 mod listener;
 mod refusing;

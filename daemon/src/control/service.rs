@@ -1,4 +1,4 @@
-//! The rpcs: convert, hand over, wait, convert back.
+//! RPC handlers: each converts its request, sends it to the event loop, and converts the reply.
 
 use std::pin::Pin;
 use std::time::{Duration, SystemTime};

@@ -1,7 +1,7 @@
-//! The control socket's file: making it, replacing a dead one, taking it away again.
+//! Creates and removes the control socket's file, and replaces a stale one.
 //!
-//! A group may use it, and another to read: the first owns the socket, the second stands in its access control list; if
-//! there is one only, that owns it.
+//! One group can have full access and another read-only access. The first owns the socket and the second is
+//! in its ACL; if only one is configured, it owns the socket.
 //!
 //! The mode is set on the socket before it is bound, so there is no moment at which others could connect. A socket is
 //! created or replaced under a lock on the directory, so that two daemons that start at once cannot replace each

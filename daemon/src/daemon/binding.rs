@@ -1,23 +1,23 @@
-//! Which folder the state belongs to.
+//! Binds the state directory to its folder.
 //!
-//! The folder's random name lies in the folder (`.p2p-sync/root-id`) and once more in the state directory. If they differ,
-//! or the folder has none, the folder is another one, or its disk is not mounted: what is missing in it must never look
-//! like deletions, so the daemon refuses to start, and writes nothing there. `--rebind` takes the folder all the same: the
-//! store forgets what stood in the old one, and the engine compares every file as a joiner does. A crash in between
-//! leaves the old name in the state directory, so that the next start refuses again.
+//! The folder's random id is stored in `.p2p-sync/root-id` and in the state directory. If the ids differ or
+//! the folder has none, it is the wrong folder or its disk is not mounted. Its missing files must never look
+//! like deletions, so the daemon refuses to start and writes nothing there. `--rebind` accepts the folder:
+//! the store forgets the installed entries, and the engine compares every file as it does when joining. A
+//! crash during a rebind leaves the old id in the state directory, so the next start refuses again.
 //!
-//! A state of a device that never was in a group with another takes any folder: no other device has the files of the
-//! old one, so that what is missing in the new one deletes nothing on any device.
+//! A device that has never shared a group accepts any folder, because no other device has files that this
+//! could delete.
 //!
-//! A folder that was put back from a backup or a snapshot has the right name. The state remembers the journal's newest stamp
-//! ([`FolderStamp`]); a folder that does not know it is taken as with `--rebind`, by itself.
+//! A folder restored from a backup or snapshot has the right id. The state records the journal's newest stamp
+//! ([`FolderStamp`]); a folder without that stamp is rebound automatically.
 //!
-//! The folder's own directory may be taken out of it (`git clean -x`), and the name with it. If it is the very directory still
-//! that the state belongs to, by its inode and the time at which it was made, it is taken in the same way.
+//! If `.p2p-sync` was deleted (`git clean -x`), the id is lost. The folder is rebound automatically if its
+//! inode and creation time show that it is still the same directory.
 //!
-//! A store that is older than the folder's journal is bound anew as with `--rebind` ([`engine`]). If there is none, the
-//! journal still names the group: with its old key the device goes back into it, with a new one its user is told by
-//! `status`.
+//! A store that is older than the folder's journal is also rebound ([`engine`]). If the store is missing, the
+//! journal still names the group: with its old key the device rejoins it, and with a new key `status` reports
+//! the problem.
 
 use std::path::{Path, PathBuf};
 

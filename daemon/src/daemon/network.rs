@@ -1,4 +1,4 @@
-//! Starts the network with a queue before it.
+//! Starts the network service and its command queue.
 
 use libp2p::Multiaddr;
 use tokio::sync::{mpsc, oneshot, watch};

@@ -1,4 +1,4 @@
-//! The first step of a start: opens what is on disk, and puts right what a crash left.
+//! The first startup step: opens the on-disk state and runs crash recovery.
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};

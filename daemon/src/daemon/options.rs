@@ -1,4 +1,4 @@
-//! What a daemon is set up with.
+//! The daemon's startup options.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! The control socket: bound first, so that a second daemon is refused before it touches anything, and served last.
+//! The control socket: bound after crash recovery, and served once all other services have started.
 
 use std::sync::Weak;
 

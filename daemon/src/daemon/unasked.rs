@@ -1,4 +1,4 @@
-//! Starts what acts in the place of the device's user, by the commands that he has.
+//! Starts background tasks that act on the user's behalf, through the same commands as the user.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;

@@ -1,4 +1,4 @@
-//! What is in use now, and what was when the last run ended.
+//! Reports the paths in use now, and those in use when the last run ended.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;

@@ -1,5 +1,5 @@
-//! Settings that change while the daemon runs. They were checked before: nothing here can fail, so that all of them hold
-//! afterwards.
+//! Applies reloaded settings. They have already been validated and nothing here can fail, so a reload is
+//! never partial.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,8 +1,8 @@
-//! Hints at what this daemon installs: the watcher reports its changes as it does those of users.
+//! Defers watcher hints caused by the daemon's own installs, which look like a user's changes.
 //!
-//! The scanner compares the folder with what the store has recorded. Before an install is recorded, it would read the new
-//! file, report it as a user's, and be asked to look once more. So a hint at such a path waits until the install is recorded.
-//! The look then finds whatever a user has done there meanwhile.
+//! The scanner compares the folder with the store. Before an install is recorded, it would read the new file,
+//! report it as a local change, and have to rescan it. So hints for that path wait until the install is
+//! recorded. The scan then finds any change that a user made meanwhile.
 
 use std::collections::{BTreeSet, VecDeque};
 

@@ -1,4 +1,4 @@
-//! The end of the loop: nothing is left under way, and the peers have this device's last events.
+//! Event loop shutdown: finishes pending work and delivers this device's last events to its peers.
 
 use std::time::{Duration, SystemTime};
 

@@ -1,9 +1,9 @@
 //! Operation after a failure of the store or the journal.
 //!
-//! Nothing is written, installed, published or acknowledged any more, and no failed write is ever tried again as if it
-//! might succeed: pending outputs of the engine are discarded. The process keeps running, so that `status` can show the
-//! reason and peers can still read contents; those are checked against their names when they are read. What was durable
-//! before is taken up by the next start, as after a crash.
+//! Nothing is written, installed, published or acknowledged any more, and no failed write is ever tried again
+//! as if it might succeed: pending outputs of the engine are discarded. The process keeps running, so that
+//! `status` can show the reason and peers can still read contents; those are checked against their hashes
+//! when they are read. The next start resumes from the durable state, as after a crash.
 
 use std::time::Duration;
 

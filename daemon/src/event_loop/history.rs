@@ -1,4 +1,4 @@
-//! What the tasks that read and restore versions want done.
+//! Handles requests from the tasks that read and restore versions.
 
 use p2p_sync_core::engine::{
     Command, CommandError, CommandId, FetchFailure, FetchJob, FolderState, Input, StateView as _,

@@ -1,4 +1,4 @@
-//! Where this device can be reached now.
+//! Tracks this device's listen addresses.
 
 use libp2p::Multiaddr;
 

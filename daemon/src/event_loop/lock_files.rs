@@ -1,4 +1,4 @@
-//! Lock files of office programs, for those who lock the documents.
+//! Passes the lock files of office programs to the task that locks open documents.
 
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;

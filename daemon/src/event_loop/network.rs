@@ -1,4 +1,4 @@
-//! What the network reports becomes inputs of the engine, and streams go to the provider.
+//! Converts network events to engine inputs, and passes inbound streams to the provider.
 
 use p2p_sync_core::engine::Input;
 use p2p_sync_core::ids::DeviceId;

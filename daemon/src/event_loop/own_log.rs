@@ -1,4 +1,4 @@
-//! Notes of the own log's length, in case an old copy of the store is put back.
+//! Records the length of this device's log, to detect a store restored from a backup.
 
 use super::EventLoop;
 use crate::install_task::DiskCommand;

@@ -1,5 +1,5 @@
-//! Snapshots for callers who want to know of everything that was changed before they asked: `cp file folder && syncctl wait --for
-//! others && systemctl suspend`.
+//! Status snapshots that include every change made before the request, as needed by
+//! `cp file folder && syncctl wait --for others && systemctl suspend`.
 
 use super::{EventLoop, LoopError};
 use crate::control::ReplyTo;

@@ -1,4 +1,4 @@
-//! What is published about the daemon: its status, and how far everything is.
+//! Publishes the daemon's status and progress.
 
 mod upgrades;
 

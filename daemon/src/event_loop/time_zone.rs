@@ -1,4 +1,4 @@
-//! The time zone of this machine, by which people date their work.
+//! Tracks the local time zone, in which a user's changes are dated.
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;

@@ -1,6 +1,6 @@
-//! New files that a program is still writing: half of a copy that rests for a moment is nothing for other devices.
+//! Holds back new files that are still being written, so that a stalled copy is not synced half-finished.
 //!
-//! The watcher knows these files, the scanner reads them all the same, and the engine does not publish them.
+//! The watcher tracks these files. The scanner still reads them, but the engine does not publish them.
 
 use std::collections::BTreeSet;
 

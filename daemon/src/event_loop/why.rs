@@ -1,4 +1,4 @@
-//! What the engine does not know about a path: whether the scanner looks at it, and what lies in a directory.
+//! Completes the engine's explanation of a path: whether it is scanned, and a directory's entries.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;

@@ -1,7 +1,7 @@
 //! The disk work of `syncctl choose`. The engine decides what is excluded and which files are removed.
 //!
-//! A removed file is an old version until programs that had it open would have written to it; then its space is freed. A caller
-//! that goes away stops nothing.
+//! A removed file is kept as an old version long enough to detect programs that still write to it; then its
+//! space is freed. The operation continues if the caller disconnects.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,11 +1,11 @@
-//! Conflicts: paths of which several versions stand, and how their user ends one.
+//! Lists and resolves conflicts: paths with several current versions.
 //!
-//! What he chooses is done in the folder as he would do it: the new file is put at the path, and copies are taken away,
-//! each only if the disk still has what the store knows. The scanner finds that and publishes it, so the ledger has it as
-//! this device's edit. The installer keeps what it replaces and removes: where a file manager deletes a copy, its bytes
-//! may have been the last.
+//! A resolution is applied to the folder like a user's edit: the chosen file is written and the conflict
+//! copies are removed, each only if the disk still matches the store. The scanner then publishes the result
+//! as this device's edit. The installer keeps every file that it replaces or removes, whereas deleting a copy
+//! in a file manager may destroy the only copy of its bytes.
 //!
-//! A crash in between leaves some of the copies, or has one come back; the same command then does the rest.
+//! After a crash some conflict copies may remain or reappear; repeating the command finishes the job.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
-//! The last versions of texts that people work on.
+//! A cache of the latest versions of edited text files, for use as merge ancestors.
 //!
-//! Whoever overwrites a file has lost what stood there before, and two devices that do so at the same time have both lost the
-//! version from which the changes of each could be told. So a copy of each text that was changed before is kept here, named after
-//! its content. The oldest go when there are too many. A crash may leave a part of a copy: what is read is checked.
+//! When two devices overwrite a file concurrently, both lose the common ancestor. So a copy of each
+//! previously edited text file is kept here, named by its hash. The oldest copies are evicted when the cache
+//! is full. A crash may leave a partial copy, so reads are verified.
 
 use std::fs::DirBuilder;
 use std::io;

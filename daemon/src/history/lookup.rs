@@ -1,8 +1,8 @@
-//! What is known of a path's versions: the ledger's, and what was replaced here and never published.
+//! Looks up a path's versions: those in the ledger, and unpublished ones that were replaced locally.
 //!
-//! What stood at a path at a former time is the fold of the versions written before it. Discards, which only take
-//! losing copies of a conflict away, are left out of it. What was written without the right to is listed and can be named;
-//! it is never meant otherwise.
+//! A path's state at an earlier time is the fold of the versions written before then, ignoring Discards,
+//! which only remove conflict copies. Unauthorized versions are listed, but are selected only when named
+//! explicitly.
 
 use std::time::SystemTime;
 

@@ -1,9 +1,9 @@
-//! Programs that put versions of a file together, chosen by the configuration for files of a kind.
+//! Runs the external merge programs that are configured for file patterns.
 //!
-//! A program works on copies in a directory of its own, below the daemon's state. Only the result is taken from there, and
-//! nothing in the folder has changed until then: whatever the program does, the versions stand as they were. The copies are
-//! not called as the file is: other devices choose that name, and it may be read by a shell that the user has put among the
-//! arguments. What a crash leaves of them goes at the next start.
+//! A program works on copies in a private directory under the state directory. Only its result is used, and
+//! the folder is unchanged until then, so it cannot damage the versions. The copies do not use the file's
+//! name: other devices choose that name, and the configured command may pass it to a shell. Copies left by a
+//! crash are removed at the next start.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -1,10 +1,10 @@
-//! The quarantine: what was written without the right to, and whose bytes may still lie here.
+//! The quarantine: unauthorized writes whose bytes may still be on this device.
 //!
-//! It has no storage of its own. Unauthorised items are among the mentions of their path; the bytes lie among the old
-//! versions, where the install that undid it put them, and go with these. To accept one is to restore it. What the user
-//! decided about is noted beside the mention, so that a mention which is judged anew is listed anew.
+//! It has no storage of its own. Unauthorized items are among their path's mentions. The install that
+//! reverted a write kept its bytes as an old version, which expires like any other. Accepting a write
+//! restores it. The user's decision is stored with the mention, so a re-evaluated mention is listed again.
 //!
-//! A crash may lose that note after its bytes are gone, or were published: the same command puts that right.
+//! A crash may lose the decision after the bytes were deleted or published; repeating the command fixes that.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

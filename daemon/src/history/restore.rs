@@ -1,4 +1,4 @@
-//! Restores of one path, and of everything below one.
+//! Restores a single path or a directory tree.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

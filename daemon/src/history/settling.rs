@@ -1,4 +1,4 @@
-//! What is replaced in the folder while a task asks for it.
+//! Handles content that an install replaces while a task is requesting it.
 //!
 //! An install takes a file out of the folder, makes that durable, and moves the file to the old versions once the store
 //! has recorded it. In between its bytes are found in neither place.

@@ -1,4 +1,4 @@
-//! What an address is good for.
+//! Classifies network addresses.
 
 use std::net::IpAddr;
 

@@ -1,8 +1,8 @@
-//! Makes this device known on the local network as soon as it has an address there.
+//! Announces this device over mDNS as soon as it has a local address.
 //!
-//! Devices answer a query of mDNS by multicast, and hear their own: whoever asks is answered by itself, too, so that all learn
-//! its addresses. libp2p asks half a second after the start, but not if it has heard an answer to somebody else by then, and
-//! then only once a minute. So each new address is followed by a few queries from there.
+//! mDNS responses are multicast and a device answers its own queries, so a query announces the sender's
+//! addresses. libp2p queries half a second after startup, unless it has already seen a response, and then
+//! only once a minute. This module therefore sends a few queries from each new address.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -1,4 +1,4 @@
-//! The libp2p behaviours, and how they are set up. What strangers may touch is listed here and nowhere else.
+//! Configures the libp2p behaviours. This is the only place that lists the protocols open to non-members.
 
 use std::num::NonZeroU32;
 use std::time::Duration;

@@ -1,7 +1,7 @@
-//! The file with the addresses of members.
+//! The address book: stored addresses of members.
 //!
 //! Text: the line `p2p-sync addresses 1`, then one line for each address: a PeerId, `reached`, `own` or `told`, and a
-//! multiaddress. It is replaced as a whole and not synced: if a crash costs it, the addresses are learned again.
+//! multiaddress. It is replaced as a whole and not synced: if it is lost in a crash, the addresses are learned again.
 
 use std::fs::File;
 use std::io::{self, Read as _, Write as _};

@@ -2,8 +2,8 @@
 //! protobuf message. A length over the bound ends the stream before anything is allocated for it; messages are
 //! converted here, in the connection's task, so that the swarm's task sees only well-formed ones.
 //!
-//! A frame may take long, if only it comes on: over a slow line a page of the ledger takes minutes. It fails when for
-//! [`STALLED`] nothing of it moved.
+//! Frames have no overall deadline, since a ledger page can take minutes on a slow link. A frame fails after
+//! [`STALLED`] without progress.
 
 mod addresses;
 mod seen;

@@ -1,5 +1,5 @@
-//! Between wire messages and the engine's types, by hand. What does not fit exactly is refused: a missing or unknown
-//! kind, a name of the wrong length, a field over its bound, a list out of order.
+//! Converts between wire messages and engine types. Malformed messages are rejected: a missing or unknown
+//! kind, an id of the wrong length, an oversized field or an unsorted list.
 
 mod events;
 #[cfg(any(test, fuzzing))]

@@ -1,12 +1,12 @@
-//! Decides whom to dial when. It does no IO: the service reports what happened and dials what is due.
+//! Schedules dials. It does no IO: the service reports events and dials the targets that are due.
 //!
-//! There are two kinds of targets. *Peers* are devices of which an address is known: from a ticket or the user, from
-//! mDNS, or, of members, from earlier connections and from members (`members`). All addresses of a peer are tried
-//! together, since any of them may be dead. *Addresses* are those that the user gave without a peer id, and host names;
-//! they are dialled until they are forgotten. Each target has a back-off of its own, 1 s doubling to 60 s, with jitter.
-//! A member's is reset by a connection that lasted, and cut short by any other; a stranger's stays at its longest once
-//! it was reached, since there was nothing to exchange, and that of a peer that does not take this device for a member
-//! grows to half an hour.
+//! There are two kinds of targets. *Peers* are devices of which an address is known: from a ticket or the
+//! user, from mDNS, or, of members, from earlier connections and from members (`members`). All addresses of a
+//! peer are tried together, since any of them may be dead. *Addresses* are those that the user gave without a
+//! peer id, and host names; they are dialled until they are forgotten. Each target has a back-off of its own,
+//! 1 s doubling to 60 s, with jitter. A member's is reset by a connection that lasted, and cut short by any
+//! other; a stranger's stays at its longest once it was reached, since there was nothing to exchange, and
+//! that of a peer that does not consider this device a member grows to half an hour.
 
 mod addresses;
 mod backoff;

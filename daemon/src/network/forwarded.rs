@@ -1,8 +1,8 @@
-//! Finds the streams whose bytes this device forwards between others, so that its limits hold for them.
+//! Identifies the streams that this device relays, so that its bandwidth limits apply to them.
 //!
-//! libp2p's relay copies bytes from one stream to another, says nothing of either, and cannot be slowed down. But each stream
-//! begins with the name of its protocol. A member that wants to reach another one opens a stream of the "hop" protocol here, and
-//! this device opens one of the "stop" protocol to the other.
+//! libp2p's relay copies bytes between two streams without exposing or throttling them. But each stream
+//! starts with its protocol name: the source opens a "hop" stream to this device, which opens a "stop" stream
+//! to the destination.
 
 use std::io;
 use std::mem;

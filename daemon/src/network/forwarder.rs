@@ -1,4 +1,4 @@
-//! A relay that is in no group: it forwards connections between any devices, within limits, and does nothing else.
+//! A standalone relay: it belongs to no group and only forwards connections between any devices, within limits.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;

@@ -1,9 +1,9 @@
-//! Keeps a behaviour to members: for everybody else it does not exist.
+//! Restricts a libp2p behaviour to members and hides it from all other peers.
 //!
 //! A connection is open or gated for its whole life, decided when it is established: libp2p fixes a connection's
-//! handlers then. On a gated connection the inner behaviour's protocols are not offered, and the inner behaviour is not
-//! notified of the connection, so it cannot send anything there by mistake. A change of the membership closes the
-//! affected connections ([`Gated::set_members`] names them), and they are made anew.
+//! handlers then. On a gated connection the inner behaviour's protocols are not offered, and the inner behaviour is
+//! not notified of the connection, so it cannot send anything there by mistake. A change of the membership closes
+//! the affected connections ([`Gated::set_members`] names them), and they are reopened.
 //!
 //! The inner behaviour must see a consistent world: the counts of other connections that libp2p passes along are
 //! rewritten to count open ones only, and a message for "any" handler goes to an open one.

@@ -1,4 +1,4 @@
-//! A device's name and its libp2p PeerId are the same Ed25519 public key.
+//! Converts between device ids and libp2p PeerIds, which are the same Ed25519 public key.
 
 use libp2p::PeerId;
 use libp2p::identity::{Keypair, PublicKey, ed25519};

@@ -1,14 +1,14 @@
-//! The bytes below a connection, and when their line counts as dead.
+//! Detects dead links by monitoring a connection's underlying byte stream.
 //!
-//! A line lives while bytes arrive, or while bytes that had to wait can be sent again: the other end took earlier ones
-//! then. Each side pings often enough that something arrives on an idle line too. A ping alone proves nothing: on a slow
-//! line its answer stands behind whatever is queued.
+//! A link is alive while bytes arrive or blocked writes resume, which shows that the peer accepted earlier
+//! bytes. Both sides ping often enough to keep an idle link alive. A ping timeout would be unreliable: on a
+//! slow link the reply waits behind queued data.
 //!
-//! After [`PATIENCE`] without a sign of life reading and writing fail. libp2p ends a connection at once on such an error,
-//! while closing it in the ordinary way waits until all that is queued is sent: on a dead line a quarter of an hour, in
-//! which the peer counts as connected, is not dialled, and swallows requests.
+//! After [`PATIENCE`] without activity, reads and writes fail, and libp2p drops the connection at once. A
+//! graceful close would wait for the send queue to drain. On a dead link that takes 15 minutes, during which
+//! the peer counts as connected, is not redialled, and loses requests.
 //!
-//! A line on which bytes arrive but are not acknowledged any more is left to the kernel to end.
+//! A link that delivers bytes but no acknowledgements is left to the kernel's timeout.
 
 use std::io;
 use std::net::SocketAddr;

@@ -1,10 +1,10 @@
-//! Several streams over one connection: yamux, with frames as long as the [pace](Pace) of the line allows.
+//! Stream multiplexing: yamux, with the frame size adapted to the link's [throughput](Pace).
 //!
-//! Each frame costs a wake-up, an allocation and a call of the kernel on either side, so on a fast line they are four times as
-//! long as libp2p lets yamux make them. But a message waits for the frames before it, so on a slow line they are short.
+//! Each frame costs a wake-up, an allocation and a system call on both sides, so fast links use four times
+//! libp2p's frame size. Slow links use short frames, because a message waits for the frames ahead of it.
 //!
-//! When this side closes a connection, yamux forgets whoever waits on one of its streams. So they are woken here: a transfer
-//! would otherwise take 20 s to see that its connection is gone, and that another one can be used.
+//! When this side closes a connection, yamux does not wake the tasks waiting on its streams, so this module
+//! does. A transfer would otherwise take 20 s to notice and switch to another connection.
 
 use std::collections::VecDeque;
 use std::future::{Ready, ready};

@@ -1,4 +1,4 @@
-//! The own addresses, where libp2p names another's.
+//! Corrects the local addresses that libp2p reports for point-to-point links.
 //!
 //! A point-to-point link (PPP, some VPNs) has two addresses, and libp2p reports that of the other end. A ticket with
 //! that one would be useless, and the peer would not be dialled.

@@ -1,7 +1,7 @@
-//! How many bytes a line takes in a moment.
+//! Estimates a link's throughput.
 //!
-//! A lock or an event waits behind whatever of a file is queued on its connection. What keeps a fast line busy takes seconds on a
-//! slow one, so frames and queues are measured in time: by what was sent lately.
+//! Lock requests and events wait behind the file data queued on their connection. A queue that saturates a
+//! fast link takes seconds on a slow one, so frames and queues are sized by recent throughput.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! Requests that have not had their answer, both ways.
+//! Inbound and outbound requests that await a response.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Listening, and getting out of the way of another daemon.
+//! Binds the listen port without sharing it with another daemon.
 //!
 //! libp2p sets `SO_REUSEPORT` on its listeners. Two daemons of one user would both get the port, and the kernel would
 //! deal incoming connections out between them at random. So a port counts as free only if a plain socket can bind it

@@ -1,10 +1,10 @@
-//! Decides which devices forward connections for this one. It does no IO, as `dialer`.
+//! Selects the devices that relay connections for this one. Like `dialer`, it does no IO.
 //!
-//! Two devices behind routers cannot connect to each other, but both can connect to a third one, which forwards their bytes and
-//! cannot read them. A device reserves a place at some of those that it is connected to, the helpers. Who looks for it asks the
-//! same ones without being told which: both take the helpers whose keys are nearest to the key of the device that is looked for.
+//! Two devices behind NAT can both connect to a third, which forwards their encrypted traffic. A device makes
+//! reservations at some connected peers, called helpers. Other devices find these without coordination: both
+//! sides choose the helpers whose keys are closest to the destination's key.
 //!
-//! Relays are helpers that are no members. They were named by the configuration or a ticket, and all of them are always used.
+//! Relays are helpers that are not members. They come from the configuration or a ticket, and all are always used.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

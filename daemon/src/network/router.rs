@@ -1,8 +1,8 @@
-//! Has the router let connections in, if it knows PCP or NAT-PMP.
+//! Port mapping with PCP or NAT-PMP.
 //!
-//! The router forwards a port for some minutes, and is asked again long before they are over. So a changed address on the
-//! Internet is noticed, a router that was not there yet is found, and what a crash leaves open closes by itself. In its next run
-//! the device is known again by the same nonce.
+//! A mapping lasts a few minutes and is renewed well before it expires. This detects a new public address or
+//! a new router, and a mapping left by a crash expires by itself. The device uses the same nonce after a
+//! restart, so that the router recognises it.
 
 mod messages;
 mod route;

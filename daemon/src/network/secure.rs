@@ -1,7 +1,7 @@
-//! How a connection is encrypted: TLS, or Noise with daemons that have nothing else.
+//! Connection encryption: TLS, with Noise as a fallback for daemons without it.
 //!
-//! Both prove the key that names a device. TLS comes first because AES, for which most processors have instructions, costs
-//! a third of what ChaCha20 costs; libp2p's Noise has only that.
+//! Both authenticate the device key. TLS is preferred because AES, which most CPUs accelerate, costs a third
+//! as much as ChaCha20, the only cipher in libp2p's Noise.
 
 mod channel;
 mod tls;

@@ -1,5 +1,5 @@
-//! The task: its loop, and what it does with commands. What it does with the swarm's events is in `service/inbound`,
-//! and how it dials in `service/dialing`.
+//! The network task's main loop and command handling. Swarm events are handled in `service/inbound`, and
+//! dialing in `service/dialing`.
 
 mod dialing;
 mod inbound;

@@ -1,8 +1,8 @@
-//! The lines beneath libp2p's connections, so that one that is known to be dead can be ended at once.
+//! Tracks the sockets under libp2p's connections, so that a dead connection can be aborted.
 //!
-//! libp2p closes a connection only after it has sent what is left to send, which never ends if the other end has
-//! stopped reading, and until then it counts as connected. A line that was cut fails at its next use, and with it all
-//! that stands on it.
+//! libp2p closes a connection only after its send queue has drained. If the peer has stopped reading, that
+//! never happens and it still counts as connected. An aborted socket fails on its next use, and so does every
+//! layer above it.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};

@@ -1,8 +1,8 @@
-//! Requests about the ledger that wait for their turn.
+//! Queues ledger requests to limit concurrency per peer.
 //!
-//! libp2p bounds the requests in flight on a connection, both ways together, and fails further ones at once: on this
-//! side a request, on the other an answer. When a line pauses for a moment, both sides reach that bound. So each side
-//! has few requests in flight to one peer, and the others follow in order.
+//! libp2p limits the requests in flight on a connection, counting both directions, and fails further requests
+//! and responses immediately. A brief stall makes both sides hit that limit. So each side keeps only a few
+//! requests in flight per peer, and queues the rest in order.
 
 use std::collections::{BTreeMap, VecDeque};
 

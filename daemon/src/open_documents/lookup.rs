@@ -1,7 +1,7 @@
-//! Whether a document is open, by its lock files and by the programs that run.
+//! Determines whether a document is open, from its lock files and the running processes.
 //!
-//! A program that crashed leaves its lock file, and LibreOffice takes such a file over without a change when it opens the document
-//! again. So a lock file alone proves nothing, and its age neither.
+//! A crashed program leaves its lock file behind, and LibreOffice reuses that file unchanged when it reopens
+//! the document. So neither the existence nor the age of a lock file is conclusive.
 
 mod libre_office;
 

@@ -1,4 +1,4 @@
-//! What a crash may have left half done is looked at before everything else: it is known in moments, also in a large folder.
+//! Scans the paths that a crash may have affected first, so that they recover quickly even in a large folder.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

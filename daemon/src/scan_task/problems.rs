@@ -1,4 +1,4 @@
-//! Paths that cannot be synced or looked at, and why: what `status` names.
+//! Paths that cannot be synced or scanned, with the reasons that `status` shows.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The limits in force, shared by all streams of contents.
+//! The active bandwidth limits, shared by all content streams.
 
 use std::io;
 use std::path::{Path, PathBuf};

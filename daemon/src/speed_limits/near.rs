@@ -1,4 +1,4 @@
-//! Which devices are on the local network.
+//! Tracks which devices are on the local network.
 
 use std::net::IpAddr;
 

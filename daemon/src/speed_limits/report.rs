@@ -1,4 +1,4 @@
-//! The limits as people are told them.
+//! Reports the bandwidth limits for display.
 
 use p2p_sync_core::ids::DeviceId;
 

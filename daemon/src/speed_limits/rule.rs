@@ -1,4 +1,4 @@
-//! A limit by the hour: `1MB/s mon-fri 8-18, 5MB/s`.
+//! A scheduled bandwidth limit: `1MB/s mon-fri 8-18, 5MB/s`.
 
 use std::fmt;
 

@@ -1,7 +1,7 @@
-//! What was said about limits, by the configuration or by `syncctl limit`, and what follows of both.
+//! Combines the configured bandwidth limits with the overrides from `syncctl limit`.
 //!
-//! What `syncctl limit` says is kept in the file `limits` of the state directory. Text: the line `p2p-sync limits 1`, then a
-//! line for each rule: `all`, `each` or a device's id, `upload` or `download`, and the rule; and `lan exempt` or `lan limited`.
+//! Overrides are stored in the file `limits` of the state directory. Text: the line `p2p-sync limits 1`, then a line for
+//! each rule: `all`, `each` or a device's id, `upload` or `download`, and the rule; and `lan exempt` or `lan limited`.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

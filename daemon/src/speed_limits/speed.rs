@@ -1,4 +1,4 @@
-//! A speed as people type it.
+//! Parses transfer rates entered by users.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! A stream that keeps to the limits.
+//! A rate-limited stream.
 
 use std::io;
 use std::pin::Pin;

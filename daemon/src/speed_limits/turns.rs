@@ -1,10 +1,10 @@
-//! Who may pass how many bytes, and when: the arithmetic of limits, for one direction. The time is an argument.
+//! The rate limiter's scheduling for one direction. Time is passed in.
 //!
-//! A stream pays for a few bytes in advance, a **slice**, and gets the time from which on they may pass. Slices follow each
-//! other without a gap, and a stream asks for the next when it has used the last. So streams take turns, and what one of them
-//! cannot use is there for the others. The streams of one device share that device's slice.
+//! A stream reserves a few bytes, a **slice**, and is told when it may transfer them. Slices are scheduled
+//! back to back, and a stream requests the next after using the last. So streams take turns, and unused
+//! bandwidth goes to the others. The streams of one device share that device's slice.
 //!
-//! A stream that is late does not lose its time, up to [`CATCH_UP`]: that is also the greatest burst after a pause.
+//! A late stream can catch up by at most [`CATCH_UP`], which is also the largest burst after a pause.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! One write as SQL. All writes to a key that exists replace the row, except events, which never change.
+//! Translates writes to SQL. A write to an existing key replaces the row, except for events, which are immutable.
 
 use p2p_sync_core::content::Manifest;
 use p2p_sync_core::engine::{StoredEvent, Write};

@@ -29,10 +29,10 @@
 //! manifests.chunks = n × 32 bytes, without format byte: the manifest's own hash tells whether they are right
 //! ```
 //!
-//! Keys, compared as bytes: a path is its bytes; a dot ([`dot_key`]) is device 8 B, seq 8 B, item 4 B, both big-endian,
-//! so that rows sort as dots do; a node ([`node_key`]) is the BLAKE3 hash of the Node items above; `versions.node` and
-//! `installed.content` ([`prefix`]) are the first 8 bytes, big-endian, of a node key and of a content: indexes stay
-//! small, and who looks something up compares the whole value.
+//! Keys, compared as bytes: a path is its bytes; a dot ([`dot_key`]) is device 8 B, seq 8 B, item 4 B, both
+//! big-endian, so that rows sort as dots do; a node ([`node_key`]) is the BLAKE3 hash of the Node items
+//! above; `versions.node` and `installed.content` ([`prefix`]) are the first 8 bytes, big-endian, of a node
+//! key and of a content: indexes stay small, and lookups compare the whole value.
 
 mod cbor;
 mod entry;

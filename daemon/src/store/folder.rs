@@ -1,4 +1,4 @@
-//! Taking another folder for the same state.
+//! Rebinds the store to another folder.
 
 use p2p_sync_core::engine::{COMPARE, COMPARE_NOW};
 use rusqlite::{Connection, TransactionBehavior};

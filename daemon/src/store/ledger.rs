@@ -1,8 +1,8 @@
-//! The ledger as people read it: events in an order, filtered, a page at a time.
+//! Ordered, filtered and paginated ledger queries.
 //!
-//! Within one log, arrival and the hybrid clock both grow with the place in it. So either order of all events is a merge
-//! of the logs, a time in the past is found in a log by halving, and a page touches little more than what it shows,
-//! however long the ledger is. Each reader has a connection of its own and never holds a transaction between pages.
+//! Within one log, arrival order and the hybrid clock both increase with the sequence number. So either global
+//! order is a merge of the logs, a time is found by binary search, and a page reads little more than it returns,
+//! regardless of ledger size. Each reader has its own connection and holds no transaction between pages.
 
 mod audit;
 mod rows;

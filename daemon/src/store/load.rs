@@ -1,4 +1,4 @@
-//! What is read once, at the start, and how rows are counted.
+//! Loads the startup state and counts rows.
 
 use p2p_sync_core::engine::Recovered;
 use p2p_sync_core::ids::ShortId;

@@ -1,8 +1,8 @@
-//! What another device lacks.
+//! Finds the events that a peer is missing.
 //!
-//! Within one author, arrival grows with seq (a log is taken up from its start, without gaps). So the events that a
-//! device lacks are one run per author, each in order of arrival already; merging the runs by arrival touches what is
-//! missing and nothing else, however long the ledger is and wherever in it the missing events lie.
+//! Within one author, arrival grows with seq (a log is applied from its start, without gaps). So the events that a
+//! device lacks are one run per author, each in order of arrival already; merging the runs by arrival touches what
+//! is missing and nothing else, however long the ledger is and wherever in it the missing events lie.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};

@@ -1,4 +1,4 @@
-//! What the store must do, with maps.
+//! An in-memory reference model of the store.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;

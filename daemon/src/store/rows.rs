@@ -1,4 +1,4 @@
-//! What the reading modules share: how a row becomes a value, and what can be wrong with it.
+//! Row decoding and its errors, shared by the modules that read the store.
 
 use p2p_sync_core::content::ManifestError;
 use p2p_sync_core::engine::StoredEvent;

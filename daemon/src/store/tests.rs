@@ -1,4 +1,4 @@
-//! The store against its model, and what a crash leaves.
+//! Tests the store against its model, and after crashes.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

@@ -1,4 +1,4 @@
-//! Reads: the engine's [`StateView`] and what the shell asks for besides.
+//! Read access: the engine's [`StateView`] and the daemon's other queries.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;

@@ -1,8 +1,8 @@
 //! The writer: one thread that makes batches durable, several in one transaction.
 //!
-//! A transaction costs one fsync, whatever is in it; so all batches that wait go into one, up to [`MAX_BATCHES`] or
-//! [`MAX_WRITES`]. What transfer keeps (manifests, partials) rides along, or is committed alone after
-//! [`LAZY_DELAY`]; what a user decided about the quarantine is committed at once. A crash loses the batches that were not reported durable, always from the end, never a part of one.
+//! A transaction costs one fsync regardless of size, so queued batches share one, up to [`MAX_BATCHES`] or
+//! [`MAX_WRITES`]. Transfer state (manifests, partials) joins the next transaction, or is committed after [`LAZY_DELAY`];
+//! quarantine decisions are committed at once. A crash loses only whole batches, from the end, not yet reported durable.
 //!
 //! After a failed transaction the content of the disk is unknown: the error is reported once, the thread ends, and
 //! everything after is refused until the store is opened again.

@@ -1,5 +1,5 @@
-//! The folder as transfer sees it: user files to read, temporary files to write. Everything is relative to directory
-//! descriptors and passes no symbolic link (a user, or a peer's link, must not lead us out of the folder).
+//! Disk access for transfers: reads user files and writes temporary files. All access is relative to directory
+//! descriptors and follows no symbolic links, so no local or synced link can lead out of the folder.
 
 use std::fs::File;
 use std::io::{self, Read, Write};

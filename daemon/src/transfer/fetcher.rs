@@ -1,13 +1,13 @@
-//! Gets contents into the temporary directory.
+//! Fetches contents into the temporary directory.
 //!
-//! One task owns all jobs and decides who is asked for what; connections (one task for each member asked) and blocking
-//! threads report to it through one inbox. A job passes these steps: look on this device (`prepare`); for a content of
-//! more than one chunk, get the manifest; ask members; give the file its final name. Small contents are spread over the
-//! members that have them and asked in batches, chunks of large ones are asked from whichever member has room, so that
-//! a small file never waits for a large one to end and many members share the work.
+//! One task owns all jobs and schedules requests; connection tasks (one per member) and blocking threads
+//! report to it through one inbox. A job searches locally (`prepare`), gets the manifest if there are several
+//! chunks, requests the data, and gives the file its final name. Small contents are requested in batches,
+//! spread over the members that have them. Chunks of large ones go to any member with spare capacity, so that
+//! small files never wait for large ones and members share the load.
 //!
-//! A member that does not have a content is not asked again for it in this job; one whose stream fails is tried again
-//! with growing pauses, then given up for the jobs at hand; one that sends wrong bytes is never asked again.
+//! A member that lacks a content is not asked for it again in this job. A failed stream is retried with
+//! back-off, then abandoned for the current jobs. A member that sends corrupt data is never asked again.
 
 mod chunks;
 mod conn;

@@ -1,4 +1,4 @@
-//! A content of more than one chunk under way: its part file and which chunks are in it.
+//! A partial multi-chunk download: its part file and the chunks present in it.
 
 use std::fs::File;
 use std::io;

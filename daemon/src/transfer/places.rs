@@ -1,4 +1,4 @@
-//! Where contents are installed, looked up for many together: one by one it takes much longer.
+//! Looks up the paths at which contents are installed, in batches because single lookups are much slower.
 
 use std::collections::HashMap;
 

@@ -1,4 +1,4 @@
-//! Buffers of one chunk that are used again: fresh ones cost a fifth of the time in page faults.
+//! A pool of chunk buffers. Fresh allocations would spend a fifth of the time in page faults.
 
 use std::sync::{Arc, Mutex, PoisonError};
 

@@ -1,5 +1,5 @@
-//! What is had without asking anybody: complete temporary files, equal files of the folder, parts of a former run.
-//! Runs on blocking threads.
+//! Finds content locally: complete temporary files, identical files in the folder, and partial downloads from
+//! an earlier run. Runs on blocking threads.
 
 use std::fs::File;
 use std::io;

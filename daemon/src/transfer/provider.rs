@@ -1,4 +1,4 @@
-//! Hands contents of this folder to members.
+//! Serves this folder's contents to members.
 //!
 //! Each stream is one task of three stages with bounded queues between them: requests are read ahead, a blocking
 //! thread reads, checks and frames the next answers while the former are being sent. Small answers share a buffer, so

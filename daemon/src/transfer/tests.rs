@@ -1,4 +1,4 @@
-//! What a device takes from its own older versions; and an index for these and other tests.
+//! Tests the reuse of older local versions, and provides a content index for transfer tests.
 
 mod changing;
 

@@ -1,6 +1,6 @@
-//! Which contents of more than one chunk are on their way, and how far they are: for people who watch.
+//! Progress of multi-chunk transfers, for display only.
 //!
-//! Smaller ones are there before anybody could look. Written for each chunk, read now and then; nothing is decided by it.
+//! Smaller transfers finish too quickly to show. It is updated for each chunk and read occasionally.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};

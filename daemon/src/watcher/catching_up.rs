@@ -1,7 +1,7 @@
-//! Whether the watcher knows of everything that changed before a moment.
+//! A barrier that confirms that the watcher has received all earlier changes.
 //!
-//! The kernel reports in the order in which things happen, whatever they happen to. So a file is watched that nobody else has, in
-//! memory; once its closing is reported, everything before it was.
+//! inotify delivers events in order across all watches. So a private in-memory file is watched: once its
+//! close event arrives, all earlier events have arrived too.
 
 use std::fs::File;
 use std::os::fd::AsRawFd as _;

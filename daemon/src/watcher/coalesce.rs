@@ -1,6 +1,6 @@
-//! When a path that was hinted at is to be looked at: pure logic, time is passed in.
+//! Debounces watcher hints. It does no IO; time is passed in.
 //!
-//! | hint | looked at |
+//! | hint | scanned |
 //! |---|---|
 //! | directory made, entry moved here, file closed after writing | at once |
 //! | file or link made | after [`NEW_DELAY`], since its close nearly always follows |
@@ -9,8 +9,8 @@
 //! | written or changed in mode or time | after [`QUIET_MIN`] of quiet |
 //! | made here, written, and not closed | once more when it counts as finished (`open_files`) |
 //!
-//! A path that is hot, which is hinted at again soon after it was looked at, waits for twice the quiet it waited for
-//! before, up to [`QUIET_MAX`]; no path waits longer than [`WAIT_MAX`].
+//! If a path changes again soon after a scan, its quiet period doubles, up to [`QUIET_MAX`]. No path waits
+//! longer than [`WAIT_MAX`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};

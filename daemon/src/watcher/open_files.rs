@@ -1,8 +1,8 @@
-//! New files that a program has not closed yet. Half of a copy, or of a download, is nothing for other devices.
+//! Tracks new files that are still open, so that partial copies and downloads are not synced.
 //!
-//! One counts as finished once nothing was written for [`OPEN_QUIET`], or after [`WAIT_MAX`]: what stays open for longer is a
-//! database, or a log. But a download is often given its length first and its bytes in any order, for hours: as long as its
-//! holes go on being filled it waits.
+//! A file counts as finished after [`OPEN_QUIET`] without a write, or after [`WAIT_MAX`], since a file that
+//! stays open longer is probably a database or a log. The exception is a sparse download, which may be filled
+//! in any order for hours: it waits as long as its holes keep being filled.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};

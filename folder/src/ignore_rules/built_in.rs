@@ -1,5 +1,5 @@
-//! The patterns that are used unless they are switched off. They name what belongs to a program or to one machine, by names that no
-//! user gives to a file of his own.
+//! The default ignore patterns, which can be disabled. They match program-specific and machine-specific
+//! files, by names that users are unlikely to choose.
 
 /// The patterns.
 pub(super) const BUILT_IN: [&str; 29] = [

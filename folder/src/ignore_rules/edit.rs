@@ -1,4 +1,4 @@
-//! Changes of a file of patterns.
+//! Edits an ignore file.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};

@@ -1,6 +1,6 @@
-//! What programs leave behind in directories, and what goes with a directory that is deleted elsewhere.
+//! Junk files that programs leave in directories. They are removed when another device deletes the directory.
 //!
-//! These files are ignored, so no other device knows of them, and one of them would keep its directory for ever.
+//! These files are ignored, so no other device knows of them, and they would otherwise block the deletion forever.
 
 use p2p_sync_core::rel_path::RelPath;
 use rustix::fs::FileType;

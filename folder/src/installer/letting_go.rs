@@ -1,9 +1,9 @@
-//! Lets go of files that other devices have, so that they take no room here.
+//! Evicts files that other devices have, to free disk space.
 //!
-//! First, [`Installer::survey`] compares a directory with what the store knows of it, and tells apart what can go and what only
-//! lies here. What goes is then removed like anything that a user removes ([`Installer::change_for_user`]): each file only if it
-//! still is the known one, and a file that was saved in that instant goes back to its path. It is an old version then.
-//! [`Installer::free`] removes these old versions, after a pause in which a program that still writes to one would have shown.
+//! [`Installer::survey`] compares a directory with the store, and separates evictable files from local-only
+//! ones. Evictable files are removed as for a user's command ([`Installer::change_for_user`]): only if
+//! unchanged, and a file saved at that instant goes back to its path. They become old versions, which
+//! [`Installer::free`] deletes after a delay long enough to detect programs that still write to them.
 //!
 //! A crash leaves files at their paths or among the old versions. The next survey finds the former, and [`Installer::free`] both.
 

@@ -1,7 +1,7 @@
-//! Items of the ledger as messages of `p2psync.v1`.
+//! Converts ledger items to `p2psync.v1` messages.
 //!
-//! The daemon answers with them, and `syncctl` shows the items of a proof by them without a daemon. The core and `proto` do
-//! not know each other, so this stands above both.
+//! The daemon uses them in responses, and `syncctl` to display a proof without a daemon. This is a separate
+//! crate because the core and `proto` must not depend on each other.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};

@@ -1,4 +1,4 @@
-//! The folder without peers, members and locks: what is wanted comes from path states, what is there from reports.
+//! Tests the folder layer without peers, members or locks, driven by path states and scanner reports.
 
 use std::collections::BTreeMap;
 

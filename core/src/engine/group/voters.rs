@@ -1,8 +1,8 @@
 //! The devices that grant locks: the chain of the sets of voters (docs/internals/locks.md).
 //!
-//! Of the owners' items for one epoch at most one counts. Of items that the previous voters approved there is only one,
-//! unless an owner deceived them; of items that rest on an owner's word alone, the most senior owner's counts. All devices
-//! with the same events find the same chain.
+//! At most one Voters item is valid per epoch. The previous voters approve only one, unless an owner deceived
+//! them; among forced changes, the most senior owner's wins. All devices with the same events find the same
+//! chain.
 
 use super::Group;
 use crate::access::{AdminEvent, History, Rank, Role};

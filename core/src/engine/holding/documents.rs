@@ -1,7 +1,7 @@
 //! Locks on documents that an office program of this device has open.
 //!
-//! They are locks like those that users request, because only those make files read-only on other devices. Their note tells them
-//! apart, after a restart, too: no request of a user's has it ([`users_note`]). A user's own lock takes their place.
+//! These are explicit locks, because only those make files read-only on other devices. A reserved note
+//! ([`users_note`]) distinguishes them from a user's locks, even after a restart. A user's own lock replaces them.
 
 use std::time::Duration;
 

@@ -3,7 +3,7 @@
 //! Every current version of [`GROUP_FILE`] applies, whether it wins, is a conflict copy, or is not installed yet. The engine names
 //! these versions; the shell fetches them and compiles them into the rules. Until the rules contain a version:
 //!
-//! * a joining device takes no report of the scanner, so it publishes nothing;
+//! * a joining device accepts no scanner reports, so it publishes nothing;
 //! * a file that holds this version is not replaced, so the version never stops applying in between.
 
 use super::Ignoring;

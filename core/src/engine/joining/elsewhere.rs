@@ -1,4 +1,4 @@
-//! Devices that are alone in a group of their own although their user intends another: the ticket at the start was refused,
+//! Detects a device that is unintentionally alone in its own group: the ticket given at startup was refused,
 //! or the folder belonged to a group that the state does not contain.
 //!
 //! Such a device continues as a group of one, so that its files have a ledger, but reports the problem until it is in a group

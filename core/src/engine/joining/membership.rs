@@ -1,4 +1,4 @@
-//! Effects of events on the group: its members, and whose events count.
+//! Applies events to the group: its membership, and which events are authorized.
 
 use super::GROUP;
 use crate::access::LogPoint;

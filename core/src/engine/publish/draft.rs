@@ -1,4 +1,4 @@
-//! An event in the making.
+//! An event under construction.
 
 use std::collections::{BTreeMap, BTreeSet};
 

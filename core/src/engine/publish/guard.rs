@@ -1,4 +1,4 @@
-//! The mass-delete guard: many deletions that were not observed as they happened are not published unasked.
+//! The mass-delete guard: a large number of unobserved deletions is published only after confirmation.
 //!
 //! Entries that a full scan finds missing vanished unobserved: the daemon was down, the watcher lost hints, or the folder is not
 //! the same one any more, as after an unmount. Such deletions wait for the end of the scan. Those that are renames are published,

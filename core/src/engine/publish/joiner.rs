@@ -1,4 +1,4 @@
-//! Files that a joiner brings along: old copies of the group's files, new files, and files that wait for a choice.
+//! Classifies a joining device's files: old copies of the group's files, new files, and files awaiting a decision.
 
 use super::{Change, Draft, Local};
 use crate::engine::{

@@ -1,4 +1,4 @@
-//! Counts how much of the lacking contents has already been fetched.
+//! Counts how much of the missing content has already been fetched.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The file that a new one probably was made from: yesterday's backup, the plan before its second version.
+//! Finds a likely delta base for a new file, such as yesterday's backup or an earlier numbered version.
 
 use crate::content::CHUNK_SIZE;
 use crate::engine::Store;

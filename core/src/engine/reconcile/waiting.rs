@@ -1,5 +1,5 @@
-//! Paths that wait for another path to make room: paths below a file that is to become a directory, and files that replace a
-//! directory from which entries are still to be removed.
+//! Installs that are blocked by another path: paths below a file that is to become a directory, and files
+//! that replace a directory from which entries are still to be removed.
 //!
 //! An install of such a path would fail, and would have given up its temporary file. But the other path may wait for exactly that
 //! file, because the path here has the only other copy of the content: a file and a directory that swap places would wait for

@@ -1,10 +1,10 @@
-//! Who else has a file: asked before this device lets go of its own copy.
+//! Confirms that another member has a file before this device evicts its own copy.
 //!
-//! [`Request::InSync`] does not tell. A device that ignores a file lacks nothing, and does not have it. So each file is asked for
-//! by path and content, and whoever answers looks at its disk first.
+//! [`Request::InSync`] is not sufficient: a device that ignores a file is in sync without having it. So each
+//! file is queried by path and content, and the responder checks its disk first.
 //!
-//! Two devices that let go of the same file at the same time must not rely on each other. Therefore each excludes the path first and
-//! asks then, and a device that excludes a path does not vouch for it: of the two, the one that asks last is told no.
+//! Two devices that evict the same file concurrently must not rely on each other. Each excludes the path
+//! before it asks, and never confirms an excluded path, so the later request is refused.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! When heads are requested from peers: after a change, at intervals, and not for a while if a peer sends nothing usable.
+//! Schedules head requests: after a change, periodically, and with a back-off if a peer sends nothing usable.
 //!
 //! A pause is a lower bound. The peer's own requests are still answered, but they do not cause an earlier request to it: two
 //! devices that cannot agree would otherwise send each other requests as fast as they can. A new connection ends the pause;

@@ -1,4 +1,4 @@
-//! The ledger's answers to a repair of a git repository.
+//! Ledger queries for the repair of a git repository.
 
 use std::collections::BTreeMap;
 

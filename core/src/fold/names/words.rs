@@ -1,6 +1,6 @@
-//! Who wrote a version and when, as the name of its conflict copy says it.
+//! Formats a version's author and time for the name of its conflict copy.
 //!
-//! The words follow from the version's event alone, so they are the same on every device, whatever each has received.
+//! The text depends only on the version's event, so it is the same on every device.
 
 use std::fmt;
 

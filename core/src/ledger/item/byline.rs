@@ -1,4 +1,4 @@
-//! The item that says who wrote the files of an event, in words for people.
+//! The byline item: the display name and UTC offset of an event's author.
 //!
 //! Conflict copies are named after it ([`crate::fold::names`]). Their names must be the same on all devices, so they cannot
 //! depend on what else a device has received; hence the name and the offset are in the event itself.

@@ -1,4 +1,4 @@
-//! What devices do on purpose to each other.
+//! Generates deliberate attacks between devices.
 
 use p2p_sync_core::access::{GrantFlags, Role};
 

@@ -1,4 +1,4 @@
-//! What callers name in their requests: checked here, so that nothing behind the API meets a malformed value.
+//! Validates request arguments, so that no malformed value gets past the API.
 
 use std::time::{Duration, SystemTime};
 

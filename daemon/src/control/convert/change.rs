@@ -1,4 +1,4 @@
-//! What happens, for those who watch.
+//! Converts notifications for the `Watch` stream.
 
 use p2p_sync_core::engine::Notification;
 use p2p_sync_core::ids::DeviceId;

@@ -1,4 +1,4 @@
-//! What the daemon does with its folder, and what needs a person's attention.
+//! Converts the folder's status and warnings.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Between the ledger's events and messages.
+//! Converts ledger events to messages.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Conflicts: who wrote which version of a file, and choosing what remains.
+//! The conflicts view: the author of each version, and forms to resolve the conflict.
 
 use maud::{Markup, html};
 use p2p_sync_proto::conflict::own_file;

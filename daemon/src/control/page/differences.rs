@@ -1,4 +1,4 @@
-//! What was changed between versions of a text, line by line.
+//! Line diffs between versions of a text file.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The folder with its files, and the versions of one.
+//! The file browser and a file's version history.
 
 use std::collections::BTreeMap;
 use std::io;

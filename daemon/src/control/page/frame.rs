@@ -1,4 +1,4 @@
-//! What all views have in common.
+//! The layout shared by all views.
 
 use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;

@@ -1,7 +1,7 @@
-//! What keeps other pages in the same browser away from this one, and this one from doing what its text says.
+//! Protects the web UI against cross-site requests, DNS rebinding and content injection.
 //!
-//! A page elsewhere can send requests here, under any name that it lets point to 127.0.0.1. So each request must name the
-//! address itself, and one that changes something must come from a form of this page.
+//! Another site can send requests here under any host name that resolves to 127.0.0.1. So every request must
+//! name the literal address, and every action must come from one of the web UI's own forms.
 
 use std::net::SocketAddrV4;
 

@@ -1,4 +1,4 @@
-//! Who has a file to himself.
+//! The locks view.
 
 use maud::{Markup, html};
 use p2p_sync_proto::v1;

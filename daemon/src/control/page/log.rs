@@ -1,4 +1,4 @@
-//! Who did what, in words.
+//! The activity log view.
 
 use maud::{Markup, html};
 use p2p_sync_proto::v1;

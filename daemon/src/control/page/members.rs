@@ -1,4 +1,4 @@
-//! The members, and letting one more in.
+//! The members view, including invites.
 
 use std::fmt::Write as _;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The first view: whether all is well, what to do if not, and how far every device is.
+//! The overview: sync status, suggested fixes, and each device's progress.
 
 use std::time::Instant;
 

@@ -1,5 +1,5 @@
-//! Whose a connection on loopback is. TCP has no credentials as Unix sockets have them, but the kernel lists the other end of
-//! the connection, too, with its user.
+//! Finds the local user who owns a loopback connection. TCP has no peer credentials, but the kernel's socket
+//! table lists the client's end with its user.
 
 use std::net::SocketAddrV4;
 use std::{fs, io};

@@ -1,4 +1,4 @@
-//! Which directories of the group's folder this device holds, and buttons to choose.
+//! The selective sync view: excluding and including directories.
 
 use futures::StreamExt as _;
 use maud::{Markup, html};

@@ -1,4 +1,4 @@
-//! Fields of addresses and forms. Values are bytes, as paths are.
+//! Query strings and form fields. Values are bytes, like paths.
 
 use std::fmt::Write as _;
 

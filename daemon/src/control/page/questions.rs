@@ -1,4 +1,4 @@
-//! What waits for an answer: who asks to join, deletions and files that are held, conflicts.
+//! Prompts that need a decision: join requests, held deletions and files, and conflicts.
 
 use maud::{Markup, html};
 use p2p_sync_proto::v1;

@@ -1,4 +1,4 @@
-//! Which request is answered by what. What looks is a GET; what acts is a POST from a form, and leads back to a view.
+//! Request routing. Views use GET; actions are form POSTs that redirect to a view.
 
 use std::time::Instant;
 

@@ -1,4 +1,4 @@
-//! How fast contents travelled in the last minutes, as far as somebody looked.
+//! Throughput samples of the last few minutes, collected while the web UI is viewed.
 
 use std::collections::VecDeque;
 use std::fmt::Write as _;

@@ -1,4 +1,4 @@
-//! Listening, and ending when nobody has the page open any more.
+//! The HTTP server, which stops when the last session ends.
 
 use std::convert::Infallible;
 use std::io;

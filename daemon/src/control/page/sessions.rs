@@ -1,4 +1,4 @@
-//! Who has the page open. Secrets are kept as hashes, whose comparison takes the same time wherever they differ.
+//! Web UI sessions. Secrets are stored as hashes and compared in constant time.
 
 use std::io;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Times by this machine's clock and time zone.
+//! Formats times in the local time zone.
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;

@@ -1,8 +1,7 @@
-//! Telling callers why there is no daemon.
+//! Tells callers why the daemon failed to start.
 //!
-//! Under systemd the socket takes calls before the daemon runs, and a call starts it. If the daemon cannot start,
-//! waiting callers must be answered: unanswered, the call would start it again at once, and so on until systemd gives
-//! up the socket.
+//! With systemd socket activation, a pending call starts the daemon. If startup fails, pending calls must be
+//! answered, or they would restart the daemon in a loop until systemd disables the socket.
 
 use std::future::pending;
 use std::io;

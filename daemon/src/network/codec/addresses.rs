@@ -1,4 +1,4 @@
-//! `/p2p-sync/addresses/1`: where members can be reached, as other members know it.
+//! `/p2p-sync/addresses/1`: exchanges the known addresses of members.
 
 use libp2p::{Multiaddr, PeerId};
 use p2p_sync_core::ids::DeviceId;

@@ -1,4 +1,4 @@
-//! `/p2p-sync/seen/1`: where a relay sees a device, which does not know the address of its own router.
+//! `/p2p-sync/seen/1`: a relay reports the public address that it observes for a device behind NAT.
 
 use libp2p::Multiaddr;
 use p2p_sync_proto::peer::v1 as wire;

@@ -1,5 +1,5 @@
-//! What must hold of any bytes that peers send. The fuzz target calls this with bytes of its making, a test with the
-//! kept ones (`fuzz/corpus`).
+//! Properties that hold for any bytes received from a peer. The fuzz target checks them with generated
+//! inputs, and a test with the stored ones (`fuzz/corpus`).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

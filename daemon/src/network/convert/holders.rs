@@ -1,4 +1,4 @@
-//! Files that a device asks others for before it lets go of its own.
+//! Messages that confirm that a peer has a file before the local copy is evicted.
 
 use p2p_sync_core::engine::{FileAt, MAX_FILES_ASKED};
 use p2p_sync_core::ids::ContentHash;

@@ -1,4 +1,4 @@
-//! What is asked of voters, and what they answer.
+//! Requests to lock voters, and their responses.
 
 use p2p_sync_core::engine;
 use p2p_sync_core::ids::{DeviceId, ShortId};

@@ -1,7 +1,7 @@
-//! How many parts a message has, found out before memory is taken for any.
+//! Counts the elements of a message before any memory is allocated for them.
 //!
-//! A part of a list may be two bytes long on the wire and takes up to 72 bytes in memory even if it is empty; a page of
-//! 4 MiB full of them would take 150 MiB, only to be refused for their number.
+//! An empty list element takes two bytes on the wire but up to 72 in memory. A 4 MiB page of them would
+//! allocate 150 MiB before being rejected for its element count.
 
 use prost::Message;
 use prost::bytes::Buf;

@@ -1,4 +1,4 @@
-//! Why a request is refused, in both protocols.
+//! Reasons for refusing a request, shared by the ledger and join protocols.
 
 use p2p_sync_core::engine::RefuseReason;
 use p2p_sync_proto::peer::v1 as wire;

@@ -1,4 +1,4 @@
-//! Where one peer may be reached, by where each address is known from.
+//! The addresses of one peer, grouped by source.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,4 +1,4 @@
-//! When a target is tried again.
+//! The retry back-off of a dial target.
 
 use std::time::Duration;
 

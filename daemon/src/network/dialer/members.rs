@@ -1,5 +1,5 @@
-//! Known addresses of members: from connections, from themselves, and from each other, so that any two that can reach
-//! each other do. They are kept over restarts, since the member that reported them may be away then.
+//! Member addresses, learned from connections, announcements and other members, so that every reachable pair
+//! connects. They persist across restarts, since the member that reported them may be offline then.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What is said to a router: PCP (RFC 6887), and NAT-PMP (RFC 6886) to one that knows only that. All numbers are big-endian.
+//! Port mapping messages: PCP (RFC 6887), with NAT-PMP (RFC 6886) as a fallback. All numbers are big-endian.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddrV4};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Which machine is the router: the kernel's table of routes says it.
+//! Finds the default gateway in the kernel's routing table.
 
 use std::net::Ipv4Addr;
 

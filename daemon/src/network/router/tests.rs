@@ -1,4 +1,4 @@
-//! The task with a router on loopback.
+//! Tests port mapping against a mock router on loopback.
 
 use tokio::sync::mpsc;
 

@@ -1,7 +1,7 @@
-//! The bytes of a connection that TLS encrypts.
+//! A TLS-encrypted byte stream.
 //!
-//! rustls leaves the buffers to its caller here: the line is read in long runs, records are decrypted where they arrived,
-//! and what is written until the next flush leaves in one call of the kernel.
+//! It uses rustls's unbuffered API: the socket is read in large blocks, records are decrypted in place, and
+//! all writes up to a flush are sent in one system call.
 
 use std::io;
 use std::pin::Pin;

@@ -1,7 +1,7 @@
-//! TLS 1.3 between two devices that each prove their own key.
+//! Mutually authenticated TLS 1.3 between two devices.
 //!
-//! A device shows its Ed25519 key as it is (RFC 7250) and signs the handshake with it. There are no certificates, so there
-//! is nothing to parse, to expire or to be issued by anybody, and no session is resumed: each connection is a proof anew.
+//! Each device presents its raw Ed25519 public key (RFC 7250) and signs the handshake. There are no certificates to
+//! parse, issue or expire. Sessions are never resumed, so every connection is authenticated again.
 
 use std::io;
 use std::net::Ipv4Addr;

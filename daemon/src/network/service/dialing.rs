@@ -1,4 +1,4 @@
-//! Carries out what the dialer decides. Host names are looked up here, with the system's resolver, each time anew.
+//! Executes the dialer's decisions. Host names are resolved with the system resolver on every attempt.
 
 use std::io;
 use std::num::NonZeroU8;

@@ -1,4 +1,4 @@
-//! What the task does with the swarm's events.
+//! Handles swarm events.
 
 use libp2p::core::ConnectedPoint;
 use libp2p::gossipsub::{self, MessageAcceptance};

@@ -1,7 +1,7 @@
-//! The router's help: it lets connections to this device's port in, if it is asked to and knows how.
+//! Asks the router to forward this device's listen port.
 //!
-//! UPnP comes first, which libp2p speaks. If it has given no address after a while, PCP and NAT-PMP are tried (`router`), from
-//! then on for as long as the daemon runs: libp2p looks for a router only once.
+//! libp2p's UPnP is tried first. If it yields no address in time, PCP and NAT-PMP (`router`) are used for the
+//! rest of the run, because libp2p searches for a router only once.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddrV4;

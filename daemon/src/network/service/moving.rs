@@ -1,8 +1,8 @@
-//! What happens when this machine, or a peer's, changes its network.
+//! Handles network changes on this machine or a peer.
 //!
-//! The kernel keeps connections whose address the machine has lost, and neither end notices for a while. So they are
-//! closed here as soon as the address is lost, and made anew. The peer's end would linger longer: a device dials only
-//! whom it is not connected with, so a new connection from it shows that the earlier ones are dead.
+//! The kernel keeps connections whose local address is gone, and neither end notices for a while. So they are
+//! closed and reopened as soon as the address is lost. The peer then drops its stale end: a device dials only
+//! peers that it is not connected to, so a new connection shows that the earlier ones are dead.
 
 use std::time::Duration;
 

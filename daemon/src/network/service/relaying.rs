@@ -1,8 +1,8 @@
-//! Connections through other members: places are reserved, devices sought and superfluous connections closed at each tick.
+//! Relayed connections. Each tick makes reservations, dials through relays and closes redundant connections.
 //!
-//! libp2p's relay protocol does the forwarding. Members alone are offered it, and a forwarded connection is encrypted from end to
-//! end as any other. Once two devices are connected so, they try to connect directly: libp2p has both dial at the same moment,
-//! which opens a way through most routers.
+//! Forwarding uses libp2p's relay protocol, which is offered only to members. Relayed connections are
+//! encrypted end to end. Once connected, two devices try hole punching: both dial at the same moment, which
+//! gets through most NATs.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! A service under test, and what its event loop would do.
+//! A network service under test, with a stand-in for the event loop.
 
 use std::collections::VecDeque;
 use std::future::Future;

@@ -1,4 +1,4 @@
-//! A line that pauses, so that much arrives at once.
+//! Tests a link that stalls and then delivers a burst.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Connections between devices of which neither can be dialled.
+//! Tests connections between two devices that both cannot be dialled.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;

@@ -1,4 +1,4 @@
-//! The LibreOffice programs that run on this machine. OpenOffice is one of them.
+//! Finds running LibreOffice and OpenOffice processes.
 
 use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt as _;

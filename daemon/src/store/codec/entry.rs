@@ -1,4 +1,4 @@
-//! What stands at a path: `installed.data`, and the entries of versions.
+//! Encodes entries, for `installed.data` and for versions.
 
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::tree::{Entry, Fingerprint, Installed, Node};

@@ -1,4 +1,4 @@
-//! Showing the whole ledger to the auditor, some rows at a time.
+//! Feeds the whole ledger to the auditor in batches.
 
 use p2p_sync_core::engine::Taken;
 use p2p_sync_core::ids::GroupId;

@@ -1,4 +1,4 @@
-//! What a proof is made from.
+//! Reads the ledger data needed to build a proof.
 
 use p2p_sync_core::ids::{EventId, ShortId};
 use p2p_sync_core::ledger::proof::Source;

@@ -1,4 +1,4 @@
-//! The ledger's pages against a sorted list, and damage done to the file behind the store's back.
+//! Tests ledger pages against a sorted list, and the detection of a corrupted database.
 
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::channel;

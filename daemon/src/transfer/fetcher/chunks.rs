@@ -1,4 +1,4 @@
-//! The chunks of a content under way: which are asked of whom.
+//! Tracks which chunks of a download have been requested from which member.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

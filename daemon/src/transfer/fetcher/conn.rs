@@ -1,6 +1,6 @@
-//! One stream to one member: writes asks as they come, reads answers in the same order, hands them to storing.
+//! A stream to one member: pipelines requests, reads the responses in order, and passes them on to be stored.
 //!
-//! Every ask given to a connection comes back exactly once: answered, or in [`Inbox::Closed`].
+//! Every request given to a connection comes back exactly once: answered, or in [`Inbox::Closed`].
 
 use std::collections::VecDeque;
 use std::io;

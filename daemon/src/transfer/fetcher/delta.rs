@@ -1,8 +1,8 @@
-//! Completes chunks of a new version from older ones on this device, and asks a member only for the bytes that these lack.
+//! Delta transfer: rebuilds chunks from older local versions, and requests only the missing bytes.
 //!
-//! The chunks that are missing are cut into pieces by the member, the older versions by this device, see
-//! [`p2p_sync_core::delta`]. What is put together is checked against the manifest, like chunks that arrive whole. Whatever fails
-//! here, and whatever is not worth it, is left to be fetched in whole chunks.
+//! The provider splits the missing chunks into pieces, and this device splits its older versions; see
+//! [`p2p_sync_core::delta`]. Rebuilt chunks are verified against the manifest. If a delta fails or saves too
+//! little, the chunks are fetched in full.
 
 mod compare;
 mod line;

@@ -1,4 +1,4 @@
-//! One content to get, from the look on this device to its final name.
+//! A fetch job for one content, from the local search to the final rename.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Who is asked for what, and when.
+//! Schedules content requests across members.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;

@@ -1,4 +1,4 @@
-//! Devices that get the same content at the same time: what they have of it, and whether they give enough of it.
+//! Tracks peers that are downloading the same content: their chunks, and whether they serve them fast enough.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

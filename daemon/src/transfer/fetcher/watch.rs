@@ -1,4 +1,4 @@
-//! Members that are getting a content, too, or come while it is under way: they are asked what they have of it already.
+//! Polls the available chunks of members that are downloading the same content or connect during the download.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};

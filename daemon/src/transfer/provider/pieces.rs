@@ -1,4 +1,4 @@
-//! Answers members that compare a content with older versions of theirs. The format is described in `wire/delta.rs`.
+//! Serves delta requests. The format is described in `wire/delta.rs`.
 
 use futures::io::BufReader;
 use futures::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};

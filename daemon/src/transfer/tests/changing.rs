@@ -1,4 +1,4 @@
-//! A file that a program goes on writing to while another device gets it.
+//! Tests a file that keeps changing while another device downloads it.
 
 use std::fs;
 use std::os::unix::fs::FileExt;

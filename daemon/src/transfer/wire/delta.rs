@@ -1,4 +1,4 @@
-//! The format of a stream on which a member finds out what it lacks of a content, byte by byte; all integers little-endian.
+//! The format of a delta stream, byte by byte; all integers little-endian.
 //!
 //! ```text
 //! requester → provider   preamble   magic "p2pd" (4) | version u8 = 1

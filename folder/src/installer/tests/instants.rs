@@ -1,4 +1,4 @@
-//! User actions in the very instant of an install.
+//! Tests user actions that race with an install.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! Files that other devices have, and that take no room here any more.
+//! Tests the eviction of files that other devices have.
 
 use std::collections::BTreeMap;
 

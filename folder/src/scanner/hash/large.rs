@@ -1,4 +1,4 @@
-//! Hashes one large file on several threads. Who saves such a file waits for its hash before a byte of it is sent.
+//! Hashes a large file on several threads, since its transfer cannot start until the hash is known.
 
 use std::io;
 use std::os::unix::fs::FileExt;

@@ -1,4 +1,4 @@
-//! Looks at paths that the watcher named.
+//! Tests scans of the paths that the watcher reports.
 
 use super::*;
 

@@ -1,9 +1,9 @@
 //! Detection of files whose inode number changed and nothing else.
 //!
-//! FAT and many FUSE servers have no persistent inode numbers: the kernel assigns them as it meets the files, and anew after each
-//! mount. Treating every new number as a new file would make a scan read the whole disk again. Where inode numbers are not
-//! persistent, a full scan therefore takes a file of the same length, times and mode for the same file, and reports its new
-//! number.
+//! FAT and many FUSE servers have no persistent inode numbers: the kernel assigns them as it meets the files,
+//! and again after each mount. Treating every new number as a new file would make a scan read the whole disk
+//! again. Where inode numbers are not persistent, a full scan therefore takes a file of the same length,
+//! times and mode for the same file, and reports its new number.
 //!
 //! On such disks, a file moved over another one also differs only in its inode number, if both have the same length and time. A
 //! file that shares these with another file of the folder is therefore read. One case remains undetected: a file from outside the

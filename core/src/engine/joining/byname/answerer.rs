@@ -1,4 +1,4 @@
-//! The side that is asked: answers requests to join, and admits devices that the user approves.
+//! The approving side of pairing: answers join requests, and admits devices that the user approves.
 
 use super::requests::Revealed;
 use super::{Exchange, JoinRequest, PairReply};

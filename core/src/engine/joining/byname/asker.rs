@@ -1,4 +1,4 @@
-//! The side that asks: from the user's command to entering the group.
+//! The joining side of pairing: from the user's command to entering the group.
 
 use super::asking::{Asking, Decision};
 use super::{LanDevice, PairCommand, PairError, PairReply};

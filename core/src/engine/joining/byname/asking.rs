@@ -1,4 +1,4 @@
-//! The state of the side that asks: looking for the name, asking one device, displaying the digits, waiting for the result.
+//! The joining side's state: resolving the name, sending the request, displaying the code, awaiting the result.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

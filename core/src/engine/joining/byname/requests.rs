@@ -1,4 +1,4 @@
-//! The state of the side that is asked: open requests to join.
+//! The approving side's state: pending join requests.
 //!
 //! Any device can cause these entries, so they are bounded: at most [`MAX_REQUESTS`] at a time, each for at most
 //! [`REQUEST_LIFE`] and only while the asker repeats its request. The rate of new ones is limited too ([`ASK_EVERY`]): an

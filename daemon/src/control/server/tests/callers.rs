@@ -1,4 +1,4 @@
-//! Who is answered, and with which refusal everybody else.
+//! Tests which callers are authorized, and the errors that others get.
 
 use std::sync::Arc;
 

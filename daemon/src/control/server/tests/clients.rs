@@ -1,4 +1,4 @@
-//! What clients that were not made for this daemon expect of a gRPC server.
+//! Tests compatibility with generic gRPC clients.
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;

@@ -1,4 +1,4 @@
-//! Conflicts: listing and settling.
+//! Tests listing and resolving conflicts.
 
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::v1;

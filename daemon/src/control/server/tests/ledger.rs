@@ -1,4 +1,4 @@
-//! The service about the ledger.
+//! Tests the ledger service.
 
 use p2p_sync_core::ids::GroupId;
 use p2p_sync_proto::v1;

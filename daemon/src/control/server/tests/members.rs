@@ -1,4 +1,4 @@
-//! The services about members and invites.
+//! Tests the member and invite services.
 
 use p2p_sync_core::access::{GrantFlags, Role, Scopes};
 use p2p_sync_core::engine::{

@@ -1,4 +1,4 @@
-//! The page in a browser, over real connections on loopback.
+//! Tests the web UI over real loopback connections.
 
 use std::sync::Arc;
 use std::time::Duration;

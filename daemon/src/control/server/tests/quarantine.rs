@@ -1,4 +1,4 @@
-//! The service about the quarantine.
+//! Tests the quarantine service.
 
 use p2p_sync_core::access::Role;
 use p2p_sync_core::ids::{Dot, EventId, ShortId};

@@ -1,4 +1,4 @@
-//! The stream to the member that is asked for pieces, and for the bytes of some.
+//! The stream on which piece lists and byte ranges are requested from a member.
 
 use std::io;
 use std::sync::Arc;

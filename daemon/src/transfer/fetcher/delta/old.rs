@@ -1,4 +1,4 @@
-//! The older versions on this device in which bytes of a new one are looked for. Runs on blocking threads.
+//! Reads the older local versions that serve as delta bases. Runs on blocking threads.
 
 use std::fs::File;
 use std::io;
