@@ -1,4 +1,4 @@
-//! What a user does to files and directories on one device happens on the other.
+//! Changes to files and directories on one device reach the other.
 
 use std::ffi::OsStr;
 use std::fs::{self, File, Permissions};

@@ -1,4 +1,4 @@
-//! A device with little room that holds only some directories.
+//! Selective sync on a device with little disk space.
 
 use std::fs;
 

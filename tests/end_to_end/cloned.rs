@@ -1,5 +1,5 @@
-//! Two machines with the key of one device, as when a virtual machine was copied: both are heard, the others agree on what
-//! both said, and everybody is told.
+//! Two machines share one device key, as after cloning a VM: the changes of both are accepted, the other
+//! devices converge, and all are warned.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

@@ -1,4 +1,4 @@
-//! What scripts rely on: exit codes, JSON on standard output, words on standard error.
+//! The contract for scripts: exit codes, JSON on standard output, messages on standard error.
 
 use std::path::Path;
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! What a service manager sees of a daemon: its log's priorities, and how it reads its configuration anew.
+//! Service manager integration: log priorities and configuration reloads.
 
 use std::fs;
 use std::os::unix::net::UnixDatagram;

@@ -1,4 +1,4 @@
-//! A conflict is seen and ended with `syncctl`, and nothing that was written is lost.
+//! Listing and resolving conflicts with `syncctl` loses no data.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;

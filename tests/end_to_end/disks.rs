@@ -1,5 +1,5 @@
-//! Disks that fail or have no room. Writes beyond a limit of the process (`RLIMIT_FSIZE`) fail, which needs no root and
-//! is what a disk that refuses looks like to the daemon.
+//! Failing and full disks. Write failures are injected with `RLIMIT_FSIZE`, which needs no root and looks
+//! like a disk error to the daemon.
 
 use std::process::Command;
 

@@ -1,5 +1,5 @@
-//! Members whose programs were changed to do what their roles do not let them: events of every verb that are signed and
-//! chained as they should be. The honest devices judge each as the table says and go on.
+//! Malicious members send correctly signed and chained events of every kind, regardless of their roles.
+//! Honest devices apply the permission table to each and keep syncing.
 
 mod device;
 mod log;

@@ -1,4 +1,4 @@
-//! Deletions nobody saw, folders that go away, pauses, leaving, and being told why.
+//! Unobserved deletions, missing folders, pausing, leaving a group, and `syncctl why`.
 
 mod undo;
 

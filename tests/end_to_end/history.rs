@@ -1,4 +1,4 @@
-//! What was replaced or removed is found again, and comes back byte for byte.
+//! Replaced and deleted files can be found and restored byte for byte.
 
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};

@@ -1,4 +1,4 @@
-//! Paths that one device leaves alone and others do not, and conflict copies that lie out of sight.
+//! Paths that only one device ignores, and hidden conflict copies.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -1,4 +1,4 @@
-//! A device joins with something in its folder: an old copy, the same files, other files.
+//! Joining with a non-empty folder: an old copy, identical files or unrelated files.
 
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;

@@ -1,4 +1,4 @@
-//! What the crash journal tells of a daemon that was killed.
+//! The crash journal's report after a daemon was killed.
 
 use std::fs::{self, File};
 

@@ -1,5 +1,5 @@
-//! Every kind of entry and every way in which users and programs change it: what was made on one device is equal on the
-//! other, in bytes, mode, time and link text, without a conflict copy, and then both are quiet.
+//! Every kind of entry and change syncs with equal bytes, mode, time and link target. No conflict copy
+//! appears, and both devices become idle.
 
 mod busy;
 mod files;

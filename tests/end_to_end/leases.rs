@@ -1,4 +1,4 @@
-//! Locks that saves take by themselves, where somebody who matters for them is away: the voter, or the holder.
+//! Automatic locks while the voter or the holder is offline.
 
 use std::fs;
 

@@ -1,4 +1,4 @@
-//! What people can see of the ledger, check and prove.
+//! Browsing and verifying the ledger, and creating proofs.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader};

@@ -1,5 +1,5 @@
-//! Limits of the kernel: descriptors, inotify watches and instances, and the queue of events. The daemon goes on with
-//! what it has, says what is missing, and finds everything; nothing that it cannot look at is taken for deleted.
+//! Kernel limits on file descriptors and inotify watches, instances and queues. The daemon keeps working,
+//! reports the limit and finds every change; it never treats an unreadable path as deleted.
 
 use std::fs;
 use std::process::Command;

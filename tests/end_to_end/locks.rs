@@ -1,4 +1,4 @@
-//! Locks between real daemons. Anna founded the group, so hers is the voter.
+//! Locks between real daemons. Anna founded the group, so her device is the lock voter.
 
 use std::collections::BTreeSet;
 use std::fs;

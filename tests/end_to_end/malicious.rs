@@ -1,5 +1,5 @@
-//! A member whose device went bad: the real network and the real provider under the key of a member, with a bit of
-//! every large write flipped.
+//! A member that corrupts data: the real network and provider under a member's key, with one bit flipped in
+//! every large write.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

@@ -1,5 +1,5 @@
-//! A device gets a new key, as when a backup of its old one may be in other hands: its old self is removed, and it joins anew
-//! with the folder it has.
+//! Replacing a compromised device key: the old identity is removed, and the device rejoins with its existing
+//! folder.
 
 use std::fs;
 

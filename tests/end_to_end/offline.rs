@@ -1,5 +1,4 @@
-//! A device that was off for a while catches up; what both sides changed meanwhile is decided alike everywhere and
-//! nothing is lost.
+//! An offline device catches up. Concurrent changes resolve identically everywhere and nothing is lost.
 
 use std::collections::BTreeSet;
 use std::fs;

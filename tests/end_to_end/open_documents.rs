@@ -1,4 +1,4 @@
-//! Documents that an office program has open on one device, as its lock file tells, are locked on the others.
+//! A document with an office lock file on one device is locked on the others.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;

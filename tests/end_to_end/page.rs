@@ -1,4 +1,4 @@
-//! The page that `syncctl open` shows.
+//! The web UI (`syncctl open`).
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;

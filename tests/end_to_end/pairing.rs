@@ -1,4 +1,4 @@
-//! Devices come together by an invite and in no other way.
+//! Pairing by invite. A device without an invite cannot join.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

@@ -1,7 +1,7 @@
-//! Devices come together by a name and six digits, if somebody types them where they are asked for.
+//! Pairing by name, confirmed with a six-digit code.
 //!
-//! The daemons find each other by an address and not by mDNS, which there is none of on loopback; an address of this
-//! machine counts as near.
+//! Loopback has no mDNS, so the daemons connect by address; this machine's addresses count as the local
+//! network.
 
 use std::fs;
 use std::thread;

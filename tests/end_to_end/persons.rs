@@ -1,4 +1,4 @@
-//! Whose devices are whose: said with an invite or later, shown wherever devices are, and removed all at once.
+//! Person tags: set with an invite or later, shown with devices, and used to remove all of a person's devices.
 
 use anyhow::{Context as _, Result, ensure};
 use p2p_sync_tests::harness::{Device, PATIENCE, settle, wait_until};

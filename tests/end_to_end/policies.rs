@@ -1,4 +1,4 @@
-//! Directories in which files are changed only under a lock, since an owner said so.
+//! Directories in which an owner's policy requires a lock for every change.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;

@@ -1,5 +1,5 @@
-//! Programs that people use, on two devices at once, while both daemons run. A test of a program that is not installed
-//! says so and is skipped.
+//! Real applications running on two syncing devices at once. A test is skipped, with a message, if its
+//! application is not installed.
 
 mod build;
 mod git;

@@ -1,4 +1,4 @@
-//! What a removed device wrote beyond the cut: undone everywhere, and published again or forgotten as somebody decides.
+//! A removed device's writes after the cut are reverted everywhere, then accepted or discarded by a user.
 
 use std::fs;
 

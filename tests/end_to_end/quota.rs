@@ -1,4 +1,4 @@
-//! How much one author's events take in the ledger: counted on every device, told beyond a quota, and never refused.
+//! Every device tracks the ledger size per author and warns above the quota, but never refuses events.
 
 use std::fs;
 

@@ -1,4 +1,4 @@
-//! Random users and kills, in small: `soak` runs more of them.
+//! A short run of random user actions and daemon kills; `soak` runs longer ones.
 
 use std::path::PathBuf;
 

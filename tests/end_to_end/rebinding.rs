@@ -1,5 +1,5 @@
-//! A folder that is not the one that the state belongs to any more: replaced, restored from a backup, or left behind by a
-//! state that was lost. Nothing that is missing in it is ever taken for deleted, and nothing that was deleted comes back.
+//! A folder that no longer matches its state: replaced, restored from a backup, or orphaned by a lost state.
+//! Missing files are never treated as deletions, and deleted files do not come back.
 
 use std::fs;
 use std::path::Path;

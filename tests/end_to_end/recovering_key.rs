@@ -1,4 +1,4 @@
-//! All owners are lost, and somebody has the recovery words.
+//! Recovering a group with the recovery phrase after all owners are lost.
 
 use anyhow::{Context, Result, ensure};
 use bip39::{Language, Mnemonic};

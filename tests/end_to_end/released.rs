@@ -1,4 +1,4 @@
-//! What an earlier release stored is opened whole by the present programs.
+//! The current programs open all state that earlier releases stored.
 //!
 //! `released/COMMIT.tar.gz` holds the folders and state directories of three stopped devices, with times to the nanosecond:
 //! versions of docs/plan.txt and a lock on it, a conflict copy, a policy, a removed member, a link, an empty directory and a

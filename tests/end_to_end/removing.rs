@@ -1,5 +1,5 @@
-//! Removals that meet what others do at the same time: a stolen device, one that is cut off and goes on, owners and admins
-//! that remove each other. Whatever comes of it is the same on all devices, and nobody loses a byte.
+//! Removals concurrent with other activity: a stolen device, one that keeps working offline, and owners and
+//! admins that remove each other. All devices converge and no data is lost.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};

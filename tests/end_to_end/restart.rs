@@ -1,4 +1,4 @@
-//! A restart is no change.
+//! A restart publishes no changes.
 
 use anyhow::{Result, ensure};
 use p2p_sync_tests::harness::{Group, SourceTree};

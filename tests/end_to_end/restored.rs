@@ -1,5 +1,5 @@
-//! A state directory that was put back from a backup, while the folder and the other devices went on. The device must
-//! not give the numbers of its own events twice, nor take what its state does not know for somebody's edit or deletion.
+//! A state directory is restored from a backup after the folder and the peers have moved on. The device must
+//! not reuse event numbers, or mistake the changes since the backup for a user's edits or deletions.
 
 mod roles;
 mod voters;

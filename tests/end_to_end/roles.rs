@@ -1,4 +1,4 @@
-//! Who may do what: honest devices of each role, those who are removed or lowered, and where an editor may write.
+//! Permissions of honest devices: each role, removal, demotion, and an editor's path restrictions.
 
 use std::fs;
 

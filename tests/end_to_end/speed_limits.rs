@@ -1,4 +1,4 @@
-//! How fast files may travel: what holds, where it comes from, and what it delays.
+//! Bandwidth limits: the effective limit, its source, and the traffic that it delays.
 
 use anyhow::{Result, ensure};
 use p2p_sync_tests::harness::{Device, Group, PATIENCE, fill_file};

@@ -1,4 +1,4 @@
-//! Whoever wants to switch a device off is told when the others hold all that is on it.
+//! Before shutting a device down, a user can wait until the other devices have all its data.
 
 use std::fs;
 use std::time::Duration;

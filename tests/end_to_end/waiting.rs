@@ -1,4 +1,4 @@
-//! What `syncctl wait` promises: who goes on after it finds the files.
+//! The files are present when `syncctl wait` returns.
 
 use anyhow::{Result, ensure};
 use p2p_sync_tests::harness::{Device, Group, PATIENCE, SourceTree};

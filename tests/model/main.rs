@@ -1,4 +1,4 @@
-//! The models, as far as every change can afford them; `cargo run --release -p p2p_sync_tests --bin model` looks further.
+//! Model checks small enough for every change. For larger ones, run `cargo run --release -p p2p_sync_tests --bin model`.
 
 use p2p_sync_tests::model::locks::{Mistake, Outcome, cases};
 

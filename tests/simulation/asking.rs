@@ -1,4 +1,4 @@
-//! How often devices ask each other, and how fast what was pulled goes on from device to device.
+//! The request rate between devices, and how fast pulled events propagate.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! Dates of directories: told after what lies in them, and given to them after that has come.
+//! A directory's date is published and installed after its entries.
 
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{Command, FoundBy, Input, InstallAction};

@@ -1,4 +1,4 @@
-//! What `why` says about a path.
+//! The explanations that `why` gives for a path.
 
 use p2p_sync_core::engine::{Cause, Command, FetchFailure, Input, InstallOutcome, Reply, WhyReport};
 use p2p_sync_core::ids::ContentHash;

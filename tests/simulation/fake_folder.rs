@@ -1,4 +1,4 @@
-//! What stands on the disk of a [`TestGroup`](crate::test_group::TestGroup)'s engine: only so much that a path can be in the way of another.
+//! A minimal disk for a [`TestGroup`](crate::test_group::TestGroup)'s engine, which models only paths blocking each other.
 
 use std::collections::BTreeMap;
 

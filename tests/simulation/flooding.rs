@@ -1,4 +1,4 @@
-//! Members who tell more than they may: nobody is kept from anything by it, and nothing is lost.
+//! Members that exceed the push rate limit block nobody and lose no events.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;

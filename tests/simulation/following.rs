@@ -1,4 +1,4 @@
-//! A file that is moved here while it is edited there is moved with the edit.
+//! An edit follows a file that another device moved concurrently.
 
 use std::collections::BTreeSet;
 

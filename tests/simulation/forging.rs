@@ -1,4 +1,4 @@
-//! A device that signs what no honest daemon would: what the others make of it.
+//! Honest devices' handling of forged events.
 
 use ed25519_dalek::SigningKey;
 use p2p_sync_core::access::{GrantFlags, Role, Scopes};

@@ -1,4 +1,4 @@
-//! Which deletions are held until the user confirms them, and what becomes of them.
+//! The mass-delete guard: which deletions are held for confirmation, and the effect of each answer.
 
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{Command, CommandError, FolderState, Input, InstallAction, Reply};

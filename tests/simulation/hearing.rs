@@ -1,5 +1,4 @@
-//! How a device hears that it is a member no more, or one again, from others that show it a few events of a ledger that it
-//! may not have.
+//! A device learns of its removal or readmission from a few events that peers send, without the full ledger.
 
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{Command, FolderState};

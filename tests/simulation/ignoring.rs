@@ -1,5 +1,5 @@
-//! What it means to ignore a path: two devices, of which the second changes its rules. Each case runs twice, with rules
-//! that change while the daemon runs and with rules that change while it is down.
+//! Ignore rules: two devices, of which the second changes its rules. Each case runs twice, with rules that
+//! change while the daemon runs and with rules that change while it is down.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 

@@ -1,4 +1,4 @@
-//! When a device says that it is in sync.
+//! The conditions under which a device reports that it is in sync.
 
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{Command, CommandError, FolderState, Request};

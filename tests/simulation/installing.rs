@@ -1,5 +1,4 @@
-//! In which order paths are brought into their wanted states when they are in each other's way, and what the scanner sees
-//! meanwhile.
+//! The install order of paths that block each other, and the scanner's reports meanwhile.
 
 use p2p_sync_core::engine::{Input, InstallAction, InstallOutcome};
 use p2p_sync_core::rel_path::RelPath;

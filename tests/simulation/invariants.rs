@@ -1,24 +1,24 @@
-//! What must hold in every run; one file per property. Numbers are those of the design's list of invariants.
+//! The invariants checked in every run, one per file. The numbers differ from the I-numbers in ARCHITECTURE.md.
 //!
 //! | property | file |
 //! |---|---|
 //! | 1 equal sets of events give equal states and members | `equal_states` |
-//! | 2 taking an event again changes nothing | `idempotent` |
+//! | 2 receiving an event again changes nothing | `idempotent` |
 //! | 5 logs and clocks only go forward | `forward` |
-//! | 6 nothing is said before it is durable | `durable_first` |
+//! | 6 nothing is sent before it is durable | `durable_first` |
 //! | 9 connected devices reach equal heads | `equal_heads` |
-//! | 15 what is fenced is never the file, 26 and 27 locks exclude each other and their tokens rise, 29 what voters keep is in the ledger | `locks` |
+//! | 15 a fenced write never wins, 26 and 27 locks exclude each other and their tokens rise, 29 voters' durable locks are in the ledger | `locks` |
 //! | 14 no published content vanishes | `nothing_vanishes` |
 //! | 16 names of copies are injective and equal | `copy_names` |
-//! | 17 an edit beside a deletion stays | `edits_survive` |
-//! | 18 the folder is what the ledger says, on all devices | `equal_trees` |
+//! | 17 an edit survives a concurrent deletion | `edits_survive` |
+//! | 18 the folder matches the ledger on all devices | `equal_trees` |
 //! | 19 an idle group is silent | `silence` |
-//! | all who were invited are in, and every question is answered | `answered` |
-//! | 30 no event blames a user for an install, nor does a lock | `not_blamed` |
-//! | the stored ledger is found sound, from its bytes | `sound_ledger` |
+//! | every invited device joins, and every request is answered | `answered` |
+//! | 30 an install never causes an event or a lock | `not_blamed` |
+//! | the stored ledger passes verification | `sound_ledger` |
 //! | strangers learn nothing | `strangers` |
-//! | many deletions that nobody saw are not published unasked | `guarded` |
-//! | no byte of a user's is lost | `users_bytes` |
+//! | unobserved mass deletions need confirmation | `guarded` |
+//! | no user data is lost | `users_bytes` |
 //! | a user's last save is the file, a conflict copy, or was knowingly replaced | `intent` |
 //! | concurrent work follows a renamed directory | `no_stragglers` |
 

@@ -1,4 +1,4 @@
-//! Joining when answers are lost, or come from a device that does not know enough.
+//! Joining when responses are lost, or come from a device that is not up to date.
 
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{Command, CommandError, FolderState, Input, RefuseReason, Reply, Response};

@@ -1,4 +1,4 @@
-//! What devices say of how much they lack: who waits for them sees how far they are, and a group at rest is silent.
+//! Progress reports between devices: peers see how much is left to fetch, and an idle group sends none.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! Leaving a group: what is forgotten, what stays, and that nobody draws the device back.
+//! Leaving a group: the state that is deleted or kept. Peers cannot pull the device back in.
 
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{Command, CommandError, FolderState, Input, OwnLogSize, Reply};

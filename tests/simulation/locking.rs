@@ -1,6 +1,6 @@
-//! Locks in the ledger: what they make of others' writes, on every device.
+//! The effect of locks in the ledger on other devices' writes.
 //!
-//! The holder is a device that signs what it likes; the first owner is the only voter, but in `voters`.
+//! The holder can sign arbitrary events. Except in `voters`, the first owner is the only lock voter.
 
 mod documents;
 mod leases;

@@ -1,8 +1,8 @@
-//! Random runs of simulated groups, each checked against the invariants; of some the trace is compared with that of a
-//! second run: the same seed must give the same.
+//! Random simulation runs, checked against the invariants. Some run twice to check that a seed gives the same
+//! trace.
 //!
-//! A run that once failed is kept as a file in `kept/`, as `simulate --shrink SEED` prints it: a change of the simulation gives its seed
-//! another meaning.
+//! Regression cases are stored in `kept/` as `simulate --shrink SEED` prints them, because changing the
+//! simulator changes the run that a seed produces.
 
 mod asking;
 mod dating;

@@ -1,4 +1,4 @@
-//! What one device does to many files waits on the others until somebody has answered, and one answer counts for all.
+//! Other devices hold a mass change until a user answers, and one answer applies to the whole group.
 
 mod restoring;
 

@@ -1,4 +1,4 @@
-//! A device asks by name to be let in, and a member's user types the digits.
+//! Pairing by name: a device asks to join, and a member's user enters the code.
 
 use p2p_sync_core::access::{GrantFlags, Role, Scopes};
 use p2p_sync_core::engine::{

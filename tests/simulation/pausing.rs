@@ -1,4 +1,4 @@
-//! A paused device changes nothing and tells nothing, and catches up when it is resumed.
+//! A paused device installs and publishes nothing, and catches up when resumed.
 
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{Command, FolderState, JoinChoice};

@@ -1,4 +1,4 @@
-//! Whose devices are whose: what is said of it, who may say it, and that all devices come to the same.
+//! Person tags: setting them, the permission to do so, and convergence.
 
 use ed25519_dalek::{Signer as _, SigningKey};
 use p2p_sync_core::access::{GrantFlags, Role, Scopes};

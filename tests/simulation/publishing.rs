@@ -1,4 +1,4 @@
-//! When local changes become events, and which go together.
+//! The timing and batching of local changes into events.
 
 use p2p_sync_core::engine::{FoundBy, Input, InstallAction, LocalChange};
 use p2p_sync_core::ledger::Item;

@@ -1,4 +1,4 @@
-//! The recovery key: who has its words makes a device of the group an owner, when the owners are lost or one was stolen.
+//! The recovery phrase makes a member an owner when the owners are lost or one was stolen.
 
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{

@@ -1,4 +1,4 @@
-//! Roles that change: who is removed or lowered, what of his events counts, and what becomes of his folder.
+//! Removal and demotion: which of the device's events stay valid, and the effect on its folder.
 
 use p2p_sync_core::access::{GrantFlags, Role, Scopes};
 use p2p_sync_core::engine::{

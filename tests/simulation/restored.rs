@@ -1,4 +1,4 @@
-//! An old copy of a device's store is put back: its own log has to be whole again before it grows.
+//! After its store is restored from a backup, a device must recover its own log before appending to it.
 
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{Command, CommandError, FolderState, Request};

@@ -1,5 +1,5 @@
-//! A few engines side by side, without chance, lost messages or delay: the test gives each input and sets the clock. What is
-//! written, fetched or installed is done at once, unless the test wants it otherwise or another file is in the way.
+//! A scripted group of engines without randomness, loss or delay: the test supplies each input and sets the clock.
+//! Writes, fetches and installs complete at once, unless the test overrides that or another file blocks them.
 
 mod events;
 mod file;

@@ -1,4 +1,4 @@
-//! Who has a file: what a device may rely on before it lets go of its own copy.
+//! The confirmations that a device needs before it evicts its copy of a file.
 
 use p2p_sync_core::engine::{Command, FileAt, Holders, Input, Output, Reply, Request, Response, Vouch};
 use p2p_sync_core::rel_path::RelPath;

@@ -1,5 +1,5 @@
-//! The benchmark: the same work for p2p-sync and for what a user would pick instead, two ends on loopback, each from a
-//! cold start. Ratios between the rows of one run mean something; absolute figures move with the machine.
+//! The benchmark: runs the same workloads with p2p-sync and its alternatives, over loopback and from a cold
+//! start. Compare ratios within one run; absolute figures depend on the machine.
 
 mod changes;
 mod contender;

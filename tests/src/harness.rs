@@ -1,9 +1,9 @@
 //! Real daemons under test: one [`Device`] is one `p2p_sync_daemon` process with a folder, a state directory and a
-//! socket of its own below a temporary directory, listening on loopback only; `syncctl` is how it is spoken to.
+//! socket of its own below a temporary directory, listening on loopback only; tests control it through `syncctl`.
 //!
-//! A process is signalled by the id under which the harness started it and never by name; dropping a device kills its
-//! daemon and removes its files. Nothing here waits for a fixed time: [`wait_until`] looks at a condition again and
-//! again, and its limit only guards against waiting for ever.
+//! A process is signalled by the id under which the harness started it and never by name; dropping a device
+//! kills its daemon and removes its files. Nothing here waits for a fixed time: [`wait_until`] polls a
+//! condition, and its timeout only guards against hangs.
 
 mod binaries;
 mod device;

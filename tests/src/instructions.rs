@@ -1,7 +1,6 @@
-//! How many instructions a piece of work takes: the same on every run, whatever else the machine does.
+//! Counts the instructions of a workload, which do not depend on the machine's load.
 //!
-//! Valgrind counts them, for a program that does the work a number of times and for one that does it twice as often. The
-//! difference has neither start nor end in it.
+//! Valgrind measures one run with N iterations and one with 2N. The difference excludes startup and shutdown.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;

@@ -1,6 +1,6 @@
-//! What the suites of p2p-sync share: [`harness`] runs real daemons on loopback, [`mod@bench`] measures them, [`instructions`] counts what the core takes, [`main_job`]
-//! runs them at the size of real work, [`model`] tries all orders in which lock messages come, [`soak`] kills
-//! them while users work, [`sim`] runs groups of engines over fakes.
+//! Shared test support: [`harness`] runs real daemons on loopback, [`mod@bench`] measures them, [`main_job`]
+//! runs them at full scale, and [`soak`] kills them while users work. [`instructions`] counts the core's
+//! instructions, [`model`] model-checks the lock protocol, and [`sim`] runs groups of engines over fakes.
 
 pub mod bench;
 pub mod harness;

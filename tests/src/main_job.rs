@@ -1,6 +1,6 @@
-//! The main job at the size of real work: three devices on loopback share a source tree and a large file, every kind of
-//! change is made on one of them and must arrive on all, then two more devices join, one with the same files and one
-//! with an old copy. What each step took is printed; only wrong results are failures.
+//! The full-scale scenario: three devices on loopback share a source tree and a large file, every kind of
+//! change is made on one of them and must arrive on all, then two more devices join, one with the same files
+//! and one with an old copy. Each step's duration is printed; only wrong results are failures.
 
 mod changes;
 mod joins;

@@ -1,3 +1,3 @@
-//! Models of protocols, whose states are all looked at: see [`locks`].
+//! Exhaustively checked protocol models; see [`locks`].
 
 pub mod locks;

@@ -1,12 +1,11 @@
 //! A simulated group of devices: the real engine, installer, scanner and journal over a fake store, disk, network and clock.
 //!
-//! Everything that happens follows from a plan, which is drawn from one seed or read from a file: what users do, how long
-//! messages take and which are lost, when cables are cut, when a daemon or a machine dies, between two steps of an
-//! install or elsewhere, and what had become durable by then, how wrong clocks are. A run has a part with
-//! faults, then all is healed and everything must come to rest within a bounded time. A run tells its steps to a
-//! trace, whose hash must be the same each time a seed is run.
+//! A plan, generated from a seed or read from a file, determines the whole run: user actions, message delay
+//! and loss, partitions, daemon crashes and power cuts (also within an install), the data durable at that
+//! point, and clock skew. After a phase with faults, all are healed and the group must become idle within a
+//! bounded time. Every step is recorded in a trace, whose hash must be the same on each run of a seed.
 //!
-//! What must hold at each step and at the end stands in `tests/simulation/invariants/`.
+//! The invariants for each step and for the final state are in `tests/simulation/invariants/`.
 
 pub mod actions;
 pub mod device;

@@ -1,12 +1,12 @@
-//! Users at work while their daemons are killed: what was written must be found at the end.
+//! The soak test: users work while their daemons are killed, and no write may be lost.
 //!
-//! Each device has a user, a thread that makes, saves, moves and removes files in the folder with plain file
-//! operations, and knows each content that it took away. Meanwhile the daemons are killed, stopped and held. Then all
-//! run again, the group settles, and every content that anybody ever wrote must be in the folder, in a conflict copy,
-//! among the kept versions of some device, or have been taken away by a user who saw it. Nothing is looked at but
-//! folders, processes, and what `syncctl` prints.
+//! Each device has a user thread that creates, saves, moves and deletes files with ordinary file operations,
+//! and records every content that it removes. Meanwhile the daemons are killed, stopped and suspended. After
+//! all have restarted and converged, every content ever written must be in the folder, a conflict copy or
+//! some device's old versions, unless a user knowingly removed it. The test observes only folders, processes
+//! and `syncctl` output.
 //!
-//! A seed decides what users and faults do, but not when the daemons do their part: it repeats a run only roughly.
+//! A seed determines user actions and faults but not the daemons' timing, so it reproduces a run only roughly.
 
 mod checks;
 mod clocks;

@@ -1,4 +1,4 @@
-//! Who may use whom: between crates, inside the core, between the services of the daemon.
+//! Checks the dependency rules between crates, core modules and daemon services.
 
 use std::collections::BTreeSet;
 use std::process::Command;

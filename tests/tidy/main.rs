@@ -1,5 +1,5 @@
-//! Rules of the project that no compiler knows: who may depend on whom, what the core must not touch, how large a file
-//! may be, what must not stand in the tree.
+//! Project rules that the compiler cannot check: dependencies, the core's isolation, file sizes and forbidden
+//! text.
 
 mod engine;
 mod layering;

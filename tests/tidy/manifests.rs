@@ -1,4 +1,4 @@
-//! What the manifests and the lock file say.
+//! Checks the Cargo manifests and the lock file.
 
 use std::path::Path;
 

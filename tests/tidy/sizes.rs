@@ -1,5 +1,4 @@
-//! How long a file may be. Unit tests, at its end or in a `tests.rs` of their own, are not
-//! counted.
+//! Checks file lengths. Unit tests, at the end of a file or in a separate `tests.rs`, are not counted.
 
 use anyhow::Result;
 

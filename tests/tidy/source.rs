@@ -1,4 +1,4 @@
-//! The files of the project, and what in a Rust file is code.
+//! Lists the project's files and extracts the code from Rust sources.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};

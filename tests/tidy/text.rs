@@ -1,5 +1,5 @@
-//! Words and names that must not stand in the tree. The searched words are put together here, so that this file does
-//! not find itself.
+//! Checks for forbidden words and names. The search terms are concatenated so that this file does not match
+//! itself.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! What happens in one run: drawn from a seed, or without any fault.
+//! The schedule of one run: generated from a seed, or fault-free.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! A device: a folder, the real provider and fetcher, and in the place of the engine what it asks of them.
+//! A test device: a folder, the real provider and fetcher, and a stand-in for the engine.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

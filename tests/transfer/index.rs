@@ -1,4 +1,4 @@
-//! What a device's store knows of its folder, in memory.
+//! An in-memory content index of a device's folder.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -1,4 +1,4 @@
-//! Connects the devices by streams in memory, which are as slow as is asked for, and fail.
+//! Connects devices by in-memory streams with configurable speed and failures.
 
 use std::collections::BTreeMap;
 use std::io;

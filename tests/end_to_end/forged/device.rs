@@ -1,5 +1,5 @@
-//! A member whose device obeys nobody: the real network service under its key, and events that it signs and chains as
-//! the format wants and its role does not.
+//! A malicious member: the real network service under its key, sending well-formed events that its role
+//! forbids.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

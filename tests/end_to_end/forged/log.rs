@@ -1,4 +1,4 @@
-//! What `syncctl log` says of events of which nothing counts, or a part only: the role of then, and what has no effect.
+//! `syncctl log` for wholly or partly unauthorized events: the author's role at the time, and the rejected items.
 
 use std::io::{BufRead as _, BufReader};
 use std::process::Child;

@@ -1,4 +1,4 @@
-//! What devices ask each other for: a viewer serves as any member does, and who was removed gets nothing.
+//! Peer requests: a viewer serves data like any member, and a removed device gets nothing.
 
 use std::fs;
 

@@ -1,4 +1,4 @@
-//! Which role may say what (docs/internals/roles.md), said once more and apart from the program; and what says it.
+//! An independent copy of the permission table (docs/internals/roles.md), with the items that exercise it.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Files that change while they are read, and those that are gone before anybody looks.
+//! Files that change while they are read, or disappear before they are scanned.
 
 use std::fs::{self, File};
 use std::io::Write;

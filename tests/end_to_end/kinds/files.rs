@@ -1,4 +1,4 @@
-//! Sizes, holes, modes and times of files, and what lies behind several names.
+//! File sizes, sparse files, modes, times and hard links.
 
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt};

@@ -1,4 +1,4 @@
-//! Names of any bytes, the longest and the deepest paths.
+//! Names with arbitrary bytes, and the longest and deepest paths.
 
 use std::ffi::OsStr;
 use std::fs;

@@ -1,4 +1,4 @@
-//! Renames of all sorts, and that the directories are watched under their new names afterwards.
+//! All kinds of renames. Directories must be watched under their new names afterwards.
 
 use std::fs::{self, rename};
 use std::os::unix::fs::symlink;

@@ -1,4 +1,4 @@
-//! What is not synced and says so, and what programs leave behind: repositories, unpacked archives.
+//! Special files, which are reported as not synced, and program output: repositories and unpacked archives.
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;

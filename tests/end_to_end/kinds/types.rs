@@ -1,4 +1,4 @@
-//! Each type of entry becomes each other at the same path.
+//! Every entry type is replaced by every other type at the same path.
 
 use std::fs::{self, File};
 use std::io::ErrorKind;

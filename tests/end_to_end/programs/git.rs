@@ -1,4 +1,4 @@
-//! git: clones, commits and branches beside each other, and one repository used from both sides.
+//! git: concurrent clones, commits and branches, and one repository used from both sides.
 
 use std::collections::BTreeSet;
 use std::fs;

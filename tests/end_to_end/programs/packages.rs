@@ -1,4 +1,4 @@
-//! A package manager that unpacks many small files, with somebody at work in a git checkout beside it.
+//! A package manager unpacks many small files while a user works in a neighbouring git checkout.
 
 use std::fs;
 use std::path::Path;

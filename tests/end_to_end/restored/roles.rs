@@ -1,5 +1,5 @@
-//! As the others, while roles changed in between: the device takes back what it did to others, hears what was done to it,
-//! and agrees with all.
+//! A restored state that predates role changes: the device recovers the changes it made, learns of those made
+//! to it, and converges with the others.
 
 use std::fs;
 

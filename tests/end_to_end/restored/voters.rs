@@ -1,4 +1,4 @@
-//! As the others, where the device that grants locks goes back.
+//! A restored state on a lock voter.
 
 use anyhow::{Result, ensure};
 use p2p_sync_tests::harness::Group;

@@ -1,4 +1,4 @@
-//! Everybody who was invited is in the group, and no running device leaves a question without an answer.
+//! Every invited device joins the group, and every running device answers all requests.
 
 use p2p_sync_tests::sim::world::World;
 

@@ -1,5 +1,5 @@
-//! 16: names of conflict copies are injective, are no other path's, and are equal on all devices; each copy that the
-//! rules show has one.
+//! 16: every conflict copy has a name, which is unique, collides with no other path, and is the same on all
+//! devices.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! 6: no event leaves a device, and no head is named, before it is durable there.
+//! 6: a device sends no event and announces no head before it is durable.
 
 use p2p_sync_core::engine::{GossipMessage, Output, Request, Response};
 use p2p_sync_core::ledger::{Header, SignedEvent};

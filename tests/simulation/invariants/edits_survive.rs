@@ -1,5 +1,5 @@
-//! 17: an edit made beside a deletion stays: a Del stands only where every Put was replaced or discarded, or is fenced, and
-//! so a copy.
+//! 17: an edit survives a concurrent deletion. A Del wins only if every Put was replaced, discarded, or
+//! fenced and therefore a conflict copy.
 
 use p2p_sync_tests::sim::oracle::Oracle;
 use p2p_sync_tests::sim::world::World;

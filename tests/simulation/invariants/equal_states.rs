@@ -1,5 +1,5 @@
-//! 1: equal sets of events give equal path states and members, whatever the order in which they came, and they are
-//! those of the rules.
+//! 1: equal sets of events give equal path states and members in any arrival order, and these match the
+//! oracle.
 
 use std::collections::BTreeMap;
 

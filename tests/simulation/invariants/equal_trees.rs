@@ -1,5 +1,5 @@
-//! 18: what stands on each disk is what the ledger says, with every directory a directory: so all are equal. Directories have the
-//! dates that the ledger knows.
+//! 18: every disk matches the ledger, including directories and their recorded dates, so all folders are
+//! equal.
 
 use std::collections::BTreeMap;
 

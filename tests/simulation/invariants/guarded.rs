@@ -1,4 +1,4 @@
-//! Nobody is told that something was deleted which nobody saw vanish, if it is much, before the user says so.
+//! An unobserved mass deletion is not published until the user confirms it.
 
 use p2p_sync_core::engine::{Output, Write};
 use p2p_sync_core::ledger::Item;

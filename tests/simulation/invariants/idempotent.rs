@@ -1,4 +1,4 @@
-//! 2: taking events again changes nothing.
+//! 2: receiving events again changes nothing.
 
 use p2p_sync_tests::sim::world::World;
 

@@ -1,5 +1,5 @@
-//! 15, 26, 27, 29: what is written under somebody else's lock is never the file; who was told that he has a lock had it alone,
-//! and whoever had it next knew that he was done; tokens rise from one lock to the next; what voters keep for good is in the
+//! 15, 26, 27, 29: a write under another device's lock never wins; a granted lock is exclusive, and the next
+//! holder knew that it had ended; tokens increase with each lock; the voters' durable locks are in the
 //! ledger.
 
 use p2p_sync_core::lock::VoterState;

@@ -1,6 +1,6 @@
-//! 30: no event blames a user for what an install did: what a device publishes is something that its user had in his
-//! folder by his own doing, also after crashes, and no file that is still being copied; or somebody's edit of a file that
-//! moves with it. Nor is a file locked for an edit that was none.
+//! 30: an install is never attributed to a user, even after a crash. A device publishes only its user's own
+//! changes, excluding unfinished copies, and edits that it carries across a move. No lock is taken without a
+//! real edit.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,5 @@
-//! 14: every published content is shown, or somebody who had it in his working copy put something else in its place,
-//! or an equal content was replaced by a later write, or somebody discarded it.
+//! 14: every published content is visible, unless it was discarded, a user replaced it in their working copy,
+//! or a later write replaced an equal content.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! 19: a group at rest makes no events, writes nothing and fetches nothing; only heads are compared now and then.
+//! 19: an idle group creates no events, and writes and fetches nothing; it only compares heads periodically.
 
 use p2p_sync_tests::sim::world::World;
 

@@ -1,4 +1,4 @@
-//! What is stored of the ledger is found sound by whoever checks it again from its bytes, on every device.
+//! Every device's stored ledger passes verification from its raw bytes.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! A device that is no member learns neither events nor heads.
+//! A non-member receives neither events nor heads.
 
 use p2p_sync_tests::sim::world::World;
 

@@ -1,9 +1,9 @@
-//! No byte of a user's is lost: each content that somebody wrote, and that nobody replaced or deleted having it before
-//! his eyes, is in a folder. What he wrote into the daemon's own directory may be among the old versions, for the next
-//! copy of that name takes its place; so may be what he saved again a moment later, if others wrote it, too; what two users
-//! renamed to and fro at a time; where an old copy of a state was put back, what stood in a folder when that copy was made; where
-//! roles change, what somebody wrote who may not; where files are locked, what somebody saved under another's lock before he saved
-//! again; and what was written or moved on a device whose mass changes were undone.
+//! No user data is lost: every written content is in a folder, unless a user knowingly replaced or deleted
+//! it. These may survive only as old versions: writes in the daemon's own directory, which the next copy of
+//! that name replaces; a save quickly followed by another while others also wrote the file; files that two
+//! users concurrently renamed to each other's names; files dating from the backup of a restored state;
+//! unauthorized writes; all but the last save under another device's lock; and writes and moves on a device
+//! whose mass changes were undone.
 
 use p2p_sync_tests::sim::world::World;
 

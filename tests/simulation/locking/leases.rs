@@ -1,4 +1,4 @@
-//! Locks that are taken for a save: who gets one, how long others wait for it, and that nobody waits for anything else.
+//! Automatic locks: which device gets one and how long others wait. Nothing else is delayed.
 
 use p2p_sync_core::engine::{Cause, FoundBy, Input, LocalChange, Request, Response};
 use p2p_sync_core::ledger::Policy;

@@ -1,4 +1,4 @@
-//! Files that somebody has locked, on the devices of others: what becomes of what they write, and the modes there.
+//! Writes and file modes on devices that do not hold the lock.
 
 use p2p_sync_core::engine::FoundBy;
 

@@ -1,4 +1,4 @@
-//! Where a change needs a lock because an owner said so.
+//! Policies that require a lock.
 
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{Cause, CommandError, LockCommand, LockReply, StateView as _};

@@ -1,4 +1,4 @@
-//! Who grants locks: other voters follow, and what was granted before stays.
+//! Changing the lock voters preserves the locks already granted.
 
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{

@@ -1,4 +1,4 @@
-//! What a device has published and received.
+//! Inspects the events that a device has published and received.
 
 use p2p_sync_core::ledger::Item;
 

@@ -1,4 +1,4 @@
-//! What stands on the disks of a test group.
+//! Files on the disks of a test group.
 
 use p2p_sync_core::engine::Observed;
 use p2p_sync_core::ids::ContentHash;

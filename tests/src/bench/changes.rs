@@ -1,4 +1,4 @@
-//! Changes in a large file: what they cost on the wire, and how long they take.
+//! Measures the traffic and time for changes to a large file.
 
 use std::fs::{self, File};
 use std::io;

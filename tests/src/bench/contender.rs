@@ -1,4 +1,4 @@
-//! What the benchmark needs of a program.
+//! The interface of a benchmarked program.
 
 use std::path::{Path, PathBuf};
 

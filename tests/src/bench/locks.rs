@@ -1,4 +1,4 @@
-//! What locks cost: how long a user waits for one, and how much later others have an edit of a file that is locked for it.
+//! Measures lock latency, and the delay that an automatic lock adds to an edit.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Two of our own daemons.
+//! Two p2p-sync daemons.
 
 use std::path::{Path, PathBuf};
 

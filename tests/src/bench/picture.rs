@@ -1,4 +1,4 @@
-//! The result as an SVG picture: a group of bars for each piece of work, as long as it took.
+//! Renders the times as an SVG bar chart, grouped by workload.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;

@@ -1,4 +1,4 @@
-//! A bare stream between two devices: the same network, hashes and writes as ours, and nothing else. No daemon can be faster.
+//! The upper bound: a bare stream with p2p-sync's network stack, hashing and writes, and nothing else.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};

@@ -1,4 +1,4 @@
-//! Up to a million files of a few bytes: what a file costs apart from its content.
+//! Measures the overhead per file, with up to a million tiny files.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! One new file for several devices: how long until all have it, and how much of that its author sends.
+//! Measures the time to distribute one new file to several devices, and how much its author uploads.
 
 use std::fs;
 use std::path::Path;

@@ -1,6 +1,6 @@
-//! Measures what the core costs: events that a device verifies and applies in a second, and bytes of ledger for each
-//! file. Two engines talk to each other over stores in memory; only what the second does with pages of events is counted,
-//! in processor time. With `--instructions` it counts instead, and compares with what was counted last.
+//! Measures the core: events verified and applied per second, and ledger bytes per file. Two engines sync
+//! over in-memory stores, and only the receiver's CPU time for pages of events is measured. `--instructions`
+//! counts instructions instead, and compares them with the recorded baseline.
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};

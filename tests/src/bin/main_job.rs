@@ -1,4 +1,4 @@
-//! Runs the main job at the size of real work and prints what each step took.
+//! Runs the full-scale scenario and prints the duration of each step.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,4 @@
-//! Looks at all states of the lock protocol in groups that are too large for every change.
+//! Model-checks the lock protocol for groups that are too large for the regular test suite.
 
 #![allow(clippy::print_stdout, reason = "a command-line tool")]
 

@@ -1,4 +1,4 @@
-//! Runs seeds of the simulation until one fails, and makes what failed smaller.
+//! Runs simulation seeds until one fails, and shrinks the failing run.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command-line tool")]
 

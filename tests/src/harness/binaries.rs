@@ -1,9 +1,9 @@
-//! Where the programs under test are.
+//! Builds and locates the programs under test.
 //!
-//! `cargo test` builds a package's programs for that package's own integration tests only, so the harness builds them
-//! itself, once per test process, into the directory its own test program lies in and with the same profile: they are
-//! never stale, and when nothing changed it costs a fraction of a second. `P2P_SYNC_BIN_DIR` names programs that are
-//! already there (installed ones, or a release build) and turns that off.
+//! `cargo test` builds a package's binaries only for that package's integration tests. So the harness builds
+//! them once per test process, with the test binary's directory and profile. They are never stale, and a
+//! no-op build takes under a second. Set `P2P_SYNC_BIN_DIR` to use existing binaries (installed, or a release
+//! build) instead.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! What `syncctl status` says.
+//! Parses the output of `syncctl status`.
 
 use anyhow::{Context as _, Result};
 use serde_json::Value;

@@ -1,4 +1,4 @@
-//! What stands in a folder, and how two folders differ.
+//! Reads and compares folder trees.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata};

@@ -1,4 +1,4 @@
-//! The changes of the main job, each made on another device.
+//! The changes of the full-scale scenario, each made on a different device.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{Seek, SeekFrom, Write};

@@ -1,4 +1,4 @@
-//! Devices that join with something in their folder.
+//! Devices that join with a non-empty folder.
 
 use std::collections::BTreeMap;
 use std::fs;

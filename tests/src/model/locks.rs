@@ -1,14 +1,13 @@
-//! The lock protocol with every order of its messages, crashes and clocks, in small groups (docs/internals/locks.md).
+//! Model-checks the lock protocol over all interleavings of messages, crashes and clocks in small groups (docs/internals/locks.md).
 //!
-//! Voters and leases are the product's. Around them are a network that delivers what was sent in any order, any number of
-//! times or never; voters whose clocks run 1.5 % fast and holders whose clocks run as much slow; restarts, holders that
-//! are gone for good, locks that an admin ends, and one change of voters. Answers come at once: one that is lost is one to
-//! a request that comes again.
+//! Voters and leases are the production code. The model adds a network that reorders, duplicates and drops
+//! messages; voter clocks 1.5% fast and holder clocks 1.5% slow; restarts, permanently lost holders, locks
+//! broken by an admin, and one change of voters. Responses are immediate; a lost one is modelled as a
+//! repeated request.
 //!
-//! Time goes from one deadline to the next, since nothing that happens in between is told apart by anybody.
+//! Time jumps from one deadline to the next, since the moments in between are indistinguishable.
 //!
-//! The [`Mistake`]s are what a voter or holder could be wrong about. Each must break a rule, or the model looks
-//! away.
+//! Each [`Mistake`] is a deliberate bug in a voter or holder, which the model must detect.
 
 pub mod cases;
 mod rules;

@@ -1,4 +1,4 @@
-//! What users do to the files in their folders.
+//! Simulated users' file operations.
 
 use std::fmt;
 

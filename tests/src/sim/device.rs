@@ -1,4 +1,4 @@
-//! One device: its daemon's engine, if it runs, with its disk and store, and what its services are busy with.
+//! A simulated device: its engine (while running), disk, store and pending service work.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;

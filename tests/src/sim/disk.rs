@@ -1,5 +1,5 @@
-//! A disk in memory with inodes and times, on which users and the daemon work, and which knows what a power cut would leave
-//! of it (`disk/power.rs`). The daemon comes by its own few calls (`disk/mount.rs`), users by paths.
+//! An in-memory disk with inodes, timestamps and power-loss behaviour (`disk/power.rs`). The daemon accesses
+//! it through its VFS calls (`disk/mount.rs`), and users by path.
 
 mod files;
 mod habits;

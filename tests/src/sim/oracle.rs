@@ -1,7 +1,7 @@
-//! What a set of events means, computed from the events alone, the whole set at once.
+//! The oracle: computes the expected state from a whole set of events.
 //!
-//! Written from docs/internals/ledger.md and merge.md without a look at the engine: no incremental state, no order of arrival beyond what
-//! `seen` asks for.
+//! It follows docs/internals/ledger.md and merge.md and is independent of the engine: it has no incremental
+//! state, and assumes no arrival order beyond `seen`.
 
 mod locks;
 mod rules;

@@ -1,9 +1,9 @@
-//! A run as data: who takes part, what users do, what goes wrong, and when.
+//! A plan describes a run as data: devices, user actions, faults and their times.
 //!
-//! A plan is drawn from a seed (`plan/draw.rs`), can be written down and read again (`plan/text.rs`), and can be made
-//! smaller while it still fails (`plan/shrink.rs`). Each [`Happening`] stands for itself: what it does follows from its
-//! own numbers, so that leaving one out changes the others as little as possible. All other chance (how long messages
-//! take, which are lost) comes from the plan's seed, by a stream of its own for each device and each pair of devices.
+//! A plan can be generated from a seed (`plan/draw.rs`), saved and loaded (`plan/text.rs`), and shrunk
+//! (`plan/shrink.rs`). Each [`Happening`] depends only on its own parameters, so removing one affects the
+//! others as little as possible. All other randomness (message delay and loss) comes from the plan's seed,
+//! with a separate stream for each device and each pair of devices.
 
 mod draw;
 mod intent;

@@ -1,4 +1,4 @@
-//! Randomness that is the same on every machine and in every release of every crate.
+//! A random number generator whose output does not depend on the machine or on crate versions.
 
 /// SplitMix64 (Steele, Lea, Flood: "Fast splittable pseudorandom number generators", 2014).
 #[derive(Debug, Clone)]

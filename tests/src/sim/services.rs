@@ -1,5 +1,4 @@
-//! The daemon's own services for the folder, on a simulated disk: journal, installer and scanner, each with the thread that it
-//! has in the daemon. Only what wires them stands here.
+//! Wires the real journal, installer and scanner to a simulated disk, with the same threads as in the daemon.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

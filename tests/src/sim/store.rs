@@ -1,4 +1,4 @@
-//! The store in memory: what is durable, and batches that are not yet.
+//! An in-memory store, with durable state and uncommitted batches.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;

@@ -1,5 +1,5 @@
-//! A daemon's threads, of which only one goes on at a time: whoever runs the simulation lets one go on until it pauses, does
-//! something else, and lets it go on again. So the same seed gives the same run.
+//! Cooperative scheduling of a daemon's threads. The simulator runs one at a time until it yields, so a seed
+//! always gives the same run.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;

@@ -1,4 +1,4 @@
-//! What happened in a run, as lines; normally not even their hash is kept, for writing them down takes half of the time.
+//! The trace of a run. By default it is not even hashed, because formatting it takes half of the run time.
 
 use std::fmt::{self, Write};
 

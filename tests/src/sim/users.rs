@@ -1,4 +1,4 @@
-//! What is remembered of all that users wrote.
+//! A record of everything that simulated users wrote.
 
 use std::collections::{BTreeMap, BTreeSet};
 

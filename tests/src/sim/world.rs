@@ -1,4 +1,4 @@
-//! The queue of things to come, and the loop that lets them happen.
+//! The simulator's event queue and main loop.
 
 mod daemon;
 mod disks;

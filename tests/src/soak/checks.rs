@@ -1,4 +1,4 @@
-//! What must be true when all is quiet.
+//! The checks that run once the group is idle.
 
 use std::collections::HashSet;
 use std::fs;

@@ -1,5 +1,5 @@
-//! Wall clocks that leap by hours and years while the daemons run. They are libfaketime's, which looks up in a file in
-//! the daemon's home how far it is off, and leaves the clocks alone that cannot be set.
+//! Makes the daemons' wall clocks jump by hours and years. libfaketime reads the offset from a file in the
+//! daemon's home; monotonic clocks are unaffected.
 
 use std::fs;
 use std::path::Path;

@@ -1,5 +1,5 @@
-//! Two users who save the same file again and again, each with another way of saving, while installs of the other's
-//! saves replace it.
+//! Two users repeatedly save one file, each with a different save method, while installs of the other's saves
+//! replace it.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{Read, Seek, SeekFrom, Write};

@@ -1,4 +1,4 @@
-//! What happens to the daemons while users work: killed, stopped, held, and started again at random moments.
+//! Kills, stops, suspends and restarts the daemons at random moments while users work.
 
 use std::time::Duration;
 

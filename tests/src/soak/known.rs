@@ -1,4 +1,4 @@
-//! What was ever written, what users took away knowingly, and what happened when.
+//! Records all written contents, those that users knowingly removed, and a timeline.
 
 use std::collections::HashMap;
 use std::fmt::Write as _;

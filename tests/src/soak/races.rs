@@ -1,4 +1,4 @@
-//! Two devices that ask for one lock at the same time: one has it, and the other is told who, and what to type.
+//! Two devices race for one lock: one gets it, and the other's error names the holder and the next command.
 
 use std::sync::Barrier;
 use std::thread;

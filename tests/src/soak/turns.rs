@@ -1,7 +1,7 @@
-//! Devices that take turns under locks, while their daemons are killed, stopped and held.
+//! Devices that take turns under locks, while their daemons are killed, stopped and suspended.
 //!
-//! Each file is a list of who had it: whoever gets the lock reads the list, which must be all that was written under it so
-//! far, adds a line, and lets go. If two had it at once, or one had not what the one before wrote, a line would be missing.
+//! Each holder checks that the file has every line written under the lock so far, appends one and unlocks.
+//! Overlapping locks or a stale read would lose a line.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

@@ -1,8 +1,8 @@
-//! A user of one device: works in its folder with plain file operations, and knows exactly what each of them took away.
+//! A simulated user, who uses ordinary file operations and records exactly which content each one removed.
 //!
-//! Nothing is overwritten or removed unseen. A save exchanges a file from beside the folder with what stands at the
-//! path, and what came out is what the user replaced; a delete moves things to a trash beside the folder. A write into
-//! a file reads through the same descriptor first: the daemon never writes into a file, so what was read is what goes.
+//! A save atomically exchanges the file with one outside the folder, which reveals the replaced content. A
+//! delete moves entries to a trash directory outside the folder. An in-place write first reads through the
+//! same descriptor; the daemon never writes in place, so that read is exactly the overwritten content.
 
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{self, Read, Seek, SeekFrom, Write};

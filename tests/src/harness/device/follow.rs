@@ -1,4 +1,4 @@
-//! Commands that go on by themselves, and those that read what is typed.
+//! Runs long-lived and interactive `syncctl` commands.
 
 use std::io::Write;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Limits of a running daemon's process, which need no root.
+//! Sets the resource limits of a running daemon, without root.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! What a running daemon is told by signals.
+//! Sends signals to a running daemon.
 
 use std::fs;
 

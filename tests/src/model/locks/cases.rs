@@ -1,4 +1,4 @@
-//! What is looked at: small groups for every change, larger ones for long searches.
+//! Model configurations: small groups for every change, larger ones for long searches.
 
 use super::{Locks, Mistake};
 

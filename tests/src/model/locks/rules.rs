@@ -1,4 +1,4 @@
-//! What must always be so, and what must be possible.
+//! The model's safety and reachability properties.
 
 use stateright::Property;
 

@@ -1,4 +1,4 @@
-//! What can happen, and what comes of it.
+//! The model's actions and state transitions.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

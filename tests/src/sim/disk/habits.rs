@@ -1,4 +1,4 @@
-//! What file systems do otherwise than a Linux disk.
+//! Simulated differences between other file systems and native Linux ones.
 
 /// See the module.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

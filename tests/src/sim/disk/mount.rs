@@ -1,5 +1,5 @@
-//! A disk as one run of a daemon has it: the calls of [`FileSystem`], until the daemon dies. Between two of them others may
-//! act, if it is a thread of the daemon's that calls (`sim/thread.rs`).
+//! Implements [`FileSystem`] for one run of a daemon, until it dies. When a daemon thread makes the calls,
+//! other actors can run between any two of them (`sim/thread.rs`).
 
 use std::collections::BTreeMap;
 use std::path::Path;

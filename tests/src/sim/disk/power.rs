@@ -1,9 +1,9 @@
-//! What a disk has not made durable yet, and what of it is left after the power failed.
+//! Tracks a disk's unsynced changes, and decides which of them survive a power cut.
 //!
-//! As ext4 in its ordinary mode: names, modes and times become durable in the order in which they were changed, and an
-//! fsync of anything makes all of them durable that were changed before. Bytes become durable by an fsync of their file,
-//! or after half a minute. A file whose bytes are not may be found empty, cut off, or, if it was written in place, as it
-//! was before; never with other bytes of the same length and the times of the new ones, since no scanner could see that.
+//! The model is ext4 in its default mode. Names, modes and times become durable in order, and any fsync
+//! persists all earlier such changes. Data becomes durable when its file is synced, or after 30 s. A file
+//! with unsynced data may end up empty, truncated or, if written in place, unchanged. It never has other
+//! bytes with the new length and times, since no scanner could detect that.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -1,4 +1,4 @@
-//! Which locks there were, and how writes stand to them, from all events at once: docs/internals/merge.md, as written.
+//! The oracle for locks and fenced writes: docs/internals/merge.md applied to all events at once.
 
 use p2p_sync_core::access::{Rights, Role};
 use p2p_sync_core::fold::Standing;

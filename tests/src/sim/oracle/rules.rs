@@ -1,5 +1,4 @@
-//! What owners said of locks: who grants them, and where they are required. From all events at once, as docs/internals/locks.md has
-//! it.
+//! The oracle for lock voters and policies: docs/internals/locks.md applied to all events at once.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What a seed means.
+//! Generates a plan from a seed.
 
 use p2p_sync_core::access::Role;
 

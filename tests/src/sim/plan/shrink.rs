@@ -1,4 +1,4 @@
-//! Makes a plan that fails smaller, for as long as it fails in the same way.
+//! Shrinks a failing plan while preserving its failure.
 
 use super::Plan;
 

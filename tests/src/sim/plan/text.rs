@@ -1,5 +1,5 @@
-//! Plans as text, one thing a line: `device …`, `set <name> <number>`, and one line for each happening. Lines that begin
-//! with `#` say something to people.
+//! The text format of plans: lines of `device …` and `set <name> <number>`, and one line per happening. Lines
+//! that start with `#` are comments.
 
 use std::collections::BTreeMap;
 use std::fmt;

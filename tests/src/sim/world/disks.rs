@@ -1,4 +1,4 @@
-//! The thread that changes the folder, and what happens to it between two calls to the disk.
+//! The installer thread, and the interruptions between its disk calls.
 
 use p2p_sync_core::engine::{FoundBy, Input, InstallOutcome, InstallResult};
 use p2p_sync_core::rel_path::RelPath;

@@ -1,4 +1,4 @@
-//! What goes wrong, when it is time.
+//! Injects scheduled faults.
 
 use p2p_sync_core::engine::Input;
 use p2p_sync_core::fold::PathState;

@@ -1,4 +1,4 @@
-//! Users who empty their folders while nobody looks, and what they answer when asked whether they meant it.
+//! Users who empty their folders unobserved, and their answers to the mass-delete guard.
 
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{Batch, Command, FolderState, Write};

@@ -1,5 +1,5 @@
-//! The network: cables that can be cut, messages that take time, get lost, come twice or overtake each other, and a
-//! stranger who talks to everybody.
+//! The simulated network: partitions; delayed, lost, duplicated and reordered messages; and a non-member that
+//! contacts every device.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Users who lock what they work on, release it, and end others' locks. What cannot be had is refused, and changes nothing.
+//! Users who take, release and break locks. A refused request changes nothing.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Users who decide about members. What their devices' roles do not allow is refused, and changes nothing.
+//! Users who manage members. A command that their device's role forbids is refused and changes nothing.
 
 use p2p_sync_core::access::{GrantFlags, Role, Scopes};
 use p2p_sync_core::engine::{Command, Cut, FolderState, MembersCommand, Membership, Removal};

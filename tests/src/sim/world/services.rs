@@ -1,4 +1,4 @@
-//! A device's scanner, and the fakes of its store, transfer and local discovery, at work.
+//! Drives a device's scanner and its fake store, transfer and local discovery.
 
 use std::collections::BTreeSet;
 

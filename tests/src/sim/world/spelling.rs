@@ -1,5 +1,5 @@
-//! Users whose disks do not tell capitals from small letters: what cannot come because something has its name but for that gets
-//! room when they give that something another name.
+//! Users on case-insensitive disks, who resolve a name collision by renaming the entry that blocks an
+//! install.
 
 use p2p_sync_core::engine::LockCommand;
 use p2p_sync_core::lock::Resource;
