@@ -21,7 +21,7 @@ pub type ChunkHash = [u8; 32];
 #[non_exhaustive]
 pub enum ManifestError {
     /// The number of chunk hashes does not match the size.
-    #[error("A content of {size} bytes has {expected} chunks, not {actual}")]
+    #[error("Expected {expected} chunks for {size} bytes, found {actual}")]
     Count {
         /// The size of the content in bytes.
         size: u64,
@@ -31,7 +31,7 @@ pub enum ManifestError {
         actual: u64,
     },
     /// The chunk hashes do not merge to the content's hash.
-    #[error("The chunk hashes do not add up to the content")]
+    #[error("The chunk hashes do not match the content hash")]
     Root,
 }
 

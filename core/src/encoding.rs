@@ -18,7 +18,7 @@ pub const MAX_ELEMENTS: u32 = 131_072;
 #[non_exhaustive]
 pub enum EncodingError {
     /// The bytes end within an element.
-    #[error("The document is cut short")]
+    #[error("The document is truncated")]
     Truncated,
     /// There are bytes after the document.
     #[error("There are bytes after the document")]
@@ -27,13 +27,13 @@ pub enum EncodingError {
     #[error("An integer is not in its shortest form")]
     NotShortest,
     /// The document contains a map, tag, float, undefined value or indefinite length.
-    #[error("The document holds an element of a kind that is not allowed")]
+    #[error("The document contains an unsupported type")]
     Kind,
     /// A limit is exceeded.
     #[error("The document is nested too deeply or has too many elements")]
     Limit,
     /// A text string is not UTF-8.
-    #[error("A text is not UTF-8")]
+    #[error("A string is not valid UTF-8")]
     Text,
 }
 
@@ -119,7 +119,7 @@ impl<'a> Checker<'a> {
 
 /// The error for a document that is deterministic, but does not have the expected structure.
 #[derive(Debug, thiserror::Error)]
-#[error("The document does not have the expected shape")]
+#[error("The document has an unexpected structure")]
 pub struct ShapeError(#[source] Option<CborError>);
 
 impl ShapeError {

@@ -13,7 +13,7 @@ use data_encoding::HEXLOWER;
 #[non_exhaustive]
 pub enum IdError {
     /// The length does not match this kind of identifier.
-    #[error("A {kind} has {expected} bytes, not {actual}")]
+    #[error("Invalid {kind}: expected {expected} bytes, found {actual}")]
     Length {
         /// The expected kind of identifier.
         kind: &'static str,
@@ -23,7 +23,7 @@ pub enum IdError {
         actual: usize,
     },
     /// The text is not lower-case hexadecimal.
-    #[error("A {kind} is written in lower-case hexadecimal")]
+    #[error("Invalid {kind}: expected lower-case hexadecimal digits")]
     Hex {
         /// The expected kind of identifier.
         kind: &'static str,

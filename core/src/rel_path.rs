@@ -15,13 +15,13 @@ pub const OWN_DIR: &[u8] = b".p2p-sync";
 #[non_exhaustive]
 pub enum RelPathError {
     /// The path is empty or too long.
-    #[error("A path has 1 to 4096 bytes")]
+    #[error("A path must be 1 to 4096 bytes long")]
     Length,
     /// The path has too many components.
-    #[error("A path has at most 256 components")]
+    #[error("A path can have at most 256 components")]
     Depth,
     /// A component is empty, too long, `.`, `..`, or contains a NUL.
-    #[error("A path component has 1 to 255 bytes, no NUL, and is neither . nor ..")]
+    #[error("A path component must be 1 to 255 bytes long, contain no NUL, and not be . or ..")]
     Component,
 }
 

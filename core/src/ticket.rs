@@ -45,19 +45,19 @@ const CHECKSUM_LEN: usize = 4;
 #[non_exhaustive]
 pub enum TicketError {
     /// It does not start with [`PREFIX`].
-    #[error("A ticket starts with p2ps1")]
+    #[error("Invalid ticket: it must start with p2ps1")]
     Prefix,
     /// The ticket contains a character that is not base32.
-    #[error("The ticket holds a character that tickets do not have")]
+    #[error("The ticket contains an invalid character")]
     Encoding,
     /// The checksum or the length is wrong: part of the ticket is missing or was changed.
-    #[error("Part of the ticket is missing or was changed")]
+    #[error("The ticket is incomplete or mistyped")]
     Damaged,
     /// The ticket was created by a newer version.
-    #[error("The ticket has version {0}, which this program does not know")]
+    #[error("Unsupported ticket version {0}; upgrade p2p-sync on this device")]
     Version(u8),
     /// There are more than [`MAX_ADDRESSES`] addresses, or one is empty, too long or not UTF-8.
-    #[error("The ticket's addresses break the rules")]
+    #[error("The ticket contains invalid addresses")]
     Addresses,
 }
 

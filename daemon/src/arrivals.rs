@@ -96,7 +96,7 @@ async fn tell_after(
             }
             Some(ended) = async { Some(running.as_mut()?.ended().await) }, if running.is_some() => {
                 running = None;
-                user_program::log_failure("files that arrived", program, &ended);
+                user_program::log_failure("notify.arrived", program, &ended);
             }
         }
     }

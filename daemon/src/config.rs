@@ -73,7 +73,7 @@ pub enum ConfigError {
         why: String,
     },
     /// The ticket of `--join` is none.
-    #[error("--join: not a ticket; copy all of the line that `syncctl invite create` printed")]
+    #[error("--join: not a ticket; copy the whole line that `syncctl invite create` printed")]
     Ticket(#[source] TicketError),
     /// A path cannot be determined.
     #[error(transparent)]
@@ -270,7 +270,7 @@ impl Places {
         };
         if state_dir.starts_with(&folder) {
             let why = format!(
-                "{} lies in the folder, where it would be synced",
+                "{} is inside the synced folder; choose a directory outside it",
                 state_dir.display()
             );
             return Err(ConfigError::Value {
@@ -301,13 +301,9 @@ pub fn print_first_start(settings: &Settings, device: &str, socket: &Path) -> St
         SocketPlace::Own { .. } => format!("syncctl --sync-dir {}", shell_word(&settings.folder)),
     };
     format!(
-        "This device is \"{name}\", {device}.\n\
-         It keeps the folder    {folder}\n\
-         and is driven through  {socket}\n\
-         \n\
-         To share the folder with another machine:\n\
-         \x20 1. here:   {syncctl} invite create\n\
-         \x20 2. there:  p2p_sync_daemon --join TICKET     (or, if it runs already: syncctl join TICKET)\n",
+        "This device is \"{name}\", {device}.\nSynced folder:   {folder}\nControl socket:  {socket}\n\nTo \
+         share the folder with another machine:\n  1. here:   {syncctl} invite create\n  2. there:  \
+         p2p_sync_daemon --join TICKET\n             (if it is already running: syncctl join TICKET)\n",
         name = settings.name,
         folder = settings.folder.display(),
         socket = socket.display(),
@@ -337,7 +333,9 @@ fn left_behind(folder: &Path, environment: &Environment) -> Option<String> {
     let literal = environment.current_dir.join(folder);
     (folder.starts_with("~") && literal.is_dir()).then(|| {
         let (literal, folder) = (literal.display(), folder.display());
-        format!("{folder} is in the home directory now; a folder at {literal} is kept on with --sync-dir ./{folder}")
+        format!(
+            "{folder} now refers to the home directory; to keep syncing {literal}, use --sync-dir ./{folder}"
+        )
     })
 }
 

@@ -121,12 +121,12 @@ impl Reloader {
             Ok(()) => {
                 let waiting = self.needing_restart();
                 if !waiting.is_empty() {
-                    warn!("These keys hold only after a restart: {waiting}");
+                    warn!("Restart the daemon to apply these settings: {waiting}");
                 }
                 Some(format!("needs a restart for {waiting}")).filter(|_| !waiting.is_empty())
             }
             Err(why) => {
-                error!("The configuration was not reloaded, and all stays as it was: {why}");
+                error!("Cannot reload the configuration; keeping the previous settings: {why}");
                 Some(format!("configuration not reloaded: {why}"))
             }
         };
@@ -151,7 +151,7 @@ impl Reloader {
         let options = options(&here, false).map_err(|error| error_chain(&error))?;
         options.ignore.read().map_err(|error| error_chain(&error))?;
         if !self.changer.change(options.changeable()).await {
-            return Err("the daemon keeps the folder no more; see its log".to_owned());
+            return Err("sync has stopped; see the daemon's log".to_owned());
         }
         self.log.show(&next.log);
         let mut changed = next.differences(&self.now);

@@ -296,7 +296,7 @@ pub enum ControlError {
     #[error(transparent)]
     Command(#[from] CommandError),
     /// The address cannot be dialled.
-    #[error("{address} is not an address that this device can dial")]
+    #[error("Cannot connect to {address}: unsupported address")]
     BadAddress {
         /// The address as given.
         address: String,
@@ -324,9 +324,9 @@ pub enum ControlError {
     NoVersion(String),
     /// This device may not write there.
     #[error(
-        "To write {path} a device must be editor, admin or owner there; this one is {}{}",
-        role.map_or("no member", Role::as_str),
-        if role.is_some_and(Role::may_write) { ", but not there" } else { "" }
+        "Permission denied: writing {path} needs the editor role; this device's role is {}{}",
+        role.map_or("none", Role::as_str),
+        if role.is_some_and(Role::may_write) { ", for other paths only" } else { "" }
     )]
     MayNotWrite {
         /// The path that the role does not cover.
@@ -341,22 +341,22 @@ pub enum ControlError {
         path: RelPath,
     },
     /// No connected device has the bytes.
-    #[error("No connected device has the bytes of this version")]
+    #[error("No connected device has the content of this version")]
     NotAtHand,
     /// There is no conflict of the path.
-    #[error("There is no conflict of {path}")]
+    #[error("{path} has no conflict")]
     NoConflict {
         /// The path that was named.
         path: RelPath,
     },
     /// Something is other than the caller has seen.
-    #[error("{path} changed meanwhile, and nothing was done")]
+    #[error("{path} changed in the meantime and was left as it is")]
     Changed {
         /// The path that changed.
         path: RelPath,
     },
     /// A conflict copy was not installed yet.
-    #[error("{path} is not on this device yet")]
+    #[error("{path} has not been downloaded yet")]
     CopyMissing {
         /// The name of the copy.
         path: RelPath,
@@ -370,7 +370,7 @@ pub enum ControlError {
         why: String,
     },
     /// The program that puts such files together did not.
-    #[error("{program} {why}; nothing was done")]
+    #[error("{program} {why}; nothing was changed")]
     NotMerged {
         /// The program.
         program: String,
@@ -378,25 +378,25 @@ pub enum ControlError {
         why: String,
     },
     /// The group's folder has no such directory; `None`: it is empty.
-    #[error("The group's folder has no directory {}", path.as_ref().map_or_else(String::new, ToString::to_string))]
+    #[error("No such directory in the synced folder: {}", path.as_ref().map_or_else(String::new, ToString::to_string))]
     NoDirectory {
         /// The path that was named.
         path: Option<RelPath>,
     },
     /// A directory has more paths than can be compared at once.
-    #[error("{path} holds too many files to be taken at once: name the directories in it")]
+    #[error("{path} contains too many files for one operation; specify its subdirectories")]
     TooMany {
         /// The directory.
         path: RelPath,
     },
     /// No pattern of this device's own ignores the directory.
-    #[error("No pattern can ignore {path} on this device: see syncctl ignore test, and syncctl status")]
+    #[error("Cannot ignore {path} on this device; see: syncctl ignore test")]
     NotIgnored {
         /// The directory.
         path: RelPath,
     },
     /// A directory above is left out as a whole.
-    #[error("{above} is left out as a whole, and {path} with it")]
+    #[error("{path} is inside the excluded directory {above}")]
     LeftOutAbove {
         /// The directory that was named.
         path: RelPath,
@@ -404,19 +404,19 @@ pub enum ControlError {
         above: RelPath,
     },
     /// Directories are being left out or taken in, or the ignore patterns change.
-    #[error("This device is just changing which directories it holds")]
+    #[error("Another selective sync change is in progress")]
     Choosing,
     /// The first scan of the folder is not complete yet.
-    #[error("The folder is being scanned for the first time")]
+    #[error("The initial scan is still in progress")]
     NotReady,
     /// Another restore is under way.
-    #[error("Another restore is under way")]
+    #[error("Another restore is in progress")]
     Restoring,
     /// Installs took a fetched content away each time before it was read.
-    #[error("Its bytes were taken away again and again")]
+    #[error("The downloaded content was repeatedly removed before it could be used")]
     TakenAway,
     /// What was written without the right to is still in the folder.
-    #[error("{path} is still being changed back on this device")]
+    #[error("{path} is still being reverted on this device")]
     Changing {
         /// The path that was asked about.
         path: RelPath,
@@ -437,7 +437,7 @@ pub enum ControlError {
     #[error("The ledger is damaged: {0}")]
     LedgerDamaged(String),
     /// The ledger has the maximum number of readers.
-    #[error("The ledger is being read already by as many as may: {0}")]
+    #[error("The ledger is busy: {0}")]
     LedgerBusy(&'static str),
     /// The folder is not synchronised any more; the text has the reason and what to do.
     #[error("{0}")]
@@ -446,7 +446,7 @@ pub enum ControlError {
     #[error("Internal error: {0}")]
     Internal(&'static str),
     /// The daemon did not get to it in time.
-    #[error("The daemon did not get to it in time")]
+    #[error("The request timed out in the daemon")]
     TimedOut,
     /// The daemon is stopping.
     #[error("The daemon is stopping")]

@@ -71,7 +71,7 @@ const TEXTS: &str = "texts";
 #[non_exhaustive]
 pub enum DaemonError {
     /// A directory cannot be made.
-    #[error("Cannot make the directory {}", path.display())]
+    #[error("Cannot create the directory {}", path.display())]
     MakeDir {
         /// The directory.
         path: PathBuf,
@@ -83,7 +83,7 @@ pub enum DaemonError {
     #[error("Cannot use this device's key")]
     Identity(#[from] IdentityError),
     /// It is unknown whether the folder is as it was left.
-    #[error("Cannot tell whether the folder is as it was left")]
+    #[error("Cannot check whether the folder was restored from a backup")]
     Stamp(#[from] StampError),
     /// The journal cannot be used.
     #[error("Cannot use the journal of the folder")]
@@ -92,10 +92,12 @@ pub enum DaemonError {
     #[error("Cannot use the folder")]
     Installer(#[from] InstallerError),
     /// The store cannot be used.
-    #[error("Cannot use the store")]
+    #[error("Cannot use the database")]
     Store(#[from] StoreError),
     /// The folder is not the one that the store belongs to.
-    #[error("{} is not the folder that the state in {} belongs to: put the folder back (is its disk mounted?); or, if it was moved, replaced or restored from a backup, start once with --rebind, which compares every file and takes nothing for deleted; or give this folder a state of its own with --state-dir", folder.display(), state_dir.display())]
+    #[error("{} is not the folder that the state in {} belongs to. Check that its disk is mounted. If it \
+        was moved, replaced or restored from a backup, start once with --rebind, which compares every file \
+        and deletes nothing. To sync it as a separate folder, use another --state-dir", folder.display(), state_dir.display())]
     OtherFolder {
         /// The folder.
         folder: PathBuf,
@@ -103,7 +105,9 @@ pub enum DaemonError {
         state_dir: PathBuf,
     },
     /// The ledger in the store is of an earlier format.
-    #[error("The ledger in {} was written by an earlier version, whose format this one does not read. The folder is untouched. Move that directory away and start again, on every device; then let the devices join one of them: syncctl invite create", state_dir.display())]
+    #[error("The ledger in {} has an unsupported format from an earlier version. Your files are unchanged. \
+        On every device, move that directory away and restart; then pair the devices again: syncctl invite \
+        create", state_dir.display())]
     OtherFormat {
         /// The state.
         state_dir: PathBuf,
@@ -127,10 +131,10 @@ pub enum DaemonError {
     #[error("Cannot start a thread")]
     Thread(#[source] std::io::Error),
     /// The device's id is no key.
-    #[error("This device's id is no key")]
+    #[error("This device's id is not a valid public key")]
     DeviceId,
     /// The loop ended by a failure.
-    #[error("The daemon cannot go on: {0}")]
+    #[error("The daemon cannot continue: {0}")]
     Loop(String),
 }
 
@@ -524,7 +528,7 @@ impl Running {
             self.event_loop.run_failed(&mut self.channels, error).await;
         }
         if let Err(error) = &result {
-            error!(error = %crate::error_chain(error), "The daemon cannot go on");
+            error!(error = %crate::error_chain(error), "The daemon cannot continue");
         }
         crate::service_manager::stopping();
         self.event_loop.wind_down(&mut self.channels, started).await;

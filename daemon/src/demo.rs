@@ -52,7 +52,7 @@ pub enum DemoError {
         source: std::io::Error,
     },
     /// The folders did not become equal.
-    #[error("{step}: the folders are not equal after {} s; first difference: {difference}", STEP_LIMIT.as_secs())]
+    #[error("{step}: the folders still differ after {} s; first difference: {difference}", STEP_LIMIT.as_secs())]
     Different {
         /// In which step.
         step: String,
@@ -78,7 +78,7 @@ pub async fn run(source: Option<&Path>, write_line: &mut dyn FnMut(&str)) -> Res
     let stopped = demo.stop().await;
     result?;
     stopped?;
-    write_line("Both devices stopped. Everything was equal at every step.");
+    write_line("Demo complete. The folders were identical after every step.");
     Ok(())
 }
 
@@ -94,7 +94,7 @@ impl Demo {
         let a = place.join("atlas");
         let b = place.join("laptop");
         write_line(&format!(
-            "Two devices, atlas and laptop, each with a folder of its own below {}",
+            "Starting two devices, atlas and laptop, with folders in {}",
             place.display()
         ));
         let atlas = Daemon::start(options("atlas", &a, place)).map_err(DemoError::Start)?;
@@ -121,7 +121,7 @@ impl Demo {
             reply,
         };
         let ticket = command(&self.atlas, invite, answer).await?;
-        write_line(&format!("atlas makes an invite:  {:.28}…", ticket.to_string()));
+        write_line(&format!("atlas creates an invite:  {:.28}…", ticket.to_string()));
         let (reply, answer) = oneshot::channel();
         let join = ControlCommand::Join {
             ticket,
@@ -152,7 +152,7 @@ impl Demo {
         make_large(&large)?;
         let took = self
             .equal(
-                &format!("laptop makes a file of {} MiB", LARGE >> 20),
+                &format!("laptop creates a file of {} MiB", LARGE >> 20),
                 started,
                 write_line,
             )
@@ -183,7 +183,9 @@ impl Demo {
             None => make_tree(&self.a.join("tree"))?,
         }
         let written = started.elapsed();
-        let took = self.equal("atlas gets a tree", started, write_line).await?;
+        let took = self
+            .equal("atlas adds a directory tree", started, write_line)
+            .await?;
         let tree = Tree::read(&self.a)?;
         write_line(&format!(
             "  {} entries, {} MiB, {:.0} entries/s; writing it took {} ms of that",
@@ -208,7 +210,7 @@ impl Demo {
                 let (a, b) = (Tree::read(&self.a)?, Tree::read(&self.b)?);
                 if a == b {
                     let took = started.elapsed();
-                    write_line(&format!("{step}: on both after {} ms", took.as_millis()));
+                    write_line(&format!("{step}: synced in {} ms", took.as_millis()));
                     return Ok(took);
                 }
             }

@@ -124,16 +124,16 @@ pub(crate) struct Services {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LoopError {
     /// The store failed; nothing can be recorded any more.
-    #[error("The store failed")]
+    #[error("The database failed")]
     Store(#[source] StoreError),
     /// The store can no longer be read.
-    #[error("The store can no longer be read")]
+    #[error("The database can no longer be read")]
     View,
     /// The journal failed; nothing can be installed any more.
     #[error("The journal failed: {0}")]
     Journal(String),
     /// A service ended by itself.
-    #[error("The {0} service ended")]
+    #[error("The {0} service stopped unexpectedly")]
     ServiceEnded(&'static str),
 }
 

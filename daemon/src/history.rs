@@ -319,7 +319,7 @@ impl History {
         let view = self.view.lock().unwrap_or_else(PoisonError::into_inner);
         let result = read(&view)?;
         if view.failed() {
-            return Err(ControlError::Read("the store cannot be read".to_owned()));
+            return Err(ControlError::Read("the database cannot be read".to_owned()));
         }
         Ok(result)
     }

@@ -37,7 +37,8 @@ pub enum IdentityError {
         source: io::Error,
     },
     /// The file is not 32 bytes.
-    #[error("{} does not hold a key: it has {len} bytes, not 32; restore it from a backup, or move it away to become a new device", path.display())]
+    #[error("{} is not a valid key (length {len}, expected 32 bytes); restore it from a backup, or move it \
+        away to create a new device identity", path.display())]
     Damaged {
         /// The key file.
         path: PathBuf,
@@ -45,7 +46,7 @@ pub enum IdentityError {
         len: usize,
     },
     /// Others may read the file.
-    #[error("{} can be read by others (mode {mode:o}); type: chmod 600 {}", path.display(), path.display())]
+    #[error("{} is readable by other users (mode {mode:o}); run: chmod 600 {}", path.display(), path.display())]
     Exposed {
         /// The key file.
         path: PathBuf,
@@ -53,13 +54,14 @@ pub enum IdentityError {
         mode: u32,
     },
     /// Whatever mode the file has, others may read it.
-    #[error("{} lies on a file system without permissions, where others can read this device's key; keep the state elsewhere: --state-dir DIR", path.display())]
+    #[error("{} is on a file system without permissions, so other users can read this device's key; use \
+        another location: --state-dir DIR", path.display())]
     Open {
         /// The state directory.
         path: PathBuf,
     },
     /// The system gives no random bytes.
-    #[error("The system gives no random bytes")]
+    #[error("Cannot get random bytes from the operating system")]
     Random,
 }
 

@@ -104,7 +104,7 @@ fn run(
                 debug!(
                     jobs = jobs.len(),
                     ms = started.elapsed().as_millis(),
-                    "Installed a group"
+                    "Installed a batch"
                 );
                 if !reported && installer.journal_failed() {
                     reported = true;
@@ -141,12 +141,12 @@ fn run(
             Ok(DiskCommand::OwnLog(log, size)) => {
                 stamp.changed();
                 if let Err(error) = installer.note_own_log(log, size) {
-                    error!(error = %crate::error_chain(&error), "Cannot note the number of own events");
+                    error!(error = %crate::error_chain(&error), "Cannot record this device's event count");
                 }
             }
             Ok(DiskCommand::EndRecovery) => {
                 if let Err(error) = installer.end_recovery() {
-                    debug!(error = %crate::error_chain(&error), "The next start looks once more at what was in use");
+                    debug!(error = %crate::error_chain(&error), "Cannot clear the list of paths in use; they will be rescanned at the next start");
                 }
             }
             Err(RecvTimeoutError::Timeout) => crate::memory::give_back_now_and_then(),
@@ -157,7 +157,7 @@ fn run(
         }
         look_after(installer, &mut noted, events);
         if let Err(error) = stamp.renew(Instant::now()) {
-            warn!(error = %crate::error_chain(&error), "A folder that is put back may not be recognised");
+            warn!(error = %crate::error_chain(&error), "Cannot update the folder's stamp; a restore from backup may go undetected");
         }
     }
 }
@@ -168,14 +168,14 @@ fn look_after(installer: &Installer, noted: &mut Instant, events: &UnboundedSend
     if now.duration_since(*noted) >= NOTE_INTERVAL {
         *noted = now;
         if let Err(error) = installer.note_in_use(now) {
-            debug!(error = %crate::error_chain(&error), "Cannot note what is in use");
+            debug!(error = %crate::error_chain(&error), "Cannot record the paths in use");
         }
     }
     if let Err(error) = installer.finish_late(now) {
-        warn!(error = %crate::error_chain(&error), "Replaced files wait longer to become old versions");
+        warn!(error = %crate::error_chain(&error), "Cannot save replaced files as old versions yet");
     }
     let displaced = installer.check_displaced(Instant::now()).unwrap_or_else(|error| {
-        error!(error = %crate::error_chain(&error), "Cannot look at replaced files");
+        error!(error = %crate::error_chain(&error), "Cannot check replaced files");
         Vec::new()
     });
     if !displaced.is_empty() {

@@ -166,7 +166,7 @@ impl Ledger {
     ) -> Result<(), ControlError> {
         group.ok_or(CommandError::NoGroup)?;
         let permit = self.following.try_acquire();
-        let _permit = permit.map_err(|_| ControlError::LedgerBusy("they follow it"))?;
+        let _permit = permit.map_err(|_| ControlError::LedgerBusy("too many clients are following it"))?;
         let mut durable = self.durable.subscribe();
         let file = self.file.clone();
         let opened = blocking(move || {
@@ -214,7 +214,7 @@ impl Ledger {
     ) -> Result<(), ControlError> {
         let group = group.ok_or(CommandError::NoGroup)?;
         let permit = self.auditing.try_acquire();
-        let _permit = permit.map_err(|_| ControlError::LedgerBusy("another check is under way"))?;
+        let _permit = permit.map_err(|_| ControlError::LedgerBusy("another verification is in progress"))?;
         let reader = self.file.open().map_err(unreadable)?;
         let depth = if fast { Depth::Fast } else { Depth::Full };
         let mut found = 0;
@@ -234,7 +234,9 @@ impl Ledger {
         match end.map_err(unreadable)? {
             AuditEnd::Stopped => {}
             AuditEnd::Replaced => {
-                return Err(ControlError::LedgerBusy("it became another group's meanwhile"));
+                return Err(ControlError::LedgerBusy(
+                    "this device changed groups during the request",
+                ));
             }
             AuditEnd::Done { events, logs } => {
                 let last = VerifyStep {
@@ -270,11 +272,9 @@ fn find(reader: &LedgerReader, event: &EventRef) -> Result<LedgerEvent, ControlE
             let mut found = reader.events_with_id(id).map_err(unreadable)?;
             match (found.pop(), found.pop()) {
                 (Some(event), None) => Ok(event),
-                (None, _) => Err(ControlError::NoSuchEvent(format!(
-                    "No event's id begins with {id}"
-                ))),
+                (None, _) => Err(ControlError::NoSuchEvent(format!("No event id starts with {id}"))),
                 (Some(_), Some(_)) => Err(ControlError::NoSuchEvent(format!(
-                    "More than one event's id begins with {id}"
+                    "Several event ids start with {id}; type more digits"
                 ))),
             }
         }
@@ -285,7 +285,7 @@ fn prove(reader: &LedgerReader, group: GroupId, target: &ProveTarget) -> Result<
     let (author, seq, item) = match target {
         ProveTarget::Path(path) => {
             let winner = reader.winner(path).map_err(unreadable)?;
-            let none = || ControlError::NoSuchEvent(format!("The ledger has nothing of {path}"));
+            let none = || ControlError::NoSuchEvent(format!("The ledger has no events for {path}"));
             let dot = winner.ok_or_else(none)?;
             (dot.device, dot.seq, dot.item)
         }
@@ -302,7 +302,7 @@ fn prove(reader: &LedgerReader, group: GroupId, target: &ProveTarget) -> Result<
         other => ControlError::LedgerDamaged(crate::error_chain(&other)),
     })?;
     let event = reader.event(author, seq).map_err(unreadable)?;
-    let event = event.ok_or_else(|| ControlError::NoSuchEvent("The event is gone".to_owned()))?;
+    let event = event.ok_or_else(|| ControlError::NoSuchEvent("The event no longer exists".to_owned()))?;
     Ok(Proven {
         proof,
         group,

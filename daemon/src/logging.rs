@@ -65,7 +65,8 @@ pub fn check(filter: &str) -> Result<(), String> {
 
 fn read(filter: &str) -> Result<EnvFilter, String> {
     let filter = filter.trim();
-    let expected = "expected error, warn, info, debug, trace or off, or parts like \"p2p_sync_daemon=debug,libp2p_swarm=warn\"";
+    let expected = "expected error, warn, info, debug, trace or off, or per-module levels like \
+        \"p2p_sync_daemon=debug,libp2p_swarm=warn\"";
     let wrong = || format!("{expected}, found {filter:?}");
     let text = match filter.parse::<LevelFilter>() {
         // mDNS takes it for an error, once a minute, that a VPN or a modem carries no multicast.

@@ -37,7 +37,7 @@ fn main() -> ExitCode {
         Err(error) => {
             if error.use_stderr() {
                 logging::print_usage(&error);
-                refuse_callers("its command line is wrong");
+                refuse_callers("invalid command line");
                 return ExitCode::from(EXIT_USAGE);
             }
             let _ = error.print();

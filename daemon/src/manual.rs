@@ -10,34 +10,34 @@ use crate::config::Cli;
 
 /// Sections of the program's page that its help does not have.
 const MORE: &str = "\
-SIGTERM and SIGINT stop it in order: what is being written is finished first.
+SIGTERM and SIGINT shut the daemon down cleanly, after finishing pending writes.
 
 Files:
-  ~/.config/p2p-sync/config.toml  the configuration of a daemon run by hand
-  /etc/p2p-sync/config.toml  the configuration of the machine's own daemon
-  ~/.local/state/p2p-sync/HASH  key and database, by the folder's path
+  ~/.config/p2p-sync/config.toml  user configuration
+  /etc/p2p-sync/config.toml  system service configuration
+  ~/.local/state/p2p-sync/HASH  device key and database; HASH is derived from the folder's path
   $XDG_RUNTIME_DIR/p2p-sync/control.sock  the control socket
-  SYNC-DIR/.p2p-sync  journal, old versions, and the file ignore
+  SYNC-DIR/.p2p-sync  journal, old versions, and local ignore patterns
 
 Environment:
-  P2P_SYNC_SECTION__KEY  a key of the configuration, for example P2P_SYNC_NETWORK__MDNS=false
-  P2P_SYNC_SOCKET  the control socket, as --socket
-  P2P_SYNC_LOG  what the log shows; comes before [daemon] log";
+  P2P_SYNC_SECTION__KEY  sets a configuration key, for example P2P_SYNC_NETWORK__MDNS=false
+  P2P_SYNC_SOCKET  the control socket; same as --socket
+  P2P_SYNC_LOG  log level; overrides daemon.log";
 
 /// The page about the configuration.
 const SETTINGS: SettingsPage = SettingsPage {
     name: "p2p-sync-config",
     about: "configuration of p2p_sync_daemon",
     description: "\
-The file is TOML. Everything has a default, and each key can also be set by a variable of the environment:
-P2P_SYNC_NETWORK__MDNS=false. Options come before the environment, this before the file. An unknown key is an error. Shown
-are the values of the package's file; a text that names another default says what holds without that line.
+The file is TOML. Every key is optional and can also be set by an environment variable, such as
+P2P_SYNC_NETWORK__MDNS=false. Options override the environment, which overrides the file. Unknown keys are errors.
+The values shown are the defaults, unless the description names a different default.
 
 To check a file: p2p_sync_daemon --config FILE --check-config
 
 Files:
-  ~/.config/p2p-sync/config.toml  read by a daemon run by hand
-  /etc/p2p-sync/config.toml  read by the machine's own daemon",
+  ~/.config/p2p-sync/config.toml  user configuration
+  /etc/p2p-sync/config.toml  system service configuration",
     file: include_str!("../../packaging/config.toml"),
     see_also: "p2p_sync_daemon(1), syncctl(1)",
 };

@@ -248,9 +248,9 @@ pub enum NetworkError {
     #[error("Cannot set up gossip")]
     Gossip,
     /// Streams could not be set up.
-    #[error("Cannot accept streams of content")]
+    #[error("Cannot accept content streams")]
     Streams,
     /// The system gave no randomness.
-    #[error("Cannot get randomness")]
+    #[error("Cannot get random bytes from the operating system")]
     Random(#[source] getrandom::Error),
 }

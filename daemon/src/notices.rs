@@ -103,7 +103,7 @@ async fn run(line: &[String], notice: Warning) {
     command.env("NOTICE", notice.code);
     let input = format!("{message}\n").into_bytes();
     let ended = user_program::run(command, input, PATIENCE).await;
-    user_program::log_failure("notices", program, &ended);
+    user_program::log_failure("notify.command", program, &ended);
 }
 
 #[cfg(test)]

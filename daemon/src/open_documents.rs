@@ -91,7 +91,7 @@ pub(crate) async fn run(
                     Ok(_) => document.rest(),
                     Err(ControlError::Stopping) => return,
                     Err(error) => {
-                        debug!(%path, %error, "A lock waits that follows a document");
+                        debug!(%path, %error, "Cannot update a document lock yet");
                         document.fail();
                     }
                 }

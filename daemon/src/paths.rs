@@ -32,11 +32,11 @@ pub enum PathsError {
     #[error("{0}")]
     Home(String),
     /// Neither a home directory nor a variable that stands for it.
-    #[error("There is no home directory to keep state in; name one with --state-dir")]
+    #[error("Cannot find a home directory for the daemon's state; use --state-dir")]
     NoHome,
     /// A socket's path does not fit into `sun_path`.
     #[error(
-        "The control socket's path has {} bytes, but a Unix socket's can have only {}: {}; choose a shorter one with --socket",
+        "The control socket path is too long ({} bytes, at most {}): {}; choose a shorter one with --socket",
         path.as_os_str().len(),
         socket_path::MAX_LEN,
         path.display()

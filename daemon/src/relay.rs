@@ -20,10 +20,10 @@ const PORT: u16 = 22_011;
 #[non_exhaustive]
 pub enum RelayError {
     /// Without a directory nothing says where the key is.
-    #[error("No place for the relay's key; name one with --state-dir DIR")]
+    #[error("Cannot find a directory for the relay's key; use --state-dir DIR")]
     Place(#[source] PathsError),
     /// The directory of the key cannot be made.
-    #[error("Cannot make {}", path.display())]
+    #[error("Cannot create {}", path.display())]
     StateDir {
         /// The directory.
         path: PathBuf,
@@ -38,7 +38,7 @@ pub enum RelayError {
     #[error(transparent)]
     Forward(#[from] ForwardError),
     /// Signals cannot be waited for.
-    #[error("Cannot wait for signals")]
+    #[error("Cannot install signal handlers")]
     Signals(#[source] io::Error),
 }
 
@@ -68,12 +68,8 @@ pub async fn run(
     let everywhere = listen_on(PORT);
     let everywhere: Vec<Multiaddr> = everywhere.iter().filter_map(|text| text.parse().ok()).collect();
     let listen = if listen.is_empty() { &everywhere } else { listen };
-    say(
-        "Devices are reached through this relay if they are started with --relay and its address, or have that in",
-    );
-    say(
-        "[network] relays. Behind a router or in a cloud, put the public address in place of the private one:",
-    );
+    say("To use this relay, pass an address below to --relay or add it to network.relays.");
+    say("Behind NAT, replace the private IP address with the public one:");
     let around = limit.map(|limit| within(limit, &state_dir));
     let forwarding = network::forward(secret, listen, around, |address| {
         if Reach::of(&address).is_some() {

@@ -433,9 +433,9 @@ impl ScanWorker {
             FoundBy::Look | FoundBy::Scan => BTreeSet::new(),
         };
         let paths: Vec<RelPath> = paths.into_iter().collect();
-        debug!(paths = paths.len(), "Looking at paths");
+        debug!(paths = paths.len(), "Scanning paths");
         for path in &paths {
-            trace!(%path, "Looking at a path");
+            trace!(%path, "Scanning a path");
         }
         if let Some(between) = &mut self.between {
             between.extend(paths.iter().cloned());
@@ -504,7 +504,7 @@ impl ScanWorker {
                     let _ = self.events.blocking_send(ScanEvent::LockFiles(lock_files));
                 }
                 for path in &report.retry {
-                    trace!(%path, "To be looked at again");
+                    trace!(%path, "Queued for a rescan");
                 }
                 let now = Instant::now();
                 std::mem::take(&mut report.retry)

@@ -69,7 +69,7 @@ pub enum StoreError {
         source: io::Error,
     },
     /// Another daemon uses the store.
-    #[error("Another daemon{} uses the store {}", pid.map_or_else(String::new, |pid| format!(" (process {pid})")), path.display())]
+    #[error("Another daemon{} is using the database {}", pid.map_or_else(String::new, |pid| format!(" (process {pid})")), path.display())]
     Locked {
         /// The store.
         path: PathBuf,
@@ -77,7 +77,7 @@ pub enum StoreError {
         pid: Option<u32>,
     },
     /// SQLite cannot open the file, or it is damaged.
-    #[error("Cannot open the store {}", path.display())]
+    #[error("Cannot open the database {}", path.display())]
     Open {
         /// The store.
         path: PathBuf,
@@ -85,13 +85,13 @@ pub enum StoreError {
         source: rusqlite::Error,
     },
     /// The file is a SQLite file of another program.
-    #[error("{} is not a store of this program", path.display())]
+    #[error("{} is not a p2p-sync database", path.display())]
     Foreign {
         /// The file.
         path: PathBuf,
     },
     /// A newer daemon has used the store.
-    #[error("The store {} has version {found}; this daemon knows {known}", path.display())]
+    #[error("The database {} has version {found}, but this release supports up to {known}; upgrade p2p-sync", path.display())]
     Newer {
         /// The store.
         path: PathBuf,
@@ -101,13 +101,13 @@ pub enum StoreError {
         known: usize,
     },
     /// The file system cannot hold a write-ahead log.
-    #[error("The file system of the store {} does not support shared memory files", path.display())]
+    #[error("The file system of the database {} does not support shared memory files; use another --state-dir", path.display())]
     NoWal {
         /// The store.
         path: PathBuf,
     },
     /// Tables could not be brought up to date; the store is as it was before this step.
-    #[error("Cannot bring the store {} to version {step}", path.display())]
+    #[error("Cannot migrate the database {} to version {step}", path.display())]
     Migrate {
         /// The store.
         path: PathBuf,
@@ -117,7 +117,7 @@ pub enum StoreError {
         source: rusqlite::Error,
     },
     /// Rows could not be read.
-    #[error("Cannot read {what} from the store")]
+    #[error("Cannot read {what} from the database")]
     Read {
         /// The kind of row.
         what: &'static str,
@@ -125,13 +125,13 @@ pub enum StoreError {
         source: RowError,
     },
     /// A transaction failed; nothing of it is stored.
-    #[error("Cannot write to the store")]
+    #[error("Cannot write to the database")]
     Write {
         /// SQLite's error.
         source: rusqlite::Error,
     },
     /// A batch has an event for a place in a log where another one stands; nothing of its transaction is stored.
-    #[error("Another event of {author} stands at {seq}")]
+    #[error("A different event {seq} of {author} is already stored")]
     EventConflict {
         /// The author.
         author: DeviceId,
@@ -139,10 +139,10 @@ pub enum StoreError {
         seq: u64,
     },
     /// The writer has failed or was closed.
-    #[error("The store takes no more writes")]
+    #[error("The database no longer accepts writes")]
     Refused,
     /// The system gives no thread.
-    #[error("Cannot start the store's writer")]
+    #[error("Cannot start the database's writer")]
     Thread {
         /// The system's error.
         source: io::Error,

@@ -99,7 +99,7 @@ pub trait ContentIndex: Send + Sync {
 
 /// Why the folder's directories could not be opened.
 #[derive(Debug, thiserror::Error)]
-#[error("Could not open the directory {}", path.display())]
+#[error("Cannot open the directory {}", path.display())]
 pub struct OpenFolderError {
     /// The directory.
     pub path: PathBuf,

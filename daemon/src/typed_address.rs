@@ -29,7 +29,7 @@ pub enum AddressError {
         why: String,
     },
     /// What follows the colon is no port.
-    #[error("{port:?} in {text:?} is not a port, which is a number from 1 to 65535")]
+    #[error("{port:?} in {text:?} is not a port number (1 to 65535)")]
     Port {
         /// What was typed.
         text: String,
@@ -43,9 +43,7 @@ pub enum AddressError {
         host: String,
     },
     /// An address that means another device on each cable.
-    #[error(
-        "{host:?} is good on one cable only (link-local) and cannot be dialled; use another address of that device"
-    )]
+    #[error("{host:?} is a link-local address, which is not supported; use another address of that device")]
     LinkLocal {
         /// The address.
         host: String,

@@ -206,8 +206,8 @@ pub(crate) async fn run(command: Command, input: Vec<u8>, limit: Duration) -> io
 pub(crate) fn log_failure(purpose: &str, program: &str, ended: &io::Result<ExitStatus>) {
     match ended {
         Ok(status) if status.success() => {}
-        Ok(status) => tracing::warn!(program, %status, "The program for {purpose} failed"),
-        Err(error) => tracing::warn!(program, %error, "The program for {purpose} does not run"),
+        Ok(status) => tracing::warn!(program, %status, "The {purpose} hook failed"),
+        Err(error) => tracing::warn!(program, %error, "Cannot start the {purpose} hook"),
     }
 }
 

@@ -262,8 +262,8 @@ impl FileWatcher {
         let state = self.shared.lock();
         if let Some(why) = &state.missing {
             return Some(format!(
-                "The folder is not watched, but scanned from time to time ({why}); raise \
-                 fs.inotify.max_user_instances or the daemon's limit of open files"
+                "Cannot watch the folder ({why}), so it is scanned periodically; raise \
+                 fs.inotify.max_user_instances or the daemon's open file limit"
             ));
         }
         if state.refused.is_empty() {
@@ -271,7 +271,7 @@ impl FileWatcher {
         }
         let needed = state.watched.len() + state.refused.len();
         Some(format!(
-            "Only {} of {needed} directories are watched, the rest is scanned from time to time; raise \
+            "Only {} of {needed} directories are watched and the rest are scanned periodically; raise \
              fs.inotify.max_user_watches by at least {}",
             state.watched.len(),
             state.refused.len(),

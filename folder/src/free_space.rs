@@ -31,7 +31,8 @@ impl Reserve {
     /// # Errors
     /// A message that describes the expected format.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let wrong = || format!("expected a size like \"1GiB\", a part like \"2%\", or \"0\", found {text:?}");
+        let wrong =
+            || format!("expected a size like \"1GiB\", a percentage like \"2%\", or \"0\", found {text:?}");
         let text = text.trim();
         let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
         let (number, unit) = text.split_at(digits);
@@ -141,7 +142,7 @@ impl fmt::Display for Reserve {
 /// The error for an operation that would use reserved space.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "no room: it needs {}, {} are free, and {} of these are to stay free (folder.min_free)",
+    "not enough disk space: {} needed, {} free, {} reserved (folder.min_free)",
     Size(*needed), Size(*free), Size(*reserved)
 )]
 pub struct NoRoom {
@@ -221,7 +222,7 @@ mod tests {
         let refused = reserve.judge(5 << 20, 3 << 20, 1 << 20).unwrap_err();
         assert_eq!(
             refused.to_string(),
-            "no room: it needs 5.0 MiB, 3.0 MiB are free, and 1.0 MiB of these are to stay free (folder.min_free)"
+            "not enough disk space: 5.0 MiB needed, 3.0 MiB free, 1.0 MiB reserved (folder.min_free)"
         );
         assert!(reserve.judge(51, 150, 100).is_err());
         assert!(reserve.judge(u64::MAX, 150, 100).is_err());

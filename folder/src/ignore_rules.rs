@@ -369,7 +369,7 @@ impl IgnoreRules for Rules {
 /// The reason why it cannot be used, for display.
 pub fn check(pattern: &str) -> Result<(), String> {
     if git_syntax::without_spaces(pattern).is_empty() {
-        return Err("an empty pattern".to_owned());
+        return Err("the pattern is empty".to_owned());
     }
     if pattern.starts_with('#') {
         return Err(format!(
@@ -377,15 +377,15 @@ pub fn check(pattern: &str) -> Result<(), String> {
         ));
     }
     if pattern.contains(['\n', '\0']) {
-        return Err(format!("{pattern:?} holds a line break or a NUL"));
+        return Err(format!("{pattern:?} contains a line break or a NUL"));
     }
     if pattern.len() > PATTERN_MAX {
-        return Err(format!("a pattern of more than {PATTERN_MAX} bytes"));
+        return Err(format!("the pattern is longer than {PATTERN_MAX} bytes"));
     }
     builder()
         .add_line(None, &git_syntax::translate(pattern))
         .map(drop)
-        .map_err(|e| format!("{pattern:?} is no pattern: {}", reason(&e)))
+        .map_err(|e| format!("{pattern:?} is not a valid pattern: {}", reason(&e)))
 }
 
 fn builder() -> GitignoreBuilder {
@@ -533,7 +533,7 @@ fn read_bounded(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     file.take(FILE_MAX + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > FILE_MAX {
-        let text = format!("it has more than {FILE_MAX} bytes");
+        let text = format!("the file is larger than {FILE_MAX} bytes");
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, text));
     }
     Ok(bytes)

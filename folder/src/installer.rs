@@ -72,7 +72,7 @@ pub enum InstallerError {
     #[error(transparent)]
     Io(#[from] PathError),
     /// The journal failed.
-    #[error("The journal refuses")]
+    #[error("Cannot write to the journal")]
     Journal(#[from] JournalError),
     /// The folder is not the one that was opened, or has moved.
     #[error("The folder was moved, replaced or unmounted")]
@@ -438,7 +438,7 @@ impl Installer {
             });
         }
         if let Err(error) = self.journal.done(&closed) {
-            tracing::warn!(%error, "Cannot close installs in the journal");
+            tracing::warn!(%error, "Cannot mark file updates as complete in the journal");
         }
         self.take_back(&unused);
     }
@@ -450,7 +450,7 @@ impl Installer {
         match self.journal.abandoned(&txs) {
             Ok(()) => unused.iter().for_each(|intent| self.unstage(intent)),
             // Recovery removes the slots.
-            Err(error) => tracing::warn!(%error, "Cannot close installs in the journal"),
+            Err(error) => tracing::warn!(%error, "Cannot mark file updates as complete in the journal"),
         }
     }
 
@@ -536,7 +536,7 @@ impl Effect {
 
 fn failed_for(path: &RelPath, failed: &BTreeSet<Option<RelPath>>) -> Option<String> {
     let hit = failed.contains(&path.parent()) || failed.contains(&Some(path.clone()));
-    hit.then(|| "The disk did not confirm the change".to_owned())
+    hit.then(|| "Cannot flush the change to disk".to_owned())
 }
 
 #[cfg(test)]

@@ -65,7 +65,7 @@ pub enum JournalError {
     #[error(transparent)]
     Io(#[from] PathError),
     /// An earlier write failed.
-    #[error("The journal could not be written earlier; nothing is accepted until the daemon is restarted")]
+    #[error("An earlier journal write failed; check the disk and restart the daemon")]
     Broken,
     /// The system provides no random bytes.
     #[error("Cannot get random bytes")]
@@ -345,7 +345,7 @@ impl JournalService {
             return match self.rewrite_with(state, pending) {
                 // The old file is still complete, and the next record triggers another attempt.
                 Err(error) if state.broken.is_none() => {
-                    tracing::warn!(error = %crate::error_chain(&error), "The journal stays long");
+                    tracing::warn!(error = %crate::error_chain(&error), "Cannot compact the journal");
                     Ok(())
                 }
                 other => other,

@@ -94,12 +94,12 @@ pub enum ScanError {
     Io(#[from] PathError),
     /// The folder is not the one that was opened, or has moved, so nothing found in it is valid.
     #[error(
-        "The folder was moved, replaced or unmounted; put it back, then: syncctl rescan; if it was mounted anew, restart \
-         the daemon"
+        "The folder was moved, replaced or unmounted; put it back and run: syncctl rescan. If it was \
+         remounted, restart the daemon"
     )]
     RootChanged,
     /// The folder is in its place, but the daemon's own directory is missing.
-    #[error("The directory .p2p-sync was taken out of the folder; restart the daemon, which makes a new one")]
+    #[error("The directory .p2p-sync was deleted; restart the daemon to recreate it")]
     OwnDirGone,
 }
 

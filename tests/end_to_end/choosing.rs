@@ -108,7 +108,7 @@ fn nothing_is_removed_that_no_other_device_has() -> Result<()> {
     ensure!(why.contains("no other connected device has it"), "{why}");
     group[1].stop()?;
     let why = refused(&group[0], "videos")?;
-    ensure!(why.contains("no other device of the group is connected"), "{why}");
+    ensure!(why.contains("no other member is online"), "{why}");
     ensure!(fs::read_to_string(group[0].path("videos/v"))? == "v");
     ensure!(
         !group[0].path(".p2p-sync/ignore").exists(),

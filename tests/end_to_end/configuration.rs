@@ -112,8 +112,8 @@ fn a_reload_is_all_or_nothing_and_says_what_came_of_it() -> Result<()> {
         log.lines()
             .any(|line| line.starts_with(priority) && line.contains(words))
     };
-    ensure!(has("<3>", "was not reloaded"), "{log}");
-    ensure!(has("<4>", "only after a restart: folder.delete_guard"), "{log}");
+    ensure!(has("<3>", "Cannot reload the configuration"), "{log}");
+    ensure!(has("<4>", "apply these settings: folder.delete_guard"), "{log}");
     ensure!(has("<6>", "Started"), "{log}");
     ensure!(has("<7>", ""), "The filter was not changed: {log}");
     ensure!(!log.contains('\u{1b}'), "{log}");

@@ -279,7 +279,7 @@ fn check_denials(honest: &[Device], watch: &Watch, forgers: &[Forger]) -> Result
         }
         let log = fs::read_to_string(honest[1].log_path())?;
         let said = log.lines().filter(|line| {
-            line.contains("An event says what its author's role does not allow")
+            line.contains("Rejected a change that its author's role does not allow")
                 && line.contains(&forger.id.short().to_string())
         });
         let wanted = cells(actor).filter(|cell| cell.outcome == Outcome::No).count();
@@ -363,7 +363,11 @@ fn go_on(honest: &mut Vec<Device>, before: &Before) -> Result<()> {
         let verified = device.ctl_json(["ledger", "verify", "--full", "--json"])?;
         ensure!(verified["ok"] == true, "{}: {verified}", device.name);
         let log = fs::read_to_string(device.log_path())?;
-        ensure!(!log.contains("no honest daemon sends"), "{}: {log}", device.name);
+        ensure!(
+            !log.contains("A device violated the protocol"),
+            "{}: {log}",
+            device.name
+        );
     }
     check_open(&honest[0], before)
 }

@@ -165,7 +165,7 @@ fn a_start_without_the_folder_is_refused() -> Result<()> {
     let status = group[1].second_daemon()?;
     ensure!(!status.success(), "It started in an empty folder");
     ensure!(
-        group[1].log_tail().contains("put the folder back"),
+        group[1].log_tail().contains("Check that its disk is mounted"),
         "{}",
         group[1].log_tail()
     );

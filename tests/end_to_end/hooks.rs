@@ -59,7 +59,7 @@ fn synced_files_replace_neither_the_hook_nor_its_tools() -> Result<()> {
 fn a_script_in_the_folder_is_refused_and_sync_goes_on() -> Result<()> {
     let expected = [
         "notify.arrived is not run",
-        "does not run",
+        "Cannot start the notify.",
         "/FOLDER/hook.sh is in the synced folder",
     ];
     check(r#"["sh", "hook.sh"]"#, "", &["hook.sh"], &expected)

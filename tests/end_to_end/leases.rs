@@ -51,7 +51,7 @@ fn who_edits_what_somebody_was_changing_who_never_comes_back_waits_a_minute_at_m
     let why = || group[2].ctl_ok(["why", "plan"]);
     wait_until("carl to be told", PATIENCE, || {
         let why = why()?;
-        let is_told = why.contains("another device is changing this file");
+        let is_told = why.contains("another device is editing this file");
         Ok(if is_told { Ok(()) } else { Err(why) })
     })?;
     wait_for_text(&group[0], "carl's")?;

@@ -122,7 +122,7 @@ fn who_comes_second_is_told_who_holds_it_since_when_what_for_and_what_to_type() 
     ensure!(
         ben.ctl(["unlock", "other.txt"])?
             .stderr
-            .contains("no lock on exactly that")
+            .contains("no lock on this exact path")
     );
     Ok(())
 }

@@ -60,8 +60,8 @@ fn a_peer_that_flips_bytes_is_refused_and_the_file_comes_from_another() -> Resul
     let flips = Arc::clone(&bad.flipped);
     group[0].wait("the bad device to be found out", PATIENCE, |anna| {
         let log = fs::read_to_string(anna.log_path()).unwrap_or_default();
-        let named = log.contains("A device sent what no honest daemon sends")
-            && log.contains(&bad.device.short().to_string());
+        let named =
+            log.contains("A device violated the protocol") && log.contains(&bad.device.short().to_string());
         Ok(if named {
             Ok(())
         } else {

@@ -131,7 +131,7 @@ fn a_merge_is_shown_with_its_authors_and_a_way_to_undo_it() -> Result<()> {
         ensure!(
             page.contains("auto-merged anna + ben")
                 && page.contains("unmerge")
-                && !page.contains("does not know"),
+                && !page.contains("does not support"),
             "{page}"
         );
     }

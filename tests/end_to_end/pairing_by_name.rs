@@ -131,7 +131,7 @@ fn nobody_is_let_in_by_other_digits_or_without_asking() -> Result<()> {
     let (ctl, ()) = while_asking(&ben, &mut anna, &["lan:anna", "--json"], |anna| {
         let (asker, code) = asked(anna)?;
         let wrong = if code == "000000" { "000001" } else { "000000" };
-        for left in ["2 tries are left", "one try is left", "the request is dropped"] {
+        for left in ["2 attempts left", "1 attempt left", "the request was cancelled"] {
             let refused = anna.ctl(["approve", &asker, wrong])?;
             ensure!(
                 refused.code == Some(1) && refused.stderr.contains(left),

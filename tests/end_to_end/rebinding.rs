@@ -163,7 +163,7 @@ fn a_folder_without_the_daemons_own_directory_mends_itself() -> Result<()> {
     group[1].wait("the reason", PATIENCE, |device| {
         let status = device.status()?.0.to_string();
         Ok(status
-            .contains(".p2p-sync was taken out")
+            .contains(".p2p-sync was deleted")
             .then_some(())
             .ok_or(status))
     })?;

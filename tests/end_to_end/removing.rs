@@ -46,11 +46,15 @@ pub(crate) fn wait_roles(devices: &[&Device], expected: &[(&str, Option<&str>)])
     Ok(())
 }
 
-/// Checks that no device sent anything that no honest daemon sends.
+/// Checks that no device sent anything that A device violated the protocol.
 pub(crate) fn nobody_misbehaved(devices: &[&Device]) -> Result<()> {
     for device in devices {
         let log = fs::read_to_string(device.log_path())?;
-        ensure!(!log.contains("no honest daemon sends"), "{}: {log}", device.name);
+        ensure!(
+            !log.contains("A device violated the protocol"),
+            "{}: {log}",
+            device.name
+        );
     }
     Ok(())
 }

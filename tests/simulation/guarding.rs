@@ -198,7 +198,7 @@ fn confirming_deletes_what_is_still_gone_and_nothing_else() {
     assert_eq!(peers.devices[0].store.durable().installed.len(), 100);
     assert!(peers.devices[1].engine.status().state == FolderState::InSync);
     peers.command(1, Command::ConfirmDeletes { restore: false });
-    let nothing = CommandError::Invalid("No deletions wait for an answer");
+    let nothing = CommandError::Invalid("No deletions await confirmation");
     assert_eq!(peers.devices[1].replies.pop(), Some(Err(nothing)));
 }
 

@@ -330,7 +330,7 @@ fn a_directory_that_holds_an_ignored_file_stays_and_says_why() {
             stuck,
             [(
                 path("d"),
-                "the directory still holds d/secret, which is ignored here".to_owned()
+                "the directory still contains d/secret, which is ignored here".to_owned()
             )]
         );
         rig.remove(CHOOSY, "d/secret");

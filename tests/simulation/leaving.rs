@@ -120,7 +120,7 @@ fn who_leaves_misses_no_events_of_the_old_group() {
 fn there_must_be_somebody_to_leave() {
     let mut peers = TestGroup::new(1, false);
     peers.command(0, Command::Leave);
-    let alone = CommandError::Invalid("This device is alone in its group");
+    let alone = CommandError::Invalid("Nothing to leave: this device is the only member of its group");
     assert_eq!(peers.devices[0].replies, [Err(alone)]);
 }
 

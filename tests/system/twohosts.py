@@ -226,7 +226,7 @@ class Host:
 
     def complaints(self):
         """Returns what the log says of forks, refused events and panics."""
-        marks = ("second event", "another history", "has forked", "panicked", "does not continue", "older than what")
+        marks = ("second event", "another history", "has forked", "panicked", "does not continue", "older than its")
         with open(self.log, errors="replace") as file:
             return [line.strip() for line in file if any(mark in line for mark in marks)]
 

@@ -11,10 +11,10 @@ pub struct Scopes(Vec<RelPath>);
 #[non_exhaustive]
 pub enum ScopesError {
     /// There are more than [`Scopes::MAX`].
-    #[error("A grant has at most {} paths", Scopes::MAX)]
+    #[error("A role can be limited to at most {} paths", Scopes::MAX)]
     TooMany,
     /// The paths are not in byte order, or contain duplicates.
-    #[error("The paths of a grant are written in byte order, each once")]
+    #[error("The paths of a grant must be sorted and unique")]
     Order,
 }
 

@@ -309,9 +309,9 @@ impl Folder {
         let rules = &self.ignoring.rules;
         let ignored = |path: &&RelPath| rules.is_ignored(path, false) || rules.is_ignored(path, true);
         match (holds.iter().find(ignored), holds.first()) {
-            (Some(path), _) => format!("the directory still holds {path}, which is ignored here"),
-            (None, Some(path)) => format!("the directory still holds {path}, which is not synced"),
-            (None, None) => "the directory still holds something that is not synced".to_owned(),
+            (Some(path), _) => format!("the directory still contains {path}, which is ignored here"),
+            (None, Some(path)) => format!("the directory still contains {path}, which is not synced"),
+            (None, None) => "the directory still contains files that are not synced".to_owned(),
         }
     }
 }

@@ -550,46 +550,51 @@ pub enum CommandError {
     #[error("This device is not in a group yet")]
     NoGroup,
     /// The role is too low.
-    #[error("This device's role does not allow that")]
+    #[error("Permission denied: this device's role is insufficient")]
     NotAllowed,
     /// The grant to be changed was made by a device at least as senior as this one.
-    #[error("Whoever gave that is as senior as this device, or more")]
+    #[error("Permission denied: this requires a device with a higher role or more seniority")]
     Outranked,
     /// There is no such member.
-    #[error("That device is no member of the group")]
+    #[error("That device is not a member of the group")]
     NoMember,
     /// There is no such invite.
-    #[error("There is no such invite")]
+    #[error("No such invite")]
     NoInvite,
     /// This device does not have the recovery key's secret.
-    #[error("The recovery words are not here: they were shown before, or another device founded the group")]
+    #[error(
+        "The recovery phrase is not stored on this device: it was already shown, or another device \
+        created the group"
+    )]
     NoRecovery,
     /// The secret is not that of the group's recovery key.
-    #[error("These are not the recovery words of this group")]
+    #[error("Wrong recovery phrase for this group")]
     WrongRecovery,
     /// The arguments are invalid.
     #[error("{0}")]
     Invalid(&'static str),
     /// The text is not a ticket.
-    #[error("That is not a ticket, or part of it is missing")]
+    #[error("The ticket is invalid or incomplete")]
     BadTicket,
     /// This device is already in a group with others.
     #[error("This device is already in a group with other devices")]
     AlreadyInGroup,
     /// Another join is in progress.
-    #[error("Another join is under way")]
+    #[error("Another join is in progress")]
     Busy,
     /// The group was just joined, and its ledger is not complete yet.
-    #[error("The group's ledger has not arrived completely yet")]
+    #[error("This device is still downloading the group's ledger")]
     CatchingUp,
     /// An old copy of the state was restored, and this device's own newest events are still missing.
-    #[error("This device waits for its own newest events, because its state is an old copy")]
+    #[error(
+        "This device's database is an old copy; it must first download its latest events from another member"
+    )]
     OwnEventsMissing,
     /// The inviting device refused.
-    #[error("The inviting device refused")]
+    #[error("The inviting device rejected the ticket")]
     Refused(RefusedBy),
     /// None of the ticket's devices could be reached in time.
-    #[error("No device of the ticket could be reached")]
+    #[error("Cannot reach the inviting device at any address in the ticket")]
     Unreachable,
     /// The lock was not granted.
     #[error(transparent)]
@@ -598,10 +603,10 @@ pub enum CommandError {
     #[error(transparent)]
     Voters(VotersError),
     /// Another lock conflicts.
-    #[error("That is locked")]
+    #[error("The path is locked")]
     Locked(Box<LockReport>),
     /// There is no lock on exactly this path.
-    #[error("There is no lock on exactly that")]
+    #[error("There is no lock on this exact path")]
     NoLock,
     /// Pairing by name failed.
     #[error(transparent)]

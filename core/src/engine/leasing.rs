@@ -40,10 +40,9 @@ const MISSED: Duration = Duration::from_mins(1);
 /// by five per cent.
 const LAPSE: Duration = Duration::from_secs(63);
 /// The reason reported for a change that waits for another device's lease.
-const TAKEN: &str = "another device is changing this file; your change is published when it is done, a minute from now at the latest";
+const TAKEN: &str = "another device is editing this file; your change will sync within a minute";
 /// The reason reported for a change that requires a lock.
-const BARRED: &str =
-    "it was changed here without the lock that is required; to publish that: syncctl lock PATH";
+const BARRED: &str = "it was changed without the required lock; to sync the change, run: syncctl lock PATH";
 /// The time before another device's lease is requested again; doubled each time, up to `MAX_PAUSE`.
 const PAUSE: Duration = Duration::from_millis(250);
 const MAX_PAUSE: Duration = Duration::from_secs(5);

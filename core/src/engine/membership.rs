@@ -378,7 +378,9 @@ impl Parts {
         cx: &mut Context<'_>,
     ) -> Result<Reply, CommandError> {
         if how.reason.len() > MAX_REASON {
-            return Err(CommandError::Invalid("A reason has at most 1024 bytes"));
+            return Err(CommandError::Invalid(
+                "The reason is too long (at most 1024 bytes)",
+            ));
         }
         let group = self.group_to_manage()?;
         let mut removed: BTreeSet<DeviceId> = devices.iter().copied().collect();
@@ -390,7 +392,7 @@ impl Parts {
         }
         if removed.contains(&self.merge.replica.me) {
             return Err(CommandError::Invalid(
-                "A device cannot remove itself; it can leave",
+                "A device cannot remove itself; run: syncctl leave",
             ));
         }
         let before: BTreeSet<DeviceId> = group.members().map(|(device, ..)| *device).collect();

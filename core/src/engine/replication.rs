@@ -413,7 +413,7 @@ impl Parts {
                     cx.now.boot.after(if removed { PENALTY } else { ASK_AGAIN }),
                 );
             }
-            Ok(_) => self.peers.misbehaved(from, "an answer of the wrong kind", cx),
+            Ok(_) => self.peers.misbehaved(from, "a response of the wrong type", cx),
         }
     }
 
@@ -454,7 +454,7 @@ impl Parts {
             Ok(Response::Refused(_)) | Err(RequestFailed) => {
                 self.peers.ask_at(&from, cx.now.boot.after(ASK_AGAIN));
             }
-            Ok(_) => self.peers.misbehaved(from, "an answer of the wrong kind", cx),
+            Ok(_) => self.peers.misbehaved(from, "a response of the wrong type", cx),
         }
     }
 
@@ -486,7 +486,7 @@ impl Parts {
                     // Once it has received earlier heads, a peer sends branches before the events that depend on them.
                     if !self.merge.replica.forks.suspect(device) && is_pull {
                         self.peers
-                            .misbehaved(from, "an event after a branch of a log that nobody has", cx);
+                            .misbehaved(from, "an event on an unknown branch of a log", cx);
                         return false;
                     }
                     if !self.peers.is_paused(&from, cx.now) {

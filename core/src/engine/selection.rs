@@ -35,13 +35,13 @@ const MAX_EXCLUDED: usize = 4096;
 #[non_exhaustive]
 pub enum SelectionError {
     /// The first scan has not ended.
-    #[error("The folder is being scanned for the first time")]
+    #[error("The initial scan is still in progress")]
     NotReady,
     /// Another directory is being excluded.
     #[error("Another directory is being excluded")]
     Busy,
     /// The path is not a directory of the group's folder.
-    #[error("The group's folder has no directory {0}")]
+    #[error("No such directory in the synced folder: {0}")]
     NoDirectory(RelPath),
     /// A directory cannot be included while one of its ancestors is excluded.
     #[error("{path} is inside the excluded directory {above}")]

@@ -90,7 +90,8 @@ pub struct WhyReport {
 }
 
 /// Why a path keeps its entry that is among the mass changes of a device.
-const MASS_HELD: &str = "its device deleted or rewrote many files within minutes, which waits for an answer: syncctl confirm-deletes";
+const MASS_HELD: &str =
+    "it is part of a mass deletion or rewrite that awaits confirmation: syncctl confirm-deletes";
 
 impl Folder {
     pub(super) fn cause_of(&self, path: &RelPath, now: Now, merge: &Merge, store: Store<'_>) -> Cause {

@@ -64,22 +64,22 @@ pub struct Fault {
 #[non_exhaustive]
 pub enum Wrong {
     /// The bytes are not a valid event of this group.
-    #[error("the event does not verify")]
+    #[error("the event failed verification")]
     Event(#[from] EventError),
     /// A column differs from the event.
-    #[error("the stored {0} is not the event's")]
+    #[error("the stored {0} does not match the event")]
     Column(&'static str),
     /// The event does not continue its log.
-    #[error("the event does not fit to its log")]
+    #[error("the event is inconsistent with its log")]
     Log(#[from] LogError),
     /// Events are missing.
-    #[error("{0} events before it are missing")]
+    #[error("earlier events are missing ({0})")]
     Missing(u64),
     /// The position in the log is already occupied.
-    #[error("its place in the log is taken already")]
+    #[error("another event has the same sequence number")]
     Twice,
     /// The author had received an event that is missing here, although it should be present.
-    #[error("it has seen event {seq} of {device}, which is missing")]
+    #[error("it depends on event {seq} of {device}, which is missing")]
     SeenMissing {
         /// The device whose event is missing.
         device: ShortId,
@@ -87,7 +87,7 @@ pub enum Wrong {
         seq: u64,
     },
     /// The author had received a different event than the one that is stored here.
-    #[error("it has seen another event {seq} of {device} than the one that is here")]
+    #[error("it depends on an event {seq} of {device} that differs from the stored one")]
     SeenOther {
         /// The device whose event differs.
         device: ShortId,
@@ -95,7 +95,7 @@ pub enum Wrong {
         seq: u64,
     },
     /// The event's clock is not later than that of an event that its author had received.
-    #[error("its clock is not after that of event {seq} of {device}, which it has seen")]
+    #[error("its timestamp is not later than that of its dependency, event {seq} of {device}")]
     SeenLater {
         /// The device whose event is later.
         device: ShortId,
@@ -103,16 +103,16 @@ pub enum Wrong {
         seq: u64,
     },
     /// The ledger does not begin with the Genesis event of the group.
-    #[error("the ledger does not begin with the event that founds the group")]
+    #[error("the ledger does not begin with the event that creates the group")]
     NotFounded,
     /// There is a second Genesis event.
-    #[error("the event founds a second group")]
+    #[error("the event creates a second group")]
     SecondGenesis,
     /// No earlier event granted a role to its author.
-    #[error("no grant for its author arrived before it")]
+    #[error("its author had not been added to the group")]
     NotAdmitted,
     /// The stored end of the log does not match its events.
-    #[error("what is stored of the log's end is not what its events say")]
+    #[error("the stored head of the log does not match its events")]
     LogEnd,
 }
 
@@ -440,7 +440,7 @@ impl Audit {
         let checks = [
             ("author's short id", row.short == name.as_bytes()),
             ("author", row.author == header.author.as_bytes()),
-            ("place in the log", row.seq == header.seq),
+            ("sequence number", row.seq == header.seq),
             ("kind", row.kind == i64::from(header.kind.code())),
         ];
         let differing = checks.into_iter().filter(|(_, same)| !same);

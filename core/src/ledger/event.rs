@@ -156,22 +156,22 @@ pub struct VerifiedEvent {
 #[non_exhaustive]
 pub enum EventError {
     /// The event is larger than allowed.
-    #[error("The event is larger than allowed")]
+    #[error("The event is too large")]
     TooLarge,
     /// The event is not deterministic CBOR.
     #[error("The event is not deterministic CBOR")]
     Encoding(#[from] EncodingError),
     /// The event does not have the documented shape.
-    #[error("The event does not have the documented shape")]
+    #[error("The event has an unexpected structure")]
     Shape(#[from] ShapeError),
     /// The event has another format number.
-    #[error("The event is of format {0}, this daemon knows format {FORMAT_VERSION}")]
+    #[error("Unsupported event format {0} (this release supports format {FORMAT_VERSION})")]
     Version(u64),
     /// The signature is wrong.
-    #[error("The signature is wrong")]
+    #[error("Invalid signature")]
     Signature,
     /// The body does not match the header.
-    #[error("The body is not the one that the header names")]
+    #[error("The event body does not match its header")]
     Body(#[from] BodyError),
 }
 

@@ -41,7 +41,7 @@ pub struct Left {
 #[non_exhaustive]
 pub enum LogError {
     /// The event is already part of the log.
-    #[error("The event is known")]
+    #[error("Duplicate event")]
     Known,
     /// Events between the log's end and this one are missing.
     #[error("Events before this one are missing")]
@@ -50,10 +50,10 @@ pub enum LogError {
     #[error("The event does not continue the log")]
     PrevRoot,
     /// An entry of `seen` is lower than before.
-    #[error("The event has seen less than the one before it")]
+    #[error("The event's dependencies are older than those of the previous event")]
     SeenBack,
     /// The hybrid clock does not advance.
-    #[error("The clock of the event does not advance")]
+    #[error("The event's timestamp is not later than that of the previous event")]
     Clock,
 }
 

@@ -11,7 +11,7 @@ pub struct Person(String);
 
 /// The text is not a valid tag.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("The tag of a person has 1 to 64 bytes, no control characters, and no space at its ends")]
+#[error("A person's name must be 1 to 64 bytes long, without control characters or surrounding spaces")]
 pub struct PersonError;
 
 impl Person {

@@ -131,28 +131,28 @@ pub struct Sighting {
 #[non_exhaustive]
 pub enum ProofError {
     /// The proof is larger than allowed, or has too many parts.
-    #[error("The proof is larger than allowed")]
+    #[error("The proof is too large")]
     TooLarge,
     /// The bytes are not a proof file.
     #[error("This is not a proof file")]
     NotAProof,
     /// The proof has a later version.
-    #[error("The proof is of version {0}, this program knows version {VERSION}")]
+    #[error("Unsupported proof version {0} (this release supports version {VERSION})")]
     Version(u64),
     /// The proof is not deterministic CBOR.
     #[error("The proof is not deterministic CBOR")]
     Encoding(#[from] EncodingError),
     /// The proof does not have the documented shape.
-    #[error("The proof does not have the documented shape")]
+    #[error("The proof has an unexpected structure")]
     Shape(#[from] ShapeError),
     /// A header in it is malformed.
     #[error("An event in the proof is malformed")]
     Event(#[from] EventError),
     /// The first event belongs to another group.
-    #[error("The proof is of another group")]
+    #[error("The proof belongs to another group")]
     OtherGroup,
     /// A signature is wrong.
-    #[error("A signature is wrong, or the proof is of another group")]
+    #[error("A signature is invalid, or the proof belongs to another group")]
     Signature,
     /// An item is not in the tree of its event.
     #[error("An item does not belong to the event it is shown with")]
@@ -167,9 +167,9 @@ pub enum ProofError {
     #[error("The role of a signer does not allow what it signed")]
     Role,
     /// A grant was not known to the device that depends on it, or a witness did not have the event.
-    #[error("What is said to have come before did not")]
+    #[error("The proof does not establish the order of its events")]
     Past,
     /// The proof contains an unused part.
-    #[error("The proof holds something that proves nothing")]
+    #[error("The proof contains unused data")]
     Unused,
 }

@@ -194,16 +194,16 @@ pub struct Certificate {
 #[non_exhaustive]
 pub enum CertificateError {
     /// The claim exceeds a limit.
-    #[error("The claim breaks a limit")]
+    #[error("The lock claim exceeds a limit")]
     Claim,
     /// A vote is from a device that is not a voter of the epoch, or that has already voted.
-    #[error("A vote is not by a voter of its epoch, or is its second")]
+    #[error("A vote is duplicated or is not from a voter of its epoch")]
     Voter,
     /// A signature does not match this claim.
     #[error("A vote is not for this claim")]
     Signature,
     /// There are fewer votes than a majority.
-    #[error("The votes are no majority")]
+    #[error("The votes do not form a majority")]
     Quorum,
 }
 

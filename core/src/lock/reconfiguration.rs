@@ -72,16 +72,16 @@ pub struct Succession {
 #[non_exhaustive]
 pub enum SuccessionError {
     /// The voters are not one, three or five different devices in order.
-    #[error("There can be one, three or five voters, each once")]
+    #[error("There must be one, three or five different lock voters")]
     Voters,
     /// The epoch is not the next one.
-    #[error("The epoch is not the one after the last")]
+    #[error("The epoch does not follow the previous one")]
     Epoch,
     /// A seal is not from a voter, is the second of its voter, or is for a different set.
-    #[error("A seal is not one of a voter for this very set")]
+    #[error("A seal is not a voter's signature for this set")]
     Seal,
     /// There are fewer seals than a majority.
-    #[error("The seals are no majority")]
+    #[error("The seals do not form a majority")]
     Quorum,
 }
 

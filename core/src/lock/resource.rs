@@ -21,7 +21,7 @@ pub enum ResourceError {
     #[error(transparent)]
     Path(#[from] RelPathError),
     /// The path is in the daemon's own directory.
-    #[error("The daemon's own directory cannot be locked")]
+    #[error("Cannot lock the internal directory .p2p-sync")]
     Own,
 }
 

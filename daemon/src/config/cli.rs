@@ -8,15 +8,15 @@ use p2p_sync_manual::Shell;
 use super::layer::{Control, Daemon, Folder, Layer, Ledger, Limit, Lock, Network, Notify, Versions};
 use crate::speed_limits::Rule;
 
-/// Keep a folder the same on many machines, peer to peer.
+/// Sync a folder between devices, peer to peer.
 #[derive(Debug, Clone, Default, Parser)]
 #[command(
     name = "p2p_sync_daemon",
     version,
-    about = "Keep a folder the same on many machines, peer to peer",
+    about = "Sync a folder between devices, peer to peer",
     args_conflicts_with_subcommands = true,
     disable_help_subcommand = true,
-    after_help = "Without any option it keeps ./sync_folder. Drive it with syncctl.
+    after_help = "By default the daemon syncs ./sync_folder. Control it with syncctl.
 
 Examples:
   p2p_sync_daemon
@@ -25,86 +25,88 @@ Examples:
   p2p_sync_daemon --config /etc/p2p-sync/config.toml --check-config
   p2p_sync_daemon demo
 
-Precedence: option, environment (P2P_SYNC_SECTION__KEY), configuration file, default.
+Options override environment variables (P2P_SYNC_SECTION__KEY), which override
+the configuration file.
 
 Exit codes:
-  0   stopped, as it was told to
-  64  wrong usage
-  69  it cannot run: another daemon has the folder, or a disk or socket refuses
-  78  the configuration is wrong
-Others mean failure."
+  0   clean shutdown
+  64  invalid command line
+  69  cannot run: the folder is in use, or a disk or socket is unavailable
+  78  invalid configuration
+Any other code indicates a failure."
 )]
 pub struct Cli {
-    /// Read this configuration file [default: $XDG_CONFIG_HOME/p2p-sync/config.toml if it exists]
+    /// Configuration file [default: $XDG_CONFIG_HOME/p2p-sync/config.toml if it exists]
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// Keep this folder [default: ./sync_folder]
+    /// Folder to sync [default: ./sync_folder]
     #[arg(long, value_name = "DIR")]
     pub sync_dir: Option<PathBuf>,
-    /// Keep key and store here [default: $XDG_STATE_HOME/p2p-sync/HASH-OF-FOLDER]
+    /// Directory for the device key and database [default: $XDG_STATE_HOME/p2p-sync/HASH-OF-FOLDER]
     #[arg(long, value_name = "DIR")]
     pub state_dir: Option<PathBuf>,
-    /// Put the control socket here [default: $XDG_RUNTIME_DIR/p2p-sync/control.sock]
+    /// Path of the control socket [default: $XDG_RUNTIME_DIR/p2p-sync/control.sock]
     #[arg(long, value_name = "PATH")]
     pub socket: Option<PathBuf>,
     /// Listen on this address; may be repeated [default: port 22010, TCP, all interfaces]
     #[arg(long, value_name = "MULTIADDR")]
     pub listen: Vec<String>,
-    /// Keep dialling this address, like 192.0.2.7, 2001:db8::7 or nas.local:22010; may be repeated
+    /// Stay connected to this address, like 192.0.2.7, 2001:db8::7 or nas.local:22010; may be repeated
     #[arg(long, value_name = "ADDR")]
     pub peer: Vec<String>,
-    /// Call this device so [default: the host's name]
+    /// Device name [default: the host name]
     #[arg(long, value_name = "NAME")]
     pub name: Option<String>,
-    /// Join the group of this ticket
+    /// Join a group with an invite ticket
     #[arg(long, value_name = "TICKET")]
     pub join: Option<String>,
-    /// Do not look for devices on the local network
+    /// Disable local discovery (mDNS)
     #[arg(long)]
     pub no_mdns: bool,
-    /// Do not tell devices of the local network this one's name, and let none of them ask to join
+    /// Hide the device name from the local network and ignore join requests from it
     #[arg(long)]
     pub no_lan_pairing: bool,
-    /// Admit every device of the local network as an editor, without asking
+    /// Add every device on the local network as an editor, without approval
     #[arg(long)]
     pub trust_lan: bool,
-    /// Forward no connections between members, and be reached through none
+    /// Do not relay connections for other members or use them as relays
     #[arg(long)]
     pub no_relay: bool,
-    /// Have the router forward the port to this device (UPnP, PCP or NAT-PMP)
+    /// Enable port mapping on the router (UPnP, PCP or NAT-PMP)
     #[arg(long)]
     pub map_port: bool,
-    /// Be reached through this relay, which `p2p_sync_daemon relay` runs elsewhere; may be repeated
+    /// Use this relay server (see the relay command); may be repeated
     #[arg(long, value_name = "MULTIADDR")]
     pub relay: Vec<String>,
-    /// Take the folder as it is, after it was moved, replaced or restored from a backup: compare every file with what the
-    /// group has, and take nothing that is missing for deleted. For one start only
+    /// Accept a folder that was moved, replaced or restored from a backup. Compares every file with the
+    /// group's version and does not treat missing files as deleted. Use for one start only
     #[arg(long)]
     pub rebind: bool,
-    /// Check the configuration, print it and stop
+    /// Validate and print the effective configuration, then exit
     #[arg(long)]
     pub check_config: bool,
-    /// Check the configuration, print it as a configuration file with every key, and stop
+    /// Print the effective configuration as TOML, then exit
     #[arg(long, conflicts_with = "check_config")]
     pub print_config: bool,
-    /// What to do other than keep a folder
+    /// A command to run instead of syncing
     #[command(subcommand)]
     pub command: Option<Subcommand>,
 }
 
-/// What the daemon's binary does other than keep a folder.
+/// Commands that run instead of syncing a folder.
 #[derive(Debug, Clone, clap::Subcommand)]
 pub enum Subcommand {
-    /// Show two devices that share a folder on this machine, then stop
+    /// Run a demo that syncs two temporary folders on this machine
     Demo {
-        /// Share the files of this directory instead of made-up ones; it is only read
+        /// Sync a copy of this directory instead of generated files
         #[arg(value_name = "SOURCE_DIR")]
         source_dir: Option<PathBuf>,
     },
-    /// Forward connections between devices that cannot reach each other
+    /// Run a relay server for devices that cannot connect directly
     #[command(
-        after_help = "It keeps no folder and is in no group. Whoever knows its address can use it, 512 devices at a time.
-It learns which devices talk to each other, when and how much, and not what.
+        after_help = "A relay stores no files and belongs to no group. Anyone who knows its address
+can use it, up to 512 devices at a time. It sees which devices communicate,
+when and how much, but cannot read their traffic.
 
 Example:
   p2p_sync_daemon relay --listen /ip4/0.0.0.0/tcp/443"
@@ -113,30 +115,30 @@ Example:
         /// Listen on this address; may be repeated [default: port 22011, TCP, all interfaces]
         #[arg(long, value_name = "MULTIADDR")]
         listen: Vec<libp2p::Multiaddr>,
-        /// Keep the relay's key here [default: $XDG_STATE_HOME/p2p-sync/relay]
+        /// Directory for the relay's key [default: $XDG_STATE_HOME/p2p-sync/relay]
         #[arg(long, value_name = "DIR")]
         state_dir: Option<PathBuf>,
-        /// Forward at most this much in all, like 10MB/s, or by the hour: '2MB/s 8-18, 20MB/s'
+        /// Total bandwidth limit, like 10MB/s, or a schedule: '2MB/s 8-18, 20MB/s'
         #[arg(long, value_name = "SPEED", value_parser = Rule::parse)]
         limit: Option<Rule>,
     },
-    /// Print what makes a shell complete the options of p2p_sync_daemon
+    /// Generate shell completions
     #[command(after_help = "Example:
   p2p_sync_daemon completions bash > ~/.local/share/bash-completion/completions/p2p_sync_daemon")]
     Completions {
-        /// Which shell
+        /// Shell to generate completions for
         shell: Shell,
     },
-    /// Write the manual pages of the daemon and its configuration into a directory
+    /// Generate man pages for the daemon and its configuration
     #[command(
-        after_help = "They go into DIR/man1 and DIR/man5. syncctl has pages of its own: syncctl manual.
+        after_help = "Writes to DIR/man1 and DIR/man5. For the syncctl pages, run syncctl manual.
 
 Examples:
   p2p_sync_daemon manual ~/.local/share/man
   man p2p-sync-config"
     )]
     Manual {
-        /// The directory above man1 and man5; made if it is not there
+        /// Output directory; created if missing
         dir: PathBuf,
     },
 }

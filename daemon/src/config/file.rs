@@ -73,7 +73,7 @@ fn parse(text: &str, upper: &Layer, environment: &Environment) -> Result<Layer, 
     match layer.version {
         None | Some(VERSION) => Ok(layer),
         Some(other) => {
-            let what = format!("version {other} is not known to this daemon; it knows {VERSION}");
+            let what = format!("unsupported version {other}; this release supports version {VERSION}");
             Err(vec![Mistake { at: None, what }])
         }
     }
@@ -185,9 +185,7 @@ fn look_alike(line: &str) -> Option<String> {
         };
         Some((u32::from(c), meant))
     })?;
-    Some(format!(
-        "; the character U+{found:04X} stands there: write {meant}"
-    ))
+    Some(format!("; replace the character U+{found:04X} with {meant}"))
 }
 
 fn line_at(text: &str, at: usize) -> Option<&str> {

@@ -18,7 +18,8 @@ impl Settings {
             |&(at, code): &(usize, Code)| code == Code::Inline && self.notify_command[at].contains(NOTICE);
         if code_in(&self.notify_command).iter().any(is_code) {
             self.notify_command.clear();
-            let why = "notify.command is not run: {} inside code would execute names that others choose; pass {} as a separate argument";
+            let why = "notify.command is not run: {} inside code would execute file names chosen by other \
+                devices; pass {} as a separate argument";
             self.passed_over.push(why.to_owned());
         }
         if code_in(&self.arrived_command)

@@ -23,7 +23,7 @@ fn line_of(pattern: &str, line: &[String], environment: &Environment) -> Result<
     ignore_rules::check(pattern)?;
     if pattern.starts_with('!') {
         return Err(format!(
-            "{pattern:?} fits no file; write \"\\\\!\" for a name that begins with !"
+            "{pattern:?} matches no file; write \"\\\\!\" for a name that begins with !"
         ));
     }
     let mut line = line.to_vec();
@@ -51,7 +51,10 @@ pub(super) fn check_outside(
         .filter(|program| program.contains('/'));
     for program in with_place {
         if environment.real_path(Path::new(program))?.starts_with(folder) {
-            let why = format!("{program} lies in the folder, where other devices could change it");
+            let why = format!(
+                "{program} is in the synced folder, where other devices can change it; move \
+                it out of the folder"
+            );
             return Err(mistake(why));
         }
     }

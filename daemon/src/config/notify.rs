@@ -13,8 +13,8 @@ pub(super) fn command(given: Option<&[String]>) -> Result<Vec<String>, ConfigErr
     if shell_text(line).is_some_and(|text| text.contains(NOTICE)) {
         return Err(ConfigError::Value {
             key: "notify.command",
-            why: "a shell would run what stands in place of {}, and others choose names in it; \
-                  give it behind the shell's own text: [\"sh\", \"-c\", \"wall \\\"$1\\\"\", \"sh\", \"{}\"]"
+            why: "{} inside a shell script would execute file names chosen by other devices; pass it as a \
+                separate argument: [\"sh\", \"-c\", \"wall \\\"$1\\\"\", \"sh\", \"{}\"]"
                 .to_owned(),
         });
     }

@@ -35,7 +35,7 @@ pub(super) fn keep(text: Option<&str>) -> Result<Duration, ConfigError> {
         .map(Duration::from_secs)
         .ok_or_else(|| ConfigError::Value {
             key: "versions.keep",
-            why: format!("{text:?} is not a time like \"12h\" or \"30d\""),
+            why: format!("{text:?} is not a duration like \"12h\" or \"30d\""),
         })
 }
 
@@ -60,7 +60,7 @@ pub(super) fn max_size(text: Option<&str>) -> Result<MaxSize, ConfigError> {
     };
     size.ok_or_else(|| ConfigError::Value {
         key: "versions.max_size",
-        why: format!("{text:?} is not a size like \"10GiB\", nor a share of the disk like \"25%\""),
+        why: format!("{text:?} is not a size like \"10GiB\" or a percentage of the disk like \"25%\""),
     })
 }
 

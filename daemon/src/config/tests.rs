@@ -177,7 +177,7 @@ fn wrong_values_and_syntax_are_named_with_their_line() {
         Case::new()
             .file("version = 2\n")
             .mistakes()
-            .contains("version 2 is not known")
+            .contains("unsupported version 2")
     );
     assert!(
         Case::new()
@@ -334,14 +334,17 @@ fn ignore_patterns_come_from_the_file_and_bad_ones_are_named_with_their_place() 
     let case = Case::new().var("P2P_SYNC_FOLDER__IGNORE", "a, b[");
     let error = case.resolve("").unwrap_err().to_string();
     assert!(
-        error.starts_with("folder.ignore: \"b[\" is no pattern: "),
+        error.starts_with("folder.ignore: \"b[\" is not a valid pattern: "),
         "{error}"
     );
     let case = Case::new().file("[folder]\nignore = [\n  \"ok\",\n  \"x[\",\n  \"\",\n]\n");
     let mistakes = case.mistakes();
     let lines: Vec<&str> = mistakes.lines().collect();
-    assert!(lines[0].starts_with("4:3: \"x[\" is no pattern: "), "{mistakes}");
-    assert_eq!(lines[1..], ["5:3: an empty pattern"]);
+    assert!(
+        lines[0].starts_with("4:3: \"x[\" is not a valid pattern: "),
+        "{mistakes}"
+    );
+    assert_eq!(lines[1..], ["5:3: the pattern is empty"]);
 }
 
 #[test]
@@ -357,10 +360,13 @@ fn programs_that_merge_files_have_a_pattern_a_name_and_a_place_out_of_reach() {
     let case = case.var("P2P_SYNC_FOLDER__MERGE_WITH", "{ \"*\" = [\"a,b\"] }");
     assert_eq!(case.resolve("").unwrap().merge_with["*"], ["a,b"]);
     for (value, why) in [
-        ("{ \"x[\" = [\"a\"] }", "\"x[\" is no pattern: "),
-        ("{ \"!x\" = [\"a\"] }", "\"!x\" fits no file"),
+        ("{ \"x[\" = [\"a\"] }", "\"x[\" is not a valid pattern: "),
+        ("{ \"!x\" = [\"a\"] }", "\"!x\" matches no file"),
         ("{ \"x\" = [] }", "\"x\" has no program"),
-        ("{ \"x\" = [\"/srv/sync/a\"] }", "/srv/sync/a lies in the folder"),
+        (
+            "{ \"x\" = [\"/srv/sync/a\"] }",
+            "/srv/sync/a is in the synced folder",
+        ),
     ] {
         let file = format!("[folder]\npath = \"/srv/sync\"\nmerge_with = {value}\n");
         let error = Case::new().file(file).resolve("").unwrap_err().to_string();
@@ -419,14 +425,8 @@ fn a_file_is_read_however_windows_saved_it_or_its_line_is_named() {
 #[test]
 fn characters_that_only_look_right_are_named() {
     for (text, hint) in [
-        (
-            "[daemon]\nname = \u{201c}atlas\u{201d}\n",
-            "U+201C stands there: write \"",
-        ),
-        (
-            "[daemon]\nname\u{a0}= \"atlas\"\n",
-            "U+00A0 stands there: write a plain space",
-        ),
+        ("[daemon]\nname = \u{201c}atlas\u{201d}\n", "U+201C with \""),
+        ("[daemon]\nname\u{a0}= \"atlas\"\n", "U+00A0 with a plain space"),
     ] {
         let mistakes = Case::new().file(text).mistakes();
         assert!(

@@ -113,10 +113,10 @@ fn name(given: Option<&str>, environment: &Environment) -> Result<String, Config
         })
     };
     if name.is_empty() {
-        return bad("a device needs a name; give it one with --name");
+        return bad("the device name is empty; set one with --name");
     }
     if name.len() > MAX_NAME_LEN || name.chars().any(char::is_control) {
-        return bad("a name has at most 256 bytes and no control characters");
+        return bad("the name must be at most 256 bytes long, without control characters");
     }
     Ok(name.to_owned())
 }
@@ -143,7 +143,7 @@ fn scan_interval(text: Option<&str>) -> Result<Duration, ConfigError> {
         .map(Duration::from_secs)
         .ok_or_else(|| ConfigError::Value {
             key: "folder.scan_interval",
-            why: format!("{text:?} is not a time from \"1s\" to \"1h\""),
+            why: format!("{text:?} is not a duration from \"1s\" to \"1h\""),
         })
 }
 
@@ -174,7 +174,10 @@ fn relays(list: &[String]) -> Result<Vec<String>, ConfigError> {
         let address = typed_address::parse_address(text).map_err(|error| error.to_string())?;
         let is_named = address.iter().any(|part| matches!(part, Protocol::P2p(_)));
         let unnamed = || {
-            format!("{text:?} does not end with /p2p/ and the relay's id; the relay prints its whole address")
+            format!(
+                "{text:?} does not end with /p2p/ and the relay's id; copy the full address that the \
+                relay prints"
+            )
         };
         is_named.then(|| address.to_string()).ok_or_else(unnamed)
     };

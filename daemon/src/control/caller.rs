@@ -130,12 +130,12 @@ fn check(caller: Option<&Caller>, path: &str) -> Result<(), Status> {
     }
     let (uid, pid, call) = (caller.uid, caller.pid, method.map(Method::name));
     if caller.reach == Reach::Reads {
-        tracing::warn!(call, uid, pid, "Refused a caller that may only read");
+        tracing::warn!(call, uid, pid, "Denied a request from a read-only user");
         return Err(reads_only(call));
     }
     // What is no method changes nothing.
     if let Some(call) = call {
-        tracing::info!(call, uid, pid, "A user asked");
+        tracing::info!(call, uid, pid, "Control request");
     }
     Ok(())
 }

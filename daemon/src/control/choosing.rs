@@ -77,7 +77,7 @@ impl ChooseService for Rpcs {
 
 fn dirs(paths: Vec<Vec<u8>>) -> Result<Vec<RelPath>, Status> {
     if paths.is_empty() || paths.len() > MAX_DIRS {
-        let text = format!("From 1 to {MAX_DIRS} directories are named at a time");
+        let text = format!("Specify 1 to {MAX_DIRS} directories");
         return Err(invalid(reason::INVALID_ARGUMENT, text));
     }
     let dirs: BTreeSet<RelPath> = paths.into_iter().map(history::path).collect::<Result<_, _>>()?;

@@ -91,7 +91,7 @@ fn limit(wanted: i32) -> Result<usize, Status> {
         Ok(size) => Ok(size.min(MAX_PAGE)),
         Err(_) => Err(invalid(
             reason::INVALID_ARGUMENT,
-            "A page has at least one conflict",
+            "The page size must be at least 1",
         )),
     }
 }
@@ -101,7 +101,10 @@ fn choice(request: v1::SettleConflictRequest) -> Result<ConflictChoice, Status> 
         None => NewFile::Same,
         Some(File::Version(id)) => NewFile::Version(id),
         Some(File::Content(bytes)) if bytes.len() > MAX_CONTENT => {
-            return Err(invalid(reason::INVALID_ARGUMENT, "These are more than 16 MiB"));
+            return Err(invalid(
+                reason::INVALID_ARGUMENT,
+                "The content is too large (at most 16 MiB)",
+            ));
         }
         Some(File::Content(bytes)) => NewFile::Content(bytes),
     };
@@ -145,7 +148,7 @@ fn read_token(token: &str) -> Result<Option<RelPath>, Status> {
     let bytes = data_encoding::BASE64URL_NOPAD.decode(token.as_bytes()).ok();
     let path = bytes.and_then(|bytes| RelPath::parse(bytes).ok());
     path.map(Some)
-        .ok_or_else(|| invalid(reason::INVALID_ARGUMENT, "That is not a page token"))
+        .ok_or_else(|| invalid(reason::INVALID_ARGUMENT, "Invalid page token"))
 }
 
 #[cfg(test)]

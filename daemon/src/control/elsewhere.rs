@@ -7,9 +7,9 @@ use super::{ControlError, Warning};
 
 /// The hint for joining the group again.
 const NEW_TICKET: &str =
-    "make a new ticket on a device of the group (syncctl invite create), then type here: syncctl join TICKET";
+    "create a ticket on a member (syncctl invite create), then run here: syncctl join TICKET";
 /// The hint for staying alone.
-const STAY: &str = "to keep this folder in a group of its own, type: syncctl leave --yes";
+const STAY: &str = "to stop sharing this folder instead, run: syncctl leave --yes";
 
 /// Returns the warnings for it.
 pub(super) fn warnings(engine: &Status) -> impl Iterator<Item = Warning> {
@@ -17,16 +17,16 @@ pub(super) fn warnings(engine: &Status) -> impl Iterator<Item = Warning> {
     let former = engine.former_group.map(|group| Warning {
         code: "STATE_LOST",
         message: format!(
-            "This folder belonged to group {}, but this device's state is gone, so that it is a new device, alone in a new \
-             group. To go on in the old one, {NEW_TICKET}; {STAY}",
+            "This folder belonged to group {}, but this device's key and database are missing, so it is no \
+             longer a member. To rejoin, {NEW_TICKET}; {STAY}",
             group.to_hex().get(..8).unwrap_or_default()
         ),
     });
     let lost = is_lost(engine).then(|| Warning {
         code: "STATE_LOST",
         message: format!(
-            "This device's state is gone but for its key: it takes the group's ledger from the first device of the group that \
-             it is connected to. If that does not come about: syncctl peers connect ADDRESS; or {NEW_TICKET}; {STAY}"
+            "This device's database is missing and will be rebuilt when a member connects. If none does, \
+             run: syncctl peers connect ADDRESS; or {NEW_TICKET}; {STAY}"
         ),
     });
     refused.into_iter().chain(former).chain(lost)
@@ -42,20 +42,20 @@ fn refused(error: &CommandError) -> Warning {
         error if error.is_passing() => Warning {
             code: "JOIN_WAITING",
             message: format!(
-                "No device answers yet at the addresses of the ticket that the daemon was started with; it goes on trying. \
-                 See that a device of the group runs and can be reached; {STAY}"
+                "Cannot reach the device that created the --join ticket; still trying. Check that it is \
+                 online; {STAY}"
             ),
         },
         CommandError::AlreadyInGroup => Warning {
             code: "JOIN_FAILED",
-            message: "The daemon was started with a ticket of another group than the one that this device is in with others. \
-                      To change to that, type: syncctl leave --yes; then: syncctl join TICKET; else start it without --join"
+            message: "The --join ticket is for another group. To switch groups, run: syncctl leave --yes; \
+                then: syncctl join TICKET. To stay, start the daemon without --join"
                 .to_owned(),
         },
         error => Warning {
             code: "JOIN_FAILED",
             message: format!(
-                "The ticket that the daemon was started with was not taken. {}. To join, {NEW_TICKET}; {STAY}",
+                "Cannot use the --join ticket. {}. To join, {NEW_TICKET}; {STAY}",
                 error_text(&ControlError::from(error.clone()))
             ),
         },
@@ -83,8 +83,7 @@ mod tests {
         let over = of(CommandError::Refused(RefuseReason::Expired));
         assert_eq!(over.code, "JOIN_FAILED");
         assert!(
-            over.message.contains("the invite's time is over")
-                && over.message.contains("syncctl join TICKET")
+            over.message.contains("the invite has expired") && over.message.contains("syncctl join TICKET")
         );
         assert_eq!(of(CommandError::Unreachable).code, "JOIN_WAITING");
         assert_eq!(warnings(&Status::default()).count(), 0);

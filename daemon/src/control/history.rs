@@ -46,7 +46,8 @@ pub(super) fn limit(wanted: u32) -> usize {
 
 /// Reads a path that must be there.
 pub(super) fn path(bytes: Vec<u8>) -> Result<RelPath, Status> {
-    convert::rel_path(bytes)?.ok_or_else(|| invalid(reason::BAD_PATH, "A path below the folder is needed"))
+    convert::rel_path(bytes)?
+        .ok_or_else(|| invalid(reason::BAD_PATH, "Specify a path inside the synced folder"))
 }
 
 /// Reads which version is meant.

@@ -35,7 +35,7 @@ impl IgnoreService for Rpcs {
     ) -> Result<Response<v1::TestIgnoredResponse>, Status> {
         let paths = request.into_inner().paths;
         if paths.len() > MAX_PATHS {
-            let text = format!("More than {MAX_PATHS} paths at a time");
+            let text = format!("Too many paths (at most {MAX_PATHS})");
             return Err(invalid(reason::INVALID_ARGUMENT, text));
         }
         let paths = paths.into_iter().map(convert::rel_path);

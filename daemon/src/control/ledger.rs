@@ -170,7 +170,12 @@ impl LedgerService for Rpcs {
                 let event = event_ref(&event, &self.backend.status.borrow())?;
                 ProveTarget::Item(event, request.item)
             }
-            None => return Err(invalid(reason::INVALID_ARGUMENT, "Nothing is named to prove")),
+            None => {
+                return Err(invalid(
+                    reason::INVALID_ARGUMENT,
+                    "Specify an event or a path to prove",
+                ));
+            }
         };
         let proven = self
             .ask(|reply| ControlCommand::Ledger(LedgerCommand::Prove { target, reply }))
@@ -241,12 +246,22 @@ fn query(request: &v1::ListEventsRequest, names: &StatusSnapshot) -> Result<Ledg
         limit: match usize::try_from(request.page_size) {
             Ok(0) => DEFAULT_PAGE,
             Ok(size) => size.min(MAX_PAGE),
-            Err(_) => return Err(invalid(reason::INVALID_ARGUMENT, "A page has at least one event")),
+            Err(_) => {
+                return Err(invalid(
+                    reason::INVALID_ARGUMENT,
+                    "The page size must be at least 1",
+                ));
+            }
         },
     };
     if !request.page_token.is_empty() {
         let place = token::read(&query, &request.page_token);
-        let bad = || invalid(reason::INVALID_ARGUMENT, "The page token is not of this question");
+        let bad = || {
+            invalid(
+                reason::INVALID_ARGUMENT,
+                "The page token does not match this query",
+            )
+        };
         query.after = Some(place.ok_or_else(bad)?);
     }
     Ok(query)
@@ -273,12 +288,13 @@ fn event_ref(text: &str, names: &StatusSnapshot) -> Result<EventRef, Status> {
     if let Some((device, seq)) = text.rsplit_once(':') {
         let seq = seq
             .parse()
-            .map_err(|_| no_event(format!("{text} is no DEVICE:SEQ")))?;
+            .map_err(|_| no_event(format!("Invalid event {text}: expected DEVICE:SEQ")))?;
         return Ok(EventRef::At(self::device(device, names)?, seq));
     }
     if text.len() < MIN_EVENT_DIGITS || !is_hex(text) {
-        let text =
-            format!("{text} is no event: give at least {MIN_EVENT_DIGITS} digits of its id, or DEVICE:SEQ");
+        let text = format!(
+            "Invalid event {text}: expected at least {MIN_EVENT_DIGITS} digits of its id, or DEVICE:SEQ"
+        );
         return Err(no_event(text));
     }
     Ok(EventRef::Id(text.to_owned()))
@@ -308,12 +324,16 @@ fn device(text: &str, names: &StatusSnapshot) -> Result<ShortId, Status> {
     found.dedup();
     match found.as_slice() {
         [one] => return Ok(one.short()),
-        [_, _, ..] => return Err(no_event(format!("More than one device is called {text}"))),
+        [_, _, ..] => {
+            return Err(no_event(format!(
+                "Several devices match {text}; use the device id"
+            )));
+        }
         [] => {}
     }
     let half = text.get(..2 * ShortId::LEN).filter(|_| digits);
     let known = half.and_then(|half| ShortId::from_hex(half).ok());
-    known.ok_or_else(|| no_event(format!("No device is called {text}, or has an id that begins so")))
+    known.ok_or_else(|| no_event(format!("No device name or id matches {text}")))
 }
 
 fn is_hex(text: &str) -> bool {

@@ -31,7 +31,7 @@ impl LimitService for Rpcs {
             (_, true) => {
                 return Err(invalid(
                     reason::INVALID_ARGUMENT,
-                    "It is either one device or each",
+                    "Specify either one device or each device, not both",
                 ));
             }
         };

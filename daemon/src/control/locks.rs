@@ -33,7 +33,12 @@ impl LockService for Rpcs {
             Some(wait) => Duration::try_from(wait)
                 .ok()
                 .filter(|wait| *wait <= MAX_WAIT)
-                .ok_or_else(|| invalid(reason::INVALID_ARGUMENT, "A lock can be waited for a day at most"))?,
+                .ok_or_else(|| {
+                    invalid(
+                        reason::INVALID_ARGUMENT,
+                        "Cannot wait longer than 24 hours for a lock",
+                    )
+                })?,
         };
         let command = LockCommand::Acquire {
             resource: resource(request.path)?,
@@ -119,9 +124,12 @@ impl LockService for Rpcs {
         let asked = request.into_inner().policy.unwrap_or_default();
         let known = Policy::ALL.into_iter();
         let mut known = known.filter(|policy| convert::policy_to_proto(*policy) == asked.policy());
-        let policy = known
-            .next()
-            .ok_or_else(|| invalid(reason::INVALID_ARGUMENT, "A policy is auto, required or off"))?;
+        let policy = known.next().ok_or_else(|| {
+            invalid(
+                reason::INVALID_ARGUMENT,
+                "The lock policy must be auto, required or off",
+            )
+        })?;
         let path = convert::rel_path(asked.path)?;
         let policies = self.on_policies(request::set_policy(path, policy)).await?;
         Ok(Response::new(v1::SetPolicyResponse { policies }))
@@ -177,10 +185,7 @@ impl Rpcs {
         match error {
             ControlError::Command(CommandError::Locked(lock)) if lock.is_own => {
                 let what = listed(&lock.resources);
-                refused(
-                    reason::LOCKED,
-                    format!("This device holds a lock on {what} already"),
-                )
+                refused(reason::LOCKED, format!("{what} is already locked by this device"))
             }
             ControlError::Command(CommandError::Locked(lock)) => {
                 let since = prost_types::Timestamp::from(time(lock.since_ms / 1_000 * 1_000));
@@ -202,15 +207,21 @@ impl Rpcs {
                 refused(reason::LOCKED, text)
             }
             ControlError::Command(CommandError::Lock(LockError::Behind { device: Some(device) })) => {
-                let text = format!("A newer version is not here yet; {} has it", name(*device));
+                let text = format!(
+                    "A newer version has not been downloaded from {} yet",
+                    name(*device)
+                );
                 refused(reason::BEHIND, text)
             }
             ControlError::Command(CommandError::Voters(VotersError::Unreachable(device))) => {
-                let text = format!("{} cannot be reached, so it cannot grant locks", name(*device));
+                let text = format!("Cannot make {} a lock voter: it is offline", name(*device));
                 with_message(error, text)
             }
             ControlError::Command(CommandError::Voters(VotersError::Refused(device))) => {
-                let text = format!("{} has not heard yet that this device is an owner", name(*device));
+                let text = format!(
+                    "{} does not know yet that this device is an owner; try again later",
+                    name(*device)
+                );
                 with_message(error, text)
             }
             error => from_error(error),
@@ -282,7 +293,10 @@ fn time(ms: u64) -> SystemTime {
 fn resource(path: Option<v1::LockedPath>) -> Result<Resource, Status> {
     let v1::LockedPath { path, directory } = path.unwrap_or_default();
     let Some(path) = convert::rel_path(path)? else {
-        return Err(invalid(reason::BAD_PATH, "A path below the folder is needed"));
+        return Err(invalid(
+            reason::BAD_PATH,
+            "Specify a path inside the synced folder",
+        ));
     };
     let resource = if directory {
         Resource::subtree(path)
@@ -297,5 +311,5 @@ fn millis(time: prost_types::Timestamp) -> Result<u64, Status> {
         .ok()
         .and_then(|time| time.duration_since(UNIX_EPOCH).ok());
     let ms = since.and_then(|since| u64::try_from(since.as_millis()).ok());
-    ms.ok_or_else(|| invalid(reason::INVALID_ARGUMENT, "There is no such time"))
+    ms.ok_or_else(|| invalid(reason::INVALID_ARGUMENT, "Invalid time"))
 }

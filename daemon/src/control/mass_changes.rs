@@ -61,7 +61,7 @@ pub(super) fn only_device(engine: &Engine) -> Result<Option<DeviceId>, Status> {
         [one] if engine.deletions_held == 0 => Ok(Some(one.device)),
         [_, _, ..] if engine.deletions_held == 0 => Err(invalid(
             reason::INVALID_ARGUMENT,
-            "Several devices deleted or rewrote many files: name one",
+            "Several devices deleted or rewrote many files; specify which device",
         )),
         _ => Ok(None),
     }

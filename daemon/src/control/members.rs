@@ -40,7 +40,7 @@ impl MemberService for Rpcs {
     ) -> Result<Response<v1::ChangeRoleResponse>, Status> {
         let request = request.into_inner();
         let role = convert::role(request.role)?
-            .ok_or_else(|| invalid(reason::INVALID_ARGUMENT, "There is no role"))?;
+            .ok_or_else(|| invalid(reason::INVALID_ARGUMENT, "Specify a role"))?;
         let scopes = convert::scopes(request.scopes)?;
         let reports = self.members().await?;
         let id = naming::device(&request.device, &reports)?;
@@ -161,7 +161,7 @@ impl Rpcs {
         let text = request.cut_event.as_str();
         match request.cut {
             Some(_) if !text.is_empty() => {
-                let text = "A removal has one cut: give a number or an event";
+                let text = "Specify the cut as a sequence number or an event, not both";
                 return Err(invalid(reason::INVALID_ARGUMENT, text));
             }
             Some(seq) => return Ok(Some(Cut::Number(seq))),
@@ -171,7 +171,7 @@ impl Rpcs {
         let found = self.event(text).await?.0.event.stored;
         if !devices.contains(&found.author) {
             let text = format!(
-                "{text} is an event of {}; find one of the device that is to go with: syncctl log",
+                "Event {text} belongs to {}, not to the device being removed; see: syncctl log",
                 naming::beginning(&found.author)
             );
             return Err(invalid(reason::INVALID_ARGUMENT, text));
@@ -197,15 +197,15 @@ fn removable(
 ) -> Result<(), Status> {
     let bad = |text: String| Err(invalid(reason::INVALID_ARGUMENT, text));
     let [first, ..] = devices else {
-        return bad("There is no device".to_owned());
+        return bad("Specify a device".to_owned());
     };
     if devices.len() == 1 {
         return Ok(());
     }
     if request.cut.is_some() || !request.cut_event.is_empty() {
         let text = format!(
-            "A cut is a number in one device's log; that names {}: remove them one by one, each by a number of its own: \
-             syncctl member remove {} --cut SEQ",
+            "A cut applies to one device, but several match ({}); remove them one at a time: syncctl member \
+             remove {} --cut SEQ",
             naming::list(devices),
             naming::beginning(first),
         );
@@ -215,8 +215,8 @@ fn removable(
         let others: Vec<DeviceId> = devices.iter().copied().filter(|device| *device != own).collect();
         let others: Vec<String> = others.iter().map(naming::beginning).collect();
         let text = format!(
-            "One of them is this device, which cannot remove itself; remove the others: syncctl member remove {}; then it \
-             can leave: syncctl leave",
+            "This device cannot remove itself; remove the others: syncctl member remove {}; then run: \
+             syncctl leave",
             others.join(" ")
         );
         return bad(text);
@@ -234,7 +234,7 @@ pub(super) fn warnings(engine: &Engine) -> Vec<Warning> {
         };
         let why = match engine.role {
             Some(Role::Viewer) => "this device is a viewer",
-            _ => "this device may not write there; see: syncctl member list",
+            _ => "this device has no write access there; see: syncctl member list",
         };
         let message = format!("{what} not published: {why}");
         list.push(Warning {
@@ -243,8 +243,8 @@ pub(super) fn warnings(engine: &Engine) -> Vec<Warning> {
         });
     }
     if engine.recovery_unread {
-        let message = "Nobody has written down the recovery words, without which a group whose owners are lost gets no \
-                       other: syncctl recovery show";
+        let message =
+            "Recovery phrase not backed up. You need it if every owner device is lost: syncctl recovery show";
         list.push(Warning {
             code: "RECOVERY_UNREAD",
             message: message.to_owned(),
@@ -254,8 +254,8 @@ pub(super) fn warnings(engine: &Engine) -> Vec<Warning> {
     let members = engine.peers.iter().filter_map(|peer| peer.role);
     let owners = members.clone().filter(|role| *role == Role::Owner).count();
     if engine.role == Some(Role::Owner) && owners == 1 && members.count() > 1 {
-        let message = "This device is the group's only owner; make another, for the day it is lost: syncctl member \
-                       role DEVICE owner";
+        let message = "This device is the group's only owner; add another in case it is lost: syncctl \
+            member role DEVICE owner";
         list.push(Warning {
             code: "LONE_OWNER",
             message: message.to_owned(),
@@ -270,13 +270,13 @@ fn forked(device: DeviceId, engine: &Engine) -> Warning {
     let name = known.map_or("", |peer| peer.name.as_str());
     let id = device.short().to_hex();
     let message = if engine.device == Some(device) {
-        "Another machine has this device's key, or an old copy of its state was put back: if there is another, leave \
-         the group on one of them and join anew: syncctl leave"
+        "Another machine has this device's key, or its state was restored from a backup. If it was cloned, \
+         leave the group on one machine and join again: syncctl leave"
             .to_owned()
     } else {
         format!(
-            "Two machines have the key of \"{name}\", or an old copy of its state was put back; both count. If one is \
-             not yours: syncctl member remove {id}"
+            "Two machines have the key of \"{name}\", or its state was restored from a backup. Changes from \
+             both are accepted. If you suspect a stolen key: syncctl member remove {id}"
         )
     };
     Warning {
@@ -305,8 +305,8 @@ pub(super) fn over_quota(snapshot: &StatusSnapshot) -> Vec<Warning> {
             Warning {
                 code: "LEDGER_QUOTA",
                 message: format!(
-                    "The events of {whose} take {} of the ledger, more than {} (ledger.author_quota). None is refused for \
-                     that; see what they are: syncctl log --device {id}",
+                    "Events from {whose} use {} of the ledger, more than {} (ledger.author_quota). They are \
+                     still accepted; to review them: syncctl log --device {id}",
                     Size(bytes),
                     Size(quota)
                 ),
@@ -435,7 +435,7 @@ mod tests {
         editor.rejected = 1;
         let text = &warnings(&editor)[0].message;
         assert!(
-            text.starts_with("1 change was not published: this device may not write there"),
+            text.starts_with("1 change was not published: this device has no write access there"),
             "{text}"
         );
     }
@@ -461,11 +461,12 @@ mod tests {
         assert!(texts(0).is_empty(), "0 is no quota");
         assert!(texts(3 << 20).is_empty(), "it is what they may take");
         let over = texts((3 << 20) - 1);
-        let expected = "The events of \"laptop\" take 3.0 MiB of the ledger, more than 2.9 MiB (ledger.author_quota). None \
-                        is refused for that; see what they are: syncctl log --device 0101010101010101";
+        let expected = "Events from \"laptop\" use 3.0 MiB of the ledger, more than 2.9 MiB \
+            (ledger.author_quota). They are still accepted; to review them: syncctl log --device \
+            0101010101010101";
         assert_eq!(over, [("LEDGER_QUOTA", expected.to_owned())]);
         assert_eq!(texts(1_500).len(), 2);
-        assert!(texts(1_500)[0].1.starts_with("The events of this device take"));
+        assert!(texts(1_500)[0].1.starts_with("Events from this device use"));
     }
 
     #[test]

@@ -54,7 +54,7 @@ impl MergeService for Rpcs {
         if path.is_none() && version.is_empty() {
             return Err(invalid(
                 reason::INVALID_ARGUMENT,
-                "Name a file or the version of a merge",
+                "Specify a file or the version of a merge",
             ));
         }
         let names = self.backend.status.borrow().clone();

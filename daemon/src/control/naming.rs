@@ -42,7 +42,7 @@ pub(super) fn device(text: &str, known: &[MemberReport]) -> Result<DeviceId, Sta
     match found[..] {
         [one] => Ok(one.device),
         [] => {
-            let text = format!("No device of the group is called {text:.100}");
+            let text = format!("No member named {text:.100}");
             Err(not_found(reason::NO_SUCH_MEMBER, text))
         }
         _ => {
@@ -75,7 +75,7 @@ fn one_or_persons(text: &str, known: &[MemberReport]) -> Result<Vec<DeviceId>, S
     if let Some(person) = text.strip_prefix(PERSON) {
         let devices = of_person(person, known);
         return if devices.is_empty() {
-            let text = format!("No member is a device of {person:.100}; see: syncctl member list");
+            let text = format!("No device belongs to {person:.100}; see: syncctl member list");
             Err(not_found(reason::NO_SUCH_MEMBER, text))
         } else {
             Ok(devices)
@@ -88,14 +88,14 @@ fn one_or_persons(text: &str, known: &[MemberReport]) -> Result<Vec<DeviceId>, S
         Err(status) if status.code() == tonic::Code::NotFound => Ok(persons),
         named => {
             let device = match named {
-                Ok(device) => format!("the device alone: {}", beginning(&device)),
-                Err(_) => "one device: its id".to_owned(),
+                Ok(device) => format!("the device, use {}", beginning(&device)),
+                Err(_) => "a single device, use its id".to_owned(),
             };
             Err(invalid(
                 reason::AMBIGUOUS,
                 format!(
-                    "{text:.100} is what a device is called, and the person of {}; type, for the person: {PERSON}{text:.100}; \
-                     for {device}",
+                    "{text:.100} is both a device and a person (with devices {}). For the person, use \
+                     {PERSON}{text:.100}; for {device}",
                     list(&persons)
                 ),
             ))
@@ -142,7 +142,7 @@ pub(super) fn invite(text: &str, known: &[InviteReport]) -> Result<[u8; 32], Sta
         .collect();
     match found[..] {
         [one] => Ok(one.key),
-        [] => Err(not_found(reason::NO_SUCH_INVITE, "There is no such invite")),
+        [] => Err(not_found(reason::NO_SUCH_INVITE, "No such invite")),
         _ => Err(ambiguous(
             text,
             found.iter().map(|report| shown(&hex(&report.key)).to_owned()),
@@ -176,7 +176,7 @@ fn ambiguous(text: &str, candidates: impl Iterator<Item = String>) -> Status {
     let list = list.join(", ");
     invalid(
         reason::AMBIGUOUS,
-        format!("{text:.100} names more than one: {list}"),
+        format!("{text:.100} is ambiguous; it matches: {list}"),
     )
 }
 
@@ -293,7 +293,7 @@ mod tests {
         for (text, typed) in [("gone", "abd005aa"), ("twin", "its id"), ("abcf", "abcf04aa")] {
             let (code, message) = found(&[text]).unwrap_err();
             assert_eq!(code, tonic::Code::InvalidArgument, "{message}");
-            let person = format!("for the person: person:{text}; for");
+            let person = format!("For the person, use person:{text}; for");
             assert!(message.contains(&person) && message.contains(typed), "{message}");
         }
         for text in ["person:", "person:nobody", "nobody"] {

@@ -104,7 +104,7 @@ impl Pages {
             samples: Mutex::default(),
         });
         let listener = tokio::net::TcpListener::from_std(listener)?;
-        tracing::info!(address = %site.address, "The page is served");
+        tracing::info!(address = %site.address, "Web UI started");
         *served = Some(Arc::clone(&site));
         tokio::spawn(server::run(listener, Arc::clone(&site), Arc::clone(&self.served)));
         Ok(site)
@@ -120,7 +120,7 @@ impl PageService for Pages {
         let caller = request.extensions().get::<Caller>().ok_or_else(not_permitted)?;
         let url = self
             .open(caller.uid)
-            .map_err(|error| refused(reason::IO, format!("Cannot serve the page: {error}")))?;
+            .map_err(|error| refused(reason::IO, format!("Cannot start the web UI: {error}")))?;
         let valid_for = prost_types::Duration::try_from(TOKEN_LIFE).ok();
         Ok(Response::new(v1::OpenPageResponse { url, valid_for }))
     }

@@ -181,8 +181,10 @@ pub(super) fn newcomers_role(code: i32) -> Result<Role, Status> {
         Ok(v1::Role::Unspecified | v1::Role::Editor) => Ok(Role::Editor),
         Ok(v1::Role::Viewer) => Ok(Role::Viewer),
         Ok(v1::Role::Admin) => Ok(Role::Admin),
-        Ok(v1::Role::Owner) => Err(bad("A newcomer cannot become an owner")),
-        Err(_) => Err(bad("There is no such role")),
+        Ok(v1::Role::Owner) => Err(bad(
+            "A device cannot join as an owner; promote it afterwards: syncctl member role DEVICE owner",
+        )),
+        Err(_) => Err(bad("Unknown role")),
     }
 }
 
@@ -194,7 +196,8 @@ pub(super) fn warnings(requests: &[JoinRequest]) -> impl Iterator<Item = Warning
         Warning {
             code: "JOIN_REQUESTED",
             message: format!(
-                "Device {name} ({id}) asks to join; approve it with the six digits on its screen: syncctl approve {id} DIGITS"
+                "Device {name} ({id}) wants to join; approve it with the six digits on its screen: syncctl \
+                 approve {id} DIGITS"
             ),
         }
     })

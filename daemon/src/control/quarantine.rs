@@ -64,7 +64,7 @@ impl QuarantineService for Rpcs {
             Err(_) => {
                 return Err(invalid(
                     reason::INVALID_ARGUMENT,
-                    "A page has at least one version",
+                    "The page size must be at least 1",
                 ));
             }
         };
@@ -152,7 +152,7 @@ fn read_token(token: &str) -> Result<Option<QuarantinePlace>, Status> {
         };
         Some((RelPath::parse(path).ok()?, dot))
     };
-    let bad = || invalid(reason::INVALID_ARGUMENT, "That is not a page token");
+    let bad = || invalid(reason::INVALID_ARGUMENT, "Invalid page token");
     place().map(Some).ok_or_else(bad)
 }
 

@@ -37,7 +37,7 @@ impl RecoveryService for Rpcs {
         let secret = RecoverySecret::from_slice(&request.into_inner().secret).ok_or_else(|| {
             invalid(
                 reason::WRONG_RECOVERY,
-                "The secret of a recovery key has 32 bytes",
+                "The recovery secret must be 32 bytes long",
             )
         })?;
         let command = MembersCommand::UseRecovery { secret };

@@ -124,7 +124,7 @@ impl ControlService for Rpcs {
             let Some(choice) = choice else {
                 return Err(invalid(
                     reason::BAD_TICKET,
-                    "There is neither a ticket nor a choice",
+                    "Specify a ticket, --keep-both or --prefer-group",
                 ));
             };
             self.ask(|reply| ControlCommand::ResolveJoin { choice, reply })
@@ -176,7 +176,7 @@ impl ControlService for Rpcs {
         let request = request.into_inner();
         let choice = convert::join_choice(request.choice)?;
         if request.name.trim().is_empty() {
-            return Err(invalid(reason::INVALID_ARGUMENT, "There is no name"));
+            return Err(invalid(reason::INVALID_ARGUMENT, "Specify a name"));
         }
         Ok(Response::new(pairing::join(&self.backend, request.name, choice)))
     }
@@ -291,7 +291,7 @@ impl ControlService for Rpcs {
             None => history::pick(None, None)?,
         };
         if path.is_none() && !matches!(pick, Pick::Before(_)) {
-            let why = "The whole folder can be restored to a time only";
+            let why = "To restore the whole folder, specify a time";
             return Err(invalid(reason::INVALID_ARGUMENT, why));
         }
         let (steps, inbox) = mpsc::channel(history::STREAM_QUEUE);
@@ -327,7 +327,7 @@ impl ControlService for Rpcs {
     async fn why(&self, request: Request<v1::WhyRequest>) -> Result<Response<v1::WhyResponse>, Status> {
         let path = convert::rel_path(request.into_inner().path)?;
         let Some(path) = path else {
-            return Err(invalid(reason::BAD_PATH, "There is no path"));
+            return Err(invalid(reason::BAD_PATH, "Specify a path"));
         };
         let merge = self.merges_of(path.clone()).await?.pop();
         let answer = self.ask(|reply| ControlCommand::Why { path, reply }).await?;
@@ -377,7 +377,7 @@ impl Rpcs {
     fn counted(&self) -> Result<Response<v1::JoinResponse>, Status> {
         let counts = self.backend.status.borrow().engine.join;
         let Some(counts) = counts.map(guards::join_counts) else {
-            let text = "No files wait for a choice; what a join will find is known once the group is joined";
+            let text = "No files await a choice; differences can be listed only after joining the group";
             return Err(invalid(reason::INVALID_ARGUMENT, text));
         };
         Ok(Response::new(v1::JoinResponse {

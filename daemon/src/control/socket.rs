@@ -33,19 +33,19 @@ const BACKLOG: i32 = 64;
 #[non_exhaustive]
 pub enum SocketError {
     /// Another daemon answers there.
-    #[error("Another daemon already answers at {}", path.display())]
+    #[error("Another daemon is already listening on {}", path.display())]
     InUse {
         /// The socket.
         path: PathBuf,
     },
     /// Something stands there that is no socket.
-    #[error("{} is in the way and is not a socket", path.display())]
+    #[error("{} exists and is not a socket; remove it or use --socket", path.display())]
     NotASocket {
         /// The path in the way.
         path: PathBuf,
     },
     /// The directory belongs to another user.
-    #[error("{} is not a directory of this user's own", path.display())]
+    #[error("{} is not a directory owned by this user", path.display())]
     ForeignDirectory {
         /// The directory.
         path: PathBuf,
@@ -57,7 +57,7 @@ pub enum SocketError {
         name: String,
     },
     /// The path is too long for a Unix socket.
-    #[error("The path of a Unix socket has at most {} bytes: {}", socket_path::MAX_LEN, path.display())]
+    #[error("The socket path is too long (at most {} bytes): {}", socket_path::MAX_LEN, path.display())]
     TooLong {
         /// The path.
         path: PathBuf,
@@ -170,7 +170,8 @@ impl ControlSocket {
         socket.place = Some(place.clone());
         if let Some(gid) = second {
             let path = &socket.path;
-            acl::share(path, &[gid].into()).map_err(|e| io_error("let the read-only group use", path, e))?;
+            acl::share(path, &[gid].into())
+                .map_err(|e| io_error("give the read-only group access to", path, e))?;
         }
         Ok(socket)
     }
@@ -199,7 +200,8 @@ impl ControlSocket {
         let others = groups()
             .flat_map(|group| find_group(group))
             .filter(|gid| *gid != owning);
-        acl::share(&self.path, &others.collect()).map_err(|e| io_error("let the groups use", &self.path, e))
+        acl::share(&self.path, &others.collect())
+            .map_err(|e| io_error("give the groups access to", &self.path, e))
     }
 
     fn bind_for(
@@ -250,7 +252,7 @@ impl ControlSocket {
         }
         remove_dead(path)?;
         let fd = listen(path, if group.is_some() { 0o660 } else { 0o600 })
-            .map_err(|e| io_error("listen at", path, e))?;
+            .map_err(|e| io_error("listen on", path, e))?;
         let socket = Self {
             listener: UnixListener::from(fd),
             path: path.to_owned(),
@@ -259,7 +261,7 @@ impl ControlSocket {
         };
         if let Some(gid) = group {
             std::os::unix::fs::chown(path, None, Some(gid))
-                .map_err(|e| io_error("give to the group", path, e))?;
+                .map_err(|e| io_error("change the group of", path, e))?;
             set_mode(path, 0o660)?;
         }
         Ok(socket)
@@ -303,7 +305,8 @@ fn make_dir(dir: &Path, group: Option<u32>, mode: u32) -> Result<(), SocketError
         Err(e) => return Err(io_error("make", dir, e)),
     }
     if let Some(gid) = group {
-        std::os::unix::fs::chown(dir, None, Some(gid)).map_err(|e| io_error("give to the group", dir, e))?;
+        std::os::unix::fs::chown(dir, None, Some(gid))
+            .map_err(|e| io_error("change the group of", dir, e))?;
     }
     Ok(())
 }
@@ -333,7 +336,7 @@ fn remove_dead(path: &Path) -> Result<(), SocketError> {
     let meta = match fs::symlink_metadata(path) {
         Ok(meta) => meta,
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(()),
-        Err(e) => return Err(io_error("look at", path, e)),
+        Err(e) => return Err(io_error("inspect", path, e)),
     };
     if !meta.file_type().is_socket() {
         return Err(SocketError::NotASocket {
@@ -378,7 +381,7 @@ fn unix_socket() -> io::Result<OwnedFd> {
 }
 
 fn stat(path: &Path) -> Result<Metadata, SocketError> {
-    fs::symlink_metadata(path).map_err(|e| io_error("look at", path, e))
+    fs::symlink_metadata(path).map_err(|e| io_error("inspect", path, e))
 }
 
 fn set_mode(path: &Path, mode: u32) -> Result<(), SocketError> {

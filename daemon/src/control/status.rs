@@ -60,8 +60,10 @@ pub(super) fn not_permitted() -> Status {
 /// Returns the status for a caller that may only read, and asks for more.
 pub(super) fn reads_only(call: Option<&str>) -> Status {
     let call = call.unwrap_or("This");
-    let message =
-        format!("{call} does more than read, and this user is in the read-only group of the control socket");
+    let message = format!(
+        "Permission denied: {call} needs write access, but this user is in the control socket's \
+            read-only group"
+    );
     with_reason(Code::PermissionDenied, reason::CALLER_READS_ONLY, message)
 }
 
@@ -152,14 +154,14 @@ fn of_refusal(by: RefuseReason) -> (Code, &'static str) {
 /// Returns the reason of a refusal; the message of [`CommandError::Refused`] has none.
 fn refusal_text(by: RefuseReason) -> &'static str {
     match by {
-        RefuseReason::BadInvite => "it does not know the invite",
+        RefuseReason::BadInvite => "the invite is unknown or was revoked",
         RefuseReason::OtherGroup => "it is in another group",
-        RefuseReason::Expired => "the invite's time is over",
-        RefuseReason::UsedUp => "the invite was used as often as it may be",
-        RefuseReason::NotMember => "it does not count this device as a member",
-        RefuseReason::MayNotAdmit => "it may not admit anybody",
+        RefuseReason::Expired => "the invite has expired",
+        RefuseReason::UsedUp => "the invite has no uses left",
+        RefuseReason::NotMember => "this device is not a member of its group",
+        RefuseReason::MayNotAdmit => "it is not allowed to add members",
         RefuseReason::Busy => "it is busy",
-        RefuseReason::NotAsked => "it knows of no such request",
+        RefuseReason::NotAsked => "it has no such join request",
     }
 }
 
@@ -300,7 +302,7 @@ mod tests {
         let refused = ControlError::Command(CommandError::Refused(RefuseReason::Expired));
         assert_eq!(
             from_error(&refused).message(),
-            "The inviting device refused: the invite's time is over"
+            "The inviting device rejected the ticket: the invite has expired"
         );
     }
 }

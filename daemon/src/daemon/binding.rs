@@ -104,13 +104,11 @@ pub(super) fn bind(
     let is_same = is_same_directory(options);
     let is_bare = is_other && !options.rebind && is_same;
     if options.rebind {
-        warn!(folder = %options.folder.display(), "Taking the folder as it is: every file is compared");
+        warn!(folder = %options.folder.display(), "Rebinding the folder; comparing all files");
     } else if is_old {
-        warn!(folder = %options.folder.display(), "The folder was put back as it once was: every file is compared");
+        warn!(folder = %options.folder.display(), "The folder was restored from a backup; comparing all files");
     } else if is_bare {
-        warn!(
-            "The directory .p2p-sync was taken out of the folder, with all old versions: every file is compared"
-        );
+        warn!("The directory .p2p-sync was deleted, along with all old versions; comparing all files");
     }
     if options.rebind || is_old || is_bare {
         store.forget_folder(Compare::Now)?;
@@ -170,7 +168,7 @@ pub(super) fn engine(
     let missing = engine.own_events_missing();
     warn!(
         made = made.events,
-        missing, "The state is an old copy, of before the newest own events: every file is compared"
+        missing, "The database is an old copy without this device's latest events; comparing all files"
     );
     let compare = if missing > 0 {
         Compare::WithPeers
@@ -193,11 +191,11 @@ fn find_group(engine: &mut SyncEngine, journal: &JournalService) -> Result<(), D
         return Ok(());
     };
     if log.device == engine.device().short() {
-        warn!(group = %log.group, "The state is gone but for the key: the group's devices have the ledger");
+        warn!(group = %log.group, "The database is missing; the ledger will be downloaded from other members");
         engine.return_to_group(log.group);
         engine.expect_own_log(made);
     } else {
-        warn!(group = %log.group, "The folder belonged to a group, but this device's state is gone; see: syncctl status");
+        warn!(group = %log.group, "The folder belonged to a group, but this device's state is missing; see: syncctl status");
         engine.was_in_group(log.group);
     }
     Ok(())

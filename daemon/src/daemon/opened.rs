@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use p2p_sync_core::engine::RecoveredInstall;
 use p2p_sync_core::ids::ContentHash;
-use tracing::warn;
+use tracing::{debug, warn};
 
 use super::binding::{self, Bound};
 use super::{DaemonError, Options, STORE};
@@ -50,7 +50,10 @@ impl Opened {
         installer.set_believed(Box::new(StoreBeliefs(Mutex::new(store.view()?))));
         let recovery = installer.recover()?;
         for displaced in &recovery.displaced {
-            warn!(kept_at = %displaced.kept_at, "A program wrote to a file after it was replaced");
+            warn!(
+                "A program wrote to a replaced file; its data is in a copy with \"(displaced\" in its name"
+            );
+            debug!(kept_at = %displaced.kept_at, "Path of the displaced copy");
         }
         // The event loop drops those that turn out not to be wanted.
         let left = installer.sweep_tmp()?;

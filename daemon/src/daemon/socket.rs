@@ -19,10 +19,7 @@ pub(super) fn bind(options: &Options) -> Result<Option<ControlSocket>, DaemonErr
     if let Some(passed) = ControlSocket::from_systemd()? {
         if let Err(error) = passed.open_to(&access) {
             let error = crate::error_chain(&error);
-            warn!(
-                error,
-                "Not every group of [control] can connect to the socket of systemd"
-            );
+            warn!(error, "A group in [control] has no access to the systemd socket");
         }
         return Ok(Some(passed));
     }
@@ -43,7 +40,7 @@ pub fn refuse_callers(why: &str) {
     };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     if let Err(error) = runtime.and_then(|runtime| runtime.block_on(refuse_waiting(&socket, why))) {
-        warn!(%error, "Cannot answer those who wait on the control socket");
+        warn!(%error, "Cannot reply to clients waiting on the control socket");
     }
 }
 

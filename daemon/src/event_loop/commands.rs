@@ -121,7 +121,7 @@ impl EventLoop {
                 reply,
             } => {
                 let Ok(secret) = crate::identity::random32() else {
-                    let error = ControlError::Internal("the operating system gives no random numbers");
+                    let error = ControlError::Internal("cannot get random bytes from the operating system");
                     let _ = reply.send(Err(error));
                     return Ok(());
                 };
@@ -281,31 +281,31 @@ impl EventLoop {
             }
             Notification::JoinRequested(request) => {
                 let (device, name) = (request.device.short(), &request.name);
-                info!(%device, name, "A device asks to join; see: syncctl approve");
+                info!(%device, name, "A device wants to join; see: syncctl approve");
             }
             Notification::MemberRemoved { device, name } => {
-                info!(device = %device.short(), name, "A device is no member any more");
+                info!(device = %device.short(), name, "A device is no longer a member");
             }
             Notification::PeerConnected { device } => info!(device = %device.short(), "Connected"),
             Notification::PeerDisconnected { device } => info!(device = %device.short(), "Disconnected"),
             Notification::PeerMisbehaved { device, reason } => {
-                warn!(device = %device.short(), reason, "A device sent what no honest daemon sends");
+                warn!(device = %device.short(), reason, "A device violated the protocol");
                 self.send(NetworkCommand::Disconnect(*device));
             }
             Notification::PeerLimited { device } => {
-                warn!(device = %device.short(), "A device tells of events faster than they are taken; they are fetched later");
+                warn!(device = %device.short(), "A device exceeded the event rate limit; the events will be fetched later");
             }
             Notification::UpgradeNeeded { device } => {
                 warn!(device = %device.short(), "An event needs a newer version of this daemon");
             }
             Notification::Denied { device, path } => {
-                warn!(device = %device.short(), "An event says what its author's role does not allow");
-                debug!(?path, "It has no effect there");
+                warn!(device = %device.short(), "Rejected a change that its author's role does not allow");
+                debug!(?path, "Path of the rejected change");
             }
             Notification::ChangeRejected { path } => {
-                debug!(%path, "This device's role does not let it change a path");
+                debug!(%path, "No write access to a changed path");
             }
-            Notification::PathStuck { path, reason } => debug!(%path, reason, "A path is stuck"),
+            Notification::PathStuck { path, reason } => debug!(%path, reason, "Cannot sync a path"),
             Notification::PathSynced { path, .. } => trace!(%path, "Synced"),
             Notification::PathPublished { path, .. } => trace!(%path, "Published"),
             Notification::ConflictCopy { path, .. } => debug!(%path, "A conflict copy appeared"),

@@ -20,7 +20,7 @@ impl EventLoop {
             self.note_failed_end(stopped);
         }
         if tokio::time::timeout(END_LIMIT, self.end(channels)).await.is_err() {
-            warn!("Installs were still under way; the next start takes them up");
+            warn!("Some file updates are unfinished; they will resume at the next start");
         }
         let up = started.elapsed().unwrap_or_default().as_secs();
         info!(up_s = up, "Stopping");
@@ -51,7 +51,7 @@ impl EventLoop {
 
     fn note_failed_end(&mut self, result: Result<(), LoopError>) {
         if let Err(error) = result {
-            error!(error = %crate::error_chain(&error), "Could not end what was under way");
+            error!(error = %crate::error_chain(&error), "Cannot finish pending work before shutdown");
             self.fatal = Some(crate::error_chain(&error));
         }
     }

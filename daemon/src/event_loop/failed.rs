@@ -14,8 +14,8 @@ use crate::control::ControlCommand;
 use crate::network::NetworkEvent;
 
 /// The instruction at the end of every failure's text.
-const NEXT_STEP: &str = "nothing is written, installed or published any more. Check the disk (is it full or broken?), then \
-                         restart: systemctl restart p2p-sync";
+const NEXT_STEP: &str =
+    "sync has stopped. Check whether the disk is full or failing, then restart: systemctl restart p2p-sync";
 
 /// The time between two snapshots for `status`: little changes any more.
 const FAILED_STATUS_INTERVAL: Duration = Duration::from_secs(1);
@@ -47,7 +47,7 @@ impl EventLoop {
     /// Reports the failure until shutdown is requested.
     pub(crate) async fn run_failed(&mut self, channels: &mut Channels, error: &LoopError) {
         let why = format!("{}; {NEXT_STEP}", crate::error_chain(error));
-        error!(error = %why, "The folder is not kept any more");
+        error!(error = %why, "Sync stopped after a storage error");
         self.stand_still(&why);
         let mut status = tokio::time::interval(FAILED_STATUS_INTERVAL);
         let mut alive = crate::service_manager::alive_ticks();

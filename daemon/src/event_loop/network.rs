@@ -16,7 +16,7 @@ impl EventLoop {
                 Ok(())
             }
             NetworkEvent::NotListening(address) => {
-                info!(%address, "An address is lost");
+                info!(%address, "No longer listening on an address");
                 self.listening.remove(&address);
                 Ok(())
             }

@@ -87,7 +87,7 @@ impl Repositories {
                 );
             }
             Finished::Checked(dir, check, Err(error)) => {
-                tracing::debug!(repository = shown(&dir), %error, "A git repository is checked again");
+                tracing::debug!(repository = shown(&dir), %error, "Retrying the check of a git repository");
                 if check.attempts + 1 >= WARN_AFTER {
                     let message = format!(
                         "Cannot check git repository {}: {error}. Before you commit there, run: git fsck; git status",

@@ -26,8 +26,8 @@ const MAX_DISPLACED: usize = 10;
 fn shared() -> Warning {
     Warning {
         code: "FOLDER_SHARED",
-        message: "This file system does not tell of what others change there (a network share, or FUSE); such changes are \
-                  found by scans, see [folder] scan_interval"
+        message: "This file system (a network share or FUSE) does not report remote changes; they are found \
+            by periodic scans (folder.scan_interval)"
             .to_owned(),
     }
 }
@@ -75,8 +75,8 @@ impl EventLoop {
         if self.fatal.is_none() && self.last_state != Some(engine.state) {
             self.last_state = Some(engine.state);
             let (files, needed, conflicts) = (engine.files_total, engine.files_needed, engine.conflicts);
-            info!(state = ?engine.state, files, needed, conflicts, "Folder");
-            crate::service_manager::status(&format!("{:?}: {files} files, {needed} to go", engine.state));
+            info!(state = ?engine.state, files, needed, conflicts, "Folder state changed");
+            crate::service_manager::status(&format!("{:?}: {files} total, {needed} pending", engine.state));
         }
         let unreadable = self.scan_problems.iter().take(MAX_UNREADABLE).cloned().collect();
         let releases = self.engine.upgrade_status();
@@ -152,9 +152,10 @@ impl EventLoop {
 
     fn rule_warnings(&self) -> impl Iterator<Item = Warning> {
         let bad = self.rule_problems.iter().take(20);
-        let bad = bad.map(|why| format!("An ignore pattern is left out: {why}"));
+        let bad = bad.map(|why| format!("Skipped an ignore pattern: {why}"));
         let failed = self.rules_failed.iter();
-        let failed = failed.map(|why| format!("The ignore patterns stay as they were: {why}"));
+        let failed =
+            failed.map(|why| format!("Cannot reload the ignore patterns; keeping the previous ones: {why}"));
         bad.chain(failed).map(|message| Warning {
             code: "BAD_PATTERN",
             message,

@@ -346,7 +346,8 @@ fn plan(view: &StoreView, installer: &Installer, choice: &ConflictChoice) -> Res
         let mut job = put(path.clone(), Some(entry.clone()));
         if let (Some(job), Some(installed)) = (&mut job, view.installed(path)) {
             if installed.entry.node.is_dir() {
-                let why = "a directory has this name; a copy can become a file of its own".to_owned();
+                let why =
+                    "a directory has this name; keep the conflict copy as a separate file instead".to_owned();
                 return Err(ControlError::NotChanged {
                     path: path.clone(),
                     why,
@@ -440,6 +441,6 @@ pub(super) fn free_name(
     let found = std::iter::once(wanted.clone()).chain(numbered).find(is_free);
     found.ok_or_else(|| ControlError::NotChanged {
         path: wanted.clone(),
-        why: "no name is free".to_owned(),
+        why: "no unused file name is available".to_owned(),
     })
 }

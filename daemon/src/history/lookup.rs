@@ -38,11 +38,9 @@ pub(super) fn page(
     if rows.is_empty() {
         return Err(ControlError::NoVersion(match view.copy_origin(path) {
             Some(origin) => {
-                format!(
-                    "{path} is a conflict copy: its version is one of {origin}, see: syncctl history '{origin}'"
-                )
+                format!("{path} is a conflict copy of {origin}; see: syncctl history '{origin}'")
             }
-            None => format!("No version of {path} is known"),
+            None => format!("No versions of {path} found"),
         }));
     }
     let more = rows.len() > skip.saturating_add(limit);
@@ -71,14 +69,14 @@ pub(super) fn pick(
     };
     let missing = || {
         ControlError::NoVersion(match pick {
-            Pick::Newest => format!("No other version of {path} is known"),
-            Pick::Id(id) => format!("{path} has no version {id}, or more than one that begins so"),
-            Pick::Before(_) => format!("Nothing stood at {path} at that time"),
+            Pick::Newest => format!("No other version of {path} found"),
+            Pick::Id(id) => format!("Version {id} of {path} is unknown or ambiguous"),
+            Pick::Before(_) => format!("{path} did not exist at that time"),
         })
     };
     let found = found.ok_or_else(missing)?;
     if found.version.entry.is_none() {
-        let why = format!("That version removed {path}; choose the one before it");
+        let why = format!("That version is a deletion of {path}; choose an earlier one");
         return Err(ControlError::NoVersion(why));
     }
     Ok(complete(view, old_versions, found))

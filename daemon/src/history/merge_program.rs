@@ -41,13 +41,13 @@ const UNWRITTEN: SystemTime = SystemTime::UNIX_EPOCH;
 /// Why a program did not put two versions together; after its name.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ProgramError {
-    #[error("got no copies of the versions")]
+    #[error("could not be given its input files")]
     Copies(#[source] io::Error),
-    #[error("does not run")]
+    #[error("could not be started")]
     Start(#[source] io::Error),
-    #[error("did not end within a minute")]
+    #[error("timed out after one minute")]
     TimedOut,
-    #[error("ended with {0}")]
+    #[error("failed with {0}")]
     Ended(ExitStatus),
     #[error("wrote no result")]
     NoResult,
@@ -325,7 +325,7 @@ mod tests {
     #[tokio::test]
     async fn without_code_0_and_a_result_that_was_written_nothing_is_merged() {
         for (script, why) in [
-            ("echo x > {result}; exit 3", "ended with exit status: 3"),
+            ("echo x > {result}; exit 3", "failed with exit status: 3"),
             ("true {result}", "wrote no result"),
             ("rm {result}", "wrote no result"),
             (": > {result}", "wrote no result"),
@@ -340,7 +340,7 @@ mod tests {
         }
         assert_eq!(
             merge("a", &["/nowhere/program"]).await.unwrap_err(),
-            "does not run"
+            "could not be started"
         );
         let ours_again = merge("a", &["sh", "-c", "cp {ours} {result}"]).await;
         assert_eq!(ours_again.unwrap(), "mine", "to keep ours can be a merge");

@@ -58,7 +58,7 @@ impl History {
                 let have = this.read(|view| Ok(view.installed(&path)))?;
                 let fits = have.is_some_and(|have| (1..=max_size).contains(&have.entry.node.size()));
                 if fits && let Err(error) = this.keep_text(&path, max_size, has_program) {
-                    tracing::debug!(%path, %error, "Cannot keep a text");
+                    tracing::debug!(%path, %error, "Cannot save a merge ancestor");
                 }
             }
             Ok(())

@@ -278,13 +278,13 @@ fn by_id(versions: &[Version], path: &RelPath, id: &str) -> Result<usize, Contro
         .collect();
     lookup::named(ids.iter().map(String::as_str), id).ok_or_else(|| {
         ControlError::NoVersion(format!(
-            "No version {id} of {path} is in quarantine, or more than one that begins so"
+            "Quarantined version {id} of {path} is unknown or ambiguous"
         ))
     })
 }
 
 fn nothing(path: &RelPath) -> ControlError {
-    ControlError::NoVersion(format!("Nothing of {path} is in quarantine"))
+    ControlError::NoVersion(format!("{path} has no quarantined versions"))
 }
 
 /// Returns the version that is meant, and what is decided with it: the versions it replaced, too.

@@ -65,7 +65,7 @@ impl History {
             (Pick::Before(time), path) => self.restore_below(path, time, steps).await,
             (pick, Some(path)) => self.restore_one(path, pick).await,
             (Pick::Newest | Pick::Id(_), None) => {
-                let why = "The whole folder can be restored to a time only".to_owned();
+                let why = "To restore the whole folder, specify a time".to_owned();
                 Err(ControlError::NoVersion(why))
             }
         }
@@ -127,7 +127,7 @@ impl History {
         }
         if total.restored + total.unchanged + total.failed == 0 {
             let place = dir.map_or_else(|| "the folder".to_owned(), |dir| dir.to_string());
-            let why = format!("Nothing stood at {place} or below it at that time");
+            let why = format!("No files existed in {place} at that time");
             return Err(ControlError::NoVersion(why));
         }
         Ok(total)

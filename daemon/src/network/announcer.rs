@@ -37,7 +37,7 @@ impl Announcer {
     pub(super) fn announce(&mut self) {
         for from in self.due() {
             if let Err(error) = query(from) {
-                tracing::debug!(%from, %error, "The local network was not asked who is there");
+                tracing::debug!(%from, %error, "Cannot send an mDNS query");
             }
         }
     }

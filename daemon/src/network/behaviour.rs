@@ -268,7 +268,7 @@ fn build_mdns(
     match mdns::tokio::Behaviour::new(mdns_config, keypair.public().to_peer_id()) {
         Ok(mdns) => Some(mdns),
         Err(error) => {
-            tracing::warn!(%error, "Devices on the local network cannot be found: mDNS failed");
+            tracing::warn!(%error, "Local discovery is unavailable: mDNS failed");
             None
         }
     }

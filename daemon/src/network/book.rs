@@ -47,7 +47,7 @@ impl Book {
             Ok(text) => parse(&text),
             Err(error) => {
                 if error.kind() != io::ErrorKind::NotFound {
-                    tracing::warn!(path = %self.path.display(), %error, "Cannot read where members were reached");
+                    tracing::warn!(path = %self.path.display(), %error, "Cannot read the saved member addresses");
                 }
                 Vec::new()
             }
@@ -111,7 +111,7 @@ fn replace(path: &Path, text: &str) {
         Ok(())
     };
     if let Err(error) = written() {
-        tracing::warn!(path = %path.display(), %error, "Cannot write down where members were reached");
+        tracing::warn!(path = %path.display(), %error, "Cannot save the member addresses");
     }
 }
 

@@ -217,7 +217,7 @@ where
     let Some(len) = usize::try_from(len).ok().filter(|len| *len <= max) else {
         return Err(io::Error::new(
             io::ErrorKind::InvalidData,
-            format!("A frame of {len} bytes; at most {max} are allowed"),
+            format!("Frame too large: {len} bytes (at most {max})"),
         ));
     };
     let mut bytes = Vec::new();
@@ -248,7 +248,7 @@ where
         Ok(_) | Err(_) => {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidInput,
-                format!("A message of {len} bytes; at most {max} are allowed"),
+                format!("Message too large: {len} bytes (at most {max})"),
             ));
         }
     };

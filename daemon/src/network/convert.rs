@@ -40,7 +40,7 @@ const MAX_EVENTS: usize = 16_384;
 #[non_exhaustive]
 pub enum ConvertError {
     /// The kind is missing or one this daemon does not know.
-    #[error("The kind of this {message} is not known")]
+    #[error("Unknown type of {message}")]
     UnknownKind {
         /// The message.
         message: &'static str,
@@ -54,7 +54,7 @@ pub enum ConvertError {
         actual: usize,
     },
     /// A name is malformed.
-    #[error("A name is malformed")]
+    #[error("An id is malformed")]
     Id(#[from] IdError),
     /// A device or group name has a control character.
     #[error("A name contains a control character")]
@@ -73,7 +73,7 @@ pub enum ConvertError {
         max: usize,
     },
     /// A list that must be strictly ascending is not.
-    #[error("{field} is not in order")]
+    #[error("{field} is not sorted")]
     Unsorted {
         /// The list.
         field: &'static str,

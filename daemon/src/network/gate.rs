@@ -30,7 +30,7 @@ pub(super) const MAX_STRANGERS: usize = 16;
 
 /// A stranger was turned away because of [`MAX_STRANGERS`].
 #[derive(Debug, Clone, Copy, thiserror::Error)]
-#[error("Too many connections of devices that are no members")]
+#[error("Too many connections from non-members")]
 pub(super) struct TooManyStrangers;
 
 /// The wrapper; see the module.

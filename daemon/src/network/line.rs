@@ -150,7 +150,7 @@ fn poll_dead<T>(pulse: &Pulse, alarm: &mut Pin<Box<Sleep>>, cx: &mut Context<'_>
     loop {
         ready!(alarm.as_mut().poll(cx));
         if pulse.end() <= Instant::now() {
-            let error = io::Error::new(io::ErrorKind::TimedOut, "The line gives no sign of life");
+            let error = io::Error::new(io::ErrorKind::TimedOut, "The connection timed out");
             return Poll::Ready(Err(error));
         }
         alarm.as_mut().reset(pulse.end());

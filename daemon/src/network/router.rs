@@ -94,7 +94,7 @@ impl Router {
     pub(super) async fn close(self) {
         drop(self.listening);
         if self.task.await.is_err() {
-            tracing::debug!("The task that asks the router has failed");
+            tracing::debug!("The port mapping task failed");
         }
     }
 }
@@ -210,7 +210,7 @@ impl Held {
             }
         });
         if !matches!(ended.await, Ok(Ok(()))) {
-            tracing::debug!("The router has not confirmed that it forwards the port no more");
+            tracing::debug!("The router did not confirm removal of the port mapping");
         }
     }
 }

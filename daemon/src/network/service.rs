@@ -271,7 +271,7 @@ impl NetworkService {
         let (claim, address) = match port::claim(address) {
             Ok(claim) => (claim, address.clone()),
             Err(error) if error.kind() == std::io::ErrorKind::AddrInUse && self.fallback_port => {
-                tracing::info!(%address, "The port is taken; listening on a free one");
+                tracing::info!(%address, "The port is in use; listening on a free port instead");
                 let free = port::with_free_port(address);
                 (port::claim(&free).map_err(|error| error.to_string())?, free)
             }
@@ -361,7 +361,7 @@ impl NetworkService {
 
     fn send_response(&mut self, id: InboundId, response: Response) {
         let Some(waiting) = self.pending.take(id) else {
-            tracing::debug!(?id, "An answer came too late");
+            tracing::debug!(?id, "A response arrived too late");
             return;
         };
         self.answer(waiting.rpc, waiting.channel, response);
@@ -449,7 +449,7 @@ impl NetworkService {
             .links
             .expired_strangers(is_kept, |peer| pending.is_busy(peer), now);
         for peer in expired {
-            tracing::debug!(%peer, "Closing an idle connection of a device that is no member");
+            tracing::debug!(%peer, "Closing an idle connection to a non-member");
             self.close_all(&peer);
         }
         if let Some(announcer) = &mut self.announcer {

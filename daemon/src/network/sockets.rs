@@ -74,7 +74,7 @@ impl Cut {
         if self.is_cut.load(Ordering::Acquire) {
             return Err(io::Error::new(
                 io::ErrorKind::ConnectionAborted,
-                "The line is dead",
+                "The connection was lost",
             ));
         }
         Ok(())

@@ -27,13 +27,13 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 #[non_exhaustive]
 pub enum OpenError {
     /// The id is not that of a device.
-    #[error("Not the id of a device")]
+    #[error("Invalid device id")]
     Identity(#[from] IdentityError),
     /// The device is no member, or not connected as one.
     #[error("The device is not connected as a member")]
     NotConnected,
     /// The connection broke.
-    #[error("The connection broke")]
+    #[error("The connection was lost")]
     Io(#[source] std::io::Error),
     /// The device did not answer in time.
     #[error("The device did not answer in time")]

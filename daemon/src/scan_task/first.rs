@@ -18,7 +18,7 @@ impl ScanWorker {
         }
         info!(
             paths = self.first.len(),
-            "Looking first at what was in use when the last run ended"
+            "Scanning the paths that were in use at the last shutdown first"
         );
         let (events, stop) = (self.events.clone(), Arc::clone(&self.stop));
         let mut reported = BTreeMap::new();

@@ -62,7 +62,7 @@ impl Limiter {
         let chosen =
             read.and_then(|text| text.map_or_else(|| Ok(Limits::default()), |text| Limits::from_file(&text)));
         let chosen = chosen.unwrap_or_else(|why| {
-            tracing::warn!(path = %file.display(), why, "What was chosen by syncctl limit cannot be read and holds no more");
+            tracing::warn!(path = %file.display(), why, "Cannot read the saved bandwidth limits; using the configured ones");
             Limits::default()
         });
         let sources = Sources { chosen, configured };

@@ -14,7 +14,7 @@ pub(crate) fn is_near(ends: impl IntoIterator<Item = IpAddr>) -> bool {
     match if_addrs::get_if_addrs() {
         Ok(interfaces) => ends.all(|end| is_beside(end.to_canonical(), &interfaces)),
         Err(error) => {
-            tracing::debug!(%error, "Cannot list the interfaces; nobody counts as near");
+            tracing::debug!(%error, "Cannot list the network interfaces; treating all devices as remote");
             false
         }
     }

@@ -74,13 +74,13 @@ impl Rule {
                 parts.push(part);
             } else if always.replace(part.speed).is_some() {
                 return Err(format!(
-                    "{:?} is a second speed without days or hours, like \"mon-fri 8-18\"",
+                    "{:?} needs days or hours, like \"mon-fri 8-18\": only one rate can be the default",
                     text.trim()
                 ));
             }
         }
         if parts.len() > MAX_PARTS {
-            return Err(format!("it has more than {MAX_PARTS} parts"));
+            return Err(format!("the schedule has more than {MAX_PARTS} entries"));
         }
         let always = always.flatten();
         Ok(Self { always, parts })
@@ -140,7 +140,7 @@ impl Part {
             hours: None,
         };
         for word in rest.split_whitespace() {
-            let wrong = || format!("{word:?} is neither days like \"mon-fri\" nor hours like \"8-18\"");
+            let wrong = || format!("expected days like \"mon-fri\" or hours like \"8-18\", found {word:?}");
             let is_new = if word.starts_with(|c: char| c.is_ascii_digit()) {
                 part.hours.replace(hours(word).ok_or_else(wrong)?).is_none()
             } else {
@@ -148,7 +148,7 @@ impl Part {
             };
             if !is_new {
                 return Err(format!(
-                    "{word:?} is too much in {text:?}: put a comma between two speeds"
+                    "unexpected {word:?} in {text:?}; separate rates with commas"
                 ));
             }
         }
@@ -299,7 +299,7 @@ mod tests {
             ("1MB/s 8", "\"8\""),
             ("1MB/s mo-fr", "\"mo-fr\""),
             ("1MB/s 8-18 20-22", "comma"),
-            ("1MB/s, 2MB/s", "second speed"),
+            ("1MB/s, 2MB/s", "only one rate"),
             ("10kB/s 8-18", "too slow"),
         ] {
             let error = Rule::parse(text).unwrap_err();

@@ -100,15 +100,16 @@ impl Limits {
             .find(|known| known.as_str() == direction);
         let (true, Some(direction)) = (is_id, direction) else {
             return Err(format!(
-                "{text:?} is not like \"3f2a0b0c upload 1MB/s\"; the first word is the beginning of a device's id, see: \
-                 syncctl peers"
+                "expected a device id prefix, direction and rate like \"3f2a0b0c upload 1MB/s\", found \
+                 {text:?}; for ids, see: syncctl peers"
             ));
         };
         let rule = Rule::parse(words.next().unwrap_or_default())?;
         let rules = self.devices.entry(device.to_ascii_lowercase()).or_default();
         if rules[direction].replace(rule).is_some() {
             return Err(format!(
-                "{text:?} is the second rule for it; put a comma between two speeds"
+                "{text:?} is a second rule for the same device and direction; use one rule and separate \
+                 rates with commas"
             ));
         }
         Ok(())
@@ -160,7 +161,7 @@ impl Limits {
                     let direction = Direction::BOTH
                         .into_iter()
                         .find(|known| known.as_str() == direction);
-                    let direction = direction.ok_or_else(|| format!("{line:?} is no rule"))?;
+                    let direction = direction.ok_or_else(|| format!("invalid rule {line:?}"))?;
                     rules[direction] = Some(Rule::parse(rule)?);
                 }
                 _ => limits.add_device(line)?,

@@ -48,15 +48,15 @@ impl Speed {
         };
         let Some((_, bits)) = UNITS.iter().find(is_meant) else {
             return Err(format!(
-                "{text:?} does not say of what: write \"{number}MB/s\" for bytes, \"{number}Mbit/s\" for bits, or \"none\" \
-                 for no limit"
+                "{text:?} needs a valid unit: write \"{number}MB/s\" for bytes, \"{number}Mbit/s\" for \
+                 bits, or \"none\" for no limit"
             ));
         };
         // More than any line has becomes the greatest number, which limits nothing.
         let speed = Self((number * bits / 8.0).round() as u64);
         if speed < LOWEST {
             return Err(format!(
-                "{text:?} is too slow: transfers need {LOWEST} at least; to stop them: syncctl pause"
+                "{text:?} is too slow: the minimum is {LOWEST}; to stop transfers, run: syncctl pause"
             ));
         }
         Ok(speed)

@@ -57,15 +57,15 @@ const FORMAT: u8 = 0;
 #[non_exhaustive]
 pub enum CodecError {
     /// The format byte is missing or of another daemon's.
-    #[error("A row of the store has an unknown format")]
+    #[error("A database row has an unknown format")]
     Format,
     /// The bytes are cut short or are not the documented items.
-    #[error("A row of the store is damaged")]
+    #[error("A database row is damaged")]
     Cbor(#[from] minicbor::decode::Error),
     /// The items are there, but their values or lengths make no sense.
-    #[error("A row of the store holds impossible values")]
+    #[error("A database row contains invalid values")]
     Shape,
     /// A path is none.
-    #[error("A row of the store holds an impossible path")]
+    #[error("A database row contains an invalid path")]
     Path(#[from] RelPathError),
 }

@@ -17,7 +17,7 @@ pub enum RowError {
     #[error("SQLite failed")]
     Sql(#[from] rusqlite::Error),
     /// A column has another type than this daemon gives it.
-    #[error("A column of the store has an unexpected type")]
+    #[error("A column of the database has an unexpected type")]
     Type(#[from] rusqlite::types::FromSqlError),
     /// A blob is not what this daemon writes.
     #[error("A row cannot be read")]

@@ -71,7 +71,7 @@ impl StoreView {
         self.group.set(Group::Empty);
         let done = work(self);
         if self.group.replace(Group::No) == Group::Begun {
-            self.read("the end of some reads", |c| Ok(execute(c, "COMMIT")?));
+            self.read("the end of a transaction", |c| Ok(execute(c, "COMMIT")?));
         }
         done
     }
@@ -95,7 +95,7 @@ impl StoreView {
     /// author, however long the ledger is.
     #[must_use]
     pub fn author_bytes(&self) -> Vec<(DeviceId, u64)> {
-        self.read("the authors' bytes", |c| {
+        self.read("the ledger size per device", |c| {
             let mut statement = c.prepare_cached("SELECT author, bytes FROM author_bytes ORDER BY author")?;
             let mut rows = statement.query([])?;
             let mut found = Vec::new();
@@ -218,7 +218,7 @@ impl StoreView {
 
     /// Returns the live paths that end in these bytes.
     pub(crate) fn live_ending_in(&self, end: &[u8]) -> Vec<RelPath> {
-        self.read("paths by their end", |c| {
+        self.read("paths by suffix", |c| {
 let sql = "SELECT path FROM paths INDEXED BY paths_live WHERE live = 1 AND substr(path, -length(?1)) = ?1";
 let mut statement = c.prepare(sql)?;
 let mut rows = statement.query([end])?;
@@ -259,7 +259,7 @@ Ok(found)
     /// Returns which chunks of a content are in the temporary directory, as it was last committed.
     #[must_use]
     pub fn partial(&self, content: &ContentHash) -> Option<Vec<u8>> {
-        self.read("a partial", |c| partial(c, content))
+        self.read("a partial download", |c| partial(c, content))
     }
 
     fn read<T: Default>(
@@ -272,7 +272,7 @@ Ok(found)
             .unwrap_or_else(|source| {
                 if !self.failed.replace(true) {
                     let error: &dyn std::error::Error = &source;
-                    tracing::error!(what, error, "The store cannot be read");
+                    tracing::error!(what, error, "The database cannot be read");
                 }
                 T::default()
             })

@@ -190,7 +190,7 @@ impl StoreWriter {
         }
         rows::partial(&locked(&self.reads), content).unwrap_or_else(|source| {
             let error: &dyn std::error::Error = &source;
-            tracing::warn!(error, "A partial transfer cannot be read and starts again");
+            tracing::warn!(error, "Cannot read a partial download; restarting it");
             None
         })
     }
@@ -210,7 +210,7 @@ impl StoreWriter {
         };
         // The last owner may be dropped by `on_persisted`, on the thread itself.
         if thread.thread().id() != thread::current().id() && thread.join().is_err() {
-            tracing::error!("The store's writer panicked");
+            tracing::error!("The database's writer panicked");
         }
     }
 
@@ -318,7 +318,7 @@ impl<F: FnMut(Result<BatchNo, StoreError>)> Worker<F> {
             self.rest_due = None;
             give_back();
             if let Err(error) = release_memory(&self.connection) {
-                tracing::debug!(%error, "The store keeps its memory");
+                tracing::debug!(%error, "Cannot release the database cache");
             }
         }
     }

@@ -36,7 +36,7 @@ pub(super) fn is_zero(bytes: &[u8]) -> bool {
 
 /// The temporary directory could not do what it was asked for.
 #[derive(Debug, thiserror::Error)]
-#[error("Could not {act} {}", path.display())]
+#[error("Cannot {act} {}", path.display())]
 pub(super) struct DiskError {
     pub(super) act: &'static str,
     pub(super) path: PathBuf,
@@ -343,7 +343,7 @@ mod tests {
         ] {
             let text = refused.text();
             assert!(
-                text.contains("it needs 5 bytes") && text.contains("min_free"),
+                text.contains("5 bytes needed") && text.contains("min_free"),
                 "{text}"
             );
         }

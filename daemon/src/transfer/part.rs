@@ -169,7 +169,7 @@ impl Part {
             .map_err(|e| fail("create", e))?;
         file.set_len(manifest.size()).map_err(|e| {
             let _ = folder.remove_temp(&content, TempKind::Part);
-            fail("make room in", e)
+            fail("allocate space in", e)
         })?;
         Ok(Self {
             folder: Arc::clone(folder),

@@ -53,7 +53,7 @@ pub enum ServeError {
     #[error("The content stream failed")]
     Stream(#[source] io::Error),
     /// The peer does not keep to the format.
-    #[error("The peer does not keep to the content protocol")]
+    #[error("The peer violated the content protocol")]
     Wire(#[from] WireError),
     /// The peer sent nothing at the start, or read no bytes of an answer.
     #[error("The peer took too long")]

@@ -50,10 +50,10 @@ pub enum WireError {
     #[error("A frame has the unknown kind {0}")]
     Kind(u8),
     /// The request's size or index cannot be.
-    #[error("A request asks for what a content of that size does not have")]
+    #[error("The requested range is out of bounds")]
     Range,
     /// The answer is not one to the request.
-    #[error("An answer does not fit its request")]
+    #[error("A response does not match its request")]
     Mismatch,
 }
 

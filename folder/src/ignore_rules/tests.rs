@@ -228,7 +228,7 @@ fn a_bad_pattern_is_named_and_the_others_hold() {
         panic!("{:?}", rules.problems())
     };
     assert!(
-        bad.starts_with(".p2p-sync/ignore:2: \"x[y\" is no pattern: "),
+        bad.starts_with(".p2p-sync/ignore:2: \"x[y\" is not a valid pattern: "),
         "{bad}"
     );
     assert_eq!(bytes, ".p2p-sync/ignore:3: not UTF-8; save the file as UTF-8");

@@ -29,7 +29,7 @@ impl Installer {
         };
         let both = old.kernel().zip(new.kernel());
         if let Some(Err(error)) = both.map(|(old, new)| carry(old, new)) {
-            tracing::debug!(%path, %error, "Cannot keep the attributes of a file");
+            tracing::debug!(%path, %error, "Cannot preserve the attributes of a file");
         }
     }
 }

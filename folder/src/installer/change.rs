@@ -118,7 +118,7 @@ impl Installer {
             (IntentAction::Move, Some(entry)) => self.move_here(intent, entry, session),
             (IntentAction::Remove, _) => self.remove(intent, session),
             (IntentAction::Recorded, _) | (_, None) => Err(Stop::Outcome(InstallOutcome::Failed(
-                "The intent names no entry".to_owned(),
+                "The journal record has no entry".to_owned(),
             ))),
         };
         let outcome = match result {
@@ -126,7 +126,8 @@ impl Installer {
             Err(Stop::Outcome(outcome)) => outcome,
             Err(Stop::Io(action, e)) if e.kind() == io::ErrorKind::CrossesDevices => {
                 InstallOutcome::Failed(format!(
-                    "Cannot {action}: it lies on another disk than .p2p-sync, or is encrypted otherwise; see docs/disks.md"
+                    "Cannot {action}: it is on a different file system or under a different encryption \
+                     policy than .p2p-sync; see docs/disks.md"
                 ))
             }
             Err(Stop::Io(action, e)) => InstallOutcome::Failed(format!("Cannot {action}: {e}")),
@@ -149,11 +150,11 @@ impl Installer {
 
     fn put(&self, intent: &Intent, session: &mut Session<'_>) -> Result<Effect, Stop> {
         if self.collides_too_often(&intent.path) {
-            let why = "Each time that a file is put there, another one comes out than was there before";
+            let why = "Cannot replace the file: its identity changes on every attempt";
             return Err(Stop::Outcome(InstallOutcome::Failed(why.to_owned())));
         }
         let spot = self.spot(&intent.path, session)?;
-        let now = spot.room(&self.root).map_err(Stop::io("look at the path"))?;
+        let now = spot.room(&self.root).map_err(Stop::io("inspect the path"))?;
         // The daemon's own directory is not scanned for unknown files: a copy that an earlier state left there is kept as a
         // version.
         let left_behind = intent.path.is_own() && now.is_some_and(|now| !is_dir_fingerprint(&now));
@@ -169,14 +170,14 @@ impl Installer {
                 Ok(()) => {}
                 Err(Errno::EXIST) => return Err(CHANGED),
                 Err(Errno::NOENT | Errno::INVAL) if self.has_slot(&slot) => {
-                    let why = io::Error::other("this file system does not take the name");
-                    return Err(Stop::Io("put the entry in place", why));
+                    let why = io::Error::other("the name is not valid on this file system");
+                    return Err(Stop::Io("move the file into place", why));
                 }
                 Err(Errno::NAMETOOLONG) => {
-                    let why = io::Error::other("this file system takes shorter names only");
-                    return Err(Stop::Io("put the entry in place", why));
+                    let why = io::Error::other("the name is too long for this file system");
+                    return Err(Stop::Io("move the file into place", why));
                 }
-                Err(e) => return Err(Stop::Io("put the entry in place", e.into())),
+                Err(e) => return Err(Stop::Io("move the file into place", e.into())),
             }
             session.touch(&intent.path);
             return Ok(Effect::of(InstallOutcome::Done(Some(
@@ -202,12 +203,12 @@ impl Installer {
             Ok(()) => {}
             Err(Errno::NOENT | Errno::EXIST) => return Err(CHANGED),
             Err(Errno::NOTEMPTY) => return Err(Stop::Outcome(InstallOutcome::NotEmpty(Vec::new()))),
-            Err(e) => return Err(Stop::Io("put the entry in place", e.into())),
+            Err(e) => return Err(Stop::Io("move the file into place", e.into())),
         }
         session.touch(&intent.path);
         self.at(Step::Changed, &intent.path);
         let slot = intent.tx.slot();
-        let out = lstat_at(&self.own.tmp, slot.as_bytes()).map_err(Stop::io("look at what was replaced"))?;
+        let out = lstat_at(&self.own.tmp, slot.as_bytes()).map_err(Stop::io("inspect the replaced file"))?;
         let out = out.map(|s| s.fingerprint());
         let mut effect = Effect::of(InstallOutcome::Done(Some(self.fingerprint_after(spot, intent))));
         match out {
@@ -346,7 +347,7 @@ impl Installer {
         match self.keep_beside(&self.own.tmp, slot.as_bytes(), path, session) {
             Ok(_) => Effect::of(outcome),
             Err(error) => {
-                tracing::warn!(%error, slot, "A file that was saved during an install stays in .p2p-sync/tmp");
+                tracing::warn!(%error, slot, "A file that was saved while being updated remains in .p2p-sync/tmp");
                 Effect {
                     stuck: true,
                     ..Effect::of(outcome)
@@ -369,13 +370,13 @@ impl Installer {
     fn put_dir(&self, intent: &Intent, entry: &Entry, session: &mut Session<'_>) -> Result<Effect, Stop> {
         let mode = meta::dir_mode(self.modes, entry.mode);
         let spot = self.spot(&intent.path, session)?;
-        let now = spot.room(&self.root).map_err(Stop::io("look at the path"))?;
+        let now = spot.room(&self.root).map_err(Stop::io("inspect the path"))?;
         self.at(Step::Checked, &intent.path);
         match (intent.expect.as_ref(), now) {
             (None, None) => match writable(&spot.dir, || slots::new_dir(&spot.dir, spot.name(), mode)) {
                 Ok(()) => session.touch(&intent.path),
                 Err(Errno::EXIST) => return Err(CHANGED),
-                Err(e) => return Err(Stop::Io("make the directory", e.into())),
+                Err(e) => return Err(Stop::Io("create the directory", e.into())),
             },
             (None, Some(now)) if is_dir_fingerprint(&now) => {}
             (Some(expect), Some(now)) if meta::is_expected(Some(expect), Some(&now)) => {
@@ -392,7 +393,7 @@ impl Installer {
             other => other.map_err(Stop::io("open the directory"))?,
         };
         meta::set_dir(&dir, mode).map_err(Stop::io("set the directory's mode"))?;
-        let stat = dir.stat().map_err(Stop::io("look at the directory"))?;
+        let stat = dir.stat().map_err(Stop::io("inspect the directory"))?;
         session.touch_itself(&intent.path);
         Ok(Effect::of(InstallOutcome::Done(Some(stat.fingerprint()))))
     }
@@ -413,7 +414,7 @@ impl Installer {
         // another reason.
         let Some(now) = spot
             .fingerprint(&self.root)
-            .map_err(Stop::io("look at the path"))?
+            .map_err(Stop::io("inspect the path"))?
         else {
             return Err(GONE);
         };
@@ -446,10 +447,10 @@ impl Installer {
         }) {
             Ok(()) => {}
             Err(Errno::NOENT) => return Err(GONE),
-            Err(e) => return Err(Stop::Io("take the entry away", e.into())),
+            Err(e) => return Err(Stop::Io("remove the file", e.into())),
         }
         self.at(Step::Changed, &intent.path);
-        let out = lstat_at(&self.own.tmp, slot.as_bytes()).map_err(Stop::io("look at what was removed"))?;
+        let out = lstat_at(&self.own.tmp, slot.as_bytes()).map_err(Stop::io("inspect the removed file"))?;
         match out.map(|s| s.fingerprint()) {
             Some(out) if meta::is_moved(&now, &out) => Ok(Effect {
                 displaced: Some(out),
@@ -479,7 +480,7 @@ impl Installer {
         let spot = self.spot(&intent.path, session)?;
         let there = source
             .fingerprint(&self.root)
-            .map_err(Stop::io("look at the path"))?;
+            .map_err(Stop::io("inspect the path"))?;
         if !meta::is_expected(Some(from_expect), there.as_ref()) || is_dir_fingerprint(from_expect) {
             return Err(CHANGED);
         }
@@ -504,7 +505,7 @@ impl Installer {
         let out = match moved {
             Ok(()) => spot
                 .fingerprint(&self.root)
-                .map_err(Stop::io("look at what was moved"))?,
+                .map_err(Stop::io("inspect the moved file"))?,
             Err(_) => None,
         };
         if out.is_some_and(|out| meta::is_moved(from_expect, &out)) {
@@ -514,7 +515,8 @@ impl Installer {
                 Err(Errno::STALE | Errno::NOENT | Errno::NOTDIR | Errno::LOOP) => *from_expect,
                 // A failed move must be undone, or it would look like the user's own change.
                 Err(e) if slots::rename_new(&spot.dir, spot.name(), &source.dir, source.name()).is_ok() => {
-                    let outcome = InstallOutcome::Failed(format!("Cannot set mode and time: {e}"));
+                    let outcome =
+                        InstallOutcome::Failed(format!("Cannot set permissions and modification time: {e}"));
                     return Ok(self.after_no_move(intent, &spot, session, replaced, outcome));
                 }
                 Err(_) => *from_expect,
@@ -570,7 +572,7 @@ impl Installer {
         spot: &Spot<'_>,
         session: &mut Session<'_>,
     ) -> Result<Result<Option<Fingerprint>, Effect>, Stop> {
-        let now = spot.room(&self.root).map_err(Stop::io("look at the path"))?;
+        let now = spot.room(&self.root).map_err(Stop::io("inspect the path"))?;
         if !meta::is_expected(intent.expect.as_ref(), now.as_ref()) {
             return Err(CHANGED);
         }

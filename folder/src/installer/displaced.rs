@@ -118,7 +118,7 @@ impl Installer {
                 }
                 Ok(None) => CHECKS.get(file.check + 1).map(|delay| (file.check + 1, *delay)),
                 Err(error) => {
-                    tracing::warn!(%error, "Cannot look at a replaced file");
+                    tracing::warn!(%error, "Cannot check a replaced file");
                     if file.check < CHECKS.len() {
                         file.due = now + LOOK_AGAIN;
                         self.watched().files.push_back(file);
@@ -314,7 +314,7 @@ impl Installer {
         }
         Err(io::Error::new(
             io::ErrorKind::AlreadyExists,
-            "No name is free beside the path",
+            "No unused file name is available",
         ))
     }
 }

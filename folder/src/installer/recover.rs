@@ -85,7 +85,7 @@ impl Installer {
             }
         }
         if !session.make_durable().is_empty() {
-            let e = std::io::Error::other("The disk did not confirm the change");
+            let e = std::io::Error::other("Cannot flush the change to disk");
             return Err(PathError::of("sync", self.root.path())(e).into());
         }
         Ok(recovery)

@@ -59,9 +59,9 @@ impl Installer {
             let mut results = batch.results.into_iter().map(|result| outcome(result.outcome));
             for job in jobs {
                 outcomes.push(match job {
-                    Ok(_) => results
-                        .next()
-                        .unwrap_or_else(|| RestoreOutcome::Failed("It was not tried".to_owned())),
+                    Ok(_) => results.next().unwrap_or_else(|| {
+                        RestoreOutcome::Failed("The restore was not attempted".to_owned())
+                    }),
                     Err(outcome) => outcome,
                 });
             }
@@ -156,7 +156,7 @@ impl Installer {
     }
 
     fn job_of(&self, job: &RestoreJob) -> Result<InstallJob, RestoreOutcome> {
-        let failed = |e: io::Error| RestoreOutcome::Failed(format!("Cannot look at the path: {e}"));
+        let failed = |e: io::Error| RestoreOutcome::Failed(format!("Cannot inspect the path: {e}"));
         let now = self
             .root
             .lstat(&job.path)
@@ -180,10 +180,10 @@ fn outcome(outcome: InstallOutcome) -> RestoreOutcome {
         InstallOutcome::Done(_) => RestoreOutcome::Done,
         InstallOutcome::ContentMissing => RestoreOutcome::ContentMissing,
         InstallOutcome::Changed | InstallOutcome::Gone => {
-            RestoreOutcome::Failed("It changed at this very moment; try again".to_owned())
+            RestoreOutcome::Failed("The file changed during the operation; try again".to_owned())
         }
         InstallOutcome::NotEmpty(_) => {
-            RestoreOutcome::Failed("A directory that is not empty stands there".to_owned())
+            RestoreOutcome::Failed("A non-empty directory exists at this path".to_owned())
         }
         InstallOutcome::Failed(why) => RestoreOutcome::Failed(why),
     }

@@ -190,7 +190,7 @@ fn in_parallel<T: Sync>(
             .collect();
         let lost = |len| {
             (0..len)
-                .map(|_| Err(io::Error::other("The thread died")))
+                .map(|_| Err(io::Error::other("A worker thread panicked")))
                 .collect()
         };
         parts

@@ -15,8 +15,8 @@ use crate::journal::{Intent, IntentAction};
 use crate::vfs::{Handle, is_dir_fingerprint, lstat_at};
 
 /// The reason why a link cannot be installed.
-const NO_LINKS: &str = "This file system has no links; ignore the path on this device, or move the folder to another disk; see \
-                        docs/disks.md";
+const NO_LINKS: &str = "This file system does not support symbolic links; ignore the path on this device, \
+    or move the folder to another disk; see docs/disks.md";
 
 /// The size from which on the disk takes longer for a file than for one more sync.
 pub(super) const LARGE: u64 = 8 << 20;
@@ -57,7 +57,7 @@ impl Installer {
     /// second sync would succeed without writing it.
     fn not_taken(&self, name: &str, error: &io::Error) -> InstallOutcome {
         self.discard(name);
-        InstallOutcome::Failed(format!("The disk did not take the file: {error}"))
+        InstallOutcome::Failed(format!("Cannot write the file to disk: {error}"))
     }
 
     fn discard(&self, name: &str) {
@@ -260,7 +260,7 @@ fn check_place(path: &RelPath) -> Result<(), InstallOutcome> {
     let mut parts = path.components().skip(1);
     if path.is_own() && (parts.next() != Some(b"conflicts") || parts.next().is_none()) {
         return Err(InstallOutcome::Failed(
-            "This path belongs to the daemon".to_owned(),
+            "This path is reserved for p2p-sync".to_owned(),
         ));
     }
     Ok(())

@@ -479,7 +479,7 @@ fn slot_path(tx: Tx) -> Option<RelPath> {
 
 fn day_and_name(place: &RelPath) -> io::Result<(u32, Vec<u8>)> {
     let day = place.components().nth(2).and_then(day_of);
-    let day = day.ok_or_else(|| io::Error::other("not the place of an old version"))?;
+    let day = day.ok_or_else(|| io::Error::other("invalid path for an old version"))?;
     Ok((day, place.file_name().to_vec()))
 }
 

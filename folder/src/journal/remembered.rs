@@ -22,7 +22,7 @@ const NAME: &str = "folder-stamp";
 #[derive(Debug, thiserror::Error)]
 pub enum StampError {
     /// The file in the state directory cannot be read or written.
-    #[error("Cannot keep {}", path.display())]
+    #[error("Cannot access {}", path.display())]
     State {
         /// The path of the file.
         path: PathBuf,

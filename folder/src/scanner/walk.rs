@@ -413,7 +413,7 @@ impl<'a> Walk<'a> {
             }
             _ => {
                 self.push_deletions_below(&path, was_dir);
-                self.name_problem(path, "Sockets, fifos and devices are not synced");
+                self.name_problem(path, "Sockets, FIFOs and device files are not synced");
             }
         }
     }
@@ -442,7 +442,7 @@ impl<'a> Walk<'a> {
                     0,
                 );
             }
-            Ok(_) => self.name_problem(path, "The link's text is longer than 4096 bytes"),
+            Ok(_) => self.name_problem(path, "The link target is longer than 4096 bytes"),
             Err(_) => self.report.retry.push(path),
         }
     }

@@ -34,7 +34,7 @@ pub const ROOT_ID_LEN: usize = 64;
 /// The problem of a path that leads out of the folder. A bind mount is not visible otherwise, because it can have the folder's
 /// own device number.
 pub(crate) const MOUNTED: &str =
-    "Another directory is mounted here or above; what lies in it is not synced; see docs/disks.md";
+    "Another directory is mounted here or above; its contents are not synced; see docs/disks.md";
 
 /// The permission bits that this device synchronises with the group (`[folder] modes`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -226,7 +226,7 @@ impl Root {
     pub fn look_for_room(&self, dir: &Handle, name: &[u8]) -> io::Result<Option<Stat>> {
         let found = self.look_in(dir, name)?;
         if found.is_none() && self.volume.ignores_case && lstat_at(dir, name)?.is_some() {
-            let why = "another entry has this name but for upper and lower case, which this file system does not tell apart";
+            let why = "another name differs only in case, and this file system is case-insensitive";
             return Err(io::Error::new(io::ErrorKind::AlreadyExists, why));
         }
         Ok(found)
@@ -242,7 +242,7 @@ impl Root {
         if text.len() == ROOT_ID_LEN {
             return Ok(text);
         }
-        let source = io::Error::new(io::ErrorKind::InvalidData, "It does not hold a root id");
+        let source = io::Error::new(io::ErrorKind::InvalidData, "Invalid folder id");
         Err(PathError {
             action: "use",
             path,

@@ -31,23 +31,21 @@ pub struct VoterReport {
 #[non_exhaustive]
 pub enum VotersError {
     /// There must be one, three or five different voters.
-    #[error("Locks are granted by one, three or five different devices")]
+    #[error("Specify one, three or five different devices as lock voters")]
     Count,
     /// These devices already are the voters.
-    #[error("These devices grant the locks already")]
+    #[error("These devices are already the lock voters")]
     Same,
     /// A new voter is not connected, or does not answer.
-    #[error("A device that is to grant locks cannot be reached now")]
+    #[error("One of the new lock voters is offline")]
     Unreachable(DeviceId),
     /// A new voter does not know that this device is an owner.
-    #[error(
-        "A device that is to grant locks does not know yet that this device is an owner; try again later"
-    )]
+    #[error("A new lock voter does not know yet that this device is an owner; try again later")]
     Refused(DeviceId),
     /// Another owner is choosing voters, or did so first.
-    #[error("Another owner chooses who grants locks at the same time; try again later")]
+    #[error("Another owner is changing the lock voters; try again later")]
     Contended,
     /// The reports of the previous voters do not fit into an event.
-    #[error("There are too many locks for others to take over; have some released first")]
+    #[error("Too many locks to transfer to new voters; release some first")]
     TooManyLocks,
 }

@@ -34,10 +34,10 @@ impl Parts {
         self.may_hold()?;
         let resource = wish.resource.clone();
         if wish.note.len() > MAX_NOTE {
-            return Err(CommandError::Invalid("A note has at most 1024 bytes"));
+            return Err(CommandError::Invalid("The note is too long (at most 1024 bytes)"));
         }
         if wish.until_ms.is_some_and(|until| until <= cx.now.wall_ms) {
-            return Err(CommandError::Invalid("That time is over"));
+            return Err(CommandError::Invalid("The expiry time is in the past"));
         }
         if !self
             .merge
@@ -52,7 +52,7 @@ impl Parts {
             .is_some_and(|want| want.entry.node.is_dir());
         if is_dir && !resource.is_subtree() {
             return Err(CommandError::Invalid(
-                "That is a directory; to lock all that is in it, put a slash behind its name",
+                "The path is a directory; add a trailing slash to lock everything in it",
             ));
         }
         let mut overlapping = self.holding.reports(cx.now, &self.merge, cx.store());

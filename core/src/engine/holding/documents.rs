@@ -67,17 +67,17 @@ impl Parts {
         cx: &mut Context<'_>,
     ) -> Result<Option<LockReply>, CommandError> {
         if self.merge.replica.policy(&path) == Policy::Off {
-            return Err(CommandError::Invalid("Nothing is locked by itself there"));
+            return Err(CommandError::Invalid("Automatic locking is off for this path"));
         }
         let want = self.merge.want(&path, cx.store());
         if !want.is_some_and(|want| matches!(want.entry.node, Node::File { .. })) {
-            return Err(CommandError::Invalid(
-                "There is no such file in the group's folder",
-            ));
+            return Err(CommandError::Invalid("No such file in the synced folder"));
         }
         let resource = Resource::file(path).map_err(|_| CommandError::NotAllowed)?;
         if !self.merge.replica.has_other_editor(&resource) {
-            return Err(CommandError::Invalid("Nobody else may write there"));
+            return Err(CommandError::Invalid(
+                "No other device has write access to this path",
+            ));
         }
         let wish = Wish::new(id, resource, Some(until_ms), NOTE.to_owned());
         self.acquire_lock(wish, Duration::ZERO, cx)

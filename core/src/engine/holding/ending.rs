@@ -92,7 +92,7 @@ impl Parts {
         self.may_hold()?;
         if self.folder.paused {
             return Err(CommandError::Invalid(
-                "The folder is paused, so what was changed under the lock cannot be published",
+                "Cannot publish the changes made under the lock while sync is paused; run: syncctl resume",
             ));
         }
         let locks = self.holding.reports(cx.now, &self.merge, cx.store());
@@ -118,7 +118,9 @@ impl Parts {
     ) -> Result<LockReply, CommandError> {
         self.may_hold()?;
         if reason.len() > MAX_REASON {
-            return Err(CommandError::Invalid("A reason has at most 1024 bytes"));
+            return Err(CommandError::Invalid(
+                "The reason is too long (at most 1024 bytes)",
+            ));
         }
         let locks = self.holding.reports(cx.now, &self.merge, cx.store()).into_iter();
         let Some(lock) = locks
@@ -202,7 +204,8 @@ impl Parts {
                 let command = ending.command;
                 self.holding.ending.remove(&place);
                 if let Some(id) = command {
-                    let text = "Something there is still being written, or cannot be read, so the lock is held on; try again";
+                    let text =
+                        "Cannot unlock: a locked file is still being written or is unreadable; try again";
                     cx.reply_lock(id, Err(CommandError::Invalid(text)));
                 } else {
                     self.holding

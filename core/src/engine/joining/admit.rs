@@ -158,7 +158,7 @@ impl Parts {
         let group = self.merge.replica.group.as_ref().ok_or(CommandError::NoGroup)?;
         if invite.role == Role::Owner || invite.max_uses == 0 {
             return Err(CommandError::Invalid(
-                "An invite gives admin, editor or viewer, at least once",
+                "An invite needs the role admin, editor or viewer, and at least one use",
             ));
         }
         if !group.may_give(&self.merge.replica.me, invite.role, &invite.scopes) {

@@ -150,10 +150,7 @@ pub struct JoinRequest {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PairError {
     /// No device or group has this name.
-    #[error(
-        "There is no device or group called {name} on the local network{}",
-        listed(found)
-    )]
+    #[error("No device or group named {name} found on the local network{}", listed(found))]
     NoSuchName {
         /// As it was asked for.
         name: String,
@@ -161,7 +158,7 @@ pub enum PairError {
         found: Vec<LanDevice>,
     },
     /// The name matches devices of several groups.
-    #[error("Several groups on the local network answer to {name}{}", listed(found))]
+    #[error("Several groups on the local network match {name}{}", listed(found))]
     Ambiguous {
         /// As it was asked for.
         name: String,
@@ -169,34 +166,34 @@ pub enum PairError {
         found: Vec<LanDevice>,
     },
     /// The other device may not admit others, or has pairing by name disabled.
-    #[error("The device that was asked may not let anybody in")]
+    #[error("The other device is not allowed to add members; ask an admin or owner")]
     MayNotAdmit,
     /// The other device has too many open requests.
-    #[error("The device that was asked has too many requests open")]
+    #[error("The other device has too many pending join requests")]
     Busy,
     /// The other device no longer has the request.
     #[error(
-        "The request was turned down: somebody refused it or typed wrong digits, its time was over, or the device was \
+        "The join request failed: it was rejected or expired, the code was wrong, or the other device \
          restarted"
     )]
     TurnedDown,
     /// The events in the response do not prove this device's membership.
-    #[error("The device that was asked sent no way into its group")]
+    #[error("The other device sent no valid proof of membership")]
     BadAnswer,
     /// The request was not approved in time.
-    #[error("Nobody approved it in time")]
+    #[error("The join request was not approved in time")]
     TimeIsUp,
     /// The user cancelled the join.
-    #[error("The join was given up")]
+    #[error("The join was cancelled")]
     GivenUp,
     /// There is no open request from such a device.
-    #[error("No such device asks to be let in")]
+    #[error("No join request from that device")]
     NoSuchRequest,
     /// The prefix of the id matches several devices.
-    #[error("Several devices that ask have an id that begins so")]
+    #[error("This id prefix matches several join requests; type more digits")]
     NotUnique,
     /// The digits do not match.
-    #[error("These are not the digits that the device shows; {}", tries(*left))]
+    #[error("The code does not match the one shown on the joining device; {}", tries(*left))]
     WrongCode {
         /// The number of attempts left; 0: the request is dropped.
         left: u32,
@@ -206,17 +203,17 @@ pub enum PairError {
 fn listed(found: &[LanDevice]) -> String {
     let list: Vec<String> = found.iter().map(ToString::to_string).collect();
     if list.is_empty() {
-        ", nor any other".to_owned()
+        "; no other devices were found either".to_owned()
     } else {
-        format!("; there are: {}", list.join(", "))
+        format!("; found: {}", list.join(", "))
     }
 }
 
 fn tries(left: u32) -> String {
     match left {
-        0 => "the request is dropped, and the device must ask again".to_owned(),
-        1 => "one try is left".to_owned(),
-        left => format!("{left} tries are left"),
+        0 => "the request was cancelled, so run syncctl join there again".to_owned(),
+        1 => "1 attempt left".to_owned(),
+        left => format!("{left} attempts left"),
     }
 }
 

@@ -32,7 +32,8 @@ impl Parts {
             .all(|(device, ..)| *device == self.merge.replica.me)
             && !self.joining.must_compare
         {
-            let alone = CommandError::Invalid("This device is alone in its group");
+            let alone =
+                CommandError::Invalid("Nothing to leave: this device is the only member of its group");
             return self.joining.leave_former(&self.merge, cx).ok_or(alone);
         }
         let left = group.id;

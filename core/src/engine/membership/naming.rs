@@ -40,7 +40,7 @@ impl Parts {
         let group = self.group_to_change()?;
         if name.is_empty() || name.len() > MAX_NAME || name.chars().any(char::is_control) {
             return Err(CommandError::Invalid(
-                "A name has 1 to 256 bytes and no control characters",
+                "The name must be 1 to 256 bytes long, without control characters",
             ));
         }
         if !group.is_member(&self.merge.replica.me) {

@@ -407,7 +407,7 @@ impl Folder {
     ) {
         let held = std::mem::take(&mut self.local.guard.held);
         let reply = if held.is_empty() {
-            Err(CommandError::Invalid("No deletions wait for an answer"))
+            Err(CommandError::Invalid("No deletions await confirmation"))
         } else {
             self.set_unanswered(false, cx);
             if restore {

@@ -213,7 +213,9 @@ impl Parts {
         cx: &mut Context<'_>,
     ) {
         let reply = if self.folder.local.held.is_empty() {
-            Err(CommandError::Invalid("No files wait for a choice"))
+            Err(CommandError::Invalid(
+                "No files await a choice between the local and the group's version",
+            ))
         } else {
             self.release_held(choice, cx);
             Ok(Reply::Done)

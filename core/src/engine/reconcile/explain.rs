@@ -19,9 +19,8 @@ const TWIN_RETRY: Duration = Duration::from_secs(1);
 pub(in crate::engine) const MAX_STUCK: usize = 100;
 const NO_SOURCE: &str = "no connected device has its content";
 const JOIN_HELD: &str =
-    "it differs from the group's and waits for a choice: syncctl join --keep-both or --prefer-group";
-const DELETION_HELD: &str =
-    "it vanished while nobody looked and waits for an answer: syncctl confirm-deletes";
+    "it differs from the group's version; choose with: syncctl join --keep-both or --prefer-group";
+const DELETION_HELD: &str = "it is missing, and its deletion awaits confirmation: syncctl confirm-deletes";
 
 impl Work {
     /// Returns stuck paths with their reasons, at most [`MAX_STUCK`].

@@ -15,7 +15,7 @@ use crate::rel_path::RelPath;
 use crate::tree::{Fingerprint, Installed};
 
 /// The reason why a directory cannot be removed that contains files which this device may not publish.
-const BLOCKED: &str = "the directory holds what this device may not publish";
+const BLOCKED: &str = "the directory contains files that this device is not allowed to publish";
 
 impl Store<'_> {
     /// Returns whether an ancestor of a path is not a directory, so that nothing can be installed at the path yet.

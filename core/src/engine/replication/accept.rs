@@ -97,7 +97,7 @@ impl Replica {
         if fits {
             Ok((past, known))
         } else {
-            Err(Refused::Bad("an event whose clock is ahead of all dates"))
+            Err(Refused::Bad("an event with a timestamp out of range"))
         }
     }
 
@@ -136,7 +136,7 @@ impl Replica {
             }
         };
         if clock >= hlc {
-            return Err(Refused::Bad("an event older than what it has seen"));
+            return Err(Refused::Bad("an event older than its dependencies"));
         }
         Ok(((log, seen.next_seq), Some(clock)))
     }
@@ -266,7 +266,7 @@ impl Parts {
         }
         let verified = event
             .verify(&group.id)
-            .map_err(|_| Refused::Bad("an event that does not verify"))?;
+            .map_err(|_| Refused::Bad("an event that failed verification"))?;
         if log.size() == log.left.map_or(u64::MAX, |left| left.size) {
             self.merge.replica.add_fork(&log);
         }

@@ -22,10 +22,10 @@ use crate::tree::{Fingerprint, Node};
 /// The number of entries that one group of installs removes.
 const BATCH: usize = 256;
 
-const CHANGED: &str = "it changed here, and that is not published yet";
-const OUTDATED: &str = "it is not as the group's current version yet";
+const CHANGED: &str = "it has local changes that are not synced yet";
+const OUTDATED: &str = "it is not up to date yet";
 const ONLY_HERE: &str = "no other connected device has it";
-const NOBODY: &str = "no other device of the group is connected that could have it";
+const NOBODY: &str = "no other member is online to confirm that it has a copy";
 
 /// Directories to exclude, with facts about the disk that the scanner has not reported.
 #[derive(Debug, Clone, Default)]

@@ -58,12 +58,12 @@ fn a_missing_event_is_one_finding_of_its_log_and_one_of_each_that_has_seen_it() 
     let mut rows = rows(&world);
     rows.remove(2);
     let faults = audit(&world, &rows, Depth::Fast);
-    assert_eq!(faults, ["1 1 events before it are missing"]);
+    assert_eq!(faults, ["1 earlier events are missing (1)"]);
     let faults = audit(&world, &rows, Depth::Full);
     assert!(
         faults
             .iter()
-            .any(|f| f.contains("it has seen event") && f.contains("missing")),
+            .any(|f| f.contains("it depends on event") && f.contains("missing")),
         "{faults:?}"
     );
 }
@@ -75,7 +75,10 @@ fn an_event_that_stands_twice_is_found() {
     rows.push(rows[4].clone());
     let faults = audit(&world, &rows, Depth::Fast);
     assert_eq!(
-        faults.iter().filter(|f| f.contains("taken already")).count(),
+        faults
+            .iter()
+            .filter(|f| f.contains("same sequence number"))
+            .count(),
         1,
         "{faults:?}"
     );
@@ -88,7 +91,10 @@ fn a_log_whose_end_the_store_believes_elsewhere_is_found() {
     world.publish(0, EventKind::Work, vec![put("not stored")]);
     for depth in [Depth::Fast, Depth::Full] {
         let faults = audit(&world, &rows, depth);
-        assert!(faults.len() == 1 && faults[0].contains("log's end"), "{faults:?}");
+        assert!(
+            faults.len() == 1 && faults[0].contains("head of the log"),
+            "{faults:?}"
+        );
     }
 }
 
@@ -97,11 +103,11 @@ fn an_author_whom_nobody_admitted_and_a_second_founding_are_found() {
     let mut world = World::founded();
     world.work(4, "a stranger's");
     let faults = audit(&world, &rows(&world), Depth::Full);
-    assert_eq!(faults, ["0 no grant for its author arrived before it"]);
+    assert_eq!(faults, ["0 its author had not been added to the group"]);
     let mut world = World::founded();
     world.publish(0, EventKind::Genesis, vec![grant(1, Role::Owner)]);
     let faults = audit(&world, &rows(&world), Depth::Full);
-    assert_eq!(faults, ["1 the event founds a second group"]);
+    assert_eq!(faults, ["1 the event creates a second group"]);
 }
 
 #[test]
@@ -149,7 +155,7 @@ fn a_history_that_an_event_has_not_seen_is_found() {
     world.logs[1] = other.logs[1].clone();
     let faults = audit(&world, &rows, Depth::Full);
     assert!(
-        faults.len() == 1 && faults[0].contains("another event 2"),
+        faults.len() == 1 && faults[0].contains("depends on an event 2"),
         "{faults:?}"
     );
 }

@@ -33,7 +33,7 @@ pub struct ItemProof {
 #[non_exhaustive]
 pub enum BodyError {
     /// Length, number of items or tree head differ.
-    #[error("Length, number of items or tree head differ")]
+    #[error("The length, item count or Merkle root does not match the header")]
     Mismatch,
 }
 

@@ -85,10 +85,10 @@ pub enum MakeError<E> {
     NotAllowed,
     /// The item, or an item from which its author's role follows, was created by a device after its log had forked. Others could
     /// not verify which branch is meant.
-    #[error("The log of {0} has forked, and what comes after that cannot be proven")]
+    #[error("The log of {0} has forked; events after the fork cannot be proven")]
     Forked(DeviceId),
     /// The created proof is not valid: the ledger is damaged.
-    #[error("The ledger does not prove its own event; check it: syncctl ledger verify --full")]
+    #[error("The generated proof is invalid; check the ledger: syncctl ledger verify --full")]
     Damaged(#[source] ProofError),
 }
 

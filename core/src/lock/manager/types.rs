@@ -52,7 +52,7 @@ pub enum LockError {
         needed: usize,
     },
     /// Another device holds a conflicting lock.
-    #[error("Another device holds a lock on it")]
+    #[error("The path is locked by another device")]
     Busy {
         /// The device that holds the lock.
         holder: DeviceId,
@@ -62,25 +62,25 @@ pub enum LockError {
         resources: Vec<Resource>,
     },
     /// The device's role does not permit it, according to a voter.
-    #[error("This device's role does not let it change that")]
+    #[error("Permission denied: this device has no write access to the path")]
     Denied,
     /// A voter lost its state, or has no free slots.
-    #[error("A voter has lost its state, or has no room for another lock")]
+    #[error("A lock voter has lost its state or reached its limit of locks")]
     Unfit,
     /// The voters are being replaced.
-    #[error("The voters are being replaced; try again")]
+    #[error("The lock voters are being changed; try again")]
     Sealed,
     /// Other devices repeatedly used greater token numbers first.
-    #[error("Other devices asked for locks at the same time; try again")]
+    #[error("Other devices requested locks at the same time; try again")]
     Contended,
     /// Events about the resources that the voters have are missing here.
-    #[error("A newer version is not here yet")]
+    #[error("A newer version has not been downloaded yet")]
     Behind {
         /// The device that has the missing events.
         device: Option<DeviceId>,
     },
     /// The lock expired or was broken before the voters made it durable.
-    #[error("The voters did not keep it in time")]
+    #[error("The lock voters did not confirm the lock in time; try again")]
     Lapsed,
 }
 

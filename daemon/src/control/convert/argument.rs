@@ -35,18 +35,21 @@ pub(in crate::control) fn invite_terms(
     let bad = |message: &str| invalid(reason::INVALID_ARGUMENT, message);
     let role = role(request.role)?.unwrap_or(Role::Editor);
     if role == Role::Owner {
-        return Err(bad("An invite cannot make an owner"));
+        return Err(bad(
+            "A device cannot join as an owner; promote it afterwards: syncctl member role DEVICE owner",
+        ));
     }
     let expires = match &request.valid_for {
         None => None,
         Some(text) => {
-            let valid_for = Duration::try_from(*text).map_err(|_| bad("An invite cannot end in the past"))?;
+            let valid_for =
+                Duration::try_from(*text).map_err(|_| bad("The invite's expiry time is in the past"))?;
             if valid_for.is_zero() {
-                return Err(bad("An invite must be good for longer than that"));
+                return Err(bad("The invite's lifetime must be greater than zero"));
             }
             let end = now
                 .checked_add(valid_for)
-                .ok_or_else(|| bad("That is too far in the future"))?;
+                .ok_or_else(|| bad("The invite's expiry time is too far in the future"))?;
             Some(end)
         }
     };
@@ -75,7 +78,7 @@ pub(in crate::control) fn join_choice(code: i32) -> Result<Option<JoinChoice>, S
         Ok(v1::JoinChoice::Unspecified) => Ok(None),
         Ok(v1::JoinChoice::KeepBoth) => Ok(Some(JoinChoice::KeepBoth)),
         Ok(v1::JoinChoice::PreferGroup) => Ok(Some(JoinChoice::PreferGroup)),
-        Err(_) => Err(invalid(reason::INVALID_ARGUMENT, "There is no such choice")),
+        Err(_) => Err(invalid(reason::INVALID_ARGUMENT, "Unknown join choice")),
     }
 }
 
@@ -88,7 +91,7 @@ pub(in crate::control) fn rel_path(bytes: Vec<u8>) -> Result<Option<RelPath>, St
     if path.is_own() {
         return Err(invalid(
             reason::BAD_PATH,
-            "That directory is the daemon's own and is never synced",
+            "The directory .p2p-sync is internal and is never synced",
         ));
     }
     Ok(Some(path))
@@ -97,12 +100,16 @@ pub(in crate::control) fn rel_path(bytes: Vec<u8>) -> Result<Option<RelPath>, St
 /// Reads the paths at and below which a device may write.
 pub(in crate::control) fn scopes(paths: Vec<Vec<u8>>) -> Result<Scopes, Status> {
     if paths.len() > Scopes::MAX {
-        let text = format!("A device can be given at most {} paths", Scopes::MAX);
+        let text = format!("A role can be limited to at most {} paths", Scopes::MAX);
         return Err(invalid(reason::INVALID_ARGUMENT, text));
     }
     let read = |path| {
-        rel_path(path)?
-            .ok_or_else(|| invalid(reason::BAD_PATH, "The whole folder is named by no path at all"))
+        rel_path(path)?.ok_or_else(|| {
+            invalid(
+                reason::BAD_PATH,
+                "To give access to the whole folder, omit the path",
+            )
+        })
     };
     let paths = paths.into_iter().map(read).collect::<Result<_, _>>()?;
     Scopes::new(paths).map_err(|e| invalid(reason::INVALID_ARGUMENT, e.to_string()))
@@ -110,7 +117,7 @@ pub(in crate::control) fn scopes(paths: Vec<Vec<u8>>) -> Result<Scopes, Status> 
 
 /// Reads an address to dial, as people type it.
 pub(in crate::control) fn address(text: &str) -> Result<String, Status> {
-    let bad = |why: String| invalid(reason::BAD_ADDRESS, format!("Not an address: {why}"));
+    let bad = |why: String| invalid(reason::BAD_ADDRESS, format!("Invalid address: {why}"));
     if text.len() > MAX_ADDRESS_LEN {
         return Err(bad(format!("{text:.100}… is too long")));
     }
@@ -126,7 +133,7 @@ pub(in crate::control) fn role(code: i32) -> Result<Option<Role>, Status> {
         Ok(v1::Role::Editor) => Ok(Some(Role::Editor)),
         Ok(v1::Role::Admin) => Ok(Some(Role::Admin)),
         Ok(v1::Role::Owner) => Ok(Some(Role::Owner)),
-        Err(_) => Err(invalid(reason::INVALID_ARGUMENT, "There is no such role")),
+        Err(_) => Err(invalid(reason::INVALID_ARGUMENT, "Unknown role")),
     }
 }
 

@@ -68,7 +68,7 @@ pub(in crate::control) fn change(event: Notification, names: &StatusSnapshot) ->
         }),
         Notification::PeerLimited { device } => Change::PeerMisbehaved(v1::PeerMisbehaved {
             device: named(device),
-            reason: "events faster than they are taken; they are fetched later".to_owned(),
+            reason: "events above the rate limit; they will be fetched later".to_owned(),
         }),
         Notification::PeerMisbehaved { device, reason } => Change::PeerMisbehaved(v1::PeerMisbehaved {
             device: named(device),

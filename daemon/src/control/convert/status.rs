@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use p2p_sync_core::engine::FolderState;
 use p2p_sync_proto::v1;
+use p2p_sync_proto::words::counted;
 
 use super::device::{optional_role, own_device};
 use super::path_bytes;
@@ -102,12 +103,13 @@ pub(in crate::control) fn all_warnings(snapshot: &StatusSnapshot) -> Vec<Warning
     let mut list = Vec::new();
     let mut warn = |code, message| list.push(Warning { code, message });
     if engine.own_events_missing > 0 && !elsewhere::is_lost(engine) {
-        let missing = engine.own_events_missing;
+        let missing = counted(engine.own_events_missing, "event", "events");
         warn(
             "STATE_OLD",
             format!(
-                "The state of this device is an old copy: {missing} of its own events are missing. It records no change \
-                 until a device that has them is connected; if none will ever be, start the daemon once with --rebind"
+                "This device's database is an old copy and is missing {missing}. Local changes will not \
+                 sync until an up-to-date member connects. If there is none, start the daemon once with \
+                 --rebind"
             ),
         );
     }
@@ -115,16 +117,16 @@ pub(in crate::control) fn all_warnings(snapshot: &StatusSnapshot) -> Vec<Warning
     if snapshot.was_put_back && age < RESET_WARNING {
         warn(
             "FOLDER_PUT_BACK",
-            "The folder was put back as it once was, from a backup or a snapshot: what the group has newer replaces its \
-             files, and what is missing in it is deleted nowhere"
+            "The folder was restored from a backup or snapshot. Newer versions will be downloaded again; \
+             missing files will not be deleted on other devices"
                 .to_owned(),
         );
     }
     if snapshot.was_bare && age < RESET_WARNING {
         warn(
             "FOLDER_RESET",
-            "The directory .p2p-sync was taken out of the folder: old versions that were kept in it are gone; the files were \
-             compared with the group's"
+            "The directory .p2p-sync was deleted, along with the old versions in it. All files were checked \
+             against the group's versions"
                 .to_owned(),
         );
     }
@@ -132,19 +134,21 @@ pub(in crate::control) fn all_warnings(snapshot: &StatusSnapshot) -> Vec<Warning
     list.extend(pairing::warnings(&engine.join_requests));
     let mut warn = |code, message| list.push(Warning { code, message });
     if engine.join_held > 0 {
-        let held = engine.join_held;
+        let held = counted(engine.join_held, "local file differs", "local files differ");
         warn(
             "JOIN_HELD",
-            format!("{held} files here differ from the group's and wait for a choice"),
+            format!(
+                "{held} from the group's version; choose with: syncctl join --keep-both or --prefer-group"
+            ),
         );
     }
     if engine.deletions_held > 0 {
-        let held = engine.deletions_held;
+        let held = counted(engine.deletions_held, "entry is", "entries are");
         warn(
             "DELETIONS_HELD",
             format!(
-                "{held} entries vanished while nobody looked; nothing is deleted on other devices until: syncctl \
-                 confirm-deletes, or, to bring the files back: syncctl confirm-deletes --restore"
+                "Deletions are paused: {held} unexpectedly missing. To restore the files: syncctl \
+                 confirm-deletes --restore. To delete them on all devices: syncctl confirm-deletes"
             ),
         );
     }
@@ -152,20 +156,18 @@ pub(in crate::control) fn all_warnings(snapshot: &StatusSnapshot) -> Vec<Warning
         warn(
             "CONFLICTS",
             format!(
-                "{} conflict copies lie in the folder; compare and choose: syncctl conflict",
-                engine.conflicts
+                "{}; to resolve, run: syncctl conflict",
+                counted(engine.conflicts, "conflict", "conflicts")
             ),
         );
     }
     let stuck = engine.stuck_count + snapshot.unreadable_count;
     if stuck > 0 {
-        warn("PATH_STUCK", format!("{stuck} paths are stuck"));
+        let stuck = counted(stuck, "path", "paths");
+        warn("PATH_STUCK", format!("{stuck} cannot be synced"));
     }
     if let Some(why) = &snapshot.watcher_degraded {
-        warn(
-            "WATCHER_DEGRADED",
-            format!("Changes are found by rescans only: {why}"),
-        );
+        warn("WATCHER_DEGRADED", format!("Changes may be detected late: {why}"));
     }
     list.extend(members::warnings(engine));
     list.extend(members::over_quota(snapshot));

@@ -37,7 +37,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
     }
     Ok(html! {
         @for (conflict, changes) in page.conflicts.iter().zip(&changes) { (question(visitor, conflict, changes)) }
-        @if !page.next_page_token.is_empty() { p { "There are more conflicts after these." } }
+        @if !page.next_page_token.is_empty() { p { "Resolve these conflicts to see more." } }
     })
 }
 
@@ -48,12 +48,13 @@ fn question(visitor: &Visitor, conflict: &v1::Conflict, changes: &Markup) -> Mar
     };
     html! {
         section {
-            h1 { "Which " (escape(&conflict.path)) " is right?" }
-            p { "Several devices changed it without having each other's change. What is given up can be restored later." }
+            h1 { "Conflict in " (escape(&conflict.path)) }
+            p { "This file was changed on several devices at once. Choose a version to keep; you can \
+                restore the others later." }
             ul.devices { @for each in &conflict.versions { (line(visitor, conflict, each, &seen)) } }
             (visitor.form("/conflict", &html! {
                 (seen)
-                button.quiet name="keep" value=(ALL) { "Keep all, side by side" }
+                button.quiet name="keep" value=(ALL) { "Keep all versions" }
             }))
             (changes)
         }
@@ -68,8 +69,8 @@ fn line(visitor: &Visitor, conflict: &v1::Conflict, each: &v1::ConflictVersion, 
             strong { (version.author.as_ref().map(device_text).unwrap_or_default()) }
             span.way { (version.time.map(time::local).unwrap_or_default()) ", " (size(version.size)) }
             p {
-                @if each.copy.is_empty() { "this is the file now" }
-                @else { "lies beside it as " (escape(&each.copy)) }
+                @if each.copy.is_empty() { "current version" }
+                @else { "conflict copy: " (escape(&each.copy)) }
             }
             div.acts {
                 @if version.kind() == v1::VersionKind::File {
@@ -77,7 +78,7 @@ fn line(visitor: &Visitor, conflict: &v1::Conflict, each: &v1::ConflictVersion, 
                 }
                 (visitor.form("/conflict", &html! {
                     (seen)
-                    button.quiet name="keep" value=(version.id) { "Keep this one" }
+                    button.quiet name="keep" value=(version.id) { "Keep this version" }
                 }))
             }
         }
@@ -106,11 +107,11 @@ pub(super) async fn settle(site: &Site, form: &Query) -> Result<String, Status> 
         .conflicts
         .into_iter()
         .next()
-        .ok_or_else(|| Status::not_found("This conflict is over."))?;
+        .ok_or_else(|| Status::not_found("This conflict is already resolved."))?;
     let seen = form.text("seen").split(' ').map(str::to_owned).collect();
     let request = choice(conflict, seen, &form.text("keep"));
     site.rpcs.settle_conflict(Request::new(request)).await?;
-    Ok(format!("{} is settled.", escape(&path)))
+    Ok(format!("Resolved the conflict in {}.", escape(&path)))
 }
 
 /// Returns the request that keeps one version, or all.

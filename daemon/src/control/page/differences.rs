@@ -89,7 +89,7 @@ pub(super) async fn of_conflict(site: &Site, conflict: &v1::Conflict, deadline: 
     html! {
         @for change in &shown { (change) }
         @if shown.is_empty() {
-            p.faint { "Only texts can be compared here, if they are not too large, and are on this device or a connected one." }
+            p.faint { "No comparison available: the versions are binary, too large, or only on offline devices." }
         }
     }
 }
@@ -116,11 +116,11 @@ fn change(path: &[u8], comparison: &Comparison, hunks: &[Hunk]) -> Markup {
     html! {
         div.change {
             @if *from_ancestor {
-                h2 { "What " (author) " changed" }
-                p.faint { "In the version of " (who(from)) ", from which both came." }
+                h2 { "Changes by " (author) }
+                p.faint { "Compared with the version by " (who(from)) ", the common ancestor." }
             } @else {
-                h2 { "How the version of " (author) " differs from the file" }
-                p.faint { "The version that both came from is not at hand." }
+                h2 { "How the version by " (author) " differs from the current file" }
+                p.faint { "The common ancestor is not available." }
             }
             (lines(hunks, FEW, Some(&address(path, &from.id, &to.id))))
         }
@@ -147,7 +147,7 @@ fn lines(hunks: &[Hunk], most: usize, all: Option<&str>) -> Markup {
         }
     }
     html! {
-        @if hunks.is_empty() { p { "No line differs." } }
+        @if hunks.is_empty() { p { "No differences." } }
         @else { pre.diff { @for line in shown { (line) } } }
         @if left_out > 0 {
             p {
@@ -165,7 +165,7 @@ fn line(stands: Stands, text: &[u8]) -> Markup {
         shown.truncate(end);
         shown.push('\u{2026}');
     }
-    let rest = html! { (shown) @if whole.is_none() { i { " (no line break at the end)" } } };
+    let rest = html! { (shown) @if whole.is_none() { i { " (no newline at end of file)" } } };
     html! {
         @match stands {
             Stands::Both => span { "  " (rest) },
@@ -185,7 +185,7 @@ pub(super) async fn view(site: &Site, query: &Query) -> Result<Markup, Refusal> 
         Ok::<_, Status>((before, read(site, path, &to).await?))
     };
     let both = timeout_at(deadline, both).await.map_err(|_| {
-        let why = "The versions are not on this device, and others take long to send them.";
+        let why = "Timed out downloading the versions from other devices. Try again.";
         Refusal::new(StatusCode::GATEWAY_TIMEOUT, why)
     })?;
     let ((from, before), (to, after)) = both?;
@@ -196,10 +196,10 @@ pub(super) async fn view(site: &Site, query: &Query) -> Result<Markup, Refusal> 
     Ok(html! {
         section {
             (files::steps(path))
-            p { "From the version of " (who(&from)) " to " @if to.current { "the present one, of " } @else { "that of " } (who(&to)) "." }
+            p { "From the version by " (who(&from)) " to " @if to.current { "the current version by " } @else { "the version by " } (who(&to)) "." }
             @match &hunks {
                 Some(hunks) => (lines(hunks, MOST, None)),
-                None => p { "Only texts of up to 1 MiB can be compared." },
+                None => p { "Only text files of up to 1 MiB can be compared." },
             }
         }
         p { a href=(link("/file", "path", path)) { "All versions" } }
@@ -219,7 +219,7 @@ mod tests {
             "<del>- &lt;b&gt;</del>",
             "<ins>+ &lt;script&gt;alert(1)&lt;/script&gt;</ins>",
             "<ins>+ \t\\d\\x1b\\x0d</ins>",
-            "y\u{2026}<i> (no line break at the end)</i></ins>",
+            "y\u{2026}<i> (no newline at end of file)</i></ins>",
         ] {
             assert!(shown.contains(part), "{part} in {shown}");
         }
@@ -251,6 +251,6 @@ mod tests {
             shown.matches("</").count() - shown.matches("class=\"at\"").count(),
             FEW + 2
         );
-        assert!(lines(&[], FEW, None).0.contains("No line differs"));
+        assert!(lines(&[], FEW, None).0.contains("No differences"));
     }
 }

@@ -90,10 +90,12 @@ pub(super) async fn directory(site: &Site, visitor: &Visitor, query: &Query) -> 
     let dir = convert::rel_path(path.clone())?;
     let folder = site.rpcs.backend.status.borrow().folder.clone();
     let listed = tokio::task::spawn_blocking(move || list(&folder, dir.as_ref(), skip)).await;
-    let listed = listed
-        .map_err(io::Error::other)
-        .flatten()
-        .map_err(|error| Refusal::new(StatusCode::NOT_FOUND, format!("Cannot list it: {error}")))?;
+    let listed = listed.map_err(io::Error::other).flatten().map_err(|error| {
+        Refusal::new(
+            StatusCode::NOT_FOUND,
+            format!("Cannot list the directory: {error}"),
+        )
+    })?;
     let locks = Locks::held(site).await;
     let parts = parts::list(site, &path).await;
     let sizes: BTreeMap<&[u8], u64> = parts.parts.iter().map(|part| (&*part.path, part.bytes)).collect();
@@ -102,29 +104,29 @@ pub(super) async fn directory(site: &Site, visitor: &Visitor, query: &Query) -> 
     Ok(html! {
         section {
             (steps(&path))
-            @if listed.total == 0 { p { "Nothing is here." } }
+            @if listed.total == 0 { p { "This directory is empty." } }
             @else {
                 table {
-                    thead { tr { th { "Name" } th.right { "Size" } th { "Changed" } } }
+                    thead { tr { th { "Name" } th.right { "Size" } th { "Modified" } } }
                     tbody { @for entry in &listed.entries { (row(entry, &sizes, &locks)) } }
                 }
             }
             @if skip > 0 || shown < listed.total {
                 p {
                     @if skip > 0 {
-                        a href={ (here) "&skip=" (skip.saturating_sub(PAGE)) } { "Before" } " "
+                        a href={ (here) "&skip=" (skip.saturating_sub(PAGE)) } { "Previous" } " "
                     }
-                    @if shown < listed.total { a href={ (here) "&skip=" (skip + PAGE) } { "More" } }
+                    @if shown < listed.total { a href={ (here) "&skip=" (skip + PAGE) } { "Next" } }
                 }
             }
         }
         (parts::view(visitor, &parts))
         section {
-            h2 { "A file that is not here any more" }
+            h2 { "Find a deleted file" }
             form method="get" action="/file" {
-                label for="path" { "Its path in the folder" }
+                label for="path" { "Path in the folder" }
                 input id="path" name="path" type="text" required autocomplete="off" spellcheck="false";
-                button { "Show its versions" }
+                button { "Show versions" }
             }
         }
     })
@@ -188,11 +190,11 @@ pub(super) async fn history(site: &Site, visitor: &Visitor, query: &Query) -> Re
         section {
             (steps(&path))
             (locks.on(&path))
-            p.faint { "Restoring a version makes it a new change. What stands there now is kept as a version, too." }
+            p.faint { "Restoring a version syncs it to all devices. The current file is kept as an old version." }
             ul.devices { @for version in &found.versions { (version_line(visitor, &path, version, present.as_ref())) } }
-            @if found.more { p { a href={ (here) "&skip=" (skip.saturating_add(VERSIONS)) } { "Older ones" } } }
+            @if found.more { p { a href={ (here) "&skip=" (skip.saturating_add(VERSIONS)) } { "Older versions" } } }
         }
-        p { a href=(link("/log", "path", &path)) { "What the log says about it" } }
+        p { a href=(link("/log", "path", &path)) { "Show in the log" } }
     })
 }
 
@@ -232,17 +234,17 @@ fn version_line(
         v1::VersionKind::Unspecified => "unknown".to_owned(),
     };
     let who = version.author.as_ref().map_or_else(
-        || "replaced on this device before it was told to others".to_owned(),
+        || "replaced on this device before it was synced".to_owned(),
         |author| match role(version.role_then()) {
             Some(role) => format!("by {}, {role}", device_text(author)),
             None => format!("by {}", device_text(author)),
         },
     );
     let remark = match version {
-        v1::PathVersion { current: true, .. } => "this is what stands there",
-        v1::PathVersion { void: true, .. } => "counts nowhere, since its author had no right to it",
-        v1::PathVersion { conflict: true, .. } => "lost a conflict; its copy lies beside the file",
-        _ if version.at_hand() == v1::AtHand::No => "its bytes are not here; other devices may have them",
+        v1::PathVersion { current: true, .. } => "current version",
+        v1::PathVersion { void: true, .. } => "rejected: its author had no permission",
+        v1::PathVersion { conflict: true, .. } => "kept as a conflict copy",
+        _ if version.at_hand() == v1::AtHand::No => "not stored on this device; other devices may have it",
         _ => "",
     };
     let at = |to: &str| link(&link(to, "path", path), "version", version.id.as_bytes());
@@ -259,7 +261,7 @@ fn version_line(
                 @if let Some(merge) = &version.merge { (super::merges::undo_button(visitor, merge)) }
                 @if kind == v1::VersionKind::File { a href=(at("/download")) { "Download" } }
                 @if let Some(other) = other {
-                    a href=(differences::address(path, &version.id, &other.id)) { "Compare with the present one" }
+                    a href=(differences::address(path, &version.id, &other.id)) { "Compare with current" }
                 }
                 @if !version.current && kind != v1::VersionKind::Deleted {
                     (visitor.form(&at("/restore"), &html! { button.quiet { "Restore" } }))
@@ -280,10 +282,10 @@ pub(super) async fn download(site: &Site, query: &Query) -> Result<Response<Body
     };
     let mut parts = site.rpcs.read_version(Request::new(request)).await?.into_inner();
     let Some(Part::Version(version)) = parts.next().await.transpose()?.and_then(|part| part.part) else {
-        return Err(Status::internal("The version does not say what it is").into());
+        return Err(Status::internal("The version's metadata is missing").into());
     };
     if version.kind() != v1::VersionKind::File {
-        let why = "This version is no file.";
+        let why = "This version is not a regular file.";
         return Err(Refusal::new(StatusCode::CONFLICT, why));
     }
     let bytes = parts.map(|part| {
@@ -324,8 +326,8 @@ pub(super) async fn restore(site: &Site, query: &Query) -> Result<String, Status
         return Ok(format!("{path} was not restored. {}", reasons.join("; ")));
     }
     Ok(match done.restored {
-        0 => format!("{path} was that version already."),
-        _ => format!("{path} is that version again."),
+        0 => format!("{path} is already at that version."),
+        _ => format!("Restored {path}."),
     })
 }
 

@@ -14,7 +14,7 @@ use super::{Site, questions};
 const VIEWS: [(&str, &str); 5] = [
     ("/", "Overview"),
     ("/files", "Files"),
-    (QUESTIONS, "Questions"),
+    (QUESTIONS, "Pending"),
     ("/members", "Members"),
     ("/log", "Log"),
 ];
@@ -37,7 +37,7 @@ pub(super) fn around(
         html lang="en" {
             (head(&format!("{title} \u{b7} {device}")))
             body {
-                a.skip href="#main" { "Skip to the content" }
+                a.skip href="#main" { "Skip to content" }
                 header {
                     p.device { (device) }
                     nav aria-label="Views" {
@@ -48,7 +48,7 @@ pub(super) fn around(
                             }
                         }
                     }
-                    (visitor.form("/leave", &html! { button.quiet { "Close" } }))
+                    (visitor.form("/leave", &html! { button.quiet { "Sign out" } }))
                 }
                 main id="main" {
                     @if let Some(notice) = notice { p.notice role="status" { (notice) } }
@@ -100,7 +100,7 @@ pub(super) fn plain(title: &str, content: &Markup) -> Response<Body> {
 
 /// Returns why there is no answer.
 pub(super) fn refusal(refusal: &Refusal) -> Response<Body> {
-    let title = refusal.status.canonical_reason().unwrap_or("No answer");
+    let title = refusal.status.canonical_reason().unwrap_or("Error");
     let content = html! {
         p { (refusal.why) }
         p { a href="/" { "Go to the overview" } }

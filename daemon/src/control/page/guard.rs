@@ -74,7 +74,7 @@ pub(super) fn check_host(headers: &HeaderMap, own: SocketAddrV4) -> Result<(), R
     if is_only(headers, "host", &own.to_string()) {
         return Ok(());
     }
-    let why = format!("This page is at http://{own} and nowhere else.");
+    let why = format!("The web UI is only available at http://{own}");
     Err(Refusal::new(StatusCode::MISDIRECTED_REQUEST, why))
 }
 
@@ -103,7 +103,7 @@ pub(super) async fn form(
 fn foreign() -> Refusal {
     Refusal::new(
         StatusCode::FORBIDDEN,
-        "This was not sent from a form of this page.",
+        "This request did not come from the web UI. Reload the page and try again.",
     )
 }
 

@@ -53,11 +53,11 @@
           show(await answer.text());
           say("");
         } else if (answer.status === 401) {
-          say("The page was closed. Open it again with: syncctl open");
+          say("You are signed out. To sign in again, run: syncctl open");
           return;
         }
       } catch {
-        say("The daemon does not answer. What stands here is what it said last.");
+        say("The daemon is not responding. This page may be out of date.");
       }
     }
     setTimeout(renew, PAUSE);

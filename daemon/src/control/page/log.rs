@@ -42,17 +42,17 @@ pub(super) async fn view(site: &Site, query: &Query) -> Result<Markup, Status> {
         section {
             h1 { "Log" }
             form.filter method="get" action="/log" {
-                label for="device" { "Of a device" }
+                label for="device" { "Device" }
                 input id="device" name="device" type="text" value=(device) autocomplete="off" spellcheck="false";
-                label for="path" { "About a path" }
+                label for="path" { "Path" }
                 input id="path" name="path" type="text" value=(String::from_utf8_lossy(path)) autocomplete="off" spellcheck="false";
-                button { "Show" }
+                button { "Filter" }
             }
             @if let Some(problem) = &problem { p.notice role="status" { (problem.message()) } }
-            @else if found.events.is_empty() && found.next_page_token.is_empty() { p { "Nothing was done there." } }
+            @else if found.events.is_empty() && found.next_page_token.is_empty() { p { "No matching events." } }
             ul.devices { @for event in &found.events { (told(event)) } }
             @if !found.next_page_token.is_empty() {
-                p { a href=(link(&here, "from", found.next_page_token.as_bytes())) { "What was before" } }
+                p { a href=(link(&here, "from", found.next_page_token.as_bytes())) { "Older events" } }
             }
         }
     })
@@ -64,9 +64,9 @@ fn told(event: &v1::Event) -> Markup {
         li {
             strong { (event.author.as_ref().map(device_text).unwrap_or_default()) }
             span.way { (event.time.map(time::local).unwrap_or_default()) }
-            @for item in &event.items { p { (said(item)) @if item.void { " (counts nowhere)" } } }
-            @if event.items.is_empty() { p { "noted what it had seen" } }
-            @if more > 0 { p { "and " (counted(more, "thing", "things")) " more" } }
+            @for item in &event.items { p { (said(item)) @if item.void { " (rejected)" } } }
+            @if event.items.is_empty() { p { "acknowledged earlier events" } }
+            @if more > 0 { p { "and " (counted(more, "more change", "more changes")) } }
         }
     }
 }
@@ -75,7 +75,7 @@ fn told(event: &v1::Event) -> Markup {
 fn said(item: &v1::EventItem) -> Markup {
     let file = |path: &[u8]| html! { a href=(link("/file", "path", path)) { (escape(path)) } };
     let of = |device: &Option<v1::Device>| device.as_ref().map(device_text).unwrap_or_default();
-    let role = |given: v1::Role| role(given).unwrap_or("no member");
+    let role = |given: v1::Role| role(given).unwrap_or("not a member");
     match &item.what {
         Some(What::Put(v1::PutItem {
             merge: Some(merge), ..
@@ -85,9 +85,9 @@ fn said(item: &v1::EventItem) -> Markup {
         }
         Some(What::Put(put)) => {
             let (verb, more) = match put.kind() {
-                _ if put.is_metadata => ("changed the time or rights of ", String::new()),
+                _ if put.is_metadata => ("changed the timestamp or permissions of ", String::new()),
                 _ if !put.moved_from.is_empty() => ("moved ", String::new()),
-                v1::VersionKind::Directory => ("made the directory ", String::new()),
+                v1::VersionKind::Directory => ("created the directory ", String::new()),
                 v1::VersionKind::Link => ("linked ", format!(" to {}", escape(&put.target))),
                 _ if put.base.is_empty() => ("added ", format!(", {}", size(put.size))),
                 _ => ("changed ", format!(", {}", size(put.size))),
@@ -99,38 +99,38 @@ fn said(item: &v1::EventItem) -> Markup {
             }
         }
         Some(What::Del(del)) if !del.moved_to.is_empty() => {
-            html! { "took " (file(&del.path)) " away, to " (escape(&del.moved_to)) }
+            html! { "removed " (file(&del.path)) " by moving it to " (escape(&del.moved_to)) }
         }
         Some(What::Del(del)) => html! { "deleted " (file(&del.path)) },
-        Some(What::Discard(discard)) => html! { "settled a conflict of " (file(&discard.path)) },
-        Some(What::Genesis(genesis)) => html! { "founded the group " (escape(genesis.name.as_bytes())) },
+        Some(What::Discard(discard)) => html! { "resolved a conflict in " (file(&discard.path)) },
+        Some(What::Genesis(genesis)) => html! { "created the group " (escape(genesis.name.as_bytes())) },
         Some(What::Grant(grant)) => {
-            html! { "made " (of(&grant.device)) " a member: " (role(grant.role())) }
+            html! { "gave " (of(&grant.device)) " the role " (role(grant.role())) }
         }
         Some(What::Revoke(revoke)) => {
             html! {
-                "ended the membership of " (of(&revoke.device))
+                "revoked the access of " (of(&revoke.device))
                 @if !revoke.reason.is_empty() { ": " (escape(revoke.reason.as_bytes())) }
             }
         }
-        Some(What::Invite(invite)) => html! { "made an invite: " (role(invite.role())) },
-        Some(What::Cancel(_)) => html! { "ended an invite" },
-        Some(What::Name(name)) => html! { "is now called " (escape(name.name.as_bytes())) },
-        Some(What::Person(person)) => html! { "said whose device it is: " (of(&person.device)) },
+        Some(What::Invite(invite)) => html! { "created an invite: " (role(invite.role())) },
+        Some(What::Cancel(_)) => html! { "revoked an invite" },
+        Some(What::Name(name)) => html! { "was renamed to " (escape(name.name.as_bytes())) },
+        Some(What::Person(person)) => html! { "set the person for " (of(&person.device)) },
         Some(What::LockGrant(lock)) => {
             let paths: Vec<String> = lock.resources.iter().map(|path| escape(path)).collect();
             html! { "locked " (paths.join(", ")) }
         }
-        Some(What::LockEnd(_)) => html! { "ended a lock" },
+        Some(What::LockEnd(_)) => html! { "released a lock" },
         Some(What::LockBreak(broken)) => html! { "broke a lock: " (escape(broken.reason.as_bytes())) },
-        Some(What::Voters(_)) => html! { "chose which devices grant locks" },
+        Some(What::Voters(_)) => html! { "changed the lock voters" },
         Some(What::Reviewed(item)) => {
             let verb = if item.restore { "undid" } else { "allowed" };
-            html! { (verb) " many deletions and rewrites by " (of(&item.device)) }
+            html! { (verb) " a mass change by " (of(&item.device)) }
         }
-        Some(What::Policy(_)) => html! { "said where files must be locked" },
+        Some(What::Policy(_)) => html! { "changed the lock policy" },
         Some(What::Other(item)) if !item.description.is_empty() => html! { (item.description) },
-        Some(What::Other(_)) | None => html! { "did something that this version does not know" },
+        Some(What::Other(_)) | None => html! { "recorded an event that this release does not support" },
     }
 }
 
@@ -160,6 +160,6 @@ mod tests {
             reason: "<i>".to_owned(),
             ..Default::default()
         };
-        assert_eq!(item(What::Revoke(revoke)), "ended the membership of : &lt;i&gt;");
+        assert_eq!(item(What::Revoke(revoke)), "revoked the access of : &lt;i&gt;");
     }
 }

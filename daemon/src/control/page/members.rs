@@ -34,12 +34,12 @@ pub(super) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
         }
         section {
             h2 { "Invite a device" }
-            p { "Whoever has the ticket can join with one device, until this time tomorrow." }
-            (visitor.form("/invite", &html! { (questions::roles("role")) button { "Make a ticket" } }))
+            p { "An invite lets one device join and expires after 24 hours." }
+            (visitor.form("/invite", &html! { (questions::roles("role")) button { "Create invite" } }))
         }
         @if !former.is_empty() {
             section {
-                h2 { "Not members any more" }
+                h2 { "Former members" }
                 ul.devices { @for member in &former { (line(member)) } }
             }
         }
@@ -51,17 +51,17 @@ fn line(member: &v1::Member) -> Markup {
     let standing = match (member.this_device, member.connected) {
         (true, _) => "this device",
         (_, true) => "connected",
-        _ => "not connected",
+        _ => "offline",
     };
     let removed = member.removed_by.as_ref().map(device_text);
     html! {
         li {
             strong { (device_text(&device)) }
-            span.way { (role(member.role()).unwrap_or("no member")) }
+            span.way { (role(member.role()).unwrap_or("not a member")) }
             p {
                 (short(&device.id)) ", " (standing)
                 @if !member.scopes.is_empty() {
-                    ", writes in " (member.scopes.iter().map(|path| escape(path)).collect::<Vec<_>>().join(", "))
+                    ", can write to " (member.scopes.iter().map(|path| escape(path)).collect::<Vec<_>>().join(", "))
                 }
                 @if let Some(by) = removed {
                     ", removed by " (by)
@@ -84,15 +84,15 @@ pub(super) async fn invite(site: &Site, form: &Query) -> Result<Markup, Status> 
     let until = invite.expires_at.map(time::local).unwrap_or_default();
     Ok(html! {
         section {
-            h1 { "A ticket for one device" }
+            h1 { "Single-use invite" }
             p {
-                "It gives the role " (role(invite.role()).unwrap_or("none")) " until " (until)
-                ". Hand it over in private: whoever has it can join. It is shown only here."
+                "This ticket grants the role " (role(invite.role()).unwrap_or("none")) " and expires at " (until)
+                ". Share it privately: anyone who has it can join. It is shown only once."
             }
             (code(&invite.short_ticket)?)
-            p { "Or type on the other device:" }
+            p { "Or run on the other device:" }
             pre tabindex="0" { "syncctl join " (invite.ticket) }
-            p { a href="/members" { "Back to the members" } }
+            p { a href="/members" { "Back to members" } }
         }
     })
 }

@@ -87,21 +87,21 @@ impl Now {
         let concerns = self.warnings(false).len() as u64 + u64::from(folder.stuck_total > 0);
         let is_elsewhere = self.progress.elsewhere();
         match folder.state() {
-            FolderState::Failed => (Mood::Look, "Not synchronising".to_owned()),
-            FolderState::Removed => (Mood::Look, "Not a member any more".to_owned()),
+            FolderState::Failed => (Mood::Look, "Sync stopped".to_owned()),
+            FolderState::Removed => (Mood::Look, "Removed from the group".to_owned()),
             FolderState::Paused => (Mood::Look, "Paused".to_owned()),
             _ if concerns > 0 => {
-                let things = counted(concerns, "thing needs you", "things need you");
+                let things = counted(concerns, "issue needs attention", "issues need attention");
                 (Mood::Look, things)
             }
             FolderState::Starting | FolderState::Unspecified => (Mood::Busy, "Starting".to_owned()),
-            FolderState::Scanning => (Mood::Busy, "Looking at the folder".to_owned()),
-            FolderState::Syncing => (Mood::Busy, "Synchronising".to_owned()),
+            FolderState::Scanning => (Mood::Busy, "Scanning".to_owned()),
+            FolderState::Syncing => (Mood::Busy, "Syncing".to_owned()),
             FolderState::InSync => match is_elsewhere {
-                Elsewhere::Everywhere => (Mood::Well, "All is well".to_owned()),
-                Elsewhere::Alone => (Mood::Busy, "Alone so far".to_owned()),
-                Elsewhere::NobodyConnected => (Mood::Busy, "Nobody else is connected".to_owned()),
-                Elsewhere::NotYet => (Mood::Busy, "The others are catching up".to_owned()),
+                Elsewhere::Everywhere => (Mood::Well, "Up to date".to_owned()),
+                Elsewhere::Alone => (Mood::Busy, "Not shared yet".to_owned()),
+                Elsewhere::NobodyConnected => (Mood::Busy, "All other devices are offline".to_owned()),
+                Elsewhere::NotYet => (Mood::Busy, "Other devices are syncing".to_owned()),
                 Elsewhere::Unspecified => (Mood::Well, "In sync".to_owned()),
             },
         }
@@ -125,7 +125,7 @@ impl Now {
                     p { a href="/members" { "Invite another device" } }
                 }
                 @if folder.state() == FolderState::Paused {
-                    (visitor.form("/resume", &html! { button { "Go on" } }))
+                    (visitor.form("/resume", &html! { button { "Resume" } }))
                 }
                 (concerns(&self.warnings(false)))
                 (stuck(&folder))
@@ -136,7 +136,7 @@ impl Now {
             @if let Some(graph) = &self.graph { (drawn(graph)) }
             @if !advice.is_empty() {
                 section {
-                    h2 { "When there is time" }
+                    h2 { "Recommendations" }
                     (concerns(&advice))
                 }
             }
@@ -144,9 +144,9 @@ impl Now {
                 h2 { "This device" }
                 dl {
                     dt { "Folder" } dd { (escape(&folder.path)) }
-                    dt { "In it" } dd { (counted(folder.files_total, "entry", "entries")) }
-                    dt { "Role" } dd { (role(self.status.role()).unwrap_or("no member")) }
-                    dt { "Program" } dd { "p2p-sync " (self.status.version) }
+                    dt { "Contents" } dd { (counted(folder.files_total, "entry", "entries")) }
+                    dt { "Role" } dd { (role(self.status.role()).unwrap_or("not a member")) }
+                    dt { "Version" } dd { "p2p-sync " (self.status.version) }
                 }
             }
         }
@@ -163,9 +163,9 @@ impl Now {
                         strong { (self.device()) }
                         span.way { "this device" }
                         @if own.files_to_go > 0 {
-                            (amount(&format!("gets {}", left(&own)), &own))
+                            (amount(&format!("downloading {}", left(&own)), &own))
                         } @else {
-                            p { "lacks nothing that it knows of" }
+                            p { "up to date" }
                         }
                     }
                     @for device in others.iter().take(MAX_LINES * 5) { (self.device_line(device)) }
@@ -181,7 +181,7 @@ impl Now {
         let peer = self.peers.iter().find(is_it);
         let way = match peer {
             Some(peer) if peer.state() == v1::PeerState::Connected => words::way(peer, &self.peers),
-            _ => "not connected".to_owned(),
+            _ => "offline".to_owned(),
         };
         let changes = self.status.folder.iter().flat_map(|folder| &folder.mass_changes);
         let is_questioned = changes
@@ -194,8 +194,8 @@ impl Now {
                 span.way { (way) }
                 @match (progress.holds(), lack(progress), &progress.lacks) {
                     (Holds::All | Holds::Chosen, ..) if is_questioned => p { "made changes that await confirmation" },
-                    (Holds::All, ..) => p { "has all that is here" },
-                    (Holds::Chosen, ..) => p { "has all but the directories that it leaves out" },
+                    (Holds::All, ..) => p { "up to date" },
+                    (Holds::Chosen, ..) => p { "up to date (selective sync)" },
                     (_, Some(text), Some(lacks)) => (amount(text.trim_start_matches(&name).trim_start(), lacks)),
                     (_, Some(text), None) => p { (text.trim_start_matches(&name).trim_start()) },
                     _ => {},
@@ -209,7 +209,7 @@ impl Now {
         html! {
             @if !files.is_empty() {
                 section {
-                    h2 { "On their way" }
+                    h2 { "Transfers" }
                     ul.devices {
                         @for file in files.iter().take(MAX_LINES) {
                             li {
@@ -220,7 +220,7 @@ impl Now {
                                         None => "to this device",
                                     }
                                 }
-                                progress max="100" value=(file.percent) aria-label="Done" {}
+                                progress max="100" value=(file.percent) aria-label="Progress" {}
                                 p {
                                     (file.percent) "% of " (size(file.bytes_total))
                                     (speed(file.bytes_per_second, file.time_left))
@@ -244,7 +244,7 @@ fn sentence(text: &str) -> String {
 
 fn amount(text: &str, amount: &v1::Amount) -> Markup {
     html! {
-        progress max="100" value=(amount.percent) aria-label="Done" {}
+        progress max="100" value=(amount.percent) aria-label="Progress" {}
         p { (text) "; " (amount.percent) "% done" (speed(amount.bytes_per_second, amount.time_left)) }
     }
 }
@@ -267,7 +267,7 @@ fn concerns(warnings: &[&v1::Warning]) -> Markup {
 fn remedy(code: &str) -> Option<(&'static str, &'static str)> {
     match code {
         "JOIN_REQUESTED" | "DELETIONS_HELD" | "MASS_CHANGES" | "JOIN_HELD" | "CONFLICTS" => {
-            Some(("/questions", "Answer"))
+            Some(("/questions", "Review"))
         }
         _ => None,
     }
@@ -278,7 +278,7 @@ fn stuck(folder: &v1::FolderStatus) -> Markup {
     let more = folder.stuck_total.saturating_sub(shown.len() as u64);
     html! {
         @if folder.stuck_total > 0 {
-            h2 { (counted(folder.stuck_total, "path is stuck", "paths are stuck")) }
+            h2 { (counted(folder.stuck_total, "path cannot be synced", "paths cannot be synced")) }
             ul.concerns {
                 @for stuck in shown {
                     li { strong { (escape(&stuck.path)) } ": " (escape(stuck.reason.as_bytes())) }
@@ -292,17 +292,17 @@ fn stuck(folder: &v1::FolderStatus) -> Markup {
 fn drawn(graph: &Graph) -> Markup {
     html! {
         section {
-            h2 { "The last ten minutes" }
+            h2 { "Traffic in the last 10 minutes" }
             @if graph.most == 0 {
-                p { "No contents travelled." }
+                p { "No files transferred." }
             } @else {
                 svg viewBox={ "0 -2 " (WIDTH) " " (HEIGHT + 4) } preserveAspectRatio="none" role="img"
-                    aria-label={ "Speed over the last ten minutes, at most " (size(graph.most)) " a second" } {
+                    aria-label={ "Transfer rate in the last 10 minutes, peak " (size(graph.most)) " per second" } {
                     polyline.received points=(graph.received) {}
                     polyline.sent points=(graph.sent) {}
                 }
                 p.legend {
-                    span.received { "received" } " " span.sent { "sent" } " at most " (size(graph.most)) "/s"
+                    span.received { "received" } " " span.sent { "sent" } " peak " (size(graph.most)) "/s"
                 }
             }
         }
@@ -344,15 +344,11 @@ mod tests {
     fn all_is_well_only_when_nothing_needs_a_person_and_everybody_has_everything() {
         let mut now = now(FolderState::InSync, Elsewhere::Everywhere);
         warn(&mut now, "LONE_OWNER", "make another");
-        assert_eq!(now.verdict(), (Mood::Well, "All is well".to_owned()));
-        assert!(now.view(&visitor()).0.contains("When there is time"));
-        warn(&mut now, "CONFLICTS", "1 conflict copies lie in the folder");
-        assert_eq!(now.verdict(), (Mood::Look, "1 thing needs you".to_owned()));
-        assert!(
-            now.view(&visitor())
-                .0
-                .contains("1 conflict copies lie in the folder")
-        );
+        assert_eq!(now.verdict(), (Mood::Well, "Up to date".to_owned()));
+        assert!(now.view(&visitor()).0.contains("Recommendations"));
+        warn(&mut now, "CONFLICTS", "1 conflict");
+        assert_eq!(now.verdict(), (Mood::Look, "1 issue needs attention".to_owned()));
+        assert!(now.view(&visitor()).0.contains("1 conflict"));
         let behind = self::now(FolderState::InSync, Elsewhere::NotYet);
         assert_eq!(behind.verdict().0, Mood::Busy);
         let paused = self::now(FolderState::Paused, Elsewhere::Unspecified);

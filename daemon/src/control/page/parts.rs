@@ -26,13 +26,13 @@ pub(super) fn view(visitor: &Visitor, listed: &v1::ListPartsResponse) -> Markup 
     html! {
         @if !listed.parts.is_empty() {
             section {
-                h2 { "What this device holds" }
+                h2 { "Selective sync" }
                 p.faint {
-                    "A directory that is not held takes no room here, and is deleted nowhere."
-                    @if let Some(free) = listed.free_bytes { " " (size(free)) " are free on this disk." }
+                    "Excluding a directory removes the local copy. Other devices keep theirs."
+                    @if let Some(free) = listed.free_bytes { " " (size(free)) " free on this disk." }
                 }
                 table {
-                    thead { tr { th { "Directory" } th.right { "Size" } th { "Here" } th {} } }
+                    thead { tr { th { "Directory" } th.right { "Size" } th { "Status" } th {} } }
                     tbody { @for part in &listed.parts { (row(visitor, part)) } }
                 }
             }
@@ -43,9 +43,9 @@ pub(super) fn view(visitor: &Visitor, listed: &v1::ListPartsResponse) -> Markup 
 fn row(visitor: &Visitor, part: &v1::FolderPart) -> Markup {
     let name = part.path.rsplit(|b| *b == b'/').next().unwrap_or_default();
     let (here, act, button) = match part.held() {
-        v1::PartHeld::No => ("not held", "/take-in", "Hold it here"),
-        v1::PartHeld::Partly => ("partly", "/leave-out", "Hold it no longer"),
-        v1::PartHeld::Yes | v1::PartHeld::Unspecified => ("held", "/leave-out", "Hold it no longer"),
+        v1::PartHeld::No => ("excluded", "/take-in", "Include"),
+        v1::PartHeld::Partly => ("partly included", "/leave-out", "Exclude"),
+        v1::PartHeld::Yes | v1::PartHeld::Unspecified => ("included", "/leave-out", "Exclude"),
     };
     html! {
         tr {
@@ -70,7 +70,7 @@ pub(super) async fn take_in(site: &Site, query: &Query) -> Result<String, Status
     let name = escape(&path);
     let request = v1::TakeInRequest { paths: vec![path] };
     let taken = site.rpcs.take_in(Request::new(request)).await?.into_inner();
-    Ok(format!("{name} comes back: {}.", size(taken.bytes)))
+    Ok(format!("Included {name}; downloading {}.", size(taken.bytes)))
 }
 
 /// Removes a directory from this device, and says what came of it.
@@ -91,10 +91,8 @@ pub(super) async fn leave_out(site: &Site, query: &Query) -> Result<String, Stat
     }
     let stayed = match last.stayed_total {
         0 => String::new(),
-        count => format!(" Files that only lie here stay: {count}."),
+        count => format!(" Local-only files kept: {count}."),
     };
     let freed = size(last.freed_bytes);
-    Ok(format!(
-        "{name} is not held here any more; {freed} are free again.{stayed}"
-    ))
+    Ok(format!("Excluded {name} and freed {freed}.{stayed}"))
 }

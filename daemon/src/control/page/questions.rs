@@ -33,7 +33,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
     let is_nothing = requests.is_empty() && folder.mass_changes.is_empty() && waiting == 0;
     Ok(html! {
         @if is_nothing {
-            section { h1 { "No questions" } p { "Requests to join, deletions that are held, and conflicts are shown here." } }
+            section { h1 { "Nothing pending" } p { "Join requests, paused deletions and conflicts appear here." } }
         }
         @for request in &requests { (newcomer(visitor, request)) }
         @for change in &folder.mass_changes { (mass_change::question(visitor, change)) }
@@ -49,19 +49,19 @@ fn newcomer(visitor: &Visitor, request: &v1::JoinRequested) -> Markup {
     let field = format!("code-{id}");
     html! {
         section {
-            h1 { (name) " asks to join" }
-            p { "Its id begins with " (id) ". To approve it, enter the six digits shown on that device." }
+            h1 { (name) " wants to join" }
+            p { "Device id: " (id) ". To approve it, enter the six digits shown on that device." }
             (visitor.form("/approve", &html! {
                 input type="hidden" name="device" value=(device.id);
-                label for=(field) { "The six digits on its screen" }
+                label for=(field) { "Six-digit code" }
                 input.short id=(field) name="code" type="text" inputmode="numeric" pattern="[0-9]{6}" maxlength="6"
                     autocomplete="off" required;
                 (roles(&format!("role-{id}")))
-                button { "Let it in" }
+                button { "Approve" }
             }))
             (visitor.form("/refuse", &html! {
                 input type="hidden" name="device" value=(device.id);
-                button.quiet { "Turn it down" }
+                button.quiet { "Reject" }
             }))
         }
     }
@@ -70,11 +70,11 @@ fn newcomer(visitor: &Visitor, request: &v1::JoinRequested) -> Markup {
 /// Returns a choice of what a new device may do.
 pub(super) fn roles(id: &str) -> Markup {
     html! {
-        label for=(id) { "What it may do" }
+        label for=(id) { "Role" }
         select id=(id) name="role" {
-            option value="2" selected { "Change files (editor)" }
-            option value="1" { "Only read (viewer)" }
-            option value="3" { "Also invite and remove others (admin)" }
+            option value="2" selected { "Editor (read and write)" }
+            option value="1" { "Viewer (read-only)" }
+            option value="3" { "Admin (also manages members)" }
         }
     }
 }
@@ -82,10 +82,11 @@ pub(super) fn roles(id: &str) -> Markup {
 fn deletions(visitor: &Visitor, held: u64) -> Markup {
     html! {
         section {
-            h1 { "Were " (counted(held, "entry", "entries")) " deleted on purpose?" }
-            p { "They vanished while nobody looked. The other devices keep them until you say so." }
+            h1 { "Did you mean to delete " (counted(held, "entry", "entries")) "?" }
+            p { "These files are unexpectedly missing here. The other devices keep their copies until you \
+                confirm." }
             (visitor.form("/deletions", &html! {
-                button name="answer" value="restore" { "No, bring them back" }
+                button name="answer" value="restore" { "No, restore them" }
                 button.quiet name="answer" value="delete" { "Yes, delete them everywhere" }
             }))
         }
@@ -95,11 +96,11 @@ fn deletions(visitor: &Visitor, held: u64) -> Markup {
 fn held(visitor: &Visitor, folder: &v1::FolderStatus) -> Markup {
     html! {
         section {
-            h1 { (counted(folder.join_held, "file here differs", "files here differ")) " from the group's" }
-            p { "They were here before this device joined. Either way nothing is lost: what gives way is kept." }
+            h1 { (counted(folder.join_held, "local file differs", "local files differ")) " from the group's version" }
+            p { "These files existed before this device joined. Replaced files are kept as old versions." }
             (visitor.form("/held", &html! {
-                button name="answer" value="both" { "Keep both, side by side" }
-                button.quiet name="answer" value="group" { "Take the group's" }
+                button name="answer" value="both" { "Keep both" }
+                button.quiet name="answer" value="group" { "Use the group's version" }
             }))
         }
     }
@@ -115,7 +116,7 @@ pub(super) async fn approve(site: &Site, form: &Query) -> Result<String, Status>
     };
     let approved = site.rpcs.approve_join(Request::new(request)).await?.into_inner();
     let device = approved.device.unwrap_or_default();
-    Ok(format!("{} is in the group.", escape(device.name.as_bytes())))
+    Ok(format!("{} joined the group.", escape(device.name.as_bytes())))
 }
 
 /// Turns a device down.
@@ -123,7 +124,7 @@ pub(super) async fn refuse(site: &Site, form: &Query) -> Result<String, Status> 
     let device = form.text("device");
     let request = v1::RefuseJoinRequest { device };
     site.rpcs.refuse_join(Request::new(request)).await?;
-    Ok("The device was turned down. It may ask again.".to_owned())
+    Ok("Join request rejected. The device can request again.".to_owned())
 }
 
 /// Answers about the mass changes of a device.
@@ -148,9 +149,9 @@ pub(super) async fn confirm(site: &Site, form: &Query) -> Result<String, Status>
     };
     site.rpcs.confirm_deletes(Request::new(request)).await?;
     Ok(if restore {
-        "The files are being brought back."
+        "The files are being restored."
     } else {
-        "What is still gone is being deleted on the other devices."
+        "The missing files are being deleted on the other devices."
     }
     .to_owned())
 }
@@ -167,9 +168,9 @@ pub(super) async fn choose(site: &Site, form: &Query) -> Result<String, Status> 
         ..Default::default()
     };
     site.rpcs.join(Request::new(request)).await?;
-    Ok("The files are being sorted out.".to_owned())
+    Ok("Your choice is being applied.".to_owned())
 }
 
 fn no_answer() -> Status {
-    Status::invalid_argument("The form has no answer.")
+    Status::invalid_argument("No option was selected.")
 }

@@ -40,7 +40,7 @@ async fn route(site: &Site, uid: Option<u32>, request: http::Request<Body>) -> A
     guard::check_host(&head.headers, site.address)?;
     let query = Query::parse(head.uri.query().unwrap_or_default().as_bytes());
     let uid = uid.ok_or_else(|| {
-        let why = "It is not known which user of this machine asks. Use a browser on this machine.";
+        let why = "Cannot identify the local user. Use a browser on this machine.";
         Refusal::new(StatusCode::FORBIDDEN, why)
     })?;
     let path = head.uri.path();
@@ -54,8 +54,7 @@ async fn route(site: &Site, uid: Option<u32>, request: http::Request<Body>) -> A
     let id = guard::cookie(&head.headers, site.address).unwrap_or_default();
     let visitor = site.sessions().visit(id, uid, Instant::now());
     let visitor = visitor.ok_or_else(|| {
-        let why =
-            "The page is not open in this browser, or was not used for hours. Open it with: syncctl open";
+        let why = "You are not signed in, or your session has expired. To sign in, run: syncctl open";
         Refusal::new(StatusCode::UNAUTHORIZED, why)
     })?;
     match head.method {
@@ -66,7 +65,7 @@ async fn route(site: &Site, uid: Option<u32>, request: http::Request<Body>) -> A
         }
         _ => Err(Refusal::new(
             StatusCode::METHOD_NOT_ALLOWED,
-            "There is no such request.",
+            "Unsupported request method.",
         )),
     }
 }
@@ -76,7 +75,8 @@ fn open(site: &Site, uid: u32, query: &Query) -> Answer {
     let redeemed = site.sessions().redeem(&query.text("token"), uid, Instant::now());
     let id = redeemed.map_err(|error| internal(&error))?;
     let id = id.ok_or_else(|| {
-        let why = "This address was used already, is too old, or is another user's. Get a new one with: syncctl open";
+        let why = "This link was already used, has expired, or belongs to another user. Get a new one with: \
+            syncctl open";
         Refusal::new(StatusCode::FORBIDDEN, why)
     })?;
     let cookie = format!(
@@ -107,14 +107,10 @@ async fn look(site: &Site, visitor: &Visitor, path: &str, query: &Query) -> Answ
         }
         "/compare" => {
             let view = differences::view(site, query).await?;
-            ("What differs".to_owned(), "/files", view)
+            ("Differences".to_owned(), "/files", view)
         }
         "/download" => return files::download(site, query).await,
-        "/questions" => (
-            "Questions".to_owned(),
-            path,
-            questions::view(site, visitor).await?,
-        ),
+        "/questions" => ("Pending".to_owned(), path, questions::view(site, visitor).await?),
         "/members" => ("Members".to_owned(), path, members::view(site, visitor).await?),
         "/log" => ("Log".to_owned(), path, log::view(site, query).await?),
         _ => return Err(none()),
@@ -123,12 +119,12 @@ async fn look(site: &Site, visitor: &Visitor, path: &str, query: &Query) -> Answ
 }
 
 async fn act(site: &Site, visitor: &Visitor, path: &str, query: &Query, form: &Query) -> Answer {
-    tracing::info!(act = path, uid = visitor.uid, "A user asked on the page");
+    tracing::info!(act = path, uid = visitor.uid, "Web UI request");
     let (back, said) = match path {
         "/leave" => {
             site.sessions().leave(visitor);
-            let content = html! { p { "Open it again with: " code { "syncctl open" } } };
-            return Ok(frame::plain("The page is closed", &content));
+            let content = html! { p { "To sign in again, run: " code { "syncctl open" } } };
+            return Ok(frame::plain("Signed out", &content));
         }
         "/invite" => {
             let view = members::invite(site, form).await?;
@@ -136,7 +132,7 @@ async fn act(site: &Site, visitor: &Visitor, path: &str, query: &Query, form: &Q
         }
         "/resume" => {
             let resumed = site.rpcs.resume(Request::new(v1::ResumeRequest {})).await;
-            ("/".to_owned(), resumed.map(|_| "The folder goes on.".to_owned()))
+            ("/".to_owned(), resumed.map(|_| "Sync resumed.".to_owned()))
         }
         "/restore" => {
             let file = query.get("path").unwrap_or_default();
@@ -160,7 +156,7 @@ async fn act(site: &Site, visitor: &Visitor, path: &str, query: &Query, form: &Q
 }
 
 fn none() -> Refusal {
-    Refusal::new(StatusCode::NOT_FOUND, "There is no such page.")
+    Refusal::new(StatusCode::NOT_FOUND, "Page not found.")
 }
 
 /// Leads on to a view, which the browser then asks for with a GET.

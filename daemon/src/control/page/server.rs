@@ -48,12 +48,12 @@ pub(super) async fn run(listener: TcpListener, site: Arc<Site>, served: Arc<Mute
                     connections.spawn(async move {
                         let _permit = permit;
                         if let Err(error) = serve(stream, site).await {
-                            tracing::debug!(%error, "A connection to the page ended");
+                            tracing::debug!(%error, "A connection to the web UI ended");
                         }
                     });
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "Cannot accept a connection to the page");
+                    tracing::warn!(%error, "Cannot accept a connection to the web UI");
                     tokio::time::sleep(ACCEPT_PAUSE).await;
                 }
             },
@@ -69,7 +69,7 @@ pub(super) async fn run(listener: TcpListener, site: Arc<Site>, served: Arc<Mute
         while connections.join_next().await.is_some() {}
     })
     .await;
-    tracing::info!("The page is not served any more");
+    tracing::info!("Web UI stopped");
 }
 
 async fn stopped(stopping: &mut watch::Receiver<bool>) {

@@ -43,17 +43,17 @@ pub(super) struct Lease {
 /// Why a router does not do as asked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(in crate::network) enum Refusal {
-    #[error("it speaks another protocol")]
+    #[error("unsupported protocol version")]
     Version,
-    #[error("it does not allow it")]
+    #[error("not authorised")]
     NotAllowed,
-    #[error("it has no address on the Internet")]
+    #[error("the router has no public address")]
     NoAddress,
-    #[error("its error {0}")]
+    #[error("router error {0}")]
     Other(u16),
-    #[error("it does not answer")]
+    #[error("no response")]
     Silent,
-    #[error("there is none")]
+    #[error("no router found")]
     NoRouter,
 }
 

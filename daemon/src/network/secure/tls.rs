@@ -119,7 +119,7 @@ where
     let channel = Channel::open(socket, session).await?;
     match channel.shown() {
         Some([shown]) => Ok((device_of(shown).map_err(io::Error::other)?, channel)),
-        _ => Err(io::Error::other("The other side showed no key")),
+        _ => Err(io::Error::other("The peer presented no key")),
     }
 }
 

@@ -31,7 +31,7 @@ impl NetworkService {
         let address = match parse_address(address) {
             Ok(address) => address,
             Err(error) => {
-                tracing::warn!(%error, "Not an address that can be dialled");
+                tracing::warn!(%error, "Invalid peer address");
                 return;
             }
         };
@@ -40,7 +40,7 @@ impl NetworkService {
             self.use_relay(&relay.collect());
         }
         if !self.dialer.add_given(address, Instant::now()) {
-            tracing::warn!("Too many addresses to dial; the rest is left out");
+            tracing::warn!("Too many peer addresses; ignoring the rest");
         }
     }
 
@@ -75,7 +75,7 @@ impl NetworkService {
         };
         self.dialer.looked_up(address);
         let found = found.unwrap_or_else(|error| {
-            tracing::debug!(%error, ?attempt, "The host name is not known");
+            tracing::debug!(%error, ?attempt, "Cannot resolve the host name");
             Vec::new()
         });
         let dials = self.dials(peer_in(address), found);

@@ -87,10 +87,10 @@ impl NetworkService {
             BehaviourEvent::Members(MemberBehaviourEvent::Identify(event)) => self.handle_identify(event),
             BehaviourEvent::Members(MemberBehaviourEvent::Streams(())) => {}
             BehaviourEvent::Members(MemberBehaviourEvent::Relay(event)) => {
-                tracing::debug!(?event, "Forwarding for members");
+                tracing::debug!(?event, "Relay event");
             }
             BehaviourEvent::Members(MemberBehaviourEvent::Punch(event)) => {
-                tracing::debug!(?event, "Connecting directly through routers");
+                tracing::debug!(?event, "Hole punching event");
             }
             BehaviourEvent::RelayClient(event) => self.handle_relay_client(&event),
             BehaviourEvent::Seen(event) => self.handle_seen(event),
@@ -199,7 +199,7 @@ impl NetworkService {
             Rpc::Join => behaviour.join.send_response(channel, response),
         };
         if sent.is_err() {
-            tracing::debug!("An answer came too late: the connection is gone or the time is over");
+            tracing::debug!("Cannot send a response: the connection closed or timed out");
         }
     }
 
@@ -234,7 +234,7 @@ impl NetworkService {
                 error,
                 ..
             } => {
-                tracing::debug!(%peer, ?rpc, %error, "A request of a peer failed");
+                tracing::debug!(%peer, ?rpc, %error, "An incoming request failed");
                 self.pending.settle_inbound(rpc, request_id)
             }
             request_response::Event::ResponseSent { peer, request_id, .. } => {

@@ -61,7 +61,8 @@ impl Mapping {
     fn is_behind_another(&mut self) {
         if !std::mem::replace(&mut self.is_behind, true) {
             tracing::warn!(
-                "The router forwards the port, and is itself behind another one: nobody comes in from outside"
+                "The port is mapped, but the router is behind another NAT; this device is not reachable \
+                 from the Internet"
             );
         }
     }
@@ -92,7 +93,7 @@ impl NetworkService {
                     self.emit(NetworkEvent::NotListening(external_addr));
                 }
             }
-            upnp::Event::GatewayNotFound => tracing::debug!("No router answers by UPnP"),
+            upnp::Event::GatewayNotFound => tracing::debug!("No UPnP router found"),
             upnp::Event::NonRoutableGateway => self.mapping.is_behind_another(),
         }
     }
@@ -117,14 +118,14 @@ impl NetworkService {
         match answer {
             Ok(_) if self.mapping.by_router.is_some() => self.mapping.is_behind = false,
             Ok(_) => self.mapping.is_behind_another(),
-            Err(Refusal::NoRouter) => tracing::debug!("There is no router to forward the port"),
+            Err(Refusal::NoRouter) => tracing::debug!("No router found for port mapping"),
             // What UPnP has found out says more.
             Err(_) if self.mapping.is_behind || !self.mapping.by_upnp.is_empty() => {}
             Err(Refusal::Silent | Refusal::Version) => tracing::warn!(
-                "No router answers that can forward the port (UPnP, PCP, NAT-PMP); forward it by hand"
+                "No router supports port mapping (UPnP, PCP, NAT-PMP); forward the port manually"
             ),
             Err(reason) => {
-                tracing::warn!(%reason, "The router does not forward the port; forward it by hand");
+                tracing::warn!(%reason, "Port mapping failed; forward the port manually");
             }
         }
     }

@@ -78,7 +78,7 @@ impl NetworkService {
             }
         };
         for address in self.links.older_than(peer, age, now) {
-            tracing::debug!(%peer, %address, "The peer has made a new connection; the old one is dead");
+            tracing::debug!(%peer, %address, "The peer reconnected; closing the old connection");
             if let Some(socket) = socket_of(&address) {
                 self.sockets.cut_to(socket);
             }

@@ -154,7 +154,7 @@ impl NetworkService {
         match self.address_at(&helper) {
             Some(address) if was_given => self.emit(NetworkEvent::NotListening(address)),
             Some(address) => {
-                tracing::warn!(%address, "No place at a relay: it is full, or a device of another group");
+                tracing::warn!(%address, "Relay reservation refused: the relay is full or belongs to another group");
             }
             None => {}
         }
@@ -220,7 +220,7 @@ impl NetworkService {
                 )
                 .build();
             if let Err(error) = self.swarm.dial(dial) {
-                tracing::debug!(%peer, %error, "Not sought through others");
+                tracing::debug!(%peer, %error, "Cannot dial through a relay");
             }
         }
     }
@@ -239,7 +239,7 @@ impl NetworkService {
             let is_busy = self.pending.is_busy(&peer);
             let overlap = if is_busy { LONGEST_OVERLAP } else { OVERLAP };
             for connection in self.links.superfluous(&peer, is_member, now, overlap) {
-                tracing::debug!(%peer, "Connected directly; the forwarded connection ends");
+                tracing::debug!(%peer, "Connected directly; closing the relayed connection");
                 self.swarm.close_connection(connection);
             }
         }

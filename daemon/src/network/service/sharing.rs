@@ -126,7 +126,7 @@ impl NetworkService {
                 request_response::Message::Response { .. } => self.sharing.acknowledged(&peer),
             },
             request_response::Event::OutboundFailure { peer, error, .. } => {
-                tracing::debug!(%peer, %error, "A member was not told where others are");
+                tracing::debug!(%peer, %error, "Cannot share addresses with a member");
                 if !matches!(error, OutboundFailure::ConnectionClosed) {
                     self.sharing.failed(&peer, Instant::now());
                 }
@@ -144,7 +144,7 @@ impl NetworkService {
         let now = Instant::now();
         for (peer, mut addresses) in sent {
             addresses.retain(|address| can_be_dialled(address, &seen_at));
-            tracing::debug!(%reporter, %peer, ?addresses, "Told where a member is");
+            tracing::debug!(%reporter, %peer, ?addresses, "Received a member's addresses");
             self.dialer.reported(reporter, peer, addresses, now);
         }
     }

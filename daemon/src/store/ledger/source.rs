@@ -62,7 +62,7 @@ impl Source for LedgerReader {
         seq: u64,
         below: u64,
     ) -> Result<Option<SignedEvent>, StoreError> {
-        let found = self.read("what a device has seen", |c| {
+        let found = self.read("a device's acknowledgements", |c| {
             // What has seen an event arrived after it.
             let sql = "SELECT seq, header FROM events WHERE short = ?1 AND seq < ?2
                        AND arrival > (SELECT arrival FROM events WHERE short = ?3 AND seq = ?4) ORDER BY seq";
@@ -80,7 +80,7 @@ impl Source for LedgerReader {
     }
 
     fn sights(&self, of: ShortId, seq: u64) -> Result<Vec<SignedEvent>, StoreError> {
-        let found = self.read("who has seen an event", |c| {
+        let found = self.read("an event's acknowledgements", |c| {
             let sql = "SELECT short, seq, header FROM events
                        WHERE arrival > (SELECT arrival FROM events WHERE short = ?1 AND seq = ?2)
                        ORDER BY arrival LIMIT ?3";

@@ -402,7 +402,9 @@ fn a_removed_event_and_a_forged_log_end_are_found() {
     for depth in [Depth::Fast, Depth::Full] {
         let faults = world.audit(depth);
         assert!(
-            faults.iter().any(|fault| fault.contains("before it are missing")),
+            faults
+                .iter()
+                .any(|fault| fault.contains("earlier events are missing")),
             "{faults:?}"
         );
     }

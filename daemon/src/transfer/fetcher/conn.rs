@@ -27,7 +27,7 @@ const MAX_BATCH: usize = 1024;
 /// Why a connection ended.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum CloseReason {
-    #[error("No stream")]
+    #[error("Cannot open a stream")]
     Open(#[from] OpenError),
     #[error("The stream failed")]
     Stream(#[from] io::Error),
@@ -35,12 +35,12 @@ pub(super) enum CloseReason {
     Ended,
     #[error("The peer did not answer in time")]
     Stalled,
-    #[error("The peer does not keep to the content protocol")]
+    #[error("The peer violated the content protocol")]
     Wire(#[from] WireError),
     #[error("The stream is not needed any more")]
     Dropped,
     /// Another machine may have the peer's key, and the next stream lead there.
-    #[error("The peer lacks what it was asked for")]
+    #[error("The peer does not have the requested content")]
     Lacking,
 }
 

@@ -47,9 +47,9 @@ pub(super) struct Completion {
 enum Left {
     #[error("There is no older version")]
     NoOldVersion,
-    #[error("What may have been an older version is something else")]
+    #[error("The old version is too different for a delta transfer")]
     Unlike,
-    #[error("They are not wanted any more")]
+    #[error("The transfer was cancelled")]
     Cancelled,
     #[error(transparent)]
     Line(#[from] LineError),

@@ -319,7 +319,7 @@ impl Fetcher {
                 self.drop_useless(content);
             }
             Outcome::Bad => {
-                self.ban(device, "It sent bytes that are not what they should be");
+                self.ban(device, "It sent data that does not match its hash");
                 self.ask_again(ask);
             }
             Outcome::Disk(text) => self.fail(content, FetchFailure::Disk(text)),
@@ -396,7 +396,7 @@ impl Fetcher {
         let hashes = std::mem::take(hashes);
         let Ok(manifest) = Manifest::new(content, job.size, hashes) else {
             job.restart_manifest();
-            self.ban(device, "It sent a manifest that does not add up");
+            self.ban(device, "It sent an invalid manifest");
             return;
         };
         job.phase = Phase::OnThread;

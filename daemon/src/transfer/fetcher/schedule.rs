@@ -253,7 +253,7 @@ impl Fetcher {
         }
         match reason {
             CloseReason::Dropped | CloseReason::Lacking => {}
-            CloseReason::Wire(_) => self.ban(device, "It does not keep to the content protocol"),
+            CloseReason::Wire(_) => self.ban(device, "It violated the content protocol"),
             CloseReason::Open(OpenError::NotConnected) => self.drop_source_everywhere(device),
             CloseReason::Open(_) | CloseReason::Stream(_) | CloseReason::Ended | CloseReason::Stalled => {
                 peer.failures += 1;

@@ -42,7 +42,7 @@ impl Watch {
             let Err(error) = self.ask().await else {
                 return;
             };
-            tracing::debug!(device = %self.device.short(), %error, "Cannot ask a member what it has of a content");
+            tracing::debug!(device = %self.device.short(), %error, "Cannot query a member for available chunks");
             tokio::time::sleep(self.shared.timing.retry * (1 << failures)).await;
         }
     }

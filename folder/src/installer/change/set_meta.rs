@@ -27,7 +27,7 @@ impl Installer {
         };
         let Some(now) = spot
             .fingerprint(&self.root)
-            .map_err(Stop::io("look at the path"))?
+            .map_err(Stop::io("inspect the path"))?
         else {
             return Err(CHANGED);
         };
@@ -38,7 +38,7 @@ impl Installer {
         let fingerprint = match set_entry_meta(self, &spot, entry, &now) {
             Ok(fingerprint) => fingerprint,
             Err(Errno::NOENT | Errno::LOOP | Errno::NOTDIR | Errno::STALE) => return Err(CHANGED),
-            Err(e) => return Err(Stop::Io("set mode and time", e.into())),
+            Err(e) => return Err(Stop::Io("set permissions and modification time", e.into())),
         };
         session.touch_itself(&intent.path);
         let date_ns = match entry.node {

@@ -193,7 +193,7 @@ impl Kept {
         let mut clock = self.read_clock().unwrap_or_default();
         clock.see(now_ms);
         if let Err(error) = self.write_clock(&clock) {
-            tracing::warn!(%error, "Cannot note the time beside old versions");
+            tracing::warn!(%error, "Cannot record the retention timestamp for old versions");
         }
         clock
     }

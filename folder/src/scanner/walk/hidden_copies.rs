@@ -59,7 +59,7 @@ impl Walk<'_> {
                         };
                         self.push(Found::Ready(change), 0);
                     }
-                    _ => self.name_problem(path.clone(), "Sockets, fifos and devices are not synced"),
+                    _ => self.name_problem(path.clone(), "Sockets, FIFOs and device files are not synced"),
                 }
             }
             Ok(None) if installed.is_none() => {}

@@ -71,7 +71,7 @@ impl Walk<'_> {
 
     fn not_durable(&mut self, path: RelPath, why: Option<&str>) {
         if let Some(why) = why {
-            self.name_problem(path.clone(), &format!("The disk does not take it: {why}"));
+            self.name_problem(path.clone(), &format!("Cannot flush the file to disk: {why}"));
         }
         self.report.retry.push(path);
     }

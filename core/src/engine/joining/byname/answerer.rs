@@ -126,7 +126,7 @@ impl Parts {
     ) -> Result<Reply, CommandError> {
         let group = self.merge.replica.group.as_ref().ok_or(CommandError::NoGroup)?;
         if role == Role::Owner {
-            let why = "An approval gives admin, editor or viewer";
+            let why = "The role must be admin, editor or viewer";
             return Err(CommandError::Invalid(why));
         }
         if !group.may_give(&self.merge.replica.me, role, &Scopes::whole()) {

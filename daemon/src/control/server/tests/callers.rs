@@ -127,7 +127,9 @@ async fn a_caller_that_may_only_look_is_answered_and_changes_nothing() {
     let refused = client.pause(v1::PauseRequest {}).await.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied);
     assert!(
-        refused.message().starts_with("Pause does more than read"),
+        refused
+            .message()
+            .starts_with("Permission denied: Pause needs write access"),
         "{refused}"
     );
     let info = refused.get_details_error_info().unwrap();

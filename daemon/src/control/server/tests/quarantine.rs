@@ -95,7 +95,7 @@ async fn what_is_in_quarantine_is_listed_in_pages_accepted_and_dropped() {
     assert_eq!(refused.get_details_error_info().unwrap().reason, "ROLE_TOO_LOW");
     assert_eq!(
         refused.message(),
-        "To write theirs a device must be editor, admin or owner there; this one is editor, but not there"
+        "Permission denied: writing theirs needs the editor role; this device's role is editor, for other paths only"
     );
     let drop = v1::DropQuarantinedRequest {
         path: b"a".to_vec(),

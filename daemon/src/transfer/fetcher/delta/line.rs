@@ -19,14 +19,14 @@ const READ_BUFFER: usize = 64 << 10;
 /// Why nothing more can be asked.
 #[derive(Debug, thiserror::Error)]
 pub(in crate::transfer::fetcher) enum LineError {
-    #[error("No stream")]
+    #[error("Cannot open a stream")]
     Open(#[from] OpenError),
     /// Older daemons have no such streams.
     #[error("The stream failed")]
     Stream(#[from] io::Error),
     #[error("The member did not answer in time")]
     Stalled,
-    #[error("The member does not keep to the protocol")]
+    #[error("The member violated the protocol")]
     Wire(#[from] WireError),
 }
 
