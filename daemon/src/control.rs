@@ -28,6 +28,7 @@ pub(crate) mod merges;
 mod naming;
 mod page;
 mod pairing;
+mod permission;
 mod progress;
 mod quarantine;
 mod recovery;

@@ -13,6 +13,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::{Stream, StreamExt as _};
 use tonic::Status;
 
+use super::permission::Requirement;
 use super::status::{from_error, invalid};
 use super::{ControlError, StatusSnapshot, convert};
 use crate::history_query::{AtHand, PathVersion, Pick, RestoreStep, VersionPart};
@@ -27,6 +28,17 @@ pub(super) const STREAM_QUEUE: usize = 4;
 
 /// The stream of an rpc's answers.
 pub(super) type Reply<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
+
+/// Passes the steps of a restore on to the caller.
+pub(super) fn restore_stream(
+    steps: mpsc::Receiver<Result<RestoreStep, ControlError>>,
+    names: StatusSnapshot,
+) -> Reply<v1::RestoreResponse> {
+    Box::pin(ReceiverStream::new(steps).map(move |next| match next {
+        Ok(next) => Ok(step(next, &names)),
+        Err(error) => Err(Requirement::write().status(&error, names.engine.role)),
+    }))
+}
 
 /// Passes the daemon's answers on to the caller.
 pub(super) fn stream<T: Send + 'static, M: 'static>(

@@ -11,6 +11,7 @@ use p2p_sync_proto::{reason, v1};
 use tokio::sync::oneshot;
 use tonic::{Response, Status};
 
+use super::permission::Requirement;
 use super::request::{self, LockRequest, Policies, Request, own_reply};
 use super::service::{REPLY_TIMEOUT, Rpcs};
 use super::status::{from_error, invalid, refused, with_message};
@@ -161,6 +162,7 @@ impl Rpcs {
         let Request { command, answer } = request;
         let (reply, received) = oneshot::channel();
         let command = ControlCommand::Lock { command, reply };
+        let requirement = Requirement::of(&command, &self.backend.status.borrow());
         let exchange = async {
             let sent = self.backend.commands.send(command).await;
             sent.map_err(|_| self.no_answer())?;
@@ -169,7 +171,10 @@ impl Rpcs {
         match tokio::time::timeout(timeout, exchange).await {
             Ok(result) => result
                 .and_then(|reply| own_reply(reply, answer))
-                .map_err(|error| self.lock_status(&error)),
+                .map_err(|error| {
+                    let denial = requirement.denial(&error, self.own_role());
+                    denial.unwrap_or_else(|| self.lock_status(&error))
+                }),
             Err(_) => Err(from_error(&ControlError::TimedOut)),
         }
     }

@@ -9,6 +9,7 @@ use tokio::sync::{mpsc, oneshot, watch as latest};
 use tokio_stream::Stream;
 use tonic::{Request, Response, Status};
 
+use super::permission::Requirement;
 use super::status::{from_error, invalid};
 use super::{
     Backend, ControlCommand, ControlError, PairingCommand, ReplyTo, convert, guards, history, naming,
@@ -298,8 +299,7 @@ impl ControlService for Rpcs {
         self.hand_over(ControlCommand::Restore { path, pick, steps })
             .await?;
         let names = self.backend.status.borrow().clone();
-        let stream = history::stream(inbox, move |step| history::step(step, &names));
-        Ok(Response::new(stream))
+        Ok(Response::new(history::restore_stream(inbox, names)))
     }
 
     async fn confirm_deletes(
@@ -396,6 +396,7 @@ impl Rpcs {
     {
         let (reply, answer) = oneshot::channel();
         let command = command(reply);
+        let requirement = Requirement::of(&command, &self.backend.status.borrow());
         let exchange = async {
             self.backend
                 .commands
@@ -405,9 +406,13 @@ impl Rpcs {
             answer.await.map_err(|_| self.no_answer())?
         };
         match tokio::time::timeout(REPLY_TIMEOUT, exchange).await {
-            Ok(result) => result.map_err(|e| from_error(&e)),
+            Ok(result) => result.map_err(|e| requirement.status(&e, self.own_role())),
             Err(_) => Err(from_error(&ControlError::TimedOut)),
         }
+    }
+
+    pub(super) fn own_role(&self) -> Option<p2p_sync_core::access::Role> {
+        self.backend.status.borrow().engine.role
     }
 
     /// Renews the snapshot, so that `status` is not older than other answers that the caller has. A busy daemon shows

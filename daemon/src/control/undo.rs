@@ -9,8 +9,8 @@ use tokio::sync::oneshot;
 use tonic::{Request, Response, Status};
 
 use super::locks::named;
+use super::permission::Requirement;
 use super::service::Rpcs;
-use super::status::from_error;
 use super::{ReplyTo, history, mass_changes, naming};
 
 /// Files in one message; with the longest paths it stays below gRPC's limit of 4 MiB.
@@ -78,7 +78,7 @@ impl Rpcs {
             })
             .await;
         let report = report.await.unwrap_or_else(|_| Err(self.no_answer()));
-        report.map_err(|error| from_error(&error))
+        report.map_err(|error| Requirement::write().status(&error, self.own_role()))
     }
 }
 
