@@ -1,0 +1,106 @@
+//! Translates inotify events into hints, on notify's thread.
+
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::Path;
+use std::time::Instant;
+
+use notify::event::{AccessKind, AccessMode, CreateKind, ModifyKind, RemoveKind, RenameMode};
+use notify::{Event, EventKind};
+use p2p_sync_core::rel_path::RelPath;
+
+use super::coalesce::{GONE_DELAY, Kind, RENAME_DELAY};
+use super::{Shared, State};
+
+impl Shared {
+    /// Takes the events of notify; runs on its thread.
+    pub(super) fn take(&self, event: notify::Result<Event>, root: &Path) {
+        let now = Instant::now();
+        let mut state = self.lock();
+        let drains = state.drains;
+        let news = match event {
+            Ok(event) => state.take_event(&event, root, now),
+            Err(error) => {
+                tracing::debug!(%error, "The watcher failed");
+                state.lost(now);
+                true
+            }
+        };
+        if state.drains != drains {
+            self.drained.notify_all();
+        }
+        drop(state);
+        if news {
+            self.changed.notify_one();
+        }
+    }
+}
+
+impl State {
+    /// Returns whether there is something to be done.
+    pub(super) fn take_event(&mut self, event: &Event, root: &Path, now: Instant) -> bool {
+        if event.need_rescan() {
+            self.lost(now);
+            return true;
+        }
+        if self.mark.as_ref().is_some_and(|mark| event.paths.contains(mark)) {
+            if matches!(event.kind, EventKind::Modify(ModifyKind::Metadata(_))) {
+                self.drains += 1;
+                return false;
+            }
+            self.catching_up.end(now);
+            return true;
+        }
+        let paths: Vec<_> = event.paths.iter().filter_map(|p| relative(p, root)).collect();
+        let kind = match event.kind {
+            EventKind::Access(AccessKind::Close(AccessMode::Write)) => Kind::Closed,
+            EventKind::Access(_) => return false,
+            EventKind::Create(CreateKind::Folder) => Kind::NewDir,
+            EventKind::Create(_) => Kind::NewFile,
+            EventKind::Remove(_) | EventKind::Modify(ModifyKind::Name(RenameMode::From)) => {
+                for path in &paths {
+                    if !self.unwatch(path) && event.kind != EventKind::Remove(RemoveKind::Folder) {
+                        self.begin_gap(path, GONE_DELAY);
+                    }
+                }
+                Kind::Gone
+            }
+            EventKind::Modify(ModifyKind::Name(RenameMode::Both)) => {
+                let [from, to] = &paths[..] else { return false };
+                if self.gaps.get(from).is_some() {
+                    self.begin_gap(from, RENAME_DELAY);
+                }
+                self.coalescer.renamed(from.clone(), to.clone(), now);
+                return true;
+            }
+            // What is moved here may be a directory, so it counts as one. A scan may have found it here already; that
+            // watch is the old name's, and ended with it.
+            EventKind::Modify(ModifyKind::Name(_)) => {
+                for path in &paths {
+                    self.unwatch(path);
+                }
+                Kind::NewDir
+            }
+            EventKind::Modify(ModifyKind::Metadata(_)) => Kind::Touched,
+            EventKind::Modify(_) | EventKind::Any | EventKind::Other => Kind::Written,
+        };
+        let news = !paths.is_empty();
+        for path in paths {
+            self.coalescer.hint(path, kind, now);
+        }
+        news
+    }
+
+    fn lost(&mut self, now: Instant) {
+        // Among what was lost may be the end of a watched directory.
+        self.watched.clear();
+        self.coalescer.overflow(now);
+    }
+}
+
+/// Returns a path of the folder; `None` for the folder itself, the daemon's own directory, and what is no path.
+fn relative(path: &Path, root: &Path) -> Option<RelPath> {
+    let inside = path.strip_prefix(root).ok()?;
+    let path = RelPath::parse(inside.as_os_str().as_bytes()).ok()?;
+    (!path.is_own()).then_some(path)
+}
+
