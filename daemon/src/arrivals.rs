@@ -38,6 +38,19 @@ struct List {
 }
 
 impl List {
+    /// Drops directories, and files that were removed since they arrived.
+    async fn retain_files(&mut self, folder: &Path) {
+        let (mut paths, folder) = (std::mem::take(&mut self.paths), folder.to_owned());
+        let filter = move || {
+            paths.retain(|path| {
+                let found = folder.join(OsStr::from_bytes(path.as_bytes())).symlink_metadata();
+                !path.is_own() && found.is_ok_and(|found| !found.is_dir())
+            });
+            paths
+        };
+        self.paths = tokio::task::spawn_blocking(filter).await.unwrap_or_default();
+    }
+
     /// Takes as many paths as fit into a command line, and makes them absolute. The rest stays due.
     fn take_arguments(&mut self, folder: &Path) -> Vec<PathBuf> {
         let (mut arguments, mut bytes) = (Vec::new(), 0);
@@ -92,6 +105,7 @@ async fn tell_after(
                 Err(broadcast::error::RecvError::Closed) => return,
             },
             () = async { sleep_until(due.unwrap_or_else(Instant::now)).await }, if due.is_some() => {
+                list.retain_files(&folder).await;
                 running = start(&command, &folder, &mut list);
             }
             Some(ended) = async { Some(running.as_mut()?.ended().await) }, if running.is_some() => {
@@ -104,6 +118,10 @@ async fn tell_after(
 
 fn start(line: &[String], folder: &Path, list: &mut List) -> Option<Running> {
     let missed = std::mem::take(&mut list.missed);
+    if list.paths.is_empty() && missed == 0 {
+        *list = List::default();
+        return None;
+    }
     let (mut command, dir, input) = if let Some(at) = line.iter().position(|word| word == PATHS) {
         let paths = list.take_arguments(folder);
         let mut command = user_program::command(&line[..at], &[])?;
@@ -160,7 +178,13 @@ mod tests {
         let (sender, notifications) = broadcast::channel(16);
         let script = "cat >> list; echo $MISSED >> list; echo done >> list";
         let command = ["sh", "-c", script].map(str::to_owned).to_vec();
+        std::fs::create_dir(dir.path().join("directory")).unwrap();
+        for name in ["b", "a b", "x\ny"] {
+            std::fs::write(dir.path().join(name), "").unwrap();
+        }
         for notification in [
+            arrived("directory", false),
+            arrived("vanished", false),
             arrived("b", false),
             arrived("gone", true),
             arrived("a b", false),

@@ -31,8 +31,8 @@ use p2p_sync_core::time::BootInstant;
 use tokio::sync::Notify;
 
 use self::catching_up::{CatchingUp, Mark};
-pub(crate) use self::coalesce::GONE_DELAY;
 use self::coalesce::Coalescer;
+pub(crate) use self::coalesce::GONE_DELAY;
 use self::recent::Recent;
 
 /// What the kernel is to report. Without opens: each would wake a thread, and a backup or a search would overflow its queue.
@@ -196,7 +196,6 @@ impl Shared {
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
-
 }
 
 #[cfg(test)]

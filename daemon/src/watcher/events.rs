@@ -103,4 +103,3 @@ fn relative(path: &Path, root: &Path) -> Option<RelPath> {
     let path = RelPath::parse(inside.as_os_str().as_bytes()).ok()?;
     (!path.is_own()).then_some(path)
 }
-

@@ -74,4 +74,3 @@ impl Hints {
         self.shared.lock().coalescer.looked_at(seen, Instant::now());
     }
 }
-

@@ -147,8 +147,7 @@ fn a_removal_during_the_start_of_a_watch_ends_the_new_watch_too() {
 fn a_directory_scanned_before_its_move_was_reported_is_watched_again() {
     let mut state = State::default();
     let (root, now) = (Path::new("/folder"), Instant::now());
-    let name =
-        |mode, path: &str| Event::new(EventKind::Modify(ModifyKind::Name(mode))).add_path(path.into());
+    let name = |mode, path: &str| Event::new(EventKind::Modify(ModifyKind::Name(mode))).add_path(path.into());
     for (dir, ino) in [("d", 2), ("d/e", 3), ("moved", 2), ("moved/e", 3)] {
         assert!(state.claim(Path::new(dir), ino).is_some());
     }
@@ -181,7 +180,10 @@ fn opens_own_files_and_foreign_paths_are_no_news() {
 #[test]
 fn a_removal_ends_the_watches_of_its_subtree_only() {
     let mut state = State::default();
-    for (dir, ino) in ["c", "d", "d e", "d.x/e", "d/e", "d/e/f", "d0"].into_iter().zip(1..) {
+    for (dir, ino) in ["c", "d", "d e", "d.x/e", "d/e", "d/e/f", "d0"]
+        .into_iter()
+        .zip(1..)
+    {
         state.claim(Path::new(dir), ino);
     }
     assert!(state.unwatch(&rel("d")));

@@ -113,7 +113,6 @@ impl FileWatcher {
             state.refused.len(),
         ))
     }
-
 }
 
 impl State {
@@ -143,15 +142,14 @@ impl State {
         let dir = Path::new(OsStr::from_bytes(path.as_bytes()));
         let was_watched = self.watched.remove(dir).is_some();
         if was_watched {
-// Paths sort by component, so a subtree is one range.
-let after = self.watched.range(dir.to_owned()..).map(|(path, _)| path);
-let below: Vec<PathBuf> = after.take_while(|path| path.starts_with(dir)).cloned().collect();
-for path in below {
-self.watched.remove(&path);
-self.stale.push(path);
-}
+            // Paths sort by component, so a subtree is one range.
+            let after = self.watched.range(dir.to_owned()..).map(|(path, _)| path);
+            let below: Vec<PathBuf> = after.take_while(|path| path.starts_with(dir)).cloned().collect();
+            for path in below {
+                self.watched.remove(&path);
+                self.stale.push(path);
+            }
         }
         was_watched
     }
-
 }
