@@ -13,7 +13,7 @@ use crate::logging::Log;
 use crate::{error_chain, root_dir, service_manager};
 
 /// The keys that hold at once; all others need a restart.
-const CHANGEABLE: [&str; 17] = [
+pub(crate) const CHANGEABLE: [&str; 17] = [
     "daemon.log",
     "folder.default_ignores",
     "folder.ignore",

@@ -6,6 +6,8 @@ use tempfile::TempDir;
 
 use super::*;
 
+mod reference;
+
 struct Case {
     dir: TempDir,
     vars: BTreeMap<String, std::ffi::OsString>,
