@@ -32,7 +32,7 @@ fn a_store_that_takes_no_writes_ends_all_work_but_not_the_daemon() -> Result<()>
     group[1].limit_file_size(Some(STORE_LIMIT))?;
     group[1].write("after", "cannot be recorded")?;
     let why = wait_failed(&mut group[1])?;
-    ensure!(why.contains("store") && why.contains("restart"), "{why}");
+    ensure!(why.contains("database") && why.contains("restart"), "{why}");
     group[1].limit_file_size(None)?;
 
     let refused = group[1].ctl(["invite", "create"])?;
