@@ -5,23 +5,20 @@
 //! daemon's user and its group.
 //!
 //! `SO_PEERCRED` gives the peer's user and primary group but no supplementary groups, so membership is looked
-//! up in the group file by user name. A user from a directory service is accepted only if the group is the
-//! process's primary group (`sg p2p-sync -c …`).
+//! up through NSS, which includes directory services such as LDAP.
 
-use std::path::Path;
+use std::ffi::CString;
+use std::io;
 use std::task::{Context, Poll};
-use std::{fs, io};
 
 use futures::future::{Either, Ready, ready};
+use nix::unistd::{Gid, Group, Uid, User, getgrouplist};
 use p2p_sync_proto::method::Method;
 use tonic::Status;
 use tonic::codegen::http::{Request, Response};
 use tower::{Layer, Service};
 
 use super::status::{not_permitted, reads_only};
-
-const GROUP_FILE: &str = "/etc/group";
-const PASSWD_FILE: &str = "/etc/passwd";
 
 /// The users and groups that may call.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -67,7 +64,7 @@ impl Access {
         }
     }
 
-    /// Returns the rights of a peer. Reads the user and group files if they are needed, and blocks for it.
+    /// Returns the rights of a peer. Blocks while the user database is queried.
     #[must_use]
     pub fn reach(&self, uid: u32, gid: u32) -> Reach {
         if uid == 0 || uid == self.own_uid {
@@ -76,21 +73,16 @@ impl Access {
         if self.group.is_none() && self.read_only_group.is_none() {
             return Reach::Nothing;
         }
-        let files = read(GROUP_FILE).and_then(|groups| Ok((groups, read(PASSWD_FILE)?)));
-        match files {
-            Ok((groups, users)) => self.reach_by(&groups, &users, uid, gid),
-            Err(error) => {
-                tracing::warn!(%error, "Cannot read the user database; the caller is refused");
-                Reach::Nothing
-            }
-        }
-    }
+let mut groups = groups_of(uid).unwrap_or_else(|error| {
+tracing::warn!(%error, uid, "Cannot look up the groups of a caller");
+Vec::new()
+});
+groups.push(gid);
+self.reach_by(|name| group_id(name).ok().flatten().is_some_and(|id| groups.contains(&id)))
+}
 
-    fn reach_by(&self, groups: &str, users: &str, uid: u32, gid: u32) -> Reach {
-        let is_in = |group: &Option<String>| {
-            let group = group.as_ref();
-            group.is_some_and(|group| is_member(group, groups, users, uid, gid))
-        };
+fn reach_by(&self, is_member: impl Fn(&str) -> bool) -> Reach {
+let is_in = |group: &Option<String>| group.as_deref().is_some_and(&is_member);
         match (is_in(&self.group), is_in(&self.read_only_group)) {
             (true, _) => Reach::Everything,
             (false, true) => Reach::Reads,
@@ -102,9 +94,16 @@ impl Access {
 /// Returns the number of a group.
 ///
 /// # Errors
-/// The group file cannot be read; no such group is `Ok(None)`.
+/// The group database cannot be read; no such group is `Ok(None)`.
 pub(super) fn group_id(name: &str) -> io::Result<Option<u32>> {
-    Ok(find_group(name, &read(GROUP_FILE)?).map(|(gid, _)| gid))
+    Ok(Group::from_name(name)?.map(|group| group.gid.as_raw()))
+}
+
+/// Returns the primary and supplementary groups of a user; none if the user is unknown.
+fn groups_of(uid: u32) -> io::Result<Vec<u32>> {
+let Some(user) = User::from_uid(Uid::from_raw(uid))? else { return Ok(Vec::new()); };
+let groups = getgrouplist(&CString::new(user.name)?, user.gid)?;
+Ok(groups.into_iter().map(Gid::as_raw).collect())
 }
 
 /// Methods of other packages that only read: whether the daemon serves, and what it can be asked.
@@ -179,57 +178,11 @@ where
     }
 }
 
-fn read(path: &str) -> io::Result<String> {
-    let bytes = fs::read(Path::new(path)).map_err(|e| io::Error::new(e.kind(), format!("{path}: {e}")))?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
-}
-
-fn is_member(group: &str, groups: &str, users: &str, uid: u32, gid: u32) -> bool {
-    let Some((wanted, members)) = find_group(group, groups) else {
-        return false;
-    };
-    if gid == wanted {
-        return true;
-    }
-    let Some((name, primary)) = find_user(uid, users) else {
-        return false;
-    };
-    primary == wanted || members.contains(&name)
-}
-
-/// Returns a group's number and members, from lines of `name:password:gid:user,user`.
-fn find_group<'a>(name: &str, groups: &'a str) -> Option<(u32, Vec<&'a str>)> {
-    groups.lines().find_map(|line| {
-        let mut fields = line.split(':');
-        if fields.next()? != name {
-            return None;
-        }
-        let gid = fields.nth(1)?.parse().ok()?;
-        Some((gid, fields.next()?.split(',').map(str::trim).collect()))
-    })
-}
-
-/// Returns a user's name and primary group, from lines of `name:password:uid:gid:…`.
-fn find_user(uid: u32, users: &str) -> Option<(&str, u32)> {
-    users.lines().find_map(|line| {
-        let mut fields = line.split(':');
-        let name = fields.next()?;
-        if fields.nth(1)?.parse() != Ok(uid) {
-            return None;
-        }
-        Some((name, fields.next()?.parse().ok()?))
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use tonic_types::StatusExt as _;
 
     use super::*;
-
-    const GROUPS: &str = "root:x:0:\np2p-sync:x:990:anna,bert\nother:x:991:carl\nbroken\n";
-    const USERS: &str =
-        "root:x:0:0::/root:/bin/sh\nanna:x:1000:1000::/:\ncarl:x:1001:1001::/:\ndora:x:1002:990::/:\n";
 
     #[test]
     fn root_and_the_daemons_user_may_call_without_a_group() {
@@ -250,26 +203,24 @@ mod tests {
             group: Some(group.to_owned()),
             read_only_group: Some(read_only.to_owned()),
         };
-        let reach = |access: &Access, uid| access.reach_by(GROUPS, USERS, uid, uid);
-        let apart = access("p2p-sync", "other");
-        assert_eq!(reach(&apart, 1000), Reach::Everything);
-        assert_eq!(reach(&apart, 1001), Reach::Reads);
-        assert_eq!(reach(&apart, 4000), Reach::Nothing);
-        assert_eq!(reach(&access("other", "other"), 1001), Reach::Everything);
-        assert_eq!(reach(&access("missing", "p2p-sync"), 1000), Reach::Reads);
-        assert_eq!(reach(&access("missing", "missing"), 1000), Reach::Nothing);
-    }
+let reach = |groups: &[&str]| access("staff", "guests").reach_by(|name| groups.contains(&name));
+assert_eq!(reach(&["staff"]), Reach::Everything);
+assert_eq!(reach(&["guests"]), Reach::Reads);
+assert_eq!(reach(&["guests", "staff"]), Reach::Everything);
+assert_eq!(reach(&["other"]), Reach::Nothing);
+}
 
-    #[test]
-    fn only_members_of_the_group_may_call() {
-        let check = |uid, gid| is_member("p2p-sync", GROUPS, USERS, uid, gid);
-        assert!(check(1000, 1000), "listed in the group");
-        assert!(check(1002, 1), "by primary group");
-        assert!(check(4000, 990), "by the process's group");
-        assert!(!check(1001, 1001), "in another group only");
-        assert!(!check(4000, 4000), "unknown user");
-        assert!(!is_member("missing", GROUPS, USERS, 1000, 1000));
-    }
+#[test]
+fn membership_comes_from_the_user_database_or_the_process() {
+const UNKNOWN: u32 = 3_999_999;
+let access = |gid| Access { own_uid: 0, group: Group::from_gid(gid).unwrap().map(|group| group.name), read_only_group: None };
+let nobody = User::from_name("nobody").unwrap().unwrap();
+let (own, other) = (access(nobody.gid), access(Gid::from_raw(0)));
+assert_eq!(own.reach(nobody.uid.as_raw(), UNKNOWN), Reach::Everything);
+assert_eq!(own.reach(UNKNOWN, nobody.gid.as_raw()), Reach::Everything);
+assert_eq!(own.reach(UNKNOWN, UNKNOWN), Reach::Nothing);
+assert_eq!(other.reach(nobody.uid.as_raw(), UNKNOWN), Reach::Nothing);
+}
 
     #[test]
     fn each_caller_may_call_what_it_reaches_and_nobody_without_credentials_anything() {
