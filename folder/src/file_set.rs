@@ -91,3 +91,10 @@ pub(crate) fn is_companion(root: &Root, path: &RelPath, own_head: impl FnOnce() 
     }
     GitDir::has_companion_name(path) && git_role(root, path) == Some(Role::Companion) && own_head().is_some()
 }
+
+/// Returns whether a program of any user holds a record lock on a file; `None` if the file cannot be opened.
+#[must_use]
+pub fn is_locked(root: &Root, path: &RelPath) -> Option<bool> {
+    let file = open_regular(root, path).ok()??;
+    Some(locks::Lock::Exclusive.is_blocked(&file, locks::WHOLE))
+}

@@ -4,8 +4,6 @@ use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use rustix::process::geteuid;
-
 /// What the kernel calls each of them.
 const PROGRAM: &str = "soffice.bin\n";
 /// The unit of start times in `/proc/PID/stat`, in milliseconds.
@@ -15,10 +13,9 @@ const STARTED: usize = 19;
 /// Bytes of a lock file that are read: names of a person, a user and a machine, a date, and a path.
 const LOCK_FILE_MAX: u64 = 16 << 10;
 
-/// Returns whether a lock file was written by such a program on this machine, and those of its user can be seen.
+/// Returns whether a lock file was written by such a program on this machine.
 pub(super) fn is_of_here(lock_file: &Path, found: &Metadata) -> bool {
-    let me = geteuid();
-    if found.len() > LOCK_FILE_MAX || !(me.is_root() || me.as_raw() == found.uid()) {
+    if found.len() > LOCK_FILE_MAX {
         return false;
     }
     let text = fs::read(lock_file).unwrap_or_default();
