@@ -296,7 +296,7 @@ impl JournalService {
         self.found.damaged
     }
 
-    /// Returns whether the machine was rebooted since the last run.
+    /// Returns whether the machine was rebooted since the last run; also `true` if a sandbox hides the boot id.
     #[must_use]
     pub fn was_rebooted(&self) -> bool {
         self.found.rebooted

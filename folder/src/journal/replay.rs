@@ -79,7 +79,7 @@ impl Replay {
         match record {
             Record::Open { stamp, boot_id } => {
                 found.stamps.push(stamp);
-                found.rebooted = boot_id != this_boot;
+                found.rebooted = boot_id != this_boot || this_boot == [0; 16];
                 found.clean = false;
                 self.starts += 1;
             }
