@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from programs_group import Group, expect
-from twohosts import Failed
+from twohosts import Failed, eventually
 
 # `commit` and `stash` record their commits in $MADE. `push` commits to the bare repository that is the working directory.
 PRELUDE = """
@@ -123,6 +123,31 @@ def work_on_disconnected_devices_keeps_every_commit(group: Group) -> None:
         expect([path for path in copies.rglob("*") if path.is_file()], [], "unresolved copies of git's files")
 
 
+def a_commit_under_a_lock_is_rescued(group: Group) -> None:
+    holder = group.devices[0]
+    cases = [Case("both", "commit", "commit", 1), Case("ahead", "true", "commit", 1)]
+    cases.append(Case("packed", "commit", "commit; git gc -q", 1))
+    for case in cases:
+        shell(group, group.paths(f"locked/{case.name}")[0], case.setup)
+    group.settle()
+    with group.alone(0) as folder:
+        expect(holder.ctl("lock", "locked/").returncode, 0, "locking")
+        for case in cases:
+            shell(group, folder / "locked" / case.name, case.one, "desk")
+    with group.alone(1) as folder:
+        for case in cases:
+            shell(group, folder / "locked" / case.name, case.other, "laptop")
+    group.start()
+    eventually("the conflict copies", lambda: "both/.git/refs/heads/main" in holder.ctl("conflict").stdout)
+    expect(holder.ctl("unlock", "locked/").returncode, 0, "unlocking")
+    eventually("the repair", lambda: "/.git/" not in holder.ctl("conflict").stdout, 120)
+    group.settle()
+    for case in cases:
+        verify(group, f"locked/{case.name}", case.rescued, "! git log --format=%an main | grep laptop")
+    for device in group.devices:
+        expect("Cannot check git repository locked/" in device.ctl("status").stdout, False, "a warning after the repair")
+
+
 def a_commit_follows_the_rename_of_its_repository(group: Group) -> None:
     shell(group, group.paths("draft/app")[0], "init; commit")
     group.settle()
@@ -168,4 +193,5 @@ TESTS = [
     gc_in_a_bare_repository_is_not_a_mass_deletion,
     work_on_disconnected_devices_keeps_every_commit,
     a_commit_follows_the_rename_of_its_repository,
+    a_commit_under_a_lock_is_rescued,
 ]

@@ -1,6 +1,6 @@
 //! Schedules the checks of git repositories, one at a time, and reports their results in the status.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use futures::FutureExt as _;
@@ -42,6 +42,8 @@ enum Finished {
 pub(super) struct Repositories {
     is_listed: bool,
     pending: BTreeMap<GitDir, Pending>,
+    /// Repositories that were checked under a user's lock, and are checked again when it ends.
+    locked: BTreeSet<GitDir>,
     running: Option<JoinHandle<Finished>>,
     warnings: BTreeMap<GitDir, Warning>,
 }
@@ -145,6 +147,14 @@ impl EventLoop {
             state.running = Some(spawn_blocking(move || Finished::Listed(history.repositories())));
             return true;
         }
+        let (engine, view) = (&self.engine, &self.services.view);
+        if !state.locked.is_empty() {
+            let before = std::mem::take(&mut state.locked);
+            state.locked = view.together(|view| engine.locked_repositories(&before, view));
+            for dir in &before - &state.locked {
+                state.schedule(dir, Depth::Refs, 0);
+            }
+        }
         let ready = state
             .pending
             .iter()
@@ -163,10 +173,17 @@ impl EventLoop {
                 state.warnings.remove(&dir);
                 return true;
             }
+            state
+                .locked
+                .extend(view.together(|view| engine.locked_repositories([&dir], view)));
+            let is_locked = state.locked.contains(&dir);
             let may_write = dir.file("HEAD").is_some_and(|head| self.engine.may_write(&head));
             state.running = Some(spawn_blocking(move || {
-                let result =
-                    history.check_repository(&dir, if may_write { check.depth } else { Depth::Report });
+                let result = history.check_repository(
+                    &dir,
+                    if may_write { check.depth } else { Depth::Report },
+                    is_locked,
+                );
                 Finished::Checked(dir, check, result)
             }));
         }

@@ -106,9 +106,14 @@ impl History {
         Ok(found)
     }
 
-    /// Checks and repairs a repository; returns its rescue refs. Blocks.
-    pub(crate) fn check_repository(&self, dir: &GitDir, depth: Depth) -> Result<Vec<String>, CheckError> {
-        let survey = self.read(|view| Ok(view.together(|view| Survey::of(dir, view))))?;
+    /// Checks and repairs a repository; returns its rescue refs. Writes against a user's lock stay while `is_locked`. Blocks.
+    pub(crate) fn check_repository(
+        &self,
+        dir: &GitDir,
+        depth: Depth,
+        is_locked: bool,
+    ) -> Result<Vec<String>, CheckError> {
+        let survey = self.read(|view| Ok(view.together(|view| Survey::of(dir, view, is_locked))))?;
         let mut repository = survey.read(&self.installer)?;
         if !repository.roots().is_empty()
             && dir
@@ -178,6 +183,13 @@ impl Check<'_> {
                 self.store.borrow(name, &self.history.on_disk(path))?;
             }
         }
+        self.restore_fenced_objects()?;
+        // The lock's holder may have pruned the history of a fenced commit.
+        let depth = if self.survey.fenced.is_empty() {
+            depth
+        } else {
+            Depth::Objects
+        };
         // Refs are rescued even if some object is lost for good.
         let objects = self.restore_objects(depth);
         if matches!(objects, Err(CheckError::Changing)) {
@@ -190,6 +202,26 @@ impl Check<'_> {
         })??;
         self.apply(&writes, self.survey.copies.iter().map(|(_, row)| row))?;
         objects
+    }
+
+    /// Writes the objects that exist only as conflict copies.
+    fn restore_fenced_objects(&self) -> Result<(), CheckError> {
+        if self.survey.fenced_objects.is_empty() {
+            return Ok(());
+        }
+        for (name, (path, row)) in &self.survey.fenced_objects {
+            if row.entry.node.size() > MAX_BYTES {
+                return Err(CheckError::Failed(format!(
+                    "{path} is too large to restore; copy it to {name} in the repository"
+                )));
+            }
+            let bytes = self.history.installer.read_up_to(path, MAX_BYTES)?;
+            if row.entry.node.content() != Some(ContentHash::of(&bytes)) {
+                return Err(CheckError::Changing);
+            }
+            self.write(name, &bytes)?;
+        }
+        Err(CheckError::Changing)
     }
 
     /// Takes missing objects from the old versions, and removes caches that no longer match.

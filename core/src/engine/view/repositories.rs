@@ -1,6 +1,6 @@
 //! Ledger queries for the repair of a git repository.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::engine::{Phase, StateView, SyncEngine};
 use crate::file_set::git::GitDir;
@@ -68,6 +68,25 @@ fn knew(view: &dyn StateView, later: &Version, earlier: &Version) -> bool {
 }
 
 impl SyncEngine {
+    /// Returns those of these git directories of which a user's lock covers any part.
+    #[must_use]
+    pub fn locked_repositories<'d>(
+        &self,
+        dirs: impl IntoIterator<Item = &'d GitDir>,
+        view: &dyn StateView,
+    ) -> BTreeSet<GitDir> {
+        let mut locks = self.parts.merge.held_locks(self.store(view));
+        locks.retain(|lock| lock.item.durable);
+        let is_locked = |dir: &&GitDir| {
+            let mut resources = locks.iter().flat_map(|lock| &lock.item.resources);
+            resources.any(|locked| {
+                dir.path()
+                    .is_none_or(|dir| locked.covers(dir) || locked.path().is_below(dir))
+            })
+        };
+        dirs.into_iter().filter(is_locked).cloned().collect()
+    }
+
     /// Returns whether a git directory and its conflict copies are completely installed and published, so that it can be repaired.
     #[must_use]
     pub fn is_settled(&self, dir: &GitDir) -> bool {

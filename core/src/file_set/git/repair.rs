@@ -53,6 +53,8 @@ pub struct Versions {
     pub current: Option<Vec<u8>>,
     /// The bytes of its conflict copies.
     pub losers: Vec<Vec<u8>>,
+    /// The bytes of the copies that were written against a user's lock. They never take effect, but their commits are rescued.
+    pub fenced: Vec<Vec<u8>>,
 }
 
 impl Versions {
@@ -120,6 +122,9 @@ impl Repository {
                 .writes
                 .extend(chosen.map(|bytes| (INDEX.to_owned(), bytes)));
         }
+        for (name, id) in self.fenced_refs() {
+            repair.rescue(name, &[id])?;
+        }
         for (name, log) in self
             .with_role(Role::Log)
             .filter(|(_, log)| log.current.is_some() && !log.losers.is_empty())
@@ -154,6 +159,7 @@ impl Repository {
         };
         self.refs()
             .filter(is_visible)
+            .chain(self.fenced_refs())
             .map(|(_, id)| id)
             .chain(logged)
             .collect()
@@ -189,6 +195,18 @@ impl Repository {
             .flat_map(|(name, versions)| versions.all().filter_map(object_id).map(move |id| (name, id)));
         let tables = self.files.get(PACKED_REFS).into_iter().flat_map(Versions::all);
         loose.chain(tables.filter_map(read_table).flatten())
+    }
+
+    /// Returns the name and id of each ref and stash that a fenced version has, and the current version lacks.
+    fn fenced_refs(&self) -> Vec<(&str, &str)> {
+        let mut found = Vec::new();
+        for (name, versions) in &self.files {
+            for bytes in &versions.fenced {
+                let current = refs_in(name, self.current(name).unwrap_or_default());
+                found.extend(refs_in(name, bytes).difference(&current).copied());
+            }
+        }
+        found
     }
 
     fn with_role(&self, role: Role) -> impl Iterator<Item = (&str, &Versions)> {
@@ -252,6 +270,18 @@ impl Repository {
             Some((_, bytes)) => Ok(Some(bytes.to_vec())),
             None => objects.index_of(head).map(Some),
         }
+    }
+}
+
+/// Returns the name and id of each ref and stash in one version of a file.
+fn refs_in<'a>(name: &'a str, bytes: &'a [u8]) -> BTreeSet<(&'a str, &'a str)> {
+    match role_of(name.as_bytes()) {
+        Role::Ref => object_id(bytes).map(|id| (name, id)).into_iter().collect(),
+        Role::RefTable => read_table(bytes).into_iter().flatten().collect(),
+        Role::Log if name == "logs/refs/stash" => read_log(bytes)
+            .filter_map(|entry| Some(("refs/stash", object_id(entry.new)?)))
+            .collect(),
+        _ => BTreeSet::new(),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Reads the refs, index and reflogs of a git directory, with their conflict copies.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use p2p_sync_core::engine::StateView as _;
 use p2p_sync_core::file_set::Role;
@@ -28,12 +28,16 @@ pub(super) struct Survey {
     pub(super) files: BTreeMap<String, Row>,
     /// The conflict copies that a repair makes redundant.
     pub(super) copies: Vec<(String, Row)>,
+    /// The paths of the copies that were written against a user's lock, which has ended.
+    pub(super) fenced: BTreeSet<RelPath>,
+    /// The objects that exist only as such copies.
+    pub(super) fenced_objects: Vec<(String, Row)>,
     /// Whether it is a partial clone, which lacks objects by design.
     pub(super) is_partial: bool,
 }
 
 impl Survey {
-    pub(super) fn of(dir: &GitDir, view: &StoreView) -> Self {
+    pub(super) fn of(dir: &GitDir, view: &StoreView, is_locked: bool) -> Self {
         let mut survey = Self::default();
         let mut paths = Vec::new();
         view.for_each_live(dir.path(), |path, _| {
@@ -55,6 +59,7 @@ impl Survey {
             let Some(name) = dir.name_of(path) else { continue };
             survey.files.extend(row(path).map(|row| (name.to_owned(), row)));
         }
+        let may_rescue = !is_locked && survey.files.contains_key("HEAD");
         let mut after = dir.path().cloned();
         while let Some(path) = view.paths_with_copies(after.as_ref(), 1).pop() {
             if dir
@@ -70,13 +75,24 @@ impl Survey {
             let is_object = dir
                 .name_of(&path)
                 .is_some_and(|name| role_of(name.as_bytes()) == Role::Object);
-            let stays = is_fenced || (is_object && row(&path).is_none());
+            let is_only_copy = is_object && row(&path).is_none();
+            let stays = if is_fenced { !may_rescue } else { is_only_copy };
             if let Some(name) = dir
                 .name_of(&path)
                 .filter(|name| role_of(name.as_bytes()) != Role::Plain && !stays)
             {
                 let copies = state.shown.iter().filter_map(|(copy, _)| row(copy));
-                survey.copies.extend(
+                let fenced = state
+                    .shown
+                    .iter()
+                    .filter(|(_, dot)| is_fenced && state.fenced.iter().any(|version| version.dot == *dot));
+                survey.fenced.extend(fenced.map(|(copy, _)| copy.clone()));
+                let list = if is_only_copy {
+                    &mut survey.fenced_objects
+                } else {
+                    &mut survey.copies
+                };
+                list.extend(
                     copies
                         .filter(|(_, row)| row.entry.node.content().is_some())
                         .map(|row| (name.to_owned(), row)),
@@ -142,6 +158,7 @@ impl Survey {
             let bytes = bytes.ok_or(CheckError::Changing)?;
             let versions = repository.files.entry(name.clone()).or_default();
             match row.copy_of {
+                Some(_) if self.fenced.contains(path) => versions.fenced.push(bytes),
                 Some(_) => versions.losers.push(bytes),
                 None => versions.current = Some(bytes),
             }
