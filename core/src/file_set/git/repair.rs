@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::formats::{merge_logs, object_id, read_log, read_table, symbolic, write_table};
 use super::role_of;
 use crate::file_set::Role;
+use crate::ids::ContentHash;
 
 /// The name of the ref table.
 pub const PACKED_REFS: &str = "packed-refs";
@@ -79,6 +80,8 @@ pub trait FileHistory {
     fn existed(&self, name: &str) -> bool;
     /// Returns whether a loose ref was written without knowledge of the ref table, whose entry it hides.
     fn raced_with_table(&self, name: &str) -> bool;
+/// Returns the content that a file had on the device that wrote a version of the index; `None` if absent or unknown.
+fn beside_index(&self, _index: ContentHash, _name: &str) -> Option<ContentHash> { None }
 }
 
 /// A repair in progress.
@@ -117,7 +120,7 @@ impl Repository {
         }
         let branch = self.target(HEAD);
         if let (Some(index), Some(head)) = (self.files.get(INDEX), repair.values.get(branch)) {
-            let chosen = self.choose_index(index, head, repair.changed.contains(branch), objects)?;
+            let chosen = self.choose_index(index, head, repair.changed.contains(branch), objects, history)?;
             repair
                 .writes
                 .extend(chosen.map(|bytes| (INDEX.to_owned(), bytes)));
@@ -235,6 +238,23 @@ impl Repository {
             .collect()
     }
 
+/// Returns whether the ledger shows that an index was written on another commit than `head`. Unlike git's own history, this
+/// survives an expired reflog.
+fn was_on_other_commit(&self, index: &[u8], head: &str, history: &dyn FileHistory) -> bool {
+let index = ContentHash::of(index);
+let line = |text: &str| ContentHash::of(format!("{text}\n").as_bytes());
+let Some(then) = history.beside_index(index, HEAD) else { return false; };
+let Some((branch, _)) = self.refs().find(|(name, _)| line(&format!("ref: {name}")) == then) else {
+return then != line(head);
+};
+if let Some(loose) = history.beside_index(index, branch) { return loose != line(head); }
+// A table that has been replaced cannot be read. Unstaging is the safe side: the changes stay in the work tree.
+let then = history.beside_index(index, PACKED_REFS);
+let mut tables = self.files.get(PACKED_REFS).into_iter().flat_map(Versions::all);
+let table = tables.find(|table| Some(ContentHash::of(table)) == then).and_then(read_table);
+table.is_none_or(|table| table.get(branch) != Some(&head))
+}
+
     /// Returns the index that goes with the commit `head`; `None` if the current one stays.
     ///
     /// An index that stages a file state from the history was made for another commit. Of the others, one with staged work is
@@ -245,6 +265,7 @@ impl Repository {
         head: &str,
         head_changed: bool,
         objects: &dyn Objects,
+history: &dyn FileHistory,
     ) -> Result<Option<Vec<u8>>, RepairError> {
         if index.losers.is_empty() && !head_changed {
             return Ok(None);
@@ -266,6 +287,7 @@ impl Repository {
             committed.extend(objects.history(&abandoned)?);
         }
         staged.retain(|(states, _)| states.is_disjoint(&committed));
+staged.retain(|(states, bytes)| states.is_empty() || self.is_merging || !self.was_on_other_commit(bytes, head, history));
         match staged.iter().min_by_key(|(states, _)| states.is_empty()) {
             Some((_, bytes)) => Ok(Some(bytes.to_vec())),
             None => objects.index_of(head).map(Some),
