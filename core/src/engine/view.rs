@@ -1,5 +1,6 @@
 //! The state that the engine reads from the store.
 
+mod deleted_repository;
 mod repositories;
 
 use std::collections::BTreeMap;

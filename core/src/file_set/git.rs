@@ -6,6 +6,9 @@ pub mod repair;
 use super::Role;
 use crate::rel_path::RelPath;
 
+/// Files that exist while an operation is waiting for its user.
+pub const MERGE_MARKS: [&str; 4] = ["MERGE_HEAD", "CHERRY_PICK_HEAD", "rebase-merge", "rebase-apply"];
+
 /// A git directory: `.git`, a bare repository, or that of a submodule.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct GitDir(Option<RelPath>);

@@ -4,6 +4,7 @@
 
 mod objects;
 mod survey;
+mod undelete;
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -11,6 +12,7 @@ use std::ffi::OsStr;
 use std::io;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use p2p_sync_core::engine::{InstallAction, InstallJob, StateView};
 use p2p_sync_core::file_set::Role;
@@ -108,13 +110,16 @@ impl History {
 
     /// Checks and repairs a repository; returns its rescue refs. Writes against a user's lock stay while `is_locked`. Blocks.
     pub(crate) fn check_repository(
-        &self,
+        self: &Arc<Self>,
         dir: &GitDir,
         depth: Depth,
         is_locked: bool,
     ) -> Result<Vec<String>, CheckError> {
         let survey = self.read(|view| Ok(view.together(|view| Survey::of(dir, view, is_locked))))?;
         let mut repository = survey.read(&self.installer)?;
+if depth > Depth::Report && !is_locked {
+self.undelete_repository(dir)?;
+}
         if !repository.roots().is_empty()
             && dir
                 .file("HEAD")
@@ -159,6 +164,22 @@ impl History {
             }
         }
         Ok(repository.rescue_refs().into_iter().map(str::to_owned).collect())
+    }
+
+    fn change_repository(&self, jobs: Vec<InstallJob>) -> Result<(), CheckError> {
+        let paths = jobs.iter().map(|job| job.path.clone()).collect();
+        let (reply, answer) = oneshot::channel();
+        self.ask(Ask::Change { jobs, reply })?;
+        let outcomes = answer
+            .blocking_recv()
+            .map_err(|_| ControlError::Stopping)?
+            .map_err(CheckError::Failed)?;
+        self.ask(Ask::Rescan(paths))?;
+        outcomes.into_iter().try_for_each(|outcome| match outcome {
+            RestoreOutcome::Done => Ok(()),
+            RestoreOutcome::ContentMissing => Err(CheckError::Changing),
+            RestoreOutcome::Failed(why) => Err(CheckError::Failed(why)),
+        })
     }
 
     fn on_disk(&self, path: &RelPath) -> PathBuf {
@@ -232,7 +253,7 @@ impl Check<'_> {
         }
         if !self.store.is_complete(&roots, self.repository.current(INDEX))? {
             // Waits until the installer has moved the removed files to the old versions.
-            self.change(Vec::new())?;
+            self.history.change_repository(Vec::new())?;
             for file in self
                 .history
                 .old_versions
@@ -278,7 +299,7 @@ impl Check<'_> {
         for (name, bytes) in writes {
             self.write(name, bytes)?;
         }
-        self.change(removals)?;
+        self.history.change_repository(removals)?;
         Err(CheckError::Changing)
     }
 
@@ -310,7 +331,7 @@ impl Check<'_> {
             mtime_ns: self.mtime_of(name, content),
         };
         let expect = row(name).map(|row| row.fingerprint);
-        let written = self.change(vec![InstallJob {
+        let written = self.history.change_repository(vec![InstallJob {
             path,
             expect,
             action: InstallAction::Put { entry, keep: true },
@@ -333,21 +354,5 @@ impl Check<'_> {
         copies
             .find(|entry| entry.node.content() == Some(content))
             .map_or(now, |entry| entry.mtime_ns)
-    }
-
-    fn change(&self, jobs: Vec<InstallJob>) -> Result<(), CheckError> {
-        let paths = jobs.iter().map(|job| job.path.clone()).collect();
-        let (reply, answer) = oneshot::channel();
-        self.history.ask(Ask::Change { jobs, reply })?;
-        let outcomes = answer
-            .blocking_recv()
-            .map_err(|_| ControlError::Stopping)?
-            .map_err(CheckError::Failed)?;
-        self.history.ask(Ask::Rescan(paths))?;
-        outcomes.into_iter().try_for_each(|outcome| match outcome {
-            RestoreOutcome::Done => Ok(()),
-            RestoreOutcome::ContentMissing => Err(CheckError::Changing),
-            RestoreOutcome::Failed(why) => Err(CheckError::Failed(why)),
-        })
     }
 }

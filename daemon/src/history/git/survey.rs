@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use p2p_sync_core::engine::StateView as _;
 use p2p_sync_core::file_set::Role;
 use p2p_sync_core::file_set::git::repair::Repository;
-use p2p_sync_core::file_set::git::{GitDir, role_of};
+use p2p_sync_core::file_set::git::{GitDir, MERGE_MARKS, role_of};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Installed;
@@ -14,9 +14,6 @@ use p2p_sync_folder::vfs::Root;
 use super::{CheckError, MAX_BYTES};
 use crate::installer::Installer;
 use crate::store::StoreView;
-
-/// Files that exist while an operation is waiting for its user.
-const MERGE_MARKS: [&str; 4] = ["MERGE_HEAD", "CHERRY_PICK_HEAD", "rebase-merge", "rebase-apply"];
 
 /// A path with its installed entry.
 pub(super) type Row = (RelPath, Installed);

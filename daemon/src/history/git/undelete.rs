@@ -1,0 +1,53 @@
+//! Restores a git directory that one device deleted while another committed to it.
+
+use std::sync::Arc;
+
+use p2p_sync_core::engine::{InstallAction, InstallJob};
+use p2p_sync_core::file_set::git::GitDir;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::tree::{Entry, Node};
+use tokio::runtime::Handle;
+
+use super::CheckError;
+use crate::control::ControlError;
+use crate::history::{Held, History};
+
+/// The number of files that are fetched before they are written.
+const BATCH: usize = 128;
+
+impl History {
+    /// Restores the files that the core selects, from old versions here or on connected devices. Replaces nothing. Blocks.
+    pub(super) fn undelete_repository(self: &Arc<Self>, dir: &GitDir) -> Result<(), CheckError> {
+        let files = self.read(|view| {
+            let next = |after: Option<&RelPath>| view.next_with_history(dir.path(), after);
+            Ok(dir.files_to_restore(view, std::iter::successors(next(None), |path| next(Some(path)))))
+        })?;
+        let Some((_, last)) = files.last() else { return Ok(()); };
+        for batch in files.chunks(BATCH) {
+            // Without this check, files would be skipped for good while the device that has them is offline.
+            let _last = self.fetch_any(last)?.ok_or(CheckError::HalfDeleted)?;
+            let (mut jobs, mut held) = (Vec::new(), Vec::new());
+            for (path, entries) in batch.iter().filter(|(path, _)| !self.installer.is_taken(path)) {
+                if let Some((entry, content)) = self.fetch_any(entries)? {
+                    held.push(content);
+                    jobs.push(InstallJob { path: path.clone(), expect: None, action: InstallAction::Put { entry, keep: true } });
+                }
+            }
+            self.change_repository(jobs)?;
+            drop(held);
+        }
+        Err(CheckError::Changing)
+    }
+
+    /// Returns the first entry whose content is available.
+    fn fetch_any(self: &Arc<Self>, entries: &[Entry]) -> Result<Option<(Entry, Option<Held>)>, ControlError> {
+        for entry in entries {
+            let Node::File { content, size: size @ 1.. } = entry.node else { return Ok(Some((entry.clone(), None))); };
+            match Handle::current().block_on(self.get(content, size)) {
+                Err(ControlError::NotAtHand) => {}
+                held => return Ok(Some((entry.clone(), Some(held?)))),
+            }
+        }
+        Ok(None)
+    }
+}
