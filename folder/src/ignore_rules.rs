@@ -10,6 +10,7 @@
 
 mod built_in;
 mod edit;
+mod git_dirs;
 mod git_syntax;
 mod group_versions;
 mod renames;
@@ -30,6 +31,8 @@ use p2p_sync_core::rel_path::RelPath;
 
 use self::built_in::BUILT_IN;
 pub use self::edit::change;
+use self::git_dirs::applies_in_git;
+pub use self::git_dirs::register_git_dir;
 pub use self::group_versions::GroupVersions;
 pub use self::whole_dir::pattern_of;
 use crate::saved_text;
@@ -68,6 +71,7 @@ pub enum IgnoreError {
 pub struct RuleSource {
     built_in: bool,
     patterns: Vec<String>,
+    folder: PathBuf,
     file: PathBuf,
     group_file: PathBuf,
     group_versions: GroupVersions,
@@ -112,6 +116,7 @@ pub struct Rules {
     matcher: Gitignore,
     /// The patterns of `matcher` that apply inside `.git`; `None` if all do.
     in_git: Option<Gitignore>,
+    git_dirs: BTreeSet<PathBuf>,
     /// The patterns of `matcher` in its order, then those that only `others` have.
     patterns: Vec<Pattern>,
     /// The patterns of `matcher` without the moved ones.
@@ -134,6 +139,7 @@ impl RuleSource {
         Self {
             built_in,
             patterns,
+            folder: folder.to_owned(),
             file: folder.join(IGNORE_FILE),
             group_file: folder.join(GROUP_FILE),
             group_versions: GroupVersions::of(folder),
@@ -190,7 +196,10 @@ impl RuleSource {
     }
 
     fn compile(&self, of_group: &[u8], of_device: &[u8]) -> Result<Rules, IgnoreError> {
-        let mut rules = Building::default();
+        let mut rules = Building {
+            git_dirs: git_dirs::listed(&self.folder),
+            ..Building::default()
+        };
         if self.built_in {
             BUILT_IN
                 .iter()
@@ -261,18 +270,6 @@ impl Rules {
         }
     }
 
-    /// Rules that ignore `HEAD`, such as `*` with `!*/`, ignore the repository; its history must not be published.
-    fn is_synced_git_history(&self, path: &Path) -> bool {
-        let dir = path.ancestors().skip(1).find(|dir| dir.ends_with(".git"));
-        let is_history = |dir: &&Path| {
-            ["objects", "refs", "logs"]
-                .iter()
-                .any(|name| path.starts_with(dir.join(name)))
-        };
-        dir.filter(is_history)
-            .is_some_and(|dir| !self.matcher.matched(dir.join("HEAD"), false).is_ignore())
-    }
-
     /// Returns whether these rules were read from the same patterns and group versions as others.
     #[must_use]
     pub fn is_same_as(&self, other: &Self) -> bool {
@@ -314,12 +311,6 @@ impl Rules {
 fn above(path: &[u8]) -> impl Iterator<Item = &[u8]> {
     let slashes = path.iter().enumerate().filter(|(_, b)| **b == b'/');
     slashes.map(|(at, _)| &path[..at])
-}
-
-/// Returns whether a pattern applies inside `.git`, where `build/` would otherwise match the branch `build/fix`.
-fn applies_in_git(pattern: &str, place: Place) -> bool {
-    let names_git = |name: &str| name.trim_matches('*') == ".git";
-    place == Place::BuiltIn || pattern.starts_with('!') || pattern.split('/').any(names_git)
 }
 
 fn is_group_file(path: &[u8]) -> bool {
@@ -406,6 +397,7 @@ fn reason(error: &ignore::Error) -> String {
 struct Building {
     builder: GitignoreBuilder,
     in_git: GitignoreBuilder,
+    git_dirs: BTreeSet<PathBuf>,
     patterns: Vec<Pattern>,
     written: Vec<Pattern>,
     hasher: blake3::Hasher,
@@ -418,6 +410,7 @@ impl Default for Building {
         Self {
             builder: builder(),
             in_git: builder(),
+            git_dirs: BTreeSet::new(),
             patterns: Vec::new(),
             written: Vec::new(),
             hasher: blake3::Hasher::new(),
@@ -500,7 +493,9 @@ impl Building {
             .map_err(|e| IgnoreError::Compile(e.to_string()))?;
         if differs {
             // Earlier releases ignored more with the same patterns. A new id makes the engine fetch those files.
-            self.hasher.update(b"\0.git");
+            self.hasher
+                .update(b"\0*.git")
+                .update(&git_dirs::encode(&self.git_dirs));
         }
         let anchors = self
             .patterns
@@ -510,6 +505,7 @@ impl Building {
         Ok(Rules {
             matcher,
             in_git,
+            git_dirs: self.git_dirs,
             written: self.written,
             moved: Vec::new(),
             anchors: anchors.into_iter().collect(),

@@ -73,16 +73,21 @@ impl Access {
         if self.group.is_none() && self.read_only_group.is_none() {
             return Reach::Nothing;
         }
-let mut groups = groups_of(uid).unwrap_or_else(|error| {
-tracing::warn!(%error, uid, "Cannot look up the groups of a caller");
-Vec::new()
-});
-groups.push(gid);
-self.reach_by(|name| group_id(name).ok().flatten().is_some_and(|id| groups.contains(&id)))
-}
+        let mut groups = groups_of(uid).unwrap_or_else(|error| {
+            tracing::warn!(%error, uid, "Cannot look up the groups of a caller");
+            Vec::new()
+        });
+        groups.push(gid);
+        self.reach_by(|name| {
+            group_id(name)
+                .ok()
+                .flatten()
+                .is_some_and(|id| groups.contains(&id))
+        })
+    }
 
-fn reach_by(&self, is_member: impl Fn(&str) -> bool) -> Reach {
-let is_in = |group: &Option<String>| group.as_deref().is_some_and(&is_member);
+    fn reach_by(&self, is_member: impl Fn(&str) -> bool) -> Reach {
+        let is_in = |group: &Option<String>| group.as_deref().is_some_and(&is_member);
         match (is_in(&self.group), is_in(&self.read_only_group)) {
             (true, _) => Reach::Everything,
             (false, true) => Reach::Reads,
@@ -101,9 +106,11 @@ pub(super) fn group_id(name: &str) -> io::Result<Option<u32>> {
 
 /// Returns the primary and supplementary groups of a user; none if the user is unknown.
 fn groups_of(uid: u32) -> io::Result<Vec<u32>> {
-let Some(user) = User::from_uid(Uid::from_raw(uid))? else { return Ok(Vec::new()); };
-let groups = getgrouplist(&CString::new(user.name)?, user.gid)?;
-Ok(groups.into_iter().map(Gid::as_raw).collect())
+    let Some(user) = User::from_uid(Uid::from_raw(uid))? else {
+        return Ok(Vec::new());
+    };
+    let groups = getgrouplist(&CString::new(user.name)?, user.gid)?;
+    Ok(groups.into_iter().map(Gid::as_raw).collect())
 }
 
 /// Methods of other packages that only read: whether the daemon serves, and what it can be asked.
@@ -203,24 +210,28 @@ mod tests {
             group: Some(group.to_owned()),
             read_only_group: Some(read_only.to_owned()),
         };
-let reach = |groups: &[&str]| access("staff", "guests").reach_by(|name| groups.contains(&name));
-assert_eq!(reach(&["staff"]), Reach::Everything);
-assert_eq!(reach(&["guests"]), Reach::Reads);
-assert_eq!(reach(&["guests", "staff"]), Reach::Everything);
-assert_eq!(reach(&["other"]), Reach::Nothing);
-}
+        let reach = |groups: &[&str]| access("staff", "guests").reach_by(|name| groups.contains(&name));
+        assert_eq!(reach(&["staff"]), Reach::Everything);
+        assert_eq!(reach(&["guests"]), Reach::Reads);
+        assert_eq!(reach(&["guests", "staff"]), Reach::Everything);
+        assert_eq!(reach(&["other"]), Reach::Nothing);
+    }
 
-#[test]
-fn membership_comes_from_the_user_database_or_the_process() {
-const UNKNOWN: u32 = 3_999_999;
-let access = |gid| Access { own_uid: 0, group: Group::from_gid(gid).unwrap().map(|group| group.name), read_only_group: None };
-let nobody = User::from_name("nobody").unwrap().unwrap();
-let (own, other) = (access(nobody.gid), access(Gid::from_raw(0)));
-assert_eq!(own.reach(nobody.uid.as_raw(), UNKNOWN), Reach::Everything);
-assert_eq!(own.reach(UNKNOWN, nobody.gid.as_raw()), Reach::Everything);
-assert_eq!(own.reach(UNKNOWN, UNKNOWN), Reach::Nothing);
-assert_eq!(other.reach(nobody.uid.as_raw(), UNKNOWN), Reach::Nothing);
-}
+    #[test]
+    fn membership_comes_from_the_user_database_or_the_process() {
+        const UNKNOWN: u32 = 3_999_999;
+        let access = |gid| Access {
+            own_uid: 0,
+            group: Group::from_gid(gid).unwrap().map(|group| group.name),
+            read_only_group: None,
+        };
+        let nobody = User::from_name("nobody").unwrap().unwrap();
+        let (own, other) = (access(nobody.gid), access(Gid::from_raw(0)));
+        assert_eq!(own.reach(nobody.uid.as_raw(), UNKNOWN), Reach::Everything);
+        assert_eq!(own.reach(UNKNOWN, nobody.gid.as_raw()), Reach::Everything);
+        assert_eq!(own.reach(UNKNOWN, UNKNOWN), Reach::Nothing);
+        assert_eq!(other.reach(nobody.uid.as_raw(), UNKNOWN), Reach::Nothing);
+    }
 
     #[test]
     fn each_caller_may_call_what_it_reaches_and_nobody_without_credentials_anything() {

@@ -52,7 +52,7 @@ pub(super) fn why(answer: WhyAnswer, names: &StatusSnapshot) -> v1::WhyResponse 
         removal: report.removal,
         present: report.present,
         paused: report.paused,
-failure: names.failure.clone().unwrap_or_default(),
+        failure: names.failure.clone().unwrap_or_default(),
         author: report.author.map(named),
         copies: bytes(report.copies),
         copy_of: report
@@ -160,12 +160,15 @@ mod tests {
         StatusSnapshot::starting("atlas".into(), "/srv/sync".into(), SystemTime::UNIX_EPOCH)
     }
 
-#[test]
-fn why_reports_that_sync_has_stopped() {
-let mut snapshot = snapshot();
-snapshot.failure = Some("Sync stopped".to_owned());
-assert_eq!(why(answer(Cause::InSync, None), &snapshot).failure, "Sync stopped");
-}
+    #[test]
+    fn why_reports_that_sync_has_stopped() {
+        let mut snapshot = snapshot();
+        snapshot.failure = Some("Sync stopped".to_owned());
+        assert_eq!(
+            why(answer(Cause::InSync, None), &snapshot).failure,
+            "Sync stopped"
+        );
+    }
 
     #[test]
     fn an_unreadable_path_takes_precedence_over_the_engines_report() {

@@ -135,12 +135,14 @@ impl EventLoop {
             return Some(ControlError::MayNotWrite { path, role });
         }
         let rules = self.rules.as_ref();
-if self.engine.is_excluded(&path) && self.services.view.installed(&path).is_none() {
-let excluded = path.ancestors().find(|dir| self.engine.excluded_dirs().contains(dir));
-let above = excluded.unwrap_or_else(|| path.clone());
-return Some(ControlError::LeftOutAbove { path, above });
-}
-if rules.is_some_and(|rules| rules.is_ignored(&path, false)) {
+        if self.engine.is_excluded(&path) && self.services.view.installed(&path).is_none() {
+            let excluded = path
+                .ancestors()
+                .find(|dir| self.engine.excluded_dirs().contains(dir));
+            let above = excluded.unwrap_or_else(|| path.clone());
+            return Some(ControlError::LeftOutAbove { path, above });
+        }
+        if rules.is_some_and(|rules| rules.is_ignored(&path, false)) {
             return Some(ControlError::Ignored { path });
         }
         self.may_not_restore()

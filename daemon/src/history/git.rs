@@ -25,9 +25,11 @@ use tokio::sync::oneshot;
 
 use self::objects::ObjectStore;
 use self::survey::{Row, Survey};
+use super::choice::SelectionAsk;
 use super::{Ask, History};
 use crate::clock;
 use crate::control::ControlError;
+use crate::ignore_rules::register_git_dir;
 use crate::installer::{RestoreOutcome, removal};
 
 /// The most bytes held in memory for a repository's files, and for one output of git.
@@ -115,11 +117,15 @@ impl History {
         depth: Depth,
         is_locked: bool,
     ) -> Result<Vec<String>, CheckError> {
+        if register_git_dir(self.installer.folder(), dir.path())? {
+            self.ask(Ask::Selection(SelectionAsk::ReloadRules))?;
+            return Err(CheckError::Changing);
+        }
         let survey = self.read(|view| Ok(view.together(|view| Survey::of(dir, view, is_locked))))?;
         let mut repository = survey.read(&self.installer)?;
-if depth > Depth::Report && !is_locked {
-self.undelete_repository(dir)?;
-}
+        if depth > Depth::Report && !is_locked {
+            self.undelete_repository(dir)?;
+        }
         if !repository.roots().is_empty()
             && dir
                 .file("HEAD")

@@ -56,16 +56,14 @@ pub(super) fn document_of(folder: &Path, lock_file: &RelPath) -> Option<RelPath>
 
 /// Looks whether a program has a document open.
 pub(super) fn look(folder: &Path, document: &RelPath) -> Look {
-look_as(rustix::process::geteuid().as_raw(), folder, document)
+    look_as(rustix::process::geteuid().as_raw(), folder, document)
 }
 
 fn look_as(user: u32, folder: &Path, document: &RelPath) -> Look {
     let looks = lock_files_of(document).into_iter().map(|lock_file| {
         let lock_file = place(folder, &lock_file);
         match fs::symlink_metadata(&lock_file) {
-            Ok(found) if found.is_file() && is_live(&lock_file, &found, folder, document, user) => {
-                Look::Open
-            }
+            Ok(found) if found.is_file() && is_live(&lock_file, &found, folder, document, user) => Look::Open,
             Ok(_) => Look::Left,
             Err(_) => Look::Closed,
         }
@@ -77,16 +75,19 @@ fn is_live(lock_file: &Path, found: &Metadata, folder: &Path, document: &RelPath
     let now = clock::now();
     let booted_ms = now.wall_ms.saturating_sub(now.boot.as_millis());
     let written_ms = found.modified().map_or(0, clock::wall_ms);
-let age = Duration::from_millis(now.wall_ms.saturating_sub(written_ms));
-if is_of_here(lock_file, found) {
-if user == 0 || user == found.uid() {
-return is_open_in_one(&place(folder, document), written_ms, booted_ms);
-}
-// Another user's processes are hidden, but their record locks are not.
-if let Some(is_held) = Root::open(folder).ok().and_then(|root| is_locked(&root, document)) {
-return is_held || age < RELOCKING;
-}
-}
+    let age = Duration::from_millis(now.wall_ms.saturating_sub(written_ms));
+    if is_of_here(lock_file, found) {
+        if user == 0 || user == found.uid() {
+            return is_open_in_one(&place(folder, document), written_ms, booted_ms);
+        }
+        // Another user's processes are hidden, but their record locks are not.
+        if let Some(is_held) = Root::open(folder)
+            .ok()
+            .and_then(|root| is_locked(&root, document))
+        {
+            return is_held || age < RELOCKING;
+        }
+    }
     written_ms >= booted_ms && age < UNSEEN
 }
 
@@ -97,20 +98,23 @@ mod tests {
 
     use super::*;
 
-#[test]
-fn another_users_document_is_open_while_it_has_a_record_lock() {
-let dir = tempfile::tempdir().unwrap();
-let looks = || look_as(u32::MAX, dir.path(), &RelPath::parse("plan.odt").unwrap());
-let document = File::create(dir.path().join("plan.odt")).unwrap();
-let path = dir.path().join(".~lock.plan.odt#");
-let here = rustix::system::uname().nodename().to_string_lossy().into_owned();
-fs::write(&path, format!(",ben,{here},22.12.2026 10:00,file:///home/ben;")).unwrap();
-assert_eq!(looks(), Look::Open);
-File::open(&path).unwrap().set_modified(SystemTime::now() - 2 * RELOCKING).unwrap();
-assert_eq!(looks(), Look::Left);
-rustix::fs::fcntl_lock(&document, rustix::fs::FlockOperation::LockExclusive).unwrap();
-assert_eq!(looks(), Look::Open);
-}
+    #[test]
+    fn another_users_document_is_open_while_it_has_a_record_lock() {
+        let dir = tempfile::tempdir().unwrap();
+        let looks = || look_as(u32::MAX, dir.path(), &RelPath::parse("plan.odt").unwrap());
+        let document = File::create(dir.path().join("plan.odt")).unwrap();
+        let path = dir.path().join(".~lock.plan.odt#");
+        let here = rustix::system::uname().nodename().to_string_lossy().into_owned();
+        fs::write(&path, format!(",ben,{here},22.12.2026 10:00,file:///home/ben;")).unwrap();
+        assert_eq!(looks(), Look::Open);
+        File::open(&path)
+            .unwrap()
+            .set_modified(SystemTime::now() - 2 * RELOCKING)
+            .unwrap();
+        assert_eq!(looks(), Look::Left);
+        rustix::fs::fcntl_lock(&document, rustix::fs::FlockOperation::LockExclusive).unwrap();
+        assert_eq!(looks(), Look::Open);
+    }
 
     #[test]
     fn a_lock_file_from_before_the_machine_started_or_of_a_program_that_is_gone_is_only_left() {

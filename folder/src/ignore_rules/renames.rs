@@ -100,7 +100,10 @@ impl Rules {
         let mut used = BTreeSet::new();
         let mut rebuild = |version: &Self| {
             let is_written = |text: &str| version.written.iter().any(|pattern| pattern.text == text);
-            let mut rules = Building::default();
+            let mut rules = Building {
+                git_dirs: version.git_dirs.clone(),
+                ..Building::default()
+            };
             for pattern in &version.written {
                 rules.add(&pattern.text, pattern.place);
                 for (index, moved) in moved.iter().enumerate() {

@@ -295,3 +295,32 @@ fn an_answer_does_not_depend_on_the_path_that_was_asked_about_before() {
         }
     }
 }
+
+#[test]
+fn work_tree_patterns_do_not_apply_to_the_history_in_bare_repositories() {
+    let rig = Rig::new("build/\nlogs/\ndb/\nhub/refs/heads/local/\n");
+    let (folder, before) = (rig.dir.path(), rig.rules(false, &[]));
+    fs::create_dir(folder.join("hub")).unwrap();
+    fs::write(folder.join("hub/HEAD"), "").unwrap();
+    for is_new in [true, false] {
+        assert_eq!(register_git_dir(folder, Some(&rel("hub"))).unwrap(), is_new);
+    }
+    let rules = rig.rules(false, &[]).following(&[]).unwrap();
+    assert_ne!(rules.id(), before.id());
+    check_all(
+        &rules,
+        &[
+            "art/refs/heads/build/a",
+            "art/objects/db/a",
+            "site.git/logs/a",
+            "hub/refs/heads/local/a",
+        ],
+        &[
+            "hub/refs/heads/build/fix",
+            "hub/objects/db/12",
+            "app.git/refs/heads/build/fix",
+        ],
+    );
+    fs::remove_file(folder.join("hub/HEAD")).unwrap();
+    assert_eq!(rig.rules(false, &[]).id(), before.id());
+}

@@ -22,24 +22,41 @@ impl FileHistory for (&GitDir, &dyn StateView) {
             .is_some_and(|path| !view.versions_of(&path).is_empty())
     }
 
-fn beside_index(&self, index: ContentHash, name: &str) -> Option<ContentHash> {
-let (dir, view) = *self;
-let content = |version: &Version| version.node()?.content();
-let indexes = view.versions_of(&dir.file(INDEX)?);
-let written = indexes.iter().filter(|version| content(version) == Some(index)).max_by_key(|version| version.order())?;
-let is_own = |version: &Version| version.dot.device == written.dot.device;
-// An event can be received without being installed. The first index that the author did not build on marks that point.
-let bases: BTreeSet<_> = indexes.iter().filter(|version| is_own(version)).flat_map(|version| &version.base).collect();
-let others = || indexes.iter().filter(|version| !is_own(version));
-let installed = others().filter(|version| bases.contains(&version.dot)).map(|version| version.hlc).max();
-let missed = others().map(|version| version.hlc).filter(|hlc| Some(*hlc) > installed).min();
-let until = missed.map_or(written.hlc, |missed| missed.min(written.hlc));
-let mut versions = view.versions_of(&dir.file(name)?);
-versions.retain(|version| is_own(version) || version.hlc < until);
-versions.sort_by_key(Version::order);
-let known = versions.iter().rev().take(MAX_CANDIDATES).find(|version| knew(view, written, version))?;
-content(known)
-}
+    fn beside_index(&self, index: ContentHash, name: &str) -> Option<ContentHash> {
+        let (dir, view) = *self;
+        let content = |version: &Version| version.node()?.content();
+        let indexes = view.versions_of(&dir.file(INDEX)?);
+        let written = indexes
+            .iter()
+            .filter(|version| content(version) == Some(index))
+            .max_by_key(|version| version.order())?;
+        let is_own = |version: &Version| version.dot.device == written.dot.device;
+        // An event can be received without being installed. The first index that the author did not build on marks that point.
+        let bases: BTreeSet<_> = indexes
+            .iter()
+            .filter(|version| is_own(version))
+            .flat_map(|version| &version.base)
+            .collect();
+        let others = || indexes.iter().filter(|version| !is_own(version));
+        let installed = others()
+            .filter(|version| bases.contains(&version.dot))
+            .map(|version| version.hlc)
+            .max();
+        let missed = others()
+            .map(|version| version.hlc)
+            .filter(|hlc| Some(*hlc) > installed)
+            .min();
+        let until = missed.map_or(written.hlc, |missed| missed.min(written.hlc));
+        let mut versions = view.versions_of(&dir.file(name)?);
+        versions.retain(|version| is_own(version) || version.hlc < until);
+        versions.sort_by_key(Version::order);
+        let known = versions
+            .iter()
+            .rev()
+            .take(MAX_CANDIDATES)
+            .find(|version| knew(view, written, version))?;
+        content(known)
+    }
 
     fn raced_with_table(&self, name: &str) -> bool {
         let (dir, view) = *self;

@@ -80,8 +80,10 @@ pub trait FileHistory {
     fn existed(&self, name: &str) -> bool;
     /// Returns whether a loose ref was written without knowledge of the ref table, whose entry it hides.
     fn raced_with_table(&self, name: &str) -> bool;
-/// Returns the content that a file had on the device that wrote a version of the index; `None` if absent or unknown.
-fn beside_index(&self, _index: ContentHash, _name: &str) -> Option<ContentHash> { None }
+    /// Returns the content that a file had on the device that wrote a version of the index; `None` if absent or unknown.
+    fn beside_index(&self, _index: ContentHash, _name: &str) -> Option<ContentHash> {
+        None
+    }
 }
 
 /// A repair in progress.
@@ -238,22 +240,31 @@ impl Repository {
             .collect()
     }
 
-/// Returns whether the ledger shows that an index was written on another commit than `head`. Unlike git's own history, this
-/// survives an expired reflog.
-fn was_on_other_commit(&self, index: &[u8], head: &str, history: &dyn FileHistory) -> bool {
-let index = ContentHash::of(index);
-let line = |text: &str| ContentHash::of(format!("{text}\n").as_bytes());
-let Some(then) = history.beside_index(index, HEAD) else { return false; };
-let Some((branch, _)) = self.refs().find(|(name, _)| line(&format!("ref: {name}")) == then) else {
-return then != line(head);
-};
-if let Some(loose) = history.beside_index(index, branch) { return loose != line(head); }
-// A table that has been replaced cannot be read. Unstaging is the safe side: the changes stay in the work tree.
-let then = history.beside_index(index, PACKED_REFS);
-let mut tables = self.files.get(PACKED_REFS).into_iter().flat_map(Versions::all);
-let table = tables.find(|table| Some(ContentHash::of(table)) == then).and_then(read_table);
-table.is_none_or(|table| table.get(branch) != Some(&head))
-}
+    /// Returns whether the ledger shows that an index was written on another commit than `head`. Unlike git's own history, this
+    /// survives an expired reflog.
+    fn was_on_other_commit(&self, index: &[u8], head: &str, history: &dyn FileHistory) -> bool {
+        let index = ContentHash::of(index);
+        let line = |text: &str| ContentHash::of(format!("{text}\n").as_bytes());
+        let Some(then) = history.beside_index(index, HEAD) else {
+            return false;
+        };
+        let Some((branch, _)) = self
+            .refs()
+            .find(|(name, _)| line(&format!("ref: {name}")) == then)
+        else {
+            return then != line(head);
+        };
+        if let Some(loose) = history.beside_index(index, branch) {
+            return loose != line(head);
+        }
+        // A table that has been replaced cannot be read. Unstaging is the safe side: the changes stay in the work tree.
+        let then = history.beside_index(index, PACKED_REFS);
+        let mut tables = self.files.get(PACKED_REFS).into_iter().flat_map(Versions::all);
+        let table = tables
+            .find(|table| Some(ContentHash::of(table)) == then)
+            .and_then(read_table);
+        table.is_none_or(|table| table.get(branch) != Some(&head))
+    }
 
     /// Returns the index that goes with the commit `head`; `None` if the current one stays.
     ///
@@ -265,7 +276,7 @@ table.is_none_or(|table| table.get(branch) != Some(&head))
         head: &str,
         head_changed: bool,
         objects: &dyn Objects,
-history: &dyn FileHistory,
+        history: &dyn FileHistory,
     ) -> Result<Option<Vec<u8>>, RepairError> {
         if index.losers.is_empty() && !head_changed {
             return Ok(None);
@@ -287,7 +298,9 @@ history: &dyn FileHistory,
             committed.extend(objects.history(&abandoned)?);
         }
         staged.retain(|(states, _)| states.is_disjoint(&committed));
-staged.retain(|(states, bytes)| states.is_empty() || self.is_merging || !self.was_on_other_commit(bytes, head, history));
+        staged.retain(|(states, bytes)| {
+            states.is_empty() || self.is_merging || !self.was_on_other_commit(bytes, head, history)
+        });
         match staged.iter().min_by_key(|(states, _)| states.is_empty()) {
             Some((_, bytes)) => Ok(Some(bytes.to_vec())),
             None => objects.index_of(head).map(Some),

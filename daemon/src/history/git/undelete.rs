@@ -22,7 +22,9 @@ impl History {
             let next = |after: Option<&RelPath>| view.next_with_history(dir.path(), after);
             Ok(dir.files_to_restore(view, std::iter::successors(next(None), |path| next(Some(path)))))
         })?;
-        let Some((_, last)) = files.last() else { return Ok(()); };
+        let Some((_, last)) = files.last() else {
+            return Ok(());
+        };
         for batch in files.chunks(BATCH) {
             // Without this check, files would be skipped for good while the device that has them is offline.
             let _last = self.fetch_any(last)?.ok_or(CheckError::HalfDeleted)?;
@@ -30,7 +32,11 @@ impl History {
             for (path, entries) in batch.iter().filter(|(path, _)| !self.installer.is_taken(path)) {
                 if let Some((entry, content)) = self.fetch_any(entries)? {
                     held.push(content);
-                    jobs.push(InstallJob { path: path.clone(), expect: None, action: InstallAction::Put { entry, keep: true } });
+                    jobs.push(InstallJob {
+                        path: path.clone(),
+                        expect: None,
+                        action: InstallAction::Put { entry, keep: true },
+                    });
                 }
             }
             self.change_repository(jobs)?;
@@ -42,7 +48,13 @@ impl History {
     /// Returns the first entry whose content is available.
     fn fetch_any(self: &Arc<Self>, entries: &[Entry]) -> Result<Option<(Entry, Option<Held>)>, ControlError> {
         for entry in entries {
-            let Node::File { content, size: size @ 1.. } = entry.node else { return Ok(Some((entry.clone(), None))); };
+            let Node::File {
+                content,
+                size: size @ 1..,
+            } = entry.node
+            else {
+                return Ok(Some((entry.clone(), None)));
+            };
             match Handle::current().block_on(self.get(content, size)) {
                 Err(ControlError::NotAtHand) => {}
                 held => return Ok(Some((entry.clone(), Some(held?)))),

@@ -1,0 +1,85 @@
+//! Exempts the history in git directories from patterns for the work tree, where `build/` would match the branch `build/fix`.
+//!
+//! Rules see only paths. Git directories that their name does not give away are therefore listed in `.p2p-sync/git-dirs`, each
+//! path followed by a NUL. The list is a cache that the daemon's repository checks rebuild.
+
+use std::collections::BTreeSet;
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use p2p_sync_core::rel_path::RelPath;
+
+use super::{Place, Rules};
+use crate::word_file;
+
+const LIST: &str = ".p2p-sync/git-dirs";
+
+/// Returns the listed git directories that still exist.
+pub(super) fn listed(folder: &Path) -> BTreeSet<PathBuf> {
+    let list = fs::read(folder.join(LIST)).unwrap_or_default();
+    let names = list
+        .split_inclusive(|byte| *byte == 0)
+        .filter_map(|name| name.strip_suffix(b"\0"));
+    names
+        .map(|name| PathBuf::from(OsStr::from_bytes(name)))
+        .filter(|dir| exists(folder, dir))
+        .collect()
+}
+
+/// Lists a git directory (`None`: the folder itself); returns whether the rules must be read again.
+///
+/// # Errors
+/// Those of the file system.
+pub fn register_git_dir(folder: &Path, dir: Option<&RelPath>) -> io::Result<bool> {
+    let dir = Path::new(OsStr::from_bytes(dir.map_or(&[][..], RelPath::as_bytes)));
+    if has_git_name(dir) || !exists(folder, dir) {
+        return Ok(false);
+    }
+    let mut dirs = listed(folder);
+    let is_new = dirs.insert(dir.to_owned());
+    if is_new {
+        word_file::write(&folder.join(LIST), encode(&dirs))?;
+    }
+    Ok(is_new)
+}
+
+pub(super) fn encode(dirs: &BTreeSet<PathBuf>) -> Vec<u8> {
+    dirs.iter()
+        .flat_map(|dir| dir.as_os_str().as_bytes().iter().copied().chain([0]))
+        .collect()
+}
+
+fn exists(folder: &Path, dir: &Path) -> bool {
+    folder.join(dir).join("HEAD").is_file()
+}
+
+fn has_git_name(dir: &Path) -> bool {
+    dir.as_os_str().as_bytes().ends_with(b".git")
+}
+
+/// Returns whether a pattern applies to history: it is built in, negated, or names a git directory or its branches.
+pub(super) fn applies_in_git(pattern: &str, place: Place) -> bool {
+    let names_git = |name: &str| has_git_name(Path::new(name.trim_end_matches('*')));
+    place == Place::BuiltIn
+        || pattern.starts_with('!')
+        || pattern.contains("refs/heads")
+        || pattern.split('/').any(names_git)
+}
+
+impl Rules {
+    /// Rules that ignore `HEAD`, such as `*` with `!*/`, ignore the repository; its history must not be published.
+    pub(super) fn is_synced_git_history(&self, path: &Path) -> bool {
+        let dir = path
+            .ancestors()
+            .skip(1)
+            .find(|dir| has_git_name(dir) || self.git_dirs.contains(*dir));
+        dir.is_some_and(|dir| {
+            let is_in = |name: &str| path.starts_with(dir.join(name));
+            // Bare repositories keep no reflogs, and `site.git/logs` may be anything.
+            let is_history = is_in("objects") || is_in("refs") || (dir.ends_with(".git") && is_in("logs"));
+            is_history && !self.matcher.matched(dir.join("HEAD"), false).is_ignore()
+        })
+    }
+}
