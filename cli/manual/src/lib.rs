@@ -1,10 +1,11 @@
-//! Manual pages and shell completions of a program, made from its command line as clap knows it.
+//! Generates man pages, a Markdown reference and shell completions from a program's clap definition.
 //!
-//! The text of `--help` after the options becomes sections of the page (`prose`), so that the page cannot lag behind
-//! the help.
+//! The text of `--help` after the options becomes sections of the page (`prose`), so the two always
+//! agree.
 
 mod page;
 mod prose;
+mod reference;
 mod settings;
 
 use std::io::{self, Write};
@@ -13,6 +14,7 @@ use std::path::{Path, PathBuf};
 use clap::Command;
 pub use clap_complete::Shell;
 
+pub use reference::markdown;
 pub use settings::SettingsPage;
 
 /// The section of the manual for commands.

@@ -1,4 +1,4 @@
-//! The pages of a program and its commands.
+//! Renders the man pages of a program and its subcommands.
 
 use clap::Command;
 use clap_mangen::Man;
@@ -116,7 +116,7 @@ fn description(command: &Command, prose: &Prose<'_>) -> String {
     let names: Vec<&str> = command.get_visible_aliases().collect();
     if !names.is_empty() {
         roff.control("PP", [])
-            .text([roman(format!("It can also be called: {}.", names.join(", ")))]);
+            .text([roman(format!("Aliases: {}.", names.join(", ")))]);
     }
     text(&roff)
 }

@@ -1,8 +1,8 @@
-//! From the text that `--help` shows after the options to sections of a manual page.
+//! Converts the text after the options in `--help` to man page sections.
 //!
-//! Paragraphs have an empty line between them. One that begins with `Examples:`, `Exit codes:`, `Files:` or
+//! Blank lines separate paragraphs. One that begins with `Examples:`, `Exit codes:`, `Files:` or
 //! `Environment:` is a section of its own; the others belong to the description. In a paragraph a line like
-//! `word  what it means` is an entry of a list, and one that begins with blanks is shown as it is.
+//! `word  what it means` is a list entry, and other indented lines are shown verbatim.
 
 use clap_mangen::roff::{Roff, bold, roman};
 

@@ -1,4 +1,4 @@
-//! The page about a configuration file, made from the file that the package installs.
+//! Renders the man page of a configuration file from the commented sample.
 
 use std::path::{Path, PathBuf};
 
