@@ -50,6 +50,7 @@ fn line(member: &v1::Member) -> Markup {
     let device = member.device.clone().unwrap_or_default();
     let standing = match (member.this_device, member.connected) {
         (true, _) => "this device",
+        _ if role(member.role()).is_none() => "no longer syncing",
         (_, true) => "connected",
         _ => "offline",
     };

@@ -153,6 +153,10 @@ impl Now {
     }
 
     fn devices(&self) -> Markup {
+        // A removed device does not sync with the others, even while they are connected.
+        if self.progress.state() == v1::FolderState::Removed {
+            return html! {};
+        }
         let own = self.progress.folder.unwrap_or_default();
         let others = &self.progress.devices;
         html! {
