@@ -9,6 +9,8 @@ use p2p_sync_core::ids::{DeviceId, GroupId, ShortId};
 use p2p_sync_proto::v1::ledger_service_server::LedgerService;
 use p2p_sync_proto::{reason, v1};
 use tokio::sync::{mpsc, watch as latest};
+use p2p_sync_proto::v1::follow_events_response::Change;
+use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
@@ -99,7 +101,7 @@ impl LedgerService for Rpcs {
         let names = self.backend.status.borrow().clone();
         let events = page.events.iter();
         let events = events.map(|event| convert::event(event, &shown, &names));
-        let events = events.filter(|event| !request.brief || event.items_total > 0 || event.void);
+        let events = events.filter(|event| !request.brief || !is_empty(event));
         Ok(Response::new(v1::ListEventsResponse {
             events: events.collect(),
             next_page_token: page
@@ -114,8 +116,9 @@ impl LedgerService for Rpcs {
         &self,
         request: Request<v1::FollowEventsRequest>,
     ) -> Result<Response<Self::FollowEventsStream>, Status> {
+        let v1::FollowEventsRequest { max_items, brief } = request.into_inner();
         let shown = Shown {
-            items: items(request.into_inner().max_items),
+            items: items(max_items),
             path: None,
             bytes: false,
             brief: None,
@@ -123,14 +126,27 @@ impl LedgerService for Rpcs {
         let (parts, inbox) = mpsc::channel(STREAM_QUEUE);
         self.hand_over(ControlCommand::Ledger(LedgerCommand::Follow { parts }))
             .await?;
-        let status = self.backend.status.clone();
+        let rpcs = self.clone();
+        let changes = pump(inbox, self.stopping.clone(), Ok).then(move |part| {
+            let (rpcs, mut shown) = (rpcs.clone(), shown.clone());
+            async move {
+                let part = part?;
+                if brief && let FollowPart::Event(event) = &part {
+                    let event: &JudgedEvent = event;
+                    shown.brief = Some(rpcs.ended_leases(std::slice::from_ref(event)).await);
+                }
+                let names = rpcs.backend.status.borrow().clone();
+                Ok::<_, Status>(convert::follow(part, &shown, &names))
+            }
+        });
         let mut seq = 0;
-        let convert = move |part| {
-            seq += 1;
-            let names = status.borrow().clone();
-            Ok(convert::follow(seq, part, &shown, &names))
-        };
-        Ok(Response::new(pump(inbox, self.stopping.clone(), convert)))
+        let messages = changes
+            .filter(move |change| !matches!(change, Ok(Change::Event(event)) if brief && is_empty(event)))
+            .map(move |change| {
+                seq += 1;
+                change.map(|change| v1::FollowEventsResponse { seq, change: Some(change) })
+            });
+        Ok(Response::new(Box::pin(messages)))
     }
 
     async fn get_event(
@@ -212,6 +228,11 @@ fn pump<T: Send + 'static, M: Send + 'static>(
         }
     });
     Box::pin(ReceiverStream::new(messages))
+}
+
+/// Returns whether an event has nothing to show once bookkeeping is omitted.
+const fn is_empty(event: &v1::Event) -> bool {
+ event.items_total == 0 && !event.void
 }
 
 fn items(wanted: u32) -> usize {

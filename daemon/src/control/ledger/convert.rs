@@ -95,19 +95,16 @@ const fn kind(kind: EventKind) -> v1::EventKind {
 
 /// Returns what follows in a stream of events.
 pub(super) fn follow(
-    seq: u64,
     part: FollowPart,
     shown: &Shown,
     names: &StatusSnapshot,
-) -> v1::FollowEventsResponse {
+) -> v1::follow_events_response::Change {
     use v1::follow_events_response::Change;
-    let change = match part {
+    match part {
         FollowPart::Started(arrival) => Change::Started(v1::FollowStarted { arrival }),
         FollowPart::Event(event) => Change::Event(self::event(&event, shown, names)),
         FollowPart::Heartbeat => Change::Heartbeat(v1::FollowHeartbeat {}),
-    };
-    let change = Some(change);
-    v1::FollowEventsResponse { seq, change }
+    }
 }
 
 /// Returns a step of a check.
