@@ -40,8 +40,10 @@ fn only_reads(command: &Command) -> bool {
         | Command::Journal
         | Command::Locks { .. }
         | Command::Why { .. }
+        | Command::Version
         | Command::Completions { .. }
         | Command::Manual { .. } => true,
+        Command::Exclude { paths } => paths.is_empty(),
         Command::Approve { device, .. } => device.is_none(),
         Command::Restore { output, .. } => output.is_some(),
         Command::Limit(args) => {
@@ -59,7 +61,7 @@ fn only_reads(command: &Command) -> bool {
         ),
         Command::Invite { command } => matches!(command, InviteCommand::List),
         Command::Member { command } => matches!(command, None | Some(MemberCommand::List)),
-        Command::Peers { command } => matches!(command, None | Some(PeersCommand::List)),
+        Command::Peers { command, .. } => matches!(command, None | Some(PeersCommand::List { .. })),
         Command::Policy { command } => matches!(command, PolicyCommand::List),
         Command::Quarantine { command } => matches!(command, QuarantineCommand::List),
         Command::Voters { command } => matches!(command, VotersCommand::List),

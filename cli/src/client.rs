@@ -35,7 +35,13 @@ pub(crate) type LedgerClient = LedgerServiceClient<Channel>;
 /// How long a socket that is missing or refuses is tried: a daemon that restarts is away for less.
 pub(crate) const CONNECT_PATIENCE: Duration = Duration::from_millis(500);
 const CONNECT_PAUSE: Duration = Duration::from_millis(25);
-const HOW_TO_START: &str = "start it: systemctl --user start p2p-sync, for the machine's: sudo systemctl start p2p-sync, or by hand: p2p_sync_daemon";
+const HOW_TO_START: &str = "start the user service: systemctl --user start p2p-sync
+or the system service: sudo systemctl start p2p-sync
+or run it directly: p2p_sync_daemon";
+/// Size limit for responses that list paths. gRPC's default of 4 MiB is reached at about 70,000 paths.
+pub(crate) const MAX_RESPONSE: usize = 1 << 30;
+/// Size limit for response headers. They carry error messages, which can name several 4 KiB paths.
+const MAX_HEADERS: u32 = 1 << 20;
 
 /// Where to look, and what that depends on.
 #[derive(Debug, Clone)]
@@ -77,7 +83,7 @@ impl Environment {
 async fn connect(path: &Path) -> Result<Channel, Failure> {
     if !socket_path::fits(path) {
         let text = format!(
-            "A Unix socket's path has at most {} bytes: {}",
+            "Socket path is longer than {} bytes: {}",
             socket_path::MAX_LEN,
             path.display()
         );
@@ -95,6 +101,7 @@ async fn connect(path: &Path) -> Result<Channel, Failure> {
     });
     // The name goes into :authority and means nothing on a Unix socket.
     let channel = Endpoint::from_static("http://localhost")
+        .http2_max_header_list_size(MAX_HEADERS)
         .connect_with_connector(connector)
         .await;
     channel.map_err(|e| {
@@ -113,13 +120,13 @@ fn unreachable(path: &Path, error: &io::Error) -> Failure {
         io::ErrorKind::PermissionDenied => Failure::new(
             Exit::NoPerm,
             "SOCKET_PERMISSION",
-            format!("No permission on {shown}"),
+            format!("Cannot connect to {shown}: permission denied"),
         )
-        .hint("sudo usermod -aG p2p-sync $USER, then log in again; or use sudo"),
+        .hint("use sudo, or log in again after: sudo usermod -aG p2p-sync $USER"),
         _ => Failure::new(
             Exit::Unavailable,
             "NOT_RUNNING",
-            format!("No daemon answers at {shown} ({error})"),
+            format!("p2p-sync is not running: cannot connect to {shown}: {error}"),
         )
         .hint(HOW_TO_START),
     }

@@ -1,4 +1,4 @@
-//! One module for each noun.
+//! One module per command.
 
 pub(crate) mod choose;
 pub(crate) mod confirm;
@@ -29,6 +29,7 @@ pub(crate) mod rescan;
 pub(crate) mod restore;
 pub(crate) mod status;
 pub(crate) mod undo;
+pub(crate) mod version;
 pub(crate) mod voters;
 pub(crate) mod wait;
 pub(crate) mod watch;

@@ -1,4 +1,4 @@
-//! Failures: what went wrong, what to type next, and the exit code.
+//! Errors, with their hints and exit codes.
 
 use p2p_sync_proto::reason;
 use serde::Serialize;
@@ -23,7 +23,7 @@ pub(crate) enum Exit {
 }
 
 /// Where to find why a daemon ended.
-pub(crate) const SEE_LOG: &str = "see its log: journalctl -u p2p-sync -n 20 (with --user for a user service)";
+pub(crate) const SEE_LOG: &str = "check the log (add --user for a user service): journalctl -u p2p-sync";
 
 /// Why a command fails that an older daemon does not know.
 pub(crate) const TOO_OLD: &str = "TOO_OLD";
@@ -36,7 +36,7 @@ pub(crate) struct Failure {
     /// A stable identifier in capitals.
     pub(crate) reason: String,
     pub(crate) message: String,
-    /// What to do next.
+    /// The next step; one line for each alternative.
     pub(crate) hint: Option<String>,
     /// The gRPC code, if the daemon answered.
     pub(crate) grpc: Option<Code>,
@@ -51,6 +51,16 @@ impl Failure {
             hint: None,
             grpc: None,
         }
+    }
+
+    /// The daemon closed a response stream early.
+    pub(crate) fn stream_ended() -> Self {
+        Self::new(
+            Exit::Unavailable,
+            "STREAM_ENDED",
+            "Lost the connection to the daemon",
+        )
+        .hint("check that it is running: syncctl status")
     }
 
     pub(crate) fn hint(self, hint: impl Into<String>) -> Self {
@@ -92,7 +102,7 @@ impl From<Status> for Failure {
                 ..Self::new(
                     Exit::Unavailable,
                     "CONNECTION_LOST",
-                    "The daemon ended before it answered",
+                    "The daemon closed the connection without responding",
                 )
             }
             .hint(SEE_LOG);
@@ -118,122 +128,127 @@ impl From<Status> for Failure {
 
 /// Chooses exit code and hint: by the daemon's reason, else by the gRPC code.
 fn judge(reason: &str, code: Code) -> (Exit, Option<&'static str>) {
-    let new_ticket = Some("make a new ticket on a device of the group: syncctl invite create");
+    let new_ticket = Some("create a new ticket on the inviting device: syncctl invite create");
     match reason {
         reason::BAD_TICKET => (
             Exit::Data,
-            Some("copy all of the line that this printed there: syncctl invite create"),
+            Some("copy the whole ticket printed by: syncctl invite create"),
         ),
         reason::INVITE_UNKNOWN | reason::INVITE_EXPIRED | reason::INVITE_USED_UP => (Exit::Data, new_ticket),
         reason::INVITER_MAY_NOT_ADMIT => (Exit::NoPerm, new_ticket),
         reason::INVITER_UNREACHABLE => (
             Exit::TempFail,
-            Some("see that the other daemon runs and can be reached; there: syncctl status"),
+            Some("check that the inviting device is online; run there: syncctl status"),
         ),
-        reason::NO_SUCH_NAME => (Exit::No, Some("see who is there: syncctl join lan:")),
-        reason::NAME_AMBIGUOUS => (
+        reason::NO_SUCH_NAME => (
             Exit::No,
-            Some("name a device by its id, which this lists: syncctl join lan:"),
+            Some("list devices on the local network: syncctl join lan:"),
         ),
-        reason::JOIN_TURNED_DOWN => (Exit::No, Some("ask again: syncctl join lan:NAME")),
-        reason::NOT_APPROVED => (Exit::TempFail, Some("ask again: syncctl join lan:NAME")),
-        reason::NO_SUCH_REQUEST => (Exit::No, Some("see who asks: syncctl approve")),
-        reason::WRONG_CODE => (
-            Exit::No,
-            Some("type the digits that the device's own screen shows"),
-        ),
-        reason::NO_GROUP => (Exit::No, Some("join one: syncctl join TICKET")),
+        reason::NAME_AMBIGUOUS => (Exit::No, Some("use a device ID from: syncctl join lan:")),
+        reason::JOIN_TURNED_DOWN => (Exit::No, Some("send a new request: syncctl join lan:NAME")),
+        reason::NOT_APPROVED => (Exit::TempFail, Some("send a new request: syncctl join lan:NAME")),
+        reason::NO_SUCH_REQUEST => (Exit::No, Some("list join requests: syncctl approve")),
+        reason::WRONG_CODE => (Exit::No, Some("enter the code shown on the joining device")),
+        reason::NO_GROUP => (Exit::No, Some("join a group: syncctl join TICKET")),
         reason::NO_ADDRESS => (
             Exit::TempFail,
-            Some("see where this device listens: syncctl status"),
+            Some("check this device's addresses: syncctl status"),
         ),
-        reason::ROLE_TOO_LOW => (Exit::NoPerm, Some("see who may: syncctl peers")),
+        reason::ROLE_TOO_LOW => (
+            Exit::NoPerm,
+            Some("use a device with the required role: syncctl member list"),
+        ),
         reason::OUTRANKED => (
             Exit::NoPerm,
-            Some("a senior owner can; see who is one: syncctl member list"),
+            Some("run this on a more senior owner; list owners: syncctl member list"),
         ),
-        reason::NO_SUCH_MEMBER => (Exit::NoInput, Some("see who is one: syncctl member list")),
-        reason::NO_SUCH_INVITE => (Exit::NoInput, Some("see which there are: syncctl invite list")),
-        reason::ALREADY_IN_GROUP => (Exit::No, Some("see which devices are in it: syncctl peers")),
+        reason::NO_SUCH_MEMBER => (Exit::NoInput, Some("list members: syncctl member list")),
+        reason::NO_SUCH_INVITE => (Exit::NoInput, Some("list invites: syncctl invite list")),
+        reason::ALREADY_IN_GROUP => (
+            Exit::No,
+            Some("to switch groups, leave this one first: syncctl leave"),
+        ),
         reason::LOCKED => (
             Exit::No,
             Some(
-                "wait for it: syncctl lock --wait 10m PATH; an admin can end it: syncctl unlock --force --reason WHY PATH",
+                "wait for the lock: syncctl lock --wait 10m PATH\nor break it as an admin: syncctl unlock --force --reason TEXT PATH",
             ),
         ),
-        reason::NO_SUCH_LOCK => (Exit::No, Some("see what is locked: syncctl locks")),
+        reason::NO_SUCH_LOCK => (Exit::No, Some("list locks: syncctl locks")),
         reason::NO_QUORUM => (
             Exit::TempFail,
-            Some("see which voters can be reached: syncctl voters list"),
+            Some("check which lock voters are online: syncctl voters list"),
         ),
         reason::VOTER_UNREACHABLE => (
             Exit::TempFail,
-            Some("see which devices are connected: syncctl peers"),
+            Some("check which devices are online: syncctl peers"),
         ),
-        reason::SAME_VOTERS => (Exit::No, Some("see who does: syncctl voters list")),
+        reason::SAME_VOTERS => (Exit::No, Some("list the lock voters: syncctl voters list")),
         reason::VOTER_UNFIT => (
             Exit::TempFail,
-            Some("an owner can have other devices grant locks: syncctl voters set DEVICE..."),
+            Some("an owner can choose other lock voters: syncctl voters set DEVICE..."),
         ),
         reason::BEHIND => (
             Exit::TempFail,
-            Some("wait for it: syncctl wait --for in-sync; then try again"),
+            Some("try again after: syncctl wait --for in-sync"),
         ),
-        reason::NO_SUCH_EVENT => (Exit::NoInput, Some("see what there is: syncctl log")),
+        reason::NO_SUCH_EVENT => (Exit::NoInput, Some("list events: syncctl log")),
         reason::NOT_PROVABLE => (
             Exit::No,
-            Some("what its author was not allowed to do counts nowhere; see its grants: syncctl log"),
+            Some("unauthorized changes cannot be proven; check roles: syncctl log --all"),
         ),
         reason::LEDGER_DAMAGED => (
             Exit::Data,
-            Some("find what is damaged: syncctl ledger verify --full"),
+            Some("locate the damage: syncctl ledger verify --full"),
         ),
-        reason::NO_SUCH_VERSION => (Exit::No, Some("see what there is: syncctl history PATH")),
+        reason::NO_SUCH_VERSION => (Exit::No, Some("list versions: syncctl history PATH")),
         reason::PATH_IGNORED => (
             Exit::No,
-            Some("use a device that holds the path, or see: syncctl ignore test PATH, syncctl choose"),
+            Some(
+                "check the ignore patterns: syncctl ignore test PATH\nlist excluded directories: syncctl choose",
+            ),
         ),
         reason::BYTES_NOT_AT_HAND => (
             Exit::No,
-            Some("connect a device that may have them and try again: syncctl peers"),
+            Some("connect a device that has this version, then retry; see: syncctl peers"),
         ),
         reason::BUSY => (Exit::TempFail, Some("try again in a moment")),
-        reason::STATE_OLD => (Exit::TempFail, Some("see what it waits for: syncctl status")),
-        reason::FOLDER_FAILED => (Exit::No, Some("see what failed and what to do: syncctl status")),
-        reason::TIMEOUT => (
-            Exit::TempFail,
-            Some("see what the daemon is doing: syncctl status"),
-        ),
+        reason::STATE_OLD => (Exit::TempFail, Some("for details: syncctl status")),
+        reason::FOLDER_FAILED => (Exit::No, Some("for details: syncctl status")),
+        reason::TIMEOUT => (Exit::TempFail, Some("check the daemon: syncctl status")),
         reason::CANNOT_RUN => (
             Exit::Unavailable,
             Some(
-                "put that right, then: sudo systemctl restart p2p-sync; its log: journalctl -u p2p-sync -n 20",
+                "fix the problem, then run: sudo systemctl restart p2p-sync\ncheck the log: journalctl -u p2p-sync -n 20",
             ),
         ),
         reason::STOPPING => (
             Exit::Unavailable,
-            Some("see whether it comes back: syncctl status"),
+            Some("check whether it has restarted: syncctl status"),
         ),
         reason::CALLER_NOT_PERMITTED => (
             Exit::NoPerm,
-            Some("sudo usermod -aG p2p-sync $USER, then log in again; or use sudo"),
+            Some("use sudo, or log in again after: sudo usermod -aG p2p-sync $USER"),
         ),
         reason::CALLER_READS_ONLY => (
             Exit::NoPerm,
-            Some("ask somebody in [control] group of the daemon's configuration, or use sudo"),
+            Some("use sudo, or join the Unix group configured as [control] group"),
         ),
         reason::BAD_ADDRESS => (
             Exit::Usage,
             Some(
-                "an address looks like 192.0.2.7 or nas.example.org:22010; the other device's own: syncctl status",
+                "use HOST or HOST:PORT, such as 192.0.2.7 or nas.example.org:22010\nto find the address, run on the other device: syncctl status",
             ),
         ),
-        reason::NO_RECOVERY => (Exit::No, Some("show them on the device that founded the group")),
+        reason::NO_RECOVERY => (
+            Exit::No,
+            Some("only the device that created the group has it, until it is backed up"),
+        ),
         reason::WRONG_RECOVERY => (
             Exit::Data,
-            Some("see that they are the words of this group, which was founded with them"),
+            Some("check that the recovery phrase belongs to this group"),
         ),
-        reason::AMBIGUOUS => (Exit::Usage, Some("type more digits of its id")),
+        reason::AMBIGUOUS => (Exit::Usage, Some("type more digits of the ID")),
         reason::BAD_PATH | reason::INVALID_ARGUMENT => (Exit::Usage, Some("see: syncctl --help")),
         _ => by_code(code),
     }
@@ -243,14 +258,17 @@ fn by_code(code: Code) -> (Exit, Option<&'static str>) {
     match code {
         Code::Ok => (Exit::Ok, None),
         Code::PermissionDenied | Code::Unauthenticated => (Exit::NoPerm, None),
-        Code::Unavailable => (Exit::Unavailable, Some("see whether it runs: syncctl status")),
+        Code::Unavailable => (
+            Exit::Unavailable,
+            Some("check that the daemon is running: syncctl status"),
+        ),
         Code::DeadlineExceeded | Code::Cancelled => (Exit::TempFail, Some("allow more time: --timeout 60s")),
         Code::Aborted | Code::ResourceExhausted => (Exit::TempFail, Some("try again in a moment")),
         Code::InvalidArgument | Code::OutOfRange => (Exit::Usage, None),
         Code::DataLoss => (Exit::Data, None),
         Code::Unimplemented => (
             Exit::Protocol,
-            Some("daemon and syncctl have different versions: restart the daemon"),
+            Some("the daemon is older than syncctl; restart or upgrade it"),
         ),
         Code::NotFound | Code::AlreadyExists | Code::FailedPrecondition => (Exit::No, None),
         Code::Internal | Code::Unknown => (Exit::Software, None),
@@ -329,7 +347,7 @@ mod tests {
         let failure = Failure::from(status(Code::FailedPrecondition, "NO_GROUP"));
         assert_eq!(
             failure.to_json(),
-            r#"{"schema":"p2psync.error/1","reason":"NO_GROUP","grpc":"FAILED_PRECONDITION","exit":1,"message":"words","hint":"join one: syncctl join TICKET"}"#
+            r#"{"schema":"p2psync.error/1","reason":"NO_GROUP","grpc":"FAILED_PRECONDITION","exit":1,"message":"words","hint":"join a group: syncctl join TICKET"}"#
         );
     }
 }

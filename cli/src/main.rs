@@ -1,13 +1,14 @@
-//! `syncctl`: drives the p2p-sync daemon over its control socket.
+//! `syncctl`: controls the p2p-sync daemon over its control socket.
 //!
-//! Data goes to stdout, messages to stderr. Every answer exists as JSON with a versioned `schema`; keys are never left
-//! out (null stands for nothing), fields may be added. A reader that closes the pipe early is no error.
+//! Data goes to stdout and messages to stderr. Every result is available as JSON with a versioned `schema`;
+//! missing values are null, and later releases may add keys. A closed output pipe is not an error.
 
 mod announce;
 mod args;
 mod client;
 mod cmds;
 mod exit;
+mod layout;
 mod output;
 mod view;
 mod when;
@@ -23,17 +24,16 @@ use std::time::Duration;
 
 use clap::Parser as _;
 use clap::error::ErrorKind;
-use p2p_sync_proto::words::escape_line;
 use tokio::time::Instant;
 use tonic::transport::Channel;
 
 use crate::args::{
-    Cli, Command, DeviceCommand, Global, InviteCommand, LedgerCommand, MemberCommand, PeersCommand,
-    QuarantineCommand, RecoveryCommand,
+    ChooseCommand, Cli, Command, DeviceCommand, Global, InviteCommand, LedgerCommand, MemberCommand,
+    PeersCommand, QuarantineCommand, RecoveryCommand,
 };
-use crate::client::{CONNECT_PATIENCE, Client, Environment, LedgerClient};
+use crate::client::{CONNECT_PATIENCE, Client, Environment, LedgerClient, MAX_RESPONSE};
 use crate::exit::{Exit, Failure};
-use crate::output::{Output, Stop};
+use crate::output::{Output, Stop, prose};
 
 /// The default time-out of a call.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -98,7 +98,7 @@ async fn run<'a>(
     match dispatch(cli.command, &mut session).await {
         Ok(()) | Err(Stop::ReaderGone) => Exit::Ok,
         Err(Stop::Failed(failure)) => {
-            show_failure(&failure, json, session.err);
+            show_failure(&failure, &mut session);
             failure.exit
         }
     }
@@ -123,12 +123,12 @@ pub(crate) struct Session<'a> {
 impl Session<'_> {
     /// Connects to the daemon.
     pub(crate) async fn client(&self) -> Result<Client, Failure> {
-        self.channel().await.map(Client::new)
+        Ok(Client::new(self.channel().await?).max_decoding_message_size(MAX_RESPONSE))
     }
 
     /// Connects to the daemon, to ask about the ledger.
     pub(crate) async fn ledger(&self) -> Result<LedgerClient, Failure> {
-        self.channel().await.map(LedgerClient::new)
+        Ok(LedgerClient::new(self.channel().await?).max_decoding_message_size(MAX_RESPONSE))
     }
 
     pub(crate) async fn channel(&self) -> Result<Channel, Failure> {
@@ -184,10 +184,23 @@ impl Session<'_> {
         }
     }
 
-    /// Writes a warning beside the answer.
+    /// Writes a warning to stderr.
     pub(crate) fn warn(&mut self, text: &str) {
-        // Nothing is left to do if stderr is gone.
-        let _ = writeln!(self.err, "warning: {text}");
+        self.note(&format!("warning: {text}"));
+    }
+
+    /// Writes a message to stderr.
+    pub(crate) fn note(&mut self, text: &str) {
+        let text = layout::wrap(text, self.err_width());
+        // There is nowhere to report a failure of stderr.
+        let _ = writeln!(self.err, "{text}");
+    }
+
+    /// Returns the width of stderr if it is a terminal. Without `pipe`, the output is captured.
+    pub(crate) fn err_width(&self) -> Option<usize> {
+        self.out
+            .pipe
+            .and_then(|_| layout::terminal_width(std::io::stderr()))
     }
 
     pub(crate) fn timeout(&self, otherwise: Duration) -> Duration {
@@ -197,8 +210,12 @@ impl Session<'_> {
 
 /// Returns the failure of a call that took too long.
 pub(crate) fn time_is_up(timeout: Duration) -> Failure {
-    Failure::new(Exit::TempFail, "TIMEOUT", format!("No answer in {timeout:?}"))
-        .hint("allow more time: --timeout 60s")
+    Failure::new(
+        Exit::TempFail,
+        "TIMEOUT",
+        format!("The daemon did not respond within {timeout:?}"),
+    )
+    .hint("allow more time: --timeout 60s")
 }
 
 /// Runs an endless command, until the time-out that the user has set.
@@ -209,7 +226,8 @@ pub(crate) async fn within(
     let Some(timeout) = timeout else {
         return endless.await;
     };
-    let is_over = |_| Err(Failure::new(Exit::TempFail, "TIMEOUT", format!("Ended after {timeout:?}")).into());
+    let is_over =
+        |_| Err(Failure::new(Exit::TempFail, "TIMEOUT", format!("Timed out after {timeout:?}")).into());
     tokio::time::timeout(timeout, endless)
         .await
         .unwrap_or_else(is_over)
@@ -220,12 +238,11 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
         None => cmds::overview::run(session).await,
         Some(Command::Status) => cmds::status::run(session).await,
         Some(Command::Open { print }) => cmds::open::run(session, print).await,
-        Some(Command::Peers {
-            command: None | Some(PeersCommand::List),
-        }) => cmds::peers::list(session).await,
-        Some(Command::Peers {
-            command: Some(PeersCommand::Connect { address }),
-        }) => cmds::peers::connect(session, address).await,
+        Some(Command::Peers { all, command }) => match command {
+            None => cmds::peers::list(session, all).await,
+            Some(PeersCommand::List { all: list_all }) => cmds::peers::list(session, all || list_all).await,
+            Some(PeersCommand::Connect { address }) => cmds::peers::connect(session, address).await,
+        },
         Some(Command::Watch) => {
             let timeout = session.global.timeout;
             within(timeout, cmds::watch::run(session)).await
@@ -335,6 +352,13 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
             cmds::locks::list(session, (mine || theirs).then_some(mine)).await
         }
         Some(Command::Choose { command }) => cmds::choose::run(session, command).await,
+        Some(Command::Exclude { paths }) if paths.is_empty() => cmds::choose::run(session, None).await,
+        Some(Command::Exclude { paths }) => {
+            cmds::choose::run(session, Some(ChooseCommand::Without { paths })).await
+        }
+        Some(Command::Include { paths }) => {
+            cmds::choose::run(session, Some(ChooseCommand::With { paths })).await
+        }
         Some(Command::Ignore { command }) => cmds::ignore::run(session, command).await,
         Some(Command::Policy { command }) => cmds::policy::run(session, command).await,
         Some(Command::Voters { command }) => cmds::voters::run(session, command).await,
@@ -350,6 +374,7 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
         Some(Command::Pause) => cmds::guards::pause(session).await,
         Some(Command::Resume) => cmds::guards::resume(session).await,
         Some(Command::Leave { yes }) => cmds::guards::leave(session, yes).await,
+        Some(Command::Version) => cmds::version::run(session).await,
         Some(Command::Completions { shell }) => cmds::manual::completions(session, shell),
         Some(Command::Manual { dir }) => cmds::manual::write(session, &dir),
     }
@@ -368,15 +393,13 @@ fn show_usage(error: &clap::Error, out: &mut dyn Write, err: &mut dyn Write) -> 
     }
 }
 
-fn show_failure(failure: &Failure, json: bool, err: &mut dyn Write) {
-    // Nothing is left to do if stderr is gone, too.
-    if json {
-        let _ = writeln!(err, "{}", failure.to_json());
+fn show_failure(failure: &Failure, session: &mut Session<'_>) {
+    if session.out.json {
+        let _ = writeln!(session.err, "{}", failure.to_json());
         return;
     }
-    // Backslashes stay: most names in a message are escaped already.
-    let _ = writeln!(err, "error: {}", escape_line(failure.message.as_bytes()));
-    if let Some(hint) = &failure.hint {
-        let _ = writeln!(err, "  hint: {hint}");
+    session.note(&format!("error: {}", prose(&failure.message)));
+    for hint in failure.hint.iter().flat_map(|hint| hint.lines()) {
+        session.note(&format!("  hint: {hint}"));
     }
 }

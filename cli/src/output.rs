@@ -1,16 +1,18 @@
-//! Writing: one place for broken pipes, and for text that may hold anything.
+//! Writes results as text or JSON, escapes untrusted text, and handles closed pipes.
 
 use std::fmt::Write as _;
 use std::io::{self, Write};
 use std::os::fd::BorrowedFd;
 use std::time::Duration;
 
-use p2p_sync_proto::words::is_unprintable;
-pub(crate) use p2p_sync_proto::words::{escape, number, short, size, span};
+pub(crate) use p2p_sync_proto::words::{counted, escape, number, short, size, span};
+use p2p_sync_proto::words::{escape_line, is_unprintable};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde::{Serialize, Serializer};
 
 use crate::exit::{Exit, Failure};
+pub(crate) use crate::layout::table;
+use crate::{layout, when};
 
 /// The time between two checks whether the output still has a reader, while nothing is written.
 const READER_CHECK: Duration = Duration::from_millis(250);
@@ -56,7 +58,7 @@ impl Output<'_> {
             to_json(json)
                 .map_err(|e| Failure::new(Exit::Software, "INTERNAL", format!("Cannot write JSON: {e}")))?
         } else {
-            text()
+            layout::wrap(&text(), self.width())
         };
         if !out.ends_with('\n') {
             out.push('\n');
@@ -64,16 +66,9 @@ impl Output<'_> {
         self.bytes(out.as_bytes())
     }
 
-    /// Returns at which column lines are to be broken; `None` where no terminal is, but perhaps a program that looks for a
-    /// sentence.
+    /// Returns the width of the terminal. Piped output is not wrapped, so that `grep` finds whole messages.
     pub(crate) fn width(&self) -> Option<usize> {
-        let terminal = self.pipe.filter(|_| self.is_terminal)?;
-        let columns = rustix::termios::tcgetwinsize(terminal).map_or(0, |size| size.ws_col);
-        Some(if columns == 0 {
-            80
-        } else {
-            usize::from(columns).clamp(40, 100)
-        })
+        self.pipe.and_then(layout::terminal_width)
     }
 
     /// Returns whether the reader has closed the pipe, without writing: `watch | head -1` must end though nothing
@@ -105,7 +100,7 @@ impl Output<'_> {
         let result = self.writer.write_all(bytes).and_then(|()| self.writer.flush());
         result.map_err(|e| match e.kind() {
             io::ErrorKind::BrokenPipe => Stop::ReaderGone,
-            _ => Failure::new(Exit::Software, "IO", format!("Cannot write: {e}")).into(),
+            _ => Failure::new(Exit::Software, "IO", format!("Cannot write the output: {e}")).into(),
         })
     }
 }
@@ -158,9 +153,15 @@ pub(crate) fn or_null<S: Serializer>(text: &str, to: S) -> Result<S::Ok, S::Erro
     }
 }
 
-/// Returns bytes as one word that a shell hands to a command as they are, or as [`escape`] writes them.
+/// Prepares a message for display. Paths in it are already escaped, so backslashes are kept.
+pub(crate) fn prose(message: &str) -> String {
+    when::localize(&escape_line(message.as_bytes()))
+}
+
+/// Quotes a path as one argument of a suggested command. A leading dash would be read as an option.
 pub(crate) fn shell(bytes: &[u8]) -> String {
-    let text = escape(bytes);
+    let prefix = if bytes.starts_with(b"-") { "./" } else { "" };
+    let text = format!("{prefix}{}", escape(bytes));
     shlex::try_quote(&text).map_or_else(|_| text.clone(), std::borrow::Cow::into_owned)
 }
 
@@ -188,26 +189,6 @@ pub(crate) fn unescape(text: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Lays out rows in columns, the first row being the heading.
-pub(crate) fn table(rows: &[Vec<String>]) -> String {
-    let width = |column: usize| {
-        rows.iter()
-            .filter_map(|r| r.get(column))
-            .map(|c| c.chars().count())
-            .max()
-    };
-    let mut text = String::new();
-    for row in rows {
-        let mut line = String::new();
-        for (column, cell) in row.iter().enumerate() {
-            let _ = write!(line, "{cell:<width$}  ", width = width(column).unwrap_or(0));
-        }
-        text.push_str(line.trim_end());
-        text.push('\n');
-    }
-    text
-}
-
 #[cfg(test)]
 mod tests {
     use std::os::fd::AsFd as _;
@@ -226,8 +207,15 @@ mod tests {
     #[test]
     fn a_path_in_a_command_is_one_argument() {
         assert_eq!(shell(b"docs/plan.odt"), "docs/plan.odt");
+        assert_eq!(shell(b"-dash.txt"), "./-dash.txt");
         assert_eq!(shell(b"my plan.odt"), "'my plan.odt'");
         assert_eq!(shell(b"a\xff"), r#""a\\xff""#);
+    }
+
+    #[test]
+    fn messages_are_escaped_once() {
+        assert_eq!(prose(&escape(b"no\\such")), "no\\x5csuch");
+        assert_eq!(prose("a\x1b\n"), "a\\x1b\\x0a");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Whole command lines against a fake daemon on a real socket.
+//! Runs complete command lines against a fake daemon on a real socket.
 
 mod discovery;
 mod fake;
@@ -7,6 +7,7 @@ mod ledger;
 mod limits;
 mod members;
 mod quarantine;
+mod snapshots;
 mod versions;
 
 use std::io::{self, Write};
@@ -95,7 +96,7 @@ async fn a_daemon_that_ends_before_it_answers_is_reported_with_a_hint() {
     let (exit, err) = run_at(&socket, "status", &mut Vec::new()).await;
     assert_eq!(exit, Exit::Unavailable);
     assert!(
-        err.contains("ended before it answered") && err.contains("journalctl"),
+        err.contains("without responding") && err.contains("journalctl"),
         "{err}"
     );
 }
@@ -236,7 +237,7 @@ async fn what_goes_on_by_itself_ends_when_the_time_is_up() {
     let (exit, out, err) = run("watch --timeout 300ms").await;
     assert_eq!(exit, Exit::TempFail, "{err}");
     assert!(
-        out.starts_with("  status") && err.contains("Ended after 300ms"),
+        out.starts_with("  status") && err.contains("Timed out after 300ms"),
         "{out}{err}"
     );
 }
@@ -290,4 +291,15 @@ async fn help_goes_to_stdout_with_success() {
         let code = format!("\n  {:<4}", exit as u8);
         assert!(listed.contains(&code), "{exit:?}");
     }
+}
+
+#[tokio::test]
+async fn a_very_long_error_message_arrives_whole() {
+    let (exit, _, err) = run("rescan long").await;
+    assert_eq!((exit, err.matches('\u{e9}').count()), (Exit::No, 8_000));
+}
+
+#[tokio::test]
+async fn json_lists_non_members_without_all() {
+    assert!(run("peers --json").await.1.contains("stranger"));
 }

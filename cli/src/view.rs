@@ -1,4 +1,4 @@
-//! The daemon's messages as JSON and as text.
+//! JSON representations shared by several commands.
 
 use p2p_sync_proto::v1;
 pub(crate) use p2p_sync_proto::words::{device_text, folder_state, listed, role};

@@ -1,4 +1,4 @@
-//! Times as people read and write them: by this machine's clock and time zone. JSON has RFC 3339 in UTC instead.
+//! Formats and parses times in the local time zone. JSON output uses RFC 3339 in UTC instead.
 
 use std::time::SystemTime;
 
@@ -6,9 +6,24 @@ use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 
-/// Returns a time to the second, like `2026-11-22 17:00:00`.
+/// Returns a time like `2026-11-22 17:00`.
 pub(crate) fn local(time: prost_types::Timestamp) -> String {
     shown(time, zone())
+}
+
+/// Rewrites the RFC 3339 times in a daemon message like [`local`]; the daemon may be in another time zone.
+/// Only times after "since" or "until" are changed, because a file can be named after a time.
+pub(crate) fn localize(message: &str) -> String {
+    let mut previous = "";
+    let words = message.split(' ').map(|word| {
+        let is_time = matches!(std::mem::replace(&mut previous, word), "since" | "until");
+        let time = word.trim_end_matches([',', ';', ':', '.', ')']);
+        match time.parse::<prost_types::Timestamp>() {
+            Ok(at) if is_time && time.ends_with('Z') => local(at) + &word[time.len()..],
+            _ => word.to_owned(),
+        }
+    });
+    words.collect::<Vec<_>>().join(" ")
 }
 
 /// Reads a time as [`local`] writes it, perhaps without the time of day, or as RFC 3339 does.
@@ -27,10 +42,7 @@ fn zone() -> TimeZone {
 
 fn shown(time: prost_types::Timestamp, zone: TimeZone) -> String {
     match Timestamp::from_second(time.seconds) {
-        Ok(at) => at
-            .to_zoned_datetime(zone)
-            .strftime("%Y-%m-%d %H:%M:%S")
-            .to_string(),
+        Ok(at) => at.to_zoned_datetime(zone).strftime("%Y-%m-%d %H:%M").to_string(),
         Err(_) => prost_types::Timestamp { nanos: 0, ..time }.to_string(),
     }
 }
@@ -49,6 +61,14 @@ mod tests {
     use super::*;
 
     #[test]
+    fn times_in_messages_are_localized_but_file_names_are_not() {
+        assert_eq!(
+            localize("2026-11-22T17:00:00Z is locked since 2026-11-22T17:00:00Z: até"),
+            "2026-11-22T17:00:00Z is locked since 2026-11-22 17:00: até"
+        );
+    }
+
+    #[test]
     fn times_are_those_of_the_wall_and_read_back() {
         let berlin = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
         let at = |seconds| prost_types::Timestamp { seconds, nanos: 5 };
@@ -56,7 +76,7 @@ mod tests {
         let summer = shown(at(1_782_147_600), berlin.clone());
         assert_eq!(
             [winter.as_str(), summer.as_str()],
-            ["2026-11-22 18:00:00", "2026-06-22 19:00:00"]
+            ["2026-11-22 18:00", "2026-06-22 19:00"]
         );
         for (text, seconds) in [
             (winter.as_str(), 1_795_366_800),

@@ -20,7 +20,7 @@ pub fn expand(path: &Path, home: Option<&Path>, current_dir: &Path) -> Result<Pa
     if HOME.iter().any(|word| first == OsStr::new(word)) {
         let home = home.ok_or_else(|| {
             let shown = path.display();
-            format!("{shown}: there is no home directory; write the whole path")
+            format!("{shown}: the home directory is unknown; use the full path")
         })?;
         let rest = parts.as_path();
         return Ok(if rest.as_os_str().is_empty() {
@@ -32,7 +32,7 @@ pub fn expand(path: &Path, home: Option<&Path>, current_dir: &Path) -> Result<Pa
     if first.as_bytes().starts_with(b"~") && current_dir.join(first).symlink_metadata().is_err() {
         let (shown, first) = (path.display(), first.display());
         return Err(format!(
-            "{shown}: only ~ alone stands for a home directory; write the whole path, or ./{first} for what is called so"
+            "{shown}: ~USER is not supported; use the full path, or ./{first} for a file with that name"
         ));
     }
     Ok(path.to_owned())

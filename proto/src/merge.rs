@@ -51,10 +51,10 @@ impl UndoMergeResponse {
             .collect::<Vec<_>>()
             .join(", ");
         if self.restored {
-            format!("{path} is as it was before the merge; the other changes are in {files}")
+            format!("Restored {path} to its state before the merge; the other changes are in {files}")
         } else {
             format!(
-                "{path} was changed or deleted after the merge and stays that way; the merged versions are in {files}"
+                "Did not restore {path}: it was changed or deleted after the merge; the merged versions are in {files}"
             )
         }
     }

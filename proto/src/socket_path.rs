@@ -1,8 +1,8 @@
 //! The rules by which a daemon places its control socket and `syncctl` finds it.
 //!
-//! A daemon run by hand puts its socket into the user's runtime directory under the name of its folder's hash, and
-//! claims the common name `control.sock` too if no other daemon holds that. Outside a synced folder `syncctl` reaches
-//! the first daemon by that name. Only [`real_path`] touches the disk.
+//! A user's daemon creates its socket in the runtime directory, named after the hash of its folder. It also
+//! claims `control.sock` if that is free; `syncctl` uses this name outside synced folders. Only [`real_path`]
+//! accesses the disk.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -169,14 +169,14 @@ pub fn state(status: &v1::Status) -> String {
     let state = folder_state(folder.state()).replace('_', " ");
     match folder.state() {
         FolderState::Removed => format!(
-            "{state}: this device is no member any more; its folder is left as it is; join again: syncctl join TICKET"
+            "{state}: this device is no longer a member; its files were kept; to rejoin: syncctl join TICKET"
         ),
-        _ if !folder.failure.is_empty() => format!("{state}: {}", escape(folder.failure.as_bytes())),
+        _ if !folder.failure.is_empty() => format!("{state}: {}", escape_line(folder.failure.as_bytes())),
         FolderState::InSync if peers.total == 0 => {
-            "alone: no other device is in the group; invite one: syncctl invite create".to_owned()
+            "not shared yet; to add a device: syncctl invite create".to_owned()
         }
         FolderState::InSync if peers.connected == 0 => {
-            format!("{state} as far as this device knows: no other device is connected")
+            "no known changes to download, but all other devices are offline".to_owned()
         }
         _ => state,
     }
@@ -210,8 +210,8 @@ pub fn speed(rate: Option<u64>, left: Option<prost_types::Duration>) -> String {
 pub fn lack(device: &DeviceProgress) -> Option<String> {
     let name = || device_text(&device.device.clone().unwrap_or_default());
     match (device.holds(), &device.lacks) {
-        (Holds::Lacks, Some(lacks)) => Some(format!("{} lacks {}", name(), left(lacks))),
-        (Holds::NotKnown, _) => Some(format!("{} lacks something; how much is not known", name())),
+        (Holds::Lacks, Some(lacks)) => Some(format!("{} needs {}", name(), left(lacks))),
+        (Holds::NotKnown, _) => Some(format!("{} is out of sync", name())),
         _ => None,
     }
 }
@@ -225,20 +225,20 @@ pub fn standing(progress: &Progress) -> Vec<String> {
         Some(format!("{} {verb}", names(progress, holds)?))
     };
     let all = if progress.local_only.is_empty() {
-        line(Holds::All, "has all that is here", "have all that is here")
+        line(Holds::All, "is up to date", "are up to date")
     } else {
         line(
             Holds::All,
-            "has all but the local-only files",
-            "have all but the local-only files",
+            "is up to date except for local-only files",
+            "are up to date except for local-only files",
         )
     };
     let chosen = line(
         Holds::Chosen,
-        "has all but the directories that it leaves out",
-        "have all but the directories that they leave out",
+        "is up to date except for excluded directories",
+        "are up to date except for excluded directories",
     );
-    let away = line(Holds::Away, "is not connected", "are not connected");
+    let away = line(Holds::Away, "is offline", "are offline");
     all.into_iter().chain(chosen).chain(away).collect()
 }
 

@@ -115,7 +115,7 @@ fn what_two_machines_with_one_key_made_reaches_everybody() -> Result<()> {
         ensure!(contents(device)? == both, "{name}: {:?}", contents(device)?);
         ensure!(is_warned(device)?, "{name}: {}", device.status()?.0);
         let verified = device.ctl_ok(["ledger", "verify", "--full"])?;
-        ensure!(!verified.contains("fault"), "{name}: {verified}");
+        ensure!(verified.contains("no errors"), "{name}: {verified}");
         let log = fs::read_to_string(device.log_path())?;
         ensure!(!log.contains("second event"), "{name}: {log}");
     }

@@ -92,7 +92,7 @@ fn in_the_folder_paths_begin_where_one_stands() -> Result<()> {
     );
     let missing = device.ctl_in(&docs, ["lock", "top.txt"])?;
     ensure!(
-        missing.code == Some(0) && missing.stderr.contains("there is no docs/top.txt"),
+        missing.code == Some(0) && missing.stderr.contains("docs/top.txt does not exist"),
         "{missing:?}"
     );
     let elsewhere = device.ctl_in(&docs, ["lock", "../../top.txt"])?;

@@ -321,7 +321,7 @@ fn files_that_a_joiner_brought_are_counted() -> Result<()> {
     ensure!(before.code == Some(64), "{before:?}");
     let ticket = group[0].invite()?;
     let words = late.ctl_ok(["join", &ticket, "--dry-run"])?;
-    ensure!(words.contains("known once it is joined"), "{words}");
+    ensure!(words.contains("after joining"), "{words}");
     late.join(&ticket)?;
     wait_status(&mut late, "files to be held", |status| {
         status["folder"]["join_held"] == 120

@@ -1,6 +1,7 @@
 //! Automatic locks while the voter or the holder is offline.
 
 use std::fs;
+use std::io::{BufRead as _, BufReader};
 
 use anyhow::{Context as _, Result, ensure};
 use p2p_sync_tests::harness::{Device, Group, PATIENCE, settle, settle_within, wait_until};
@@ -81,4 +82,31 @@ fn who_switches_a_device_off_leaves_no_lock_that_others_would_wait_for() -> Resu
     }
     group[2].write("plan", "carl's")?;
     wait_for_text(&group[0], "carl's")
+}
+
+#[test]
+fn the_log_hides_automatic_locks_also_when_following() -> Result<()> {
+    let group = group()?;
+    let mut follower = group[0].spawn_ctl(["log", "--follow", "--timeout", "2m"])?;
+    let mut lines = BufReader::new(follower.stdout.take().context("No output pipe")?).lines();
+    let mut followed = lines.next().context("The log is empty")??;
+    save_under_a_lock(&group, 1, "plan")?;
+    wait_until("the automatic lock to end", PATIENCE, || {
+        let all = group[0].ctl_ok(["log", "--all"])?;
+        let has_ended = all.contains(" lock plan") && all.contains(" unlock ");
+        Ok(if has_ended { Ok(()) } else { Err(all) })
+    })?;
+    group[0].ctl_ok(["lock", "explicit"])?;
+    while !followed.contains(" lock explicit") {
+        followed += &lines.next().context("The explicit lock is not shown")??;
+    }
+    follower.kill()?;
+    follower.wait()?;
+    for text in [followed, group[0].ctl_ok(["log"])?] {
+        ensure!(
+            text.matches("lock ").count() == 1 && text.contains("write plan"),
+            "{text}"
+        );
+    }
+    Ok(())
 }

@@ -135,7 +135,7 @@ fn a_sound_ledger_verifies_on_every_device() -> Result<()> {
             ensure!(answer["events"] == events, "{events}: {answer}");
         }
         let text = device.ctl_ok(["ledger", "verify"])?;
-        ensure!(text.contains("signatures ok"), "{text}");
+        ensure!(text.contains(": no errors\n"), "{text}");
     }
     Ok(())
 }

@@ -67,7 +67,7 @@ fn a_merge_is_shown_everywhere_and_the_command_shown_undoes_it() -> Result<()> {
             shown.contains("to undo: syncctl conflict unmerge"),
             "{command}: {shown}"
         );
-        for noise in ["1 more", "of kind", "counts nowhere", "unlock", "discard"] {
+        for noise in ["1 more", "of kind", "unauthorized", "unlock", "discard"] {
             ensure!(!shown.contains(noise), "{command}: {shown}");
         }
     }
@@ -248,17 +248,17 @@ fn the_log_describes_annotations_and_shows_a_directory_move_as_one_line() -> Res
     let log = group[1].ctl_ok(["log"])?;
     let words = log.split_whitespace().collect::<Vec<_>>().join(" ");
     ensure!(
-        words.contains("moved a/ to b/") && words.contains("advertised its capabilities"),
+        words.contains("move a/ to b/") && words.contains("advertised its capabilities"),
         "{log}"
     );
     ensure!(!log.contains("moved from") && !log.contains("of kind"), "{log}");
     let event = log
         .lines()
         .find(|line| line.contains("a/ to b/"))
-        .and_then(|line| line.split(' ').next_back());
+        .and_then(|line| line.split(' ').next());
     let shown = group[1].ctl_ok(["ledger", "show", event.context("No event id")?])?;
     ensure!(
-        shown.contains("a/ to b/") && !shown.contains("counts nowhere"),
+        shown.contains("a/ to b/") && !shown.contains("unauthorized"),
         "{shown}"
     );
     Ok(())

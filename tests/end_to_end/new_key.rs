@@ -46,7 +46,7 @@ fn a_device_with_a_new_key_goes_on_and_its_old_key_is_worth_nothing() -> Result<
         lacks(device, "loot")?;
         ensure!(fs::read_to_string(device.path("plan"))? == "by ben, with the new key");
         let verified = device.ctl_ok(["ledger", "verify", "--full"])?;
-        ensure!(!verified.contains("fault"), "{}: {verified}", device.name);
+        ensure!(verified.contains("no errors"), "{}: {verified}", device.name);
     }
     Ok(())
 }

@@ -174,7 +174,7 @@ fn a_join_that_is_given_up_can_be_tried_again() -> Result<()> {
     let [mut anna, ben] = neighbours(["anna", "ben"])?;
     let (ctl, first) = while_asking(&ben, &mut anna, &["lan:anna", "--timeout", "15s"], asked)?;
     ensure!(
-        ctl.code == Some(75) && ctl.stderr.contains("Nobody approved it"),
+        ctl.code == Some(75) && ctl.stderr.contains("was not approved"),
         "{ctl:?}"
     );
     let (ctl, ()) = while_asking(&ben, &mut anna, &["lan:anna"], |anna| {

@@ -134,7 +134,7 @@ fn what_a_stolen_editor_did_is_undone_on_all_other_devices_and_stays_in_its_own_
     let changed = harm.differences(&theirs);
     ensure!(changed.is_empty(), "{changed:?}");
     let words = devices[1].ctl_ok(["status"])?;
-    ensure!(words.contains("no member any more"), "{words}");
+    ensure!(words.contains("no longer a member"), "{words}");
     wait_roles(
         &others,
         &[("anna", Some("owner")), ("ben", None), ("cleo", Some("editor"))],
@@ -199,7 +199,7 @@ fn a_device_that_is_removed_while_it_is_cut_off_keeps_its_edits_and_the_others_a
     has(&devices[1], "since", "of ben")?;
     lacks(&devices[1], "gone")?;
     let words = devices[1].ctl_ok(["status"])?;
-    ensure!(words.contains("no member any more"), "{words}");
+    ensure!(words.contains("no longer a member"), "{words}");
     nobody_misbehaved(&others)
 }
 
@@ -393,7 +393,7 @@ fn what_others_had_of_a_removed_device_and_nobody_takes_is_no_fault_of_the_ledge
     settle(&[&devices[0], &devices[2]])?;
     for index in [0, 2] {
         let verified = devices[index].ctl_ok(["ledger", "verify", "--full"])?;
-        ensure!(!verified.contains("fault"), "{verified}");
+        ensure!(verified.contains("no errors"), "{verified}");
     }
     lacks(&devices[0], "of ben")
 }

@@ -316,7 +316,7 @@ fn edits_of_a_device_that_was_down_while_it_was_removed_stay_in_its_own_folder()
     lacks(&devices[1], "one")?;
     let words = devices[1].ctl_ok(["status"])?;
     ensure!(
-        words.contains("no member any more") && words.contains("join again: syncctl join TICKET"),
+        words.contains("no longer a member") && words.contains("to rejoin: syncctl join TICKET"),
         "{words}"
     );
     let gone = member(&devices[0], "ben")?;

@@ -231,7 +231,7 @@ fn a_viewers_own_file_is_reported_as_local_only() -> Result<()> {
     );
     let status = viewer.ctl_ok(["status"])?;
     ensure!(
-        status.contains("docs/new.txt") && !status.contains("all that is here"),
+        status.contains("docs/new.txt") && !status.contains("up to date\n"),
         "{status}"
     );
     let why = viewer.ctl_json(["why", "docs/new.txt", "--json"])?;

@@ -112,7 +112,7 @@ fn who_waits_hears_what_for_and_goes_on_when_the_daemon_is_there() -> Result<()>
     let mut device = Device::new("anna")?;
     let waited = device.ctl(["wait", "--for", "in-sync", "--timeout", "1500ms"])?;
     ensure!(
-        waited.code == Some(69) && waited.stderr.starts_with("Waiting: No daemon answers"),
+        waited.code == Some(69) && waited.stderr.starts_with("Waiting: p2p-sync is not running"),
         "{waited:?}"
     );
     device.launch()?;

@@ -8,12 +8,12 @@ use super::PATH;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum IgnoreCommand {
-    /// Show the patterns in use
+    /// List the active patterns
     #[command(after_help = "Examples:
   syncctl ignore list
   syncctl ignore list --json | jq -r .patterns[].text")]
     List,
-    /// Say whether paths are ignored, and which pattern decides
+    /// Check whether paths are ignored, and by which pattern
     #[command(after_help = "Examples:
   syncctl ignore test build/main.o
   syncctl ignore test *.log")]
@@ -21,17 +21,18 @@ pub(crate) enum IgnoreCommand {
         #[arg(help = PATH, required = true, value_name = "PATH", value_hint = ValueHint::AnyPath)]
         paths: Vec<OsString>,
     },
-    /// Ignore what is named by patterns, as in a .gitignore
+    /// Add patterns (.gitignore syntax)
     #[command(
-        after_help = "What is ignored is left alone: it is not published, not installed, and not missed. Nothing is deleted. Patterns for the
-group are in the file .p2psyncignore at the top of the folder, and those of this device in .p2p-sync/ignore.
+        after_help = "Ignored files are not uploaded, downloaded or deleted. The group's patterns are
+stored in .p2psyncignore in the folder root, and this device's patterns in
+.p2p-sync/ignore.
 
 Examples:
   syncctl ignore add '*.tmp' /private/
   syncctl ignore add --group node_modules/"
     )]
     Add(Patterns),
-    /// Remove patterns again
+    /// Remove patterns
     #[command(after_help = "Examples:
   syncctl ignore remove '*.tmp'
   syncctl ignore remove --group node_modules/")]
@@ -40,10 +41,10 @@ Examples:
 
 #[derive(Debug, Args)]
 pub(crate) struct Patterns {
-    /// The patterns, in quotes if they have a * or a !
+    /// Patterns; quote those that contain * or !
     #[arg(required = true, value_name = "PATTERN")]
     pub(crate) patterns: Vec<String>,
-    /// For all devices of the group, and not for this one alone
+    /// Apply to all devices in the group
     #[arg(long)]
     pub(crate) group: bool,
 }

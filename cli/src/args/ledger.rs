@@ -10,13 +10,13 @@ use super::value::{self, past};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LedgerCommand {
-    /// Show the events of the ledger
+    /// Same as `syncctl log`
     #[command(after_help = LOG_HELP)]
     Log(LogArgs),
     /// Show one event with all its items
     #[command(
-        after_help = "EVENT is the first digits of its id, at least 8, or DEVICE:SEQ. The Genesis event's id names the group; whoever
-checks a proof needs it.
+        after_help = "EVENT is at least 8 leading digits of an event ID, or DEVICE:SEQ. The ID of the
+genesis event is the group ID, which is needed to check a proof.
 
 Examples:
   syncctl ledger show 8f3a0b0c
@@ -24,100 +24,103 @@ Examples:
   syncctl ledger show --genesis"
     )]
     Show {
-        /// Which event
+        /// Event to show
         #[arg(required_unless_present = "genesis")]
         event: Option<String>,
-        /// The event that founded the group
+        /// Show the event that created the group
         #[arg(long, conflicts_with = "event")]
         genesis: bool,
     },
-    /// Check the whole ledger again, from its bytes
+    /// Verify the integrity of the ledger
     #[command(
-        after_help = "--full (the default) checks every signature, item, clock and chain, what each event had seen, and that its author
-was admitted; --fast only how the headers are chained. Exit code 65 if anything is wrong.
+        after_help = "A full check covers signatures, items, clocks, hash chains, event dependencies
+and each author's membership. Exits with code 65 if it finds an error.
 
 Examples:
   syncctl ledger verify
   syncctl ledger verify --fast --json | jq .faults_total"
     )]
     Verify {
-        /// Only the chains of headers
+        /// Check only the hash chains
         #[arg(long, conflicts_with = "full")]
         fast: bool,
-        /// Everything
+        /// Check everything (default)
         #[arg(long)]
         full: bool,
     },
-    /// Write a file that proves one item of the ledger to anybody
+    /// Create a proof of a change that anyone can verify
     #[command(
-        after_help = "WHAT is a path, for the version that stands there now, or an event as in ledger show. Whoever gets the file needs
-nothing else but the group's id (syncctl ledger show --genesis) to check who signed what and when, in which role, and who
-has seen it; of a lock also who granted it. Other items of the event stay hidden. It does not show that nobody has revoked
-the author since.
+        after_help = "Given a path, proves its current version. The proof shows who signed the
+change, when, in which role and who has seen it; for a lock, also who granted
+it. Other items of the event stay private. It does not show whether the author
+was removed later.
+
+The recipient needs only the group ID, from `syncctl ledger show --genesis`.
 
 Examples:
   syncctl ledger prove docs/plan.odt -o plan.proof
   syncctl ledger prove laptop:17 --item 2 -o change.proof"
     )]
     Prove {
-        /// A path, or an event
-        #[arg(value_name = "WHAT", value_hint = ValueHint::AnyPath)]
+        /// Path, event ID or DEVICE:SEQ
+        #[arg(value_name = "PATH|EVENT", value_hint = ValueHint::AnyPath)]
         what: OsString,
-        /// WHAT is an event, though there is a path of that name
+        /// Treat the argument as an event even if such a path exists
         #[arg(long)]
         event: bool,
-        /// Which item of an event
+        /// Index of the item in the event
         #[arg(long, value_name = "N", default_value_t = 0)]
         item: u32,
-        /// Write it to this new file
+        /// File to create
         #[arg(short, long, value_name = "FILE", value_parser = value::path())]
         output: PathBuf,
-        /// Replace the file if it is there
+        /// Overwrite an existing file
         #[arg(long)]
         force: bool,
     },
-    /// Check a proof; needs no daemon
+    /// Verify a proof (no daemon needed)
     #[command(
-        after_help = "The group's id must come from a source that you trust, and not from whoever gave you the file. Exit code 65 if the
-file proves nothing.
+        after_help = "Get the group ID from a source you trust, not from the sender of the proof.
+Exits with code 65 if the proof is invalid.
 
 Example:
   syncctl ledger check-proof plan.proof --genesis 4b1f…"
     )]
     CheckProof {
-        /// The proof
+        /// Proof file
         file: PathBuf,
-        /// The group's id, 64 digits
+        /// Group ID (64 hex digits)
         #[arg(long, value_name = "ID")]
         genesis: String,
     },
-    /// Write the whole ledger out, in the order in which it arrived here
-    #[command(
-        after_help = "--jsonl writes one event a line; --bundle the signed bytes, in a format that the file's first lines describe.
+    /// Export the ledger in order of arrival
+    #[command(after_help = "A bundle starts with a text description of its own format.
 
 Examples:
   syncctl ledger export --jsonl | jq -c 'select(.kind == \"admin\")'
-  syncctl ledger export --bundle -o ledger.bundle"
-    )]
+  syncctl ledger export --bundle -o ledger.bundle")]
     Export {
-        /// One event a line, as JSON
+        /// Write one JSON object per event
         #[arg(long, required_unless_present = "bundle", conflicts_with = "bundle")]
         jsonl: bool,
-        /// The signed bytes
+        /// Write the signed binary events
         #[arg(long)]
         bundle: bool,
-        /// Write to this new file, not to the standard output
+        /// Write to a new file instead of standard output
         #[arg(short, long, value_name = "FILE", value_parser = value::path())]
         output: Option<PathBuf>,
-        /// Replace the file if it is there
+        /// Overwrite an existing file
         #[arg(long)]
         force: bool,
     },
 }
 
-pub(super) const LOG_HELP: &str = "Events of a device are ordered as it made them; what an event has seen comes before it. TIME is like
-'2026-11-22 17:00', or 90m, 2h, 3d for that long ago. With PATH: the events that wrote or removed it. The time shown is
-the clock of whoever signed, and orders nothing.
+pub(super) const LOG_HELP: &str =
+    "Events are listed in causal order, newest first. The times shown come from each
+author's clock and may be out of order. Automatic locks and other bookkeeping
+are hidden unless you use --all or --json.
+
+TIME is a local time ('2026-11-22 17:00') or an age (90m, 2h, 3d).
 
 Examples:
   syncctl log -n 3
@@ -125,28 +128,31 @@ Examples:
   syncctl log --since 2h --device laptop
   syncctl ledger log --follow --json | jq -c '.event.items[]'";
 
-/// What `log` shows.
+/// Arguments of `log`.
 #[derive(Debug, Args)]
 pub(crate) struct LogArgs {
-    /// Only events that wrote or removed this path
+    /// Show only changes to this path
     #[arg(value_hint = ValueHint::AnyPath)]
     pub(crate) path: Option<OsString>,
-    /// Only events not before this time
+    /// Show only events since this time
     #[arg(long, value_name = "TIME", value_parser = past)]
     pub(crate) since: Option<SystemTime>,
-    /// Only events of this device: its name, or the first digits of its id
+    /// Show only events by this device (name or ID prefix)
     #[arg(long, value_name = "DEVICE")]
     pub(crate) device: Option<String>,
-    /// Show so many events at most (100; with --follow: 10)
+    /// Show at most N events (default: 100, or 10 with --follow)
     #[arg(short = 'n', long = "limit", value_name = "N", value_parser = clap::value_parser!(u32).range(0..=100_000))]
     pub(crate) limit: Option<u32>,
-    /// Begin with the first events, not the last
+    /// Also show automatic locks, other bookkeeping and each author's role
+    #[arg(short, long)]
+    pub(crate) all: bool,
+    /// Start with the oldest events
     #[arg(long)]
     pub(crate) oldest_first: bool,
-    /// In the order in which they arrived here
+    /// Sort by arrival on this device
     #[arg(long)]
     pub(crate) by_arrival: bool,
-    /// Go on with events as they arrive, until interrupted
+    /// Print new events until interrupted
     #[arg(short, long, conflicts_with_all = ["path", "since", "device", "oldest_first", "by_arrival"])]
     pub(crate) follow: bool,
 }

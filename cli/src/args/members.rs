@@ -1,4 +1,4 @@
-//! The commands about members, invites and this device.
+//! The arguments of `syncctl member`, `invite`, `device` and `recovery`.
 
 use std::ffi::OsString;
 use std::time::Duration;
@@ -9,15 +9,15 @@ use super::value::duration;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum MemberCommand {
-    /// List the members, and those who were
+    /// List current and former members
     List,
-    /// Make a member something else
+    /// Change a member's role
     #[command(
-        after_help = "Role and paths replace those it has. What it loses it loses once it has heard of it; with --now at once,
-and changes of it that are not known here count nowhere. Its folder keeps them.
+        after_help = "Replaces the member's role and scopes. A demotion takes effect when the device
+learns of it. With --now it takes effect immediately: changes this device has
+not yet received are rejected, but stay in the member's own folder.
 
-An owner may do everything; an admin may invite, remove and change editors and viewers; an editor may change files; a
-viewer may read. An owner cannot be changed by an owner that it, or one before it, made.
+An owner can be demoted only by a more senior owner.
 
 Examples:
   syncctl member role laptop editor
@@ -25,26 +25,27 @@ Examples:
   syncctl member role laptop viewer --now"
     )]
     Role(RoleWanted),
-    /// Say whose device a member is
+    /// Record who uses a device
     #[command(
-        after_help = "The tag is for people, and for syncctl member remove; it gives no rights. An owner may tag every device, an
-admin its own and those of editors and viewers.
+        after_help = "The name is a label and grants no permissions. `syncctl member remove` accepts
+it to remove all of a person's devices. Owners can label any device; admins can
+label their own and those of editors and viewers.
 
 Examples:
   syncctl member person laptop Anna
   syncctl member person laptop --none"
     )]
     Person(PersonWanted),
-    /// End the membership of devices
+    /// Remove devices from the group
     #[command(
-        after_help = "The devices get nothing any more, and nothing of them is taken. Their folders stay as they are, with
-changes that are not known here. The name of a person (syncctl member person) stands for all members that are that
-person's; they are listed first, and go in one event. Type person:NAME if a device is called so, too.
+        after_help = "Removed devices stop syncing but keep their local files. A person's name
+selects all of their devices; write person:NAME if a device has the same name.
 
-To undo also what a device did before, give --cut the number at which that began: it is the middle number of a version as
-syncctl history prints it. Where two machines have used one key (DEVICE_FORKED), one number may stand for two events: give
---cut-event the first event that is not to count, as syncctl log prints it; what the other machine did stays. Whom the
-device had removed after that stays removed: that is said again, and printed.
+To also revert a device's earlier changes, pass --cut the first sequence number
+to revert: the middle number of a version ID in `syncctl history`. If two
+machines shared one key (DEVICE_FORKED), numbers can be ambiguous; pass
+--cut-event an event ID from `syncctl log` to revert only that machine's
+changes. Members that the device removed after the cut stay removed.
 
 Examples:
   syncctl member remove laptop
@@ -56,64 +57,65 @@ Examples:
     Remove(RemovalWanted),
 }
 
-/// What a member is to be.
+/// Arguments of `member role`.
 #[derive(Debug, Args)]
 pub(crate) struct RoleWanted {
-    /// Which device
+    /// Device name or ID prefix
     pub(crate) device: String,
-    /// What it may do from now on
+    /// New role
     pub(crate) role: RoleName,
-    /// Let it write only at and below this path; may be given again
+    /// Allow writing only under this path (repeatable)
     #[arg(long = "scope", value_name = "PATH", value_hint = ValueHint::AnyPath)]
     pub(crate) scopes: Vec<OsString>,
-    /// Take what it loses at once, also for changes that it made and that are not known here
+    /// Demote immediately and reject changes not yet received
     #[arg(long)]
     pub(crate) now: bool,
 }
 
-/// Whose a device is.
+/// Arguments of `member person`.
 #[derive(Debug, Args)]
 pub(crate) struct PersonWanted {
-    /// Which device
+    /// Device name or ID prefix
     pub(crate) device: String,
-    /// Whose, at most 64 bytes
+    /// Person's name (at most 64 bytes)
     #[arg(value_name = "NAME", required_unless_present = "none")]
     pub(crate) person: Option<String>,
-    /// Nobody's in particular
+    /// Clear the name
     #[arg(long, conflicts_with = "person")]
     pub(crate) none: bool,
 }
 
-/// Who is to be removed, and how.
+/// Arguments of `member remove`.
 #[derive(Debug, Args)]
 pub(crate) struct RemovalWanted {
-    /// Which devices, or whose
+    /// Devices or people to remove
     #[arg(required = true, value_name = "DEVICE|PERSON")]
     pub(crate) devices: Vec<String>,
-    /// Undo what the device did from this number of its log on
+    /// Revert the device's changes starting at this sequence number
     #[arg(long, value_name = "SEQ")]
     pub(crate) cut: Option<u64>,
-    /// Undo what the device did from this event on; named as in ledger show
+    /// Revert the device's changes starting at this event
     #[arg(long, value_name = "EVENT", conflicts_with = "cut")]
     pub(crate) cut_event: Option<String>,
-    /// Remove those, too, whom only these devices admitted
+    /// Also remove members admitted only by these devices
     #[arg(long)]
     pub(crate) with_admitted: bool,
-    /// Why, for people
-    #[arg(long, value_name = "TEXT", default_value = "")]
+    /// Reason to record in the ledger
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     pub(crate) reason: String,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     pub(crate) yes: bool,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum InviteCommand {
-    /// Make a ticket with which a device can join
+    /// Create a ticket that lets another device join
     #[command(
-        after_help = "Whoever has the ticket can join: hand it over in private. It stands alone on the standard output.
+        after_help = "Anyone with the ticket can join, so share it privately. Only the ticket is
+written to standard output.
 
---short and --qr give a shorter ticket, which devices with an earlier release refuse; the ordinary one is good for all.
+Older releases do not accept the short tickets from --short and --qr.
 
 Examples:
   syncctl invite create
@@ -124,89 +126,87 @@ Examples:
   TICKET=$(syncctl invite create)"
     )]
     Create(InviteWanted),
-    /// List the invites
+    /// List invites
     #[command(after_help = "Example:
   syncctl invite list")]
     List,
-    /// End an invite, so that it lets nobody in any more
-    #[command(
-        after_help = "Who came in by it stays. The key is what syncctl invite list prints, or the beginning of it.
+    /// Revoke an invite
+    #[command(after_help = "Devices that have already joined remain members.
 
 Examples:
   syncctl invite revoke 3f2a0b0c
-  syncctl invite revoke p2ps1… --yes"
-    )]
+  syncctl invite revoke p2ps1… --yes")]
     Revoke {
-        /// Its key or its ticket
+        /// Key or key prefix from `syncctl invite list`, or the ticket
         #[arg(value_name = "KEY|TICKET")]
         invite: String,
-        /// Do not ask
+        /// Do not ask for confirmation
         #[arg(long)]
         yes: bool,
     },
 }
 
-/// What an invite is to give.
+/// Arguments of `invite create`.
 #[derive(Debug, Args)]
 pub(crate) struct InviteWanted {
-    /// What the joining device may do
+    /// Role of the new device
     #[arg(long, default_value = "editor")]
     pub(crate) role: InviteRole,
-    /// How long the ticket is good, for example 30m, 24h or 7d
-    #[arg(long, value_name = "D", default_value = "24h", value_parser = duration)]
+    /// How long the ticket is valid (30m, 24h, 7d)
+    #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = duration)]
     pub(crate) expires: Duration,
-    /// How often it can be used
+    /// Number of devices that can use the ticket
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub(crate) uses: u32,
-    /// Let the joining device write only at and below this path; may be given again
+    /// Allow writing only under this path (repeatable)
     #[arg(long = "scope", value_name = "PATH", value_hint = ValueHint::AnyPath)]
     pub(crate) scopes: Vec<OsString>,
-    /// Whose device the joining one is, for people
+    /// Person who uses the new device
     #[arg(long, value_name = "NAME")]
     pub(crate) person: Option<String>,
-    /// Print a shorter ticket, for devices that are up to date
+    /// Print a short ticket
     #[arg(long)]
     pub(crate) short: bool,
-    /// Show the shorter ticket as a QR code, too
+    /// Print a short ticket and its QR code
     #[arg(long)]
     pub(crate) qr: bool,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum DeviceCommand {
-    /// Show this device's id and name
+    /// Show this device's ID and name
     #[command(after_help = "Examples:
   syncctl device id
   syncctl device id --json | jq -r .peer_id")]
     Id,
-    /// Give this device another name
+    /// Rename this device
     #[command(
-        after_help = "It goes before the name in the configuration, here and on all other devices.
+        after_help = "The new name overrides the configured one and is shown on all devices.
 
 Example:
   syncctl device rename anna-laptop"
     )]
     Rename {
-        /// The name, at most 256 bytes
+        /// Device name (at most 256 bytes)
         name: String,
     },
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum RecoveryCommand {
-    /// Show the recovery words on a terminal, and erase them once they are written down
+    /// Show the recovery phrase, and erase it once you have written it down
     #[command(
-        after_help = "The device that founded the group has them. Whoever has the words can make a device of the group an owner
-that is senior to all others: keep them where you keep keys.
+        after_help = "Run this in a terminal on the device that created the group. Anyone with the
+phrase can make a member the most senior owner, so store it safely.
 
 Example:
   syncctl recovery show"
     )]
     Show,
-    /// Make this device an owner by the recovery words
+    /// Make this device an owner with the recovery phrase
     #[command(
-        after_help = "The words are typed, or read from standard input. Use them on one device only, when all owners are lost, or an
-owner's device was stolen; then remove that device.
+        after_help = "Type the phrase or pass it on standard input. Use it on one device only, when
+all owner devices are lost or one was stolen. Then remove the lost devices.
 
 Example:
   syncctl recovery use"
@@ -217,24 +217,24 @@ Example:
 /// Roles that an invite or an approval can give.
 #[derive(Debug, Clone, Copy, ValueEnum)]
 pub(crate) enum InviteRole {
-    /// May read
+    /// Read-only
     Viewer,
-    /// May also change files
+    /// Can change files
     Editor,
-    /// May also invite and remove editors and viewers
+    /// Can also manage editors and viewers
     Admin,
 }
 
 /// Roles that a member can be given.
 #[derive(Debug, Clone, Copy, ValueEnum)]
 pub(crate) enum RoleName {
-    /// May read
+    /// Read-only
     Viewer,
-    /// May also change files
+    /// Can change files
     Editor,
-    /// May also invite and remove editors and viewers
+    /// Can also manage editors and viewers
     Admin,
-    /// May do everything
+    /// Full control
     Owner,
 }
 

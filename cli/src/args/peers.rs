@@ -4,12 +4,17 @@ use clap::Subcommand;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PeersCommand {
-    /// List the devices of the group
-    List,
-    /// Keep dialling an address until the daemon is stopped
+    /// List the devices in the group
+    List {
+        /// Include devices that are not members, and show full addresses
+        #[arg(short, long)]
+        all: bool,
+    },
+    /// Connect to an address, retrying until the daemon stops
     #[command(
-        after_help = "Without a port it is 22010. With /p2p/ID at the end of a multiaddress only that device is taken.
-[network] peers in the daemon's configuration has addresses that are dialled after each start.
+        after_help = "The default port is 22010. A multiaddress ending in /p2p/ID accepts only that
+device. To connect after every start, add the address to [network] peers in the
+configuration.
 
 Examples:
   syncctl peers connect 192.0.2.7
@@ -18,7 +23,7 @@ Examples:
   syncctl peers connect /ip4/192.0.2.7/tcp/22010/p2p/12D3Koo…"
     )]
     Connect {
-        /// IP address or host name, with or without a port, or a multiaddress
+        /// HOST, HOST:PORT or a multiaddress
         #[arg(value_name = "ADDR")]
         address: String,
     },

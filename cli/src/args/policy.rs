@@ -8,19 +8,20 @@ use super::PATH;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PolicyCommand {
-    /// Show where files must be locked, or are never locked by themselves
+    /// List lock policies
     #[command(after_help = "Examples:
   syncctl policy list
   syncctl policy list --json | jq -r .policies[].path")]
     List,
-    /// Say what holds of locks at a path and below it
+    /// Set the lock policy of a file or directory
     #[command(
-        after_help = "auto       a change without a lock counts; devices lock files by themselves while they change them
-required   a change or deletion counts only under a lock; files are read-only until: syncctl lock PATH
-off        as auto, but no device locks files by itself
+        after_help = "auto       locks are optional; devices lock files automatically while editing
+required   files are read-only until locked with `syncctl lock PATH`
+off        locks are optional and never taken automatically
 
-It holds below the path, too, as far as nothing else is said there. What somebody changes without a lock where one is
-required is a conflict copy, on his device as well. New files need none. Only an owner can do this.
+Subdirectories inherit the policy unless they have their own. A change made
+without a required lock becomes a conflict copy on every device. New files need
+no lock. Only owners can set policies.
 
 Examples:
   syncctl policy set drawings required
@@ -30,12 +31,12 @@ Examples:
     Set {
         #[arg(help = PATH, value_hint = ValueHint::AnyPath)]
         path: OsString,
-        /// What holds
+        /// Lock policy
         policy: PolicyName,
     },
 }
 
-/// What can hold.
+/// Lock policies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum PolicyName {
     Auto,

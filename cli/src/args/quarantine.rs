@@ -8,21 +8,21 @@ use super::PATH;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum QuarantineCommand {
-    /// List the files that wait for a decision here
+    /// List quarantined files
     #[command(
-        after_help = "BYTES says where this device has them; what is not here may be on other devices. They are kept as long as old
-versions are (30 days, unless [versions] keep says otherwise).
+        after_help = "STORED shows whether this device has the contents; if not, another device may.
+They expire like old versions: after 30 days, or as set by [versions] keep.
 
 Examples:
   syncctl quarantine list
   syncctl quarantine list --json | jq -r '.items[].path'"
     )]
     List,
-    /// Publish a file again under this device's name
+    /// Accept a quarantined file as this device's own change
     #[command(
-        after_help = "Without --version it is the newest of PATH. It becomes the file at PATH, as an edit of this device's, whatever was
-changed there since: that is kept as an old version (syncctl history, restore). To look at it first, or to have both,
-write it beside: syncctl restore PATH --version V -o FILE. The device must be owner, admin, or editor of PATH.
+        after_help = "The newest quarantined version, or --version, replaces the file at PATH, which
+is kept as an old version. This device needs write access to PATH. To inspect a
+version first, run `syncctl restore PATH --version V -o FILE`.
 
 Examples:
   syncctl quarantine accept docs/plan.odt
@@ -31,14 +31,15 @@ Examples:
     Accept {
         #[arg(help = PATH, value_hint = ValueHint::AnyPath)]
         path: OsString,
-        /// The version, as list prints it, or the beginning of it
+        /// Version ID or prefix, from `syncctl quarantine list`
         #[arg(long, value_name = "V")]
         version: Option<String>,
     },
-    /// Remove the bytes of a file from this device, and list it no more
+    /// Delete a quarantined file from this device
     #[command(
-        after_help = "Without --version all of PATH goes. The ledger keeps that it was written; other devices keep theirs until they drop it,
-or it is too old.
+        after_help = "Drops all quarantined versions of PATH unless --version is given. The ledger
+still records the change, and other devices keep their copies until they are
+dropped there or expire.
 
 Examples:
   syncctl quarantine drop docs/plan.odt
@@ -47,10 +48,10 @@ Examples:
     Drop {
         #[arg(help = PATH, value_hint = ValueHint::AnyPath)]
         path: OsString,
-        /// The version, as list prints it, or the beginning of it
+        /// Version ID or prefix, from `syncctl quarantine list`
         #[arg(long, value_name = "V")]
         version: Option<String>,
-        /// Do not ask
+        /// Do not ask for confirmation
         #[arg(long)]
         yes: bool,
     },

@@ -1,4 +1,4 @@
-//! Values that need more than their type says.
+//! Parsers for paths, durations and times.
 
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
@@ -28,20 +28,20 @@ pub(super) fn duration(text: &str) -> Result<Duration, String> {
         "m" => 60_000,
         "h" => 3_600_000,
         "d" => 86_400_000,
-        _ => return Err("write it like 500ms, 30s, 5m, 24h or 7d".to_owned()),
+        _ => return Err("expected a duration such as 500ms, 30s, 5m, 24h or 7d".to_owned()),
     };
     let number: u64 = number
         .parse()
-        .map_err(|_| "write it like 500ms, 30s, 5m, 24h or 7d".to_owned())?;
+        .map_err(|_| "expected a duration such as 500ms, 30s, 5m, 24h or 7d".to_owned())?;
     number
         .checked_mul(millis)
         .map(Duration::from_millis)
-        .ok_or_else(|| "that is too long".to_owned())
+        .ok_or_else(|| "the duration is too long".to_owned())
 }
 
 /// Reads a time: as it is shown here, as RFC 3339 writes it, or how long ago.
 pub(super) fn past(text: &str) -> Result<SystemTime, String> {
-    let usage = || "write it like '2026-11-22 17:00', or 2h or 3d for that long ago".to_owned();
+    let usage = || "expected a time such as '2026-11-22 17:00', or an age such as 2h".to_owned();
     if let Ok(ago) = duration(text) {
         return SystemTime::now().checked_sub(ago).ok_or_else(usage);
     }

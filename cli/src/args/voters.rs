@@ -4,18 +4,20 @@ use clap::Subcommand;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum VotersCommand {
-    /// Show which devices grant locks
+    /// List the devices that grant locks
     #[command(after_help = "Examples:
   syncctl voters list
   syncctl voters list --json | jq -r .voters[].device.name")]
     List,
-    /// Have one, three or five devices grant locks
+    /// Choose one, three or five devices to grant locks
     #[command(
-        after_help = "A lock needs a majority of them, so with three of them one may be switched off. Best are devices that are always on. All
-of them must be connected now, and a majority of those before, who hand over what is locked. Only an owner can do this.
+        after_help = "A lock needs a majority of the voters, so with three voters one can be offline.
+Prefer devices that are always on. All new voters and a majority of the current
+ones must be connected for the handover. Only owners can set voters.
 
-With --force those before are not asked: for when too many of them are lost. Locks that the ledger shows stay. What was
-granted in the last minutes and is not in the ledger here may be granted to another device, too.
+Use --force if too many current voters are lost. Locks recorded in the ledger
+are kept, but a recent lock that has not reached this device may be granted a
+second time.
 
 Examples:
   syncctl voters set nas
@@ -23,10 +25,10 @@ Examples:
   syncctl voters set desk --force"
     )]
     Set {
-        /// Ids, beginnings of ids, or names
+        /// Device names or ID prefixes
         #[arg(required = true, value_name = "DEVICE")]
         devices: Vec<String>,
-        /// Do not ask those before
+        /// Skip the handover from the current voters
         #[arg(long)]
         force: bool,
     },

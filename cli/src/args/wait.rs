@@ -5,11 +5,11 @@ use clap::ValueEnum;
 /// What `wait` waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Awaited {
-    /// The folder holds all that the group has, as far as this device knows
+    /// This device has applied all changes it knows of
     InSync,
-    /// At least one other device of the group is connected
+    /// At least one other member is connected
     Connected,
-    /// Every connected device holds all that is here: this one may be switched off
+    /// All connected devices are up to date, so this one can be shut down
     Others,
 }
 

@@ -1,7 +1,8 @@
 //! Chooses the daemon that a command talks to.
 //!
-//! With `--sync-dir`, or inside a synced folder, that is the folder's daemon or none: another one would share, pause or leave the
-//! wrong folder. A socket belongs to the folder if it is named after it, or if its daemon says so.
+//! With `--sync-dir`, or inside a synced folder, only that folder's daemon is used: any other would share,
+//! pause or leave the wrong folder. A socket matches if it is named after the folder or its daemon reports
+//! that folder.
 
 use std::ffi::OsString;
 use std::io;
@@ -149,7 +150,7 @@ impl Sockets {
             self.last_failure(Some(folder))
         );
         let dir = shell(folder.as_os_str().as_encoded_bytes());
-        let hint = format!("{HOW_TO_START} --sync-dir {dir}; if it runs with a custom socket, pass --socket");
+        let hint = format!("{HOW_TO_START} --sync-dir {dir}\nif it uses a custom socket, pass --socket");
         Err(Failure::new(Exit::Unavailable, NOT_RUNNING, text).hint(hint))
     }
 

@@ -1,4 +1,4 @@
-//! `syncctl choose`.
+//! Selective sync: `syncctl choose`, `exclude` and `include`.
 
 use std::ffi::OsString;
 
@@ -9,10 +9,11 @@ use serde::Serialize;
 use tonic::transport::Channel;
 
 use crate::args::ChooseCommand;
+use crate::client::MAX_RESPONSE;
 use crate::cmds::place;
 use crate::cmds::progress::counted;
 use crate::exit::{Exit, Failure};
-use crate::output::{JsonPath, Stop, escape, shell, size, table};
+use crate::output::{JsonPath, Stop, escape, prose, shell, size, table};
 use crate::{CALL_TIMEOUT, Session};
 
 /// Paths of one kind that people are shown.
@@ -80,7 +81,12 @@ async fn list(session: &mut Session<'_>, path: Option<OsString>) -> Result<(), S
         None => Vec::new(),
     };
     let request = v1::ListPartsRequest { path: path.clone() };
-    let call = async |channel: Channel| ChooseServiceClient::new(channel).list_parts(request).await;
+    let call = async |channel: Channel| {
+        ChooseServiceClient::new(channel)
+            .max_decoding_message_size(MAX_RESPONSE)
+            .list_parts(request)
+            .await
+    };
     let listed = session.call_on(CALL_TIMEOUT, call).await.map_err(advise)?;
     let json = ListJson {
         schema: "p2psync.choose/1",
@@ -94,7 +100,11 @@ async fn list(session: &mut Session<'_>, path: Option<OsString>) -> Result<(), S
 }
 
 fn render_list(listed: &v1::ListPartsResponse) -> String {
-    let mut rows = vec![["DIRECTORY", "SIZE", "FILES", "HERE"].map(str::to_owned).to_vec()];
+    let mut rows = vec![
+        ["DIRECTORY", "SIZE", "FILES", "SYNCED"]
+            .map(str::to_owned)
+            .to_vec(),
+    ];
     rows.extend(listed.parts.iter().map(|part| {
         vec![
             format!("{}/", escape(&part.path)),
@@ -105,7 +115,7 @@ fn render_list(listed: &v1::ListPartsResponse) -> String {
     }));
     if listed.loose_files > 0 {
         rows.push(vec![
-            "(loose files)".to_owned(),
+            "(other files)".to_owned(),
             size(listed.loose_bytes),
             listed.loose_files.to_string(),
             String::new(),
@@ -113,7 +123,7 @@ fn render_list(listed: &v1::ListPartsResponse) -> String {
     }
     let mut text = table(&rows);
     if let Some(free) = listed.free_bytes {
-        text.push_str(&format!("{} are free on this disk\n", size(free)));
+        text.push_str(&format!("Free disk space: {}\n", size(free)));
     }
     text
 }
@@ -122,16 +132,15 @@ async fn without(session: &mut Session<'_>, typed: Vec<OsString>) -> Result<(), 
     let paths = read(session, &typed).await?;
     let request = v1::LeaveOutRequest { paths };
     let leave = async {
-        let mut client = ChooseServiceClient::new(session.channel().await?);
+        let mut client =
+            ChooseServiceClient::new(session.channel().await?).max_decoding_message_size(MAX_RESPONSE);
         let mut steps = client.leave_out(request).await?.into_inner();
         while let Some(step) = steps.message().await? {
             if step.done {
                 return Ok(step);
             }
         }
-        let text = "The daemon ended the stream";
-        Err(Failure::new(Exit::Unavailable, "STREAM_ENDED", text)
-            .hint("when it runs again, do the same once more"))
+        Err(Failure::stream_ended().hint("repeat this command once the daemon is running"))
     };
     let last = match session.global.timeout {
         Some(limit) => tokio::time::timeout(limit, leave)
@@ -157,43 +166,37 @@ async fn without(session: &mut Session<'_>, typed: Vec<OsString>) -> Result<(), 
         session.out.answer(&json, String::new)?;
     } else {
         for line in obstacles(&last) {
-            // Nothing is left to do if stderr is gone.
-            let _ = writeln!(session.err, "in the way: {line}");
+            session.note(&format!("Cannot remove {line}"));
         }
     }
-    let text = "Nothing was removed: this device may be the only one that has something";
+    let text = "Nothing was excluded: this device may have the only copy of some files";
     Err(Failure::new(Exit::No, "NOT_HELD_ELSEWHERE", text)
-        .hint("see how the others stand: syncctl progress")
+        .hint("check that another device is up to date: syncctl progress")
         .into())
 }
 
 fn render_without(last: &v1::LeaveOutResponse, typed: &[OsString]) -> String {
     let removed = counted(last.removed_files, "file", "files");
     let mut text = format!(
-        "removed {removed} from this device; {} are free again\n",
+        "Removed {removed} from this device and freed {}\n",
         size(last.freed_bytes)
     );
     let left = last.removed_bytes.saturating_sub(last.freed_bytes);
     if left > 0 {
         text.push_str(&format!(
-            "{} stay among the old versions for now: a program still had the files open\n",
+            "Kept {} as old versions because the files were still open\n",
             size(left)
         ));
     }
     if last.stayed_total > 0 {
-        let one = last.stayed_total == 1;
-        let (verb, lies) = if one { ("stays", "lies") } else { ("stay", "lie") };
         let files = counted(last.stayed_total, "file", "files");
-        text.push_str(&format!("{files} {verb}, which only {lies} here:\n"));
+        text.push_str(&format!("Kept {files} found only on this device:\n"));
         for path in last.stayed.iter().take(SHOWN) {
             text.push_str(&format!("  {}\n", escape(path)));
         }
     }
     let again: Vec<String> = typed.iter().map(place::again).collect();
-    text.push_str(&format!(
-        "to have it back: syncctl choose with {}",
-        again.join(" ")
-    ));
+    text.push_str(&format!("To download again: syncctl include {}", again.join(" ")));
     text
 }
 
@@ -212,7 +215,7 @@ fn obstacles(last: &v1::LeaveOutResponse) -> Vec<String> {
     let mut lines: Vec<String> = reasons
         .into_iter()
         .map(|(first, more)| {
-            let (path, reason) = (escape(&first.path), escape(first.reason.as_bytes()));
+            let (path, reason) = (escape(&first.path), prose(&first.reason));
             match more {
                 0 => format!("{path}: {reason}"),
                 more => format!(
@@ -232,7 +235,12 @@ fn obstacles(last: &v1::LeaveOutResponse) -> Vec<String> {
 async fn with(session: &mut Session<'_>, typed: Vec<OsString>) -> Result<(), Stop> {
     let paths = read(session, &typed).await?;
     let request = v1::TakeInRequest { paths };
-    let call = async |channel: Channel| ChooseServiceClient::new(channel).take_in(request).await;
+    let call = async |channel: Channel| {
+        ChooseServiceClient::new(channel)
+            .max_decoding_message_size(MAX_RESPONSE)
+            .take_in(request)
+            .await
+    };
     let taken = session.call_on(CALL_TIMEOUT, call).await.map_err(advise)?;
     let json = WithJson {
         schema: "p2psync.choose_with/1",
@@ -245,9 +253,11 @@ async fn with(session: &mut Session<'_>, typed: Vec<OsString>) -> Result<(), Sto
 }
 
 fn render_with(taken: &v1::TakeInResponse) -> String {
-    let free = taken.free_bytes.map(|free| format!("; {} are free", size(free)));
+    let free = taken
+        .free_bytes
+        .map(|free| format!("; free disk space: {}", size(free)));
     let mut text = format!(
-        "coming back: {}, {}{}",
+        "Downloading {}, {}{}",
         counted(taken.files, "file", "files"),
         size(taken.bytes),
         free.unwrap_or_default()
@@ -255,7 +265,7 @@ fn render_with(taken: &v1::TakeInResponse) -> String {
     for path in taken.still_out.iter().take(SHOWN) {
         let name = shell(path);
         text.push_str(&format!(
-            "\nstill not held here: {}; see: syncctl ignore test {name}",
+            "\nStill excluded: {}; see: syncctl ignore test {name}",
             escape(path)
         ));
     }
@@ -272,8 +282,8 @@ async fn read(session: &mut Session<'_>, typed: &[OsString]) -> Result<Vec<Vec<u
 
 fn advise(failure: Failure) -> Failure {
     match failure.reason.as_str() {
-        reason::NO_SUCH_DIRECTORY => failure.hint("see which there are: syncctl choose"),
-        reason::PATH_IGNORED => failure.hint("have that come back: syncctl choose with DIRECTORY"),
+        reason::NO_SUCH_DIRECTORY => failure.hint("list directories: syncctl choose"),
+        reason::PATH_IGNORED => failure.hint("include the parent directory: syncctl include DIRECTORY"),
         _ => failure,
     }
 }
@@ -330,11 +340,11 @@ mod tests {
         };
         assert_eq!(
             render_list(&listed),
-            "DIRECTORY      SIZE     FILES  HERE\n\
+            "DIRECTORY      SIZE     FILES  SYNCED\n\
              photos/        2.0 KiB  3      partly\n\
              a\\x0ab/        0 B      3      no\n\
-             (loose files)  1.0 KiB  1\n\
-             4.0 KiB are free on this disk\n"
+             (other files)  1.0 KiB  1\n\
+             Free disk space: 4.0 KiB\n"
         );
     }
 
@@ -367,10 +377,10 @@ mod tests {
         };
         assert_eq!(
             render_without(&last, &["my photos".into()]),
-            "removed 2 files from this device; 1.0 KiB are free again\n\
-             1.0 KiB stay among the old versions for now: a program still had the files open\n\
-             1 file stays, which only lies here:\n  photos/own\n\
-             to have it back: syncctl choose with 'my photos'"
+            "Removed 2 files from this device and freed 1.0 KiB\n\
+             Kept 1.0 KiB as old versions because the files were still open\n\
+             Kept 1 file found only on this device:\n  photos/own\n\
+             To download again: syncctl include 'my photos'"
         );
     }
 }

@@ -1,7 +1,8 @@
-//! Asking before something is done that cannot be undone.
+//! Confirmation prompts for irreversible actions.
 
 use crate::Session;
 use crate::exit::{Exit, Failure};
+use crate::layout::wrap;
 use crate::output::Stop;
 
 /// Bytes of an answer that are read; more is no answer.
@@ -14,18 +15,19 @@ pub(crate) fn confirm(session: &mut Session<'_>, yes: bool, question: &str) -> R
     }
     if !session.input.is_terminal {
         let failure = Failure::new(Exit::Usage, "NOT_CONFIRMED", question.trim_end());
-        return Err(failure.hint("if that is what you want: --yes").into());
+        return Err(failure.hint("to confirm, repeat the command with --yes").into());
     }
     let answer = ask(session, &format!("{question} [y/N] "))?;
     match answer.to_ascii_lowercase().as_str() {
         "y" | "yes" => Ok(()),
-        _ => Err(Failure::new(Exit::No, "NOT_CONFIRMED", "Nothing was done").into()),
+        _ => Err(Failure::new(Exit::No, "NOT_CONFIRMED", "Cancelled; nothing was changed").into()),
     }
 }
 
 /// Prints a question and reads a line.
 pub(crate) fn ask(session: &mut Session<'_>, question: &str) -> Result<String, Stop> {
     use std::io::{BufRead as _, Read as _};
+    let question = wrap(question, session.err_width());
     // Nothing is left to do if stderr is gone.
     let _ = write!(session.err, "{question}");
     let _ = session.err.flush();

@@ -1,7 +1,7 @@
-//! `syncctl conflict`: files that several devices changed without having each other's change.
+//! `syncctl conflict`: files that several devices changed concurrently.
 //!
-//! The daemon names the versions and hands out their bytes; what becomes of them is decided here, and done by the daemon in
-//! the folder, where it keeps what it replaces.
+//! The daemon lists the versions and supplies their contents. This module computes the resolution; the daemon
+//! applies it and keeps the replaced files as old versions.
 
 mod keep;
 mod merge;
@@ -20,11 +20,11 @@ use tonic::transport::Channel;
 
 pub(crate) use self::unmerge::MergeJson;
 use crate::args::ConflictCommand;
-use crate::client::Conflicts;
+use crate::client::{Conflicts, MAX_RESPONSE};
 use crate::cmds::history::{VersionJson, author, kind, time};
 use crate::cmds::place;
 use crate::exit::{Exit, Failure};
-use crate::output::{JsonPath, Stop, escape, number, shell, size, table};
+use crate::output::{JsonPath, Stop, counted, escape, shell, size, table};
 use crate::{CALL_TIMEOUT, Session};
 
 /// Conflicts asked for at once.
@@ -87,7 +87,12 @@ async fn list(session: &mut Session<'_>) -> Result<(), Stop> {
             page_token,
             ..Default::default()
         };
-        let call = async |channel: Channel| Conflicts::new(channel).list_conflicts(request).await;
+        let call = async |channel: Channel| {
+            Conflicts::new(channel)
+                .max_decoding_message_size(MAX_RESPONSE)
+                .list_conflicts(request)
+                .await
+        };
         let mut page = session.call_on(CALL_TIMEOUT, call).await?;
         conflicts.append(&mut page.conflicts);
         page_token = page.next_page_token;
@@ -104,11 +109,11 @@ async fn list(session: &mut Session<'_>) -> Result<(), Stop> {
 
 fn render_all(conflicts: &[v1::Conflict]) -> String {
     if conflicts.is_empty() {
-        return "there are no conflicts".to_owned();
+        return "No conflicts".to_owned();
     }
-    let count = number(u64::try_from(conflicts.len()).unwrap_or(u64::MAX));
+    let count = counted(conflicts.len() as u64, "conflict", "conflicts");
     format!(
-        "{}{count} files; compare, put together or choose: syncctl conflict show PATH, merge PATH, keep PATH",
+        "{}\n{count}\nTo compare:  syncctl conflict show PATH\nTo merge:    syncctl conflict merge PATH\nTo choose:   syncctl conflict keep PATH --version DEVICE",
         render(conflicts)
     )
 }
@@ -156,7 +161,7 @@ fn version(each: &v1::ConflictVersion) -> v1::PathVersion {
 /// A conflict that a user named.
 struct Named {
     conflict: v1::Conflict,
-    /// What he typed, as a path below the folder: the file or one of its copies.
+    /// The typed path, relative to the folder: the file or one of its copies.
     path: Vec<u8>,
     /// The same for a command that is to be typed next.
     again: String,
@@ -168,8 +173,12 @@ impl Named {
         let again = place::again(typed);
         let path = place::of(session, typed).await?;
         if path.is_empty() {
-            let failure = Failure::new(Exit::Usage, reason::BAD_PATH, "A file of the folder is needed");
-            return Err(failure.hint("see which: syncctl conflict list").into());
+            let failure = Failure::new(
+                Exit::Usage,
+                reason::BAD_PATH,
+                "Expected a file, not the folder root",
+            );
+            return Err(failure.hint("list conflicts: syncctl conflict list").into());
         }
         let request = v1::ListConflictsRequest {
             path: path.clone(),
@@ -178,11 +187,9 @@ impl Named {
         let call = async |channel: Channel| Conflicts::new(channel).list_conflicts(request).await;
         let page = session.call_on(CALL_TIMEOUT, call).await?;
         let Some(conflict) = page.conflicts.into_iter().next() else {
-            let text = format!("There is no conflict of {}", escape(&path));
+            let text = format!("{} has no conflict", escape(&path));
             let failure = Failure::new(Exit::No, reason::NO_CONFLICT, text);
-            return Err(failure
-                .hint("see where there are some: syncctl conflict list")
-                .into());
+            return Err(failure.hint("list conflicts: syncctl conflict list").into());
         };
         Ok(Self {
             conflict,
@@ -237,10 +244,10 @@ impl Named {
     fn explain(&self, failure: Failure) -> Failure {
         let again = &self.again;
         match failure.reason.as_str() {
-            reason::CHANGED_MEANWHILE => failure.hint(format!("look at it again: syncctl conflict show {again}")),
-            reason::BYTES_NOT_AT_HAND => failure.hint("connect a device that has it: syncctl peers"),
+            reason::CHANGED_MEANWHILE => failure.hint(format!("review the current versions: syncctl conflict show {again}")),
+            reason::BYTES_NOT_AT_HAND => failure.hint("connect a device that has this version; see: syncctl peers"),
             reason::NOT_MERGED => failure.hint(format!(
-                "choose a version: syncctl conflict keep {again} --version DEVICE, or another program: --with PROGRAM"
+                "choose a version: syncctl conflict keep {again} --version DEVICE\nor use another merge tool: --with PROGRAM"
             )),
             _ => failure,
         }
@@ -273,10 +280,7 @@ impl Named {
         let read = tokio::time::timeout(limit, read).await;
         match read.unwrap_or_else(|_| Err(crate::time_is_up(limit))) {
             Ok(bytes) if bytes.len() as u64 == version.size => Ok(Some(bytes)),
-            Ok(_) => Err(
-                Failure::new(Exit::Unavailable, "STREAM_ENDED", "The daemon ended the stream")
-                    .hint("see whether it runs: syncctl status"),
-            ),
+            Ok(_) => Err(Failure::stream_ended()),
             Err(failure) if failure.reason == reason::BYTES_NOT_AT_HAND => Ok(None),
             Err(failure) => Err(failure),
         }

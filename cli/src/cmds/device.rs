@@ -46,7 +46,7 @@ pub(crate) async fn rename(session: &mut Session<'_>, name: String) -> Result<()
         name: &name,
     };
     session.out.answer(&json, || {
-        format!("This device is called {}", escape(name.as_bytes()))
+        format!("Renamed this device to {}", escape(name.as_bytes()))
     })
 }
 
@@ -57,7 +57,7 @@ fn render(device: &v1::Device) -> String {
         "" => String::new(),
         person => format!("Person    {}\n", escape(person.as_bytes())),
     };
-    format!("{short}  \"{name}\"\n\nId        {id}\nPeerId    {peer}\n{person}")
+    format!("{short}  \"{name}\"\n\nID        {id}\nPeer ID   {peer}\n{person}")
 }
 
 #[cfg(test)]
@@ -70,7 +70,7 @@ mod tests {
         let text = render(&sample_status().device.unwrap());
         assert_eq!(
             text,
-            "0a0a0a0a  \"atlas\"\n\nId        0a0a0a0a0a0a\nPeerId    12D3Koo\nPerson    Anna\n"
+            "0a0a0a0a  \"atlas\"\n\nID        0a0a0a0a0a0a\nPeer ID   12D3Koo\nPerson    Anna\n"
         );
     }
 }

@@ -30,11 +30,11 @@ pub(crate) async fn confirm_deletes(
     };
     session.out.answer(&json, || {
         let what = if restore {
-            "The files are being brought back"
+            "Restoring the files"
         } else {
-            "What is still gone is being deleted everywhere"
+            "Applying the changes on all devices"
         };
-        format!("{what}; wait for it with: syncctl wait --for in-sync")
+        format!("{what}; to wait: syncctl wait --for in-sync")
     })
 }
 
@@ -59,7 +59,7 @@ pub(crate) async fn pause(session: &mut Session<'_>) -> Result<(), Stop> {
     };
     session
         .out
-        .answer(&json, || "Paused; go on with: syncctl resume".to_owned())
+        .answer(&json, || "Sync paused; to continue: syncctl resume".to_owned())
 }
 
 pub(crate) async fn resume(session: &mut Session<'_>) -> Result<(), Stop> {
@@ -69,19 +69,15 @@ pub(crate) async fn resume(session: &mut Session<'_>) -> Result<(), Stop> {
         schema: "p2psync.resume/1",
         paused: false,
     };
-    session.out.answer(&json, || {
-        "Resumed; wait for it with: syncctl wait --for in-sync".to_owned()
-    })
+    session.out.answer(&json, || "Sync resumed".to_owned())
 }
 
 pub(crate) async fn leave(session: &mut Session<'_>, yes: bool) -> Result<(), Stop> {
     if !yes {
         let text =
-            "This device forgets its group; the files stay, and are not synced with the others any more";
+            "Leaving needs confirmation: this device will stop syncing with the group, and keep its files";
         let failure = Failure::new(Exit::Usage, "NOT_CONFIRMED", text);
-        return Err(failure
-            .hint("if that is what you want: syncctl leave --yes")
-            .into());
+        return Err(failure.hint("to confirm: syncctl leave --yes").into());
     }
     let call = async |mut client: Client| client.leave(v1::LeaveRequest {}).await;
     let left = session.call(CALL_TIMEOUT, call).await?;
@@ -91,6 +87,6 @@ pub(crate) async fn leave(session: &mut Session<'_>, yes: bool) -> Result<(), St
     };
     session.out.answer(&json, || {
         let group = escape(short(&left.group_id).as_bytes());
-        format!("Left the group; this device is alone in its own, {group}")
+        format!("Stopped sharing the folder; files were kept (new group: {group})")
     })
 }

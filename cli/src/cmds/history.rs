@@ -11,9 +11,6 @@ use crate::output::{JsonPath, Stop, escape, hex, or_null, size, table};
 use crate::view::{DeviceJson, device_text, role};
 use crate::{CALL_TIMEOUT, Client, Session, when};
 
-/// Digits of a content's hash that people are shown.
-const HASH_SHOWN: usize = 12;
-
 #[derive(Debug, Serialize)]
 struct Json {
     schema: &'static str,
@@ -100,9 +97,7 @@ pub(crate) async fn run(
 }
 
 fn render(page: &v1::GetHistoryResponse, skip: u32) -> String {
-    let heading = [
-        "VERSION", "TIME", "AUTHOR", "ROLE", "WHAT", "SIZE", "CONTENT", "BYTES", "",
-    ];
+    let heading = ["VERSION", "TIME", "AUTHOR", "ROLE", "SIZE", "STORED", ""];
     let mut rows = vec![heading.map(str::to_owned).to_vec()];
     rows.extend(page.versions.iter().map(row));
     let mut text = table(&rows);
@@ -110,14 +105,13 @@ fn render(page: &v1::GetHistoryResponse, skip: u32) -> String {
         let next = usize::try_from(skip)
             .unwrap_or(usize::MAX)
             .saturating_add(page.versions.len());
-        text.push_str(&format!("There are older ones: --skip {next}\n"));
+        text.push_str(&format!("For older versions, add --skip {next}\n"));
     }
     text
 }
 
 fn row(version: &v1::PathVersion) -> Vec<String> {
     let dash = || "-".to_owned();
-    let is_file = version.kind() == v1::VersionKind::File;
     vec![
         version.id.clone(),
         time(version),
@@ -126,21 +120,27 @@ fn row(version: &v1::PathVersion) -> Vec<String> {
             (None, _) => dash(),
             (Some(_), role) => role.unwrap_or("none").to_owned(),
         },
-        kind(version.kind()).to_owned(),
-        if is_file { size(version.size) } else { dash() },
-        if is_file {
-            hex(&version.content).chars().take(HASH_SHOWN).collect()
-        } else {
-            dash()
-        },
-        match version.at_hand() {
-            v1::AtHand::Unspecified => dash(),
-            v1::AtHand::Folder => "in the folder".to_owned(),
-            v1::AtHand::Versions => "kept here".to_owned(),
-            v1::AtHand::No => "not here".to_owned(),
-        },
+        size_or_kind(version),
+        stored(version).to_owned(),
         notes(version),
     ]
+}
+
+/// Returns the size of a file, or the type of any other version.
+pub(crate) fn size_or_kind(version: &v1::PathVersion) -> String {
+    match version.kind() {
+        v1::VersionKind::File => size(version.size),
+        other => kind(other).to_owned(),
+    }
+}
+
+/// Returns whether this device has the contents of a version.
+pub(crate) fn stored(version: &v1::PathVersion) -> &'static str {
+    match version.at_hand() {
+        v1::AtHand::Unspecified => "-",
+        v1::AtHand::Folder | v1::AtHand::Versions => "yes",
+        v1::AtHand::No => "no",
+    }
 }
 
 fn notes(version: &v1::PathVersion) -> String {
@@ -152,10 +152,10 @@ fn notes(version: &v1::PathVersion) -> String {
         notes.push("conflict copy".to_owned());
     }
     if version.void {
-        notes.push("counts nowhere".to_owned());
+        notes.push("unauthorized".to_owned());
     }
     if version.author.is_none() {
-        notes.push("replaced here, never published".to_owned());
+        notes.push("local version, never synced".to_owned());
     }
     if !version.moved.is_empty() {
         let to = version.kind() == v1::VersionKind::Deleted;
@@ -169,7 +169,7 @@ fn notes(version: &v1::PathVersion) -> String {
     notes.join(", ")
 }
 
-/// Returns when a version was written, to the second.
+/// Returns when a version was written.
 pub(crate) fn time(version: &v1::PathVersion) -> String {
     version.time.map(when::local).unwrap_or_default()
 }
@@ -254,12 +254,12 @@ mod tests {
         };
         assert_eq!(
             render(&page, 3),
-            "VERSION        TIME                 AUTHOR         ROLE    WHAT  SIZE     CONTENT       BYTES\n\
-             3f2a0b0c-17-0  1970-01-01 00:00:05  lap\\x1b[0mtop  editor  file  2.0 KiB  abababababab  kept here  \
+            "VERSION        TIME              AUTHOR         ROLE    SIZE     STORED\n\
+             3f2a0b0c-17-0  1970-01-01 00:00  lap\\x1b[0mtop  editor  2.0 KiB  yes     \
              current, moved from a\\x0ab\n\
-             3f2a0b0c-17-0  1970-01-01 00:00:05  lap\\x1b[0mtop  none    file  2.0 KiB  abababababab  kept here  \
-             counts nowhere\n\
-             There are older ones: --skip 5\n"
+             3f2a0b0c-17-0  1970-01-01 00:00  lap\\x1b[0mtop  none    2.0 KiB  yes     \
+             unauthorized\n\
+             For older versions, add --skip 5\n"
         );
     }
 }

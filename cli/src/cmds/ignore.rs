@@ -6,6 +6,7 @@ use serde::Serialize;
 use tonic::transport::Channel;
 
 use crate::args::{IgnoreCommand, Patterns};
+use crate::client::MAX_RESPONSE;
 use crate::cmds::place;
 use crate::output::{JsonPath, Stop, escape, table};
 use crate::{CALL_TIMEOUT, Session};
@@ -64,7 +65,12 @@ pub(crate) async fn run(session: &mut Session<'_>, command: Option<IgnoreCommand
             for path in &paths {
                 request.paths.push(place::of(session, path).await?);
             }
-            let call = async |channel: Channel| IgnoreServiceClient::new(channel).test_ignored(request).await;
+            let call = async |channel: Channel| {
+                IgnoreServiceClient::new(channel)
+                    .max_decoding_message_size(MAX_RESPONSE)
+                    .test_ignored(request)
+                    .await
+            };
             let verdicts = session.call_on(CALL_TIMEOUT, call).await?.verdicts;
             let json = TestJson {
                 schema: "p2psync.ignore_test/1",
@@ -80,7 +86,12 @@ pub(crate) async fn run(session: &mut Session<'_>, command: Option<IgnoreCommand
                 add: patterns,
                 remove: Vec::new(),
             };
-            change(session, request, "Added; the folder is scanned by them now").await
+            change(
+                session,
+                request,
+                "Added to the ignore list; rescanning the folder",
+            )
+            .await
         }
         IgnoreCommand::Remove(Patterns { patterns, group }) => {
             let request = v1::ChangeIgnorePatternsRequest {
@@ -91,7 +102,7 @@ pub(crate) async fn run(session: &mut Session<'_>, command: Option<IgnoreCommand
             change(
                 session,
                 request,
-                "Removed; the folder is scanned without them now",
+                "Removed from the ignore list; rescanning the folder",
             )
             .await
         }
@@ -115,7 +126,7 @@ async fn change(
         let whose = if of_group { "the group" } else { "this device" };
         match (changed, removes) {
             (true, _) => done.to_owned(),
-            (false, false) => format!("Nothing to do: {whose} has them already"),
+            (false, false) => format!("Nothing to do: already in {whose}'s ignore list"),
             (false, true) => format!("Nothing to do: {whose} has no such pattern; see: syncctl ignore list"),
         }
     })
@@ -152,14 +163,14 @@ fn source(pattern: &v1::IgnorePattern) -> String {
     match pattern.source() {
         v1::IgnoreSource::Unspecified => "unknown".to_owned(),
         v1::IgnoreSource::BuiltIn => "built in".to_owned(),
-        v1::IgnoreSource::Configuration => "[folder] ignore of the configuration".to_owned(),
+        v1::IgnoreSource::Configuration => "configuration, [folder] ignore".to_owned(),
         v1::IgnoreSource::Group => format!("the group, .p2psyncignore:{}", pattern.line),
         v1::IgnoreSource::Device => format!("this device, .p2p-sync/ignore:{}", pattern.line),
     }
 }
 
 fn list(patterns: &[v1::IgnorePattern]) -> String {
-    let heading = vec!["PATTERN".to_owned(), "OF".to_owned()];
+    let heading = vec!["PATTERN".to_owned(), "SOURCE".to_owned()];
     let rows = patterns
         .iter()
         .map(|pattern| vec![escape(pattern.text.as_bytes()), source(pattern)]);
@@ -176,7 +187,7 @@ fn sentence(verdict: &v1::IgnoreVerdict) -> String {
         (true, Some(by)) => format!("{path} is ignored: {by}"),
         (true, None) => format!("{path} is ignored"),
         (false, Some(by)) => format!("{path} is not ignored: {by}"),
-        (false, None) => format!("{path} is not ignored: no pattern names it"),
+        (false, None) => format!("{path} is not ignored: no pattern matches"),
     }
 }
 
@@ -203,9 +214,6 @@ mod tests {
         );
         verdict.pattern = None;
         verdict.ignored = false;
-        assert_eq!(
-            sentence(&verdict),
-            "build/a.o is not ignored: no pattern names it"
-        );
+        assert_eq!(sentence(&verdict), "build/a.o is not ignored: no pattern matches");
     }
 }

@@ -12,7 +12,7 @@ use crate::cmds::confirm::confirm;
 use crate::cmds::member::{self, NamedJson};
 use crate::exit::{Exit, Failure};
 use crate::output::{JsonPath, Stop, escape, or_null, short, table};
-use crate::view::role;
+use crate::view::{device_text, role};
 use crate::{CALL_TIMEOUT, Client, Session, when};
 
 #[derive(Debug, Serialize)]
@@ -64,12 +64,12 @@ pub(crate) async fn create(session: &mut Session<'_>, wanted: InviteWanted) -> R
     let call = async |mut client: Client| client.create_invite(request).await;
     let invite = session.call(CALL_TIMEOUT, call).await?;
     if invite.addresses.is_empty() {
-        session.warn("the ticket has no address on it; the other device must be on the same local network");
+        session.warn("the ticket contains no address, so it works only on the local network");
     }
     let is_short = wanted.short || wanted.qr;
     let ticket = match invite.short_ticket.as_str() {
         "" if is_short => {
-            session.warn("the daemon is of an earlier release and makes no short tickets");
+            session.warn("this daemon is too old to create short tickets; printing a long one");
             &invite.ticket
         }
         short if is_short => short,
@@ -104,8 +104,7 @@ pub(crate) async fn create(session: &mut Session<'_>, wanted: InviteWanted) -> R
             wanted.person.as_deref(),
             *ticket != invite.ticket,
         );
-        // Nothing is left to do if stderr is gone.
-        let _ = write!(session.err, "\n{advice}");
+        session.note(&format!("\n{advice}"));
     }
     Ok(())
 }
@@ -134,7 +133,7 @@ pub(crate) async fn revoke(session: &mut Session<'_>, invite: String, yes: bool)
         schema: &'static str,
         key: &'a str,
     }
-    let question = "Revoke the invite? Whoever has its ticket and did not join yet needs another.";
+    let question = "Revoke the invite? Its ticket will stop working.";
     confirm(session, yes, question)?;
     let request = v1::RevokeInviteRequest { invite };
     let call = async |channel: Channel| Invites::new(channel).revoke_invite(request).await;
@@ -144,7 +143,7 @@ pub(crate) async fn revoke(session: &mut Session<'_>, invite: String, yes: bool)
         key: &done.key,
     };
     session.out.answer(&json, || {
-        format!("revoked invite {}", escape(short(&done.key).as_bytes()))
+        format!("Revoked invite {}", escape(short(&done.key).as_bytes()))
     })
 }
 
@@ -175,8 +174,11 @@ fn state(state: v1::InviteState) -> &'static str {
 }
 
 fn invites_text(invites: &[v1::Invite]) -> String {
+    if invites.is_empty() {
+        return "No invites; to create one: syncctl invite create".to_owned();
+    }
     let heading = [
-        "KEY", "PERSON", "ROLE", "WRITES", "USES", "STATE", "EXPIRES", "MADE BY",
+        "KEY", "PERSON", "ROLE", "SCOPE", "USES", "STATE", "EXPIRES", "CREATOR",
     ]
     .map(str::to_owned)
     .to_vec();
@@ -196,7 +198,7 @@ fn invites_text(invites: &[v1::Invite]) -> String {
             format!("{} of {}", invite.uses, invite.max_uses),
             state(invite.state()).replace('_', " "),
             ends.unwrap_or_else(|| "never".to_owned()),
-            invite.made_by.as_ref().map_or("-".to_owned(), member::called),
+            invite.made_by.as_ref().map_or("-".to_owned(), device_text),
         ]
     });
     table(&std::iter::once(heading).chain(rows).collect::<Vec<_>>())
@@ -210,30 +212,34 @@ fn advice(
     is_short: bool,
 ) -> String {
     let ends = match invite.expires_at {
-        Some(t) => format!("until {}", when::local(t)),
-        None => "without end".to_owned(),
+        Some(t) => format!("expires {}", when::local(t)),
+        None => "never expires".to_owned(),
     };
     let uses = if invite.max_uses == 1 {
-        "1 use".to_owned()
+        "single use".to_owned()
     } else {
         format!("{} uses", invite.max_uses)
     };
     let versions = if is_short {
-        "If it is refused there, the other device has an earlier release: syncctl invite create"
+        "\nOlder releases need a long ticket:  syncctl invite create"
     } else {
-        "Shorter, or as a QR code:                   syncctl invite create --short, or --qr"
+        ""
     };
     format!(
-        "Makes one {role}{whose}{writes}, {uses}, {ends}. Whoever has it can join: hand it over in private.\n\
-         On the other machine, if its daemon runs:   syncctl join TICKET\n\
-         and if not:                                 p2p_sync_daemon --join TICKET\n{versions}\n",
-        writes = if scopes.is_empty() {
-            String::new()
-        } else {
-            format!(" that writes in {}", member::scope_text(scopes))
+        "Invite{whose}: {role}{writes}, {uses}, {ends}\n\
+         Anyone with this ticket can join, so share it privately.\n\n\
+         On the other device, run:           syncctl join TICKET\n\
+         Or, if its daemon is not running:   p2p_sync_daemon --join TICKET{versions}",
+        writes = match (invite.role(), scopes) {
+            (v1::Role::Viewer, _) => " (read-only)".to_owned(),
+            (_, []) => " (read-write)".to_owned(),
+            _ => format!(" (can write to {})", member::scope_text(scopes)),
         },
         role = role(invite.role()).unwrap_or("member"),
-        whose = person.map_or_else(String::new, |person| format!(" of {}", escape(person.as_bytes()))),
+        whose = person.map_or_else(String::new, |person| format!(
+            " for {}",
+            escape(person.as_bytes())
+        )),
     )
 }
 
@@ -254,7 +260,7 @@ mod tests {
         };
         let text = advice(&invite, &[], Some("Anna"), false);
         assert!(
-            text.starts_with("Makes one editor of Anna, 1 use, until 1970-01-02 00:00:00."),
+            text.starts_with("Invite for Anna: editor (read-write), single use, expires 1970-01-02 00:00"),
             "{text}"
         );
     }
@@ -274,8 +280,8 @@ mod tests {
         assert_eq!(
             invites_text(&[invite]),
             "\
-KEY       PERSON  ROLE    WRITES  USES    STATE  EXPIRES  MADE BY
-05050505  Anna    editor  docs    1 of 3  open   never    -
+KEY       PERSON  ROLE    SCOPE  USES    STATE  EXPIRES  CREATOR
+05050505  Anna    editor  docs   1 of 3  open   never    -
 "
         );
     }

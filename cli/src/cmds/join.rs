@@ -6,6 +6,7 @@ use p2p_sync_proto::v1;
 use serde::Serialize;
 
 use super::pairing;
+use super::reach::host_port;
 use crate::exit::{Exit, Failure};
 use crate::output::{Stop, escape, number, or_null, short};
 use crate::view::{JoinCountsJson, role};
@@ -41,7 +42,7 @@ pub(crate) fn ticket_text(parts: &[OsString]) -> Result<Option<String>, Failure>
     match text.trim() {
         _ if parts.is_empty() => Ok(None),
         "" => Err(Failure::new(Exit::Data, "BAD_TICKET", "The ticket is empty")
-            .hint("copy all of the line that this printed there: syncctl invite create")),
+            .hint("copy the whole ticket printed by: syncctl invite create")),
         text => Ok(Some(text.to_owned())),
     }
 }
@@ -91,26 +92,29 @@ fn render(joined: &v1::JoinResponse, dry_run: bool) -> String {
         return counts_text(counts);
     }
     if dry_run {
-        let mut text = format!("The ticket is for group {group}; its devices are at:\n");
+        let mut text = format!("Ticket for group {group}, with these addresses:\n");
         for address in &joined.addresses {
-            text.push_str(&format!("  {}\n", escape(address.as_bytes())));
+            text.push_str(&format!("  {}\n", host_port(address)));
         }
-        text.push_str("How the files here compare with the group's is known once it is joined\n");
+        text.push_str("Local files are compared with the group's after joining\n");
         return text;
     }
     match role(joined.role()) {
         Some(role) => format!("Joined group {group} as {role}; see: syncctl status"),
-        None => "Decided; see: syncctl status".to_owned(),
+        None => "Applying your choice; see: syncctl status".to_owned(),
     }
 }
 
 fn counts_text(counts: v1::JoinCounts) -> String {
     format!(
         "\
-{:>10}  as the group has them
-{:>10}  as the group had them once; replaced, their bytes kept as old versions
-{:>10}  new; published
-{:>10}  differing; held until: syncctl join --keep-both, or syncctl join --prefer-group
+{:>10}  identical
+{:>10}  outdated (replaced, and kept as old versions)
+{:>10}  new (shared with the group)
+{:>10}  different (not synced until you choose)
+
+To keep both versions:     syncctl join --keep-both
+To use the group's files:  syncctl join --prefer-group
 ",
         number(counts.same),
         number(counts.old),

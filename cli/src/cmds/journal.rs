@@ -45,29 +45,28 @@ fn json(journal: &v1::GetJournalResponse) -> Json {
 const fn name(path_use: v1::PathUse) -> Option<(&'static str, &'static str)> {
     match path_use {
         v1::PathUse::Unspecified => None,
-        v1::PathUse::Hashed => Some(("hashed", "read to find changes")),
-        v1::PathUse::Served => Some(("served", "read for other devices")),
-        v1::PathUse::Changed => Some(("changed", "being put in place")),
+        v1::PathUse::Hashed => Some(("hashed", "scanning")),
+        v1::PathUse::Served => Some(("served", "uploading")),
+        v1::PathUse::Changed => Some(("changed", "writing")),
         v1::PathUse::Locked => Some(("locked", "locked by this device")),
     }
 }
 
 fn render(journal: &v1::GetJournalResponse) -> String {
     let mut text = match (journal.last_stop_clean, &journal.recovered_paths[..]) {
-        (true, _) => "The last run was stopped in order.\n".to_owned(),
-        (false, []) => "The last run crashed or was killed. Nothing is known to have been in use.\n".to_owned(),
+        (true, _) => "Last shutdown: clean\n".to_owned(),
+        (false, []) => "Last shutdown: unclean; no files were recorded as in use\n".to_owned(),
         (false, [path]) if path == b"." => {
-            "The last run crashed or was killed. What was in use then is not known: every file was looked at.\n"
-                .to_owned()
+            "Last shutdown: unclean; files in use unknown, so all files were checked\n".to_owned()
         }
         (false, paths) => {
             let paths = paths.iter().map(|path| format!("  {}\n", escape(path)));
-            "The last run crashed or was killed. What was in use then was looked at first:\n".to_owned()
+            "Last shutdown: unclean; these files were in use and were checked first:\n".to_owned()
                 + &paths.collect::<String>()
         }
     };
     if journal.in_use_paths.is_empty() {
-        text.push_str("\nNothing is in use now.\n");
+        text.push_str("\nNo files are in use\n");
     } else {
         text.push_str("\nIn use now:\n");
         let uses = journal.in_use_for.iter().map(Some).chain(std::iter::repeat(None));
@@ -79,7 +78,7 @@ fn render(journal: &v1::GetJournalResponse) -> String {
         text.push_str(&table(&rows.collect::<Vec<_>>()));
     }
     text.push_str(&format!(
-        "\nChanges of the folder that are not finished: {}. The journal takes {}.\n",
+        "\nUnfinished writes: {}\nJournal size: {}\n",
         number(journal.open_installs),
         size(journal.size_bytes),
     ));
@@ -113,14 +112,15 @@ mod tests {
         assert_eq!(
             render(&journal),
             "\
-The last run crashed or was killed. What was in use then was looked at first:
+Last shutdown: unclean; these files were in use and were checked first:
   docs/a
 
 In use now:
-  docs/a  read to find changes, locked by this device
-  video   read for other devices
+  docs/a  scanning, locked by this device
+  video   uploading
 
-Changes of the folder that are not finished: 1. The journal takes 2.0 KiB.
+Unfinished writes: 1
+Journal size: 2.0 KiB
 "
         );
         assert_eq!(
@@ -148,9 +148,9 @@ Changes of the folder that are not finished: 1. The journal takes 2.0 KiB.
             });
             text.lines().next().unwrap_or_default().to_owned()
         };
-        assert!(first(true, &[]).ends_with("in order."));
-        assert!(first(false, &[]).ends_with("Nothing is known to have been in use."));
-        assert!(first(false, &["."]).ends_with("every file was looked at."));
-        assert!(first(false, &["a"]).ends_with("looked at first:"));
+        assert!(first(true, &[]).ends_with(": clean"));
+        assert!(first(false, &[]).ends_with("no files were recorded as in use"));
+        assert!(first(false, &["."]).ends_with("all files were checked"));
+        assert!(first(false, &["a"]).ends_with("checked first:"));
     }
 }

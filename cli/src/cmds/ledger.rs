@@ -10,7 +10,6 @@ mod show;
 mod verify;
 
 use crate::args::LedgerCommand;
-use crate::exit::{Exit, Failure};
 use crate::output::Stop;
 use crate::{Session, within};
 
@@ -18,7 +17,7 @@ pub(crate) async fn run(session: &mut Session<'_>, command: LedgerCommand) -> Re
     match command {
         LedgerCommand::Log(args) if args.follow => {
             let timeout = session.global.timeout;
-            within(timeout, log::follow(session, args.limit)).await
+            within(timeout, log::follow(session, args.limit, args.all)).await
         }
         LedgerCommand::Log(args) => log::list(session, args).await,
         LedgerCommand::Show { event, genesis: _ } => show::run(session, event).await,
@@ -41,10 +40,4 @@ pub(crate) async fn run(session: &mut Session<'_>, command: LedgerCommand) -> Re
             jsonl: _,
         } => export::run(session, bundle, output.as_deref(), force).await,
     }
-}
-
-/// The daemon ended a stream that it should not have ended.
-fn ended() -> Failure {
-    Failure::new(Exit::Unavailable, "STREAM_ENDED", "The daemon ended the stream")
-        .hint("see whether it runs: syncctl status")
 }

@@ -99,7 +99,7 @@ fn json(limits: v1::Limits) -> LimitsJson {
 }
 
 fn render(limits: &v1::Limits) -> String {
-    let all = limits.all.iter().map(|of| ("all together".to_owned(), of));
+    let all = limits.all.iter().map(|of| ("total".to_owned(), of));
     let each = limits.each.iter().map(|of| ("each device".to_owned(), of));
     let devices = limits
         .devices
@@ -122,22 +122,22 @@ fn render(limits: &v1::Limits) -> String {
         .flat_map(|(_, of)| both(of))
         .all(|limit| limit.rule == NONE)
     {
-        return "There is no limit; set one: syncctl limit --up 1MB/s".to_owned();
+        return "No bandwidth limits; to set one: syncctl limit --up 1MB/s".to_owned();
     }
     let is_chosen = rows.iter().flat_map(|(_, of)| both(of)).any(|limit| limit.chosen);
-    let mut lines = vec![["WITH", "UPLOAD", "DOWNLOAD"].map(str::to_owned).to_vec()];
+    let mut lines = vec![["DEVICE", "UPLOAD", "DOWNLOAD"].map(str::to_owned).to_vec()];
     lines.extend(
         rows.into_iter()
             .map(|(whom, of)| vec![whom, shown(of.upload.as_ref()), shown(of.download.as_ref())]),
     );
     let mut text = table(&lines);
     text += if limits.exempt_lan {
-        "Devices on the local network have no limit\n"
+        "The local network is exempt\n"
     } else {
-        "Devices on the local network are limited, too; have them exempt: syncctl limit --exempt-lan\n"
+        "To exempt the local network: syncctl limit --exempt-lan\n"
     };
     if is_chosen {
-        text += "Limits hold over restarts; back to what is configured: syncctl limit --reset\n";
+        text += "To revert to the configured limits: syncctl limit --reset\n";
     }
     text
 }
@@ -214,14 +214,14 @@ mod tests {
         assert_eq!(
             render(&limits()),
             "\
-WITH          UPLOAD                                 DOWNLOAD
-all together  1MB/s mon-fri 8-18, 5MB/s (now 5MB/s)  none
-ben           500kB/s                                -
-Devices on the local network are limited, too; have them exempt: syncctl limit --exempt-lan
-Limits hold over restarts; back to what is configured: syncctl limit --reset
+DEVICE  UPLOAD                                 DOWNLOAD
+total   1MB/s mon-fri 8-18, 5MB/s (now 5MB/s)  none
+ben     500kB/s                                -
+To exempt the local network: syncctl limit --exempt-lan
+To revert to the configured limits: syncctl limit --reset
 "
         );
-        assert!(render(&v1::Limits::default()).starts_with("There is no limit"));
+        assert!(render(&v1::Limits::default()).starts_with("No bandwidth limits"));
     }
 
     #[test]

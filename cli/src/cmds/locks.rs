@@ -8,8 +8,8 @@ use p2p_sync_proto::v1;
 use serde::Serialize;
 use tonic::transport::Channel;
 
-use crate::client::Locks;
-use crate::cmds::place;
+use crate::client::{Locks, MAX_RESPONSE};
+use crate::cmds::{place, voters};
 use crate::output::{JsonPath, Stop, escape, table};
 use crate::view::{DeviceJson, device_text};
 use crate::{CALL_TIMEOUT, Client, Session, when};
@@ -91,7 +91,7 @@ pub(crate) async fn lock(session: &mut Session<'_>, wanted: Wanted) -> Result<()
         .unwrap_or_default();
     if is_nowhere(session, path.path).await {
         session.warn(&format!(
-            "there is no {} in the folder; its name is locked for whoever makes it\n  hint: was another meant? \
+            "{} does not exist; the lock reserves its name\n  hint: if this was a typo: \
              syncctl unlock {again}",
             what(&lock)
         ));
@@ -136,7 +136,7 @@ fn ended(session: &mut Session<'_>, lock: Option<v1::Lock>, by_majority: bool) -
     let later = if by_majority {
         ""
     } else {
-        "; others can lock it once the voters hear of it"
+        "; others can lock it once the lock voters are notified"
     };
     let text = format!("Unlocked {}{later}", what(&lock));
     let json = UnlockJson {
@@ -149,7 +149,12 @@ fn ended(session: &mut Session<'_>, lock: Option<v1::Lock>, by_majority: bool) -
 
 /// Lists the locks; `mine`: this device's only, or others' only.
 pub(crate) async fn list(session: &mut Session<'_>, mine: Option<bool>) -> Result<(), Stop> {
-    let call = async |channel: Channel| Locks::new(channel).list_locks(v1::ListLocksRequest {}).await;
+    let call = async |channel: Channel| {
+        Locks::new(channel)
+            .max_decoding_message_size(MAX_RESPONSE)
+            .list_locks(v1::ListLocksRequest {})
+            .await
+    };
     let mut all = session.call_on(CALL_TIMEOUT, call).await?;
     all.locks.retain(|lock| mine.is_none_or(|mine| lock.mine == mine));
     let text = render(&all);
@@ -166,10 +171,9 @@ pub(crate) async fn list(session: &mut Session<'_>, mine: Option<bool>) -> Resul
 }
 
 fn render(all: &v1::ListLocksResponse) -> String {
-    let reached = all.voters.iter().filter(|voter| voter.reachable).count();
-    let voters = format!("{reached} of {} voters reachable", all.voters.len());
+    let voters = voters::summary(&all.voters);
     if all.locks.is_empty() {
-        return format!("nothing is locked; {voters}");
+        return format!("No active locks\n{voters}");
     }
     let heading = ["PATH", "HOLDER", "SINCE", "UNTIL", "NOTE"];
     let mut rows = vec![heading.map(str::to_owned).to_vec()];
@@ -180,7 +184,7 @@ fn render(all: &v1::ListLocksResponse) -> String {
 fn row(lock: &v1::Lock) -> Vec<String> {
     let holder = match &lock.holder {
         Some(device) if lock.mine && lock.confirmed => format!("{} (this device)", device_text(device)),
-        Some(device) if lock.mine => format!("{} (this device; voters not asked yet)", device_text(device)),
+        Some(device) if lock.mine => format!("{} (this device, unconfirmed)", device_text(device)),
         Some(device) => device_text(device),
         None => "-".to_owned(),
     };
@@ -248,4 +252,30 @@ async fn resource(session: &mut Session<'_>, typed: &OsString) -> Result<v1::Loc
     let directory = typed.as_bytes().ends_with(b"/");
     let path = place::of(session, typed).await?;
     Ok(v1::LockedPath { path, directory })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::sample_status;
+
+    #[test]
+    fn lock_list_snapshot() {
+        let mut list = v1::ListLocksResponse::default();
+        list.locks.push(v1::Lock {
+            paths: vec![v1::LockedPath {
+                path: b"drawings".to_vec(),
+                directory: true,
+            }],
+            holder: sample_status().device,
+            since: sample_status().started_at,
+            note: "moving walls".into(),
+            ..Default::default()
+        });
+        list.voters.push(v1::Voter {
+            device: sample_status().device,
+            ..Default::default()
+        });
+        expect_test::expect_file!["../../snapshots/locks.txt"].assert_eq(&(render(&list) + "\n"));
+    }
 }

@@ -1,4 +1,4 @@
-//! `syncctl manual` and `syncctl completions`: texts that are generated from the command line. Neither needs a daemon.
+//! `syncctl manual` and `syncctl completions`. Neither needs a daemon.
 
 use std::path::Path;
 
@@ -13,15 +13,16 @@ use crate::output::Stop;
 
 /// Sections of the program's page that its help does not have.
 const MORE: &str = "\
-syncctl talks to the daemon that keeps ./sync_folder if there is one, else to the user's first, else to the machine's own.
+Inside a synced folder, syncctl uses that folder's daemon. Elsewhere it tries the daemon of ./sync_folder,
+then the user's first daemon, then the system service.
 
 Files:
-  $XDG_RUNTIME_DIR/p2p-sync/control.sock  the socket of the user's first daemon
-  $XDG_RUNTIME_DIR/p2p-sync/HASH.sock  the socket of the daemon of one folder; --sync-dir finds it
-  /run/p2p-sync/control.sock  the socket of the machine's own daemon
+  $XDG_RUNTIME_DIR/p2p-sync/control.sock  socket of the user's first daemon
+  $XDG_RUNTIME_DIR/p2p-sync/HASH.sock  socket of one folder's daemon, used by --sync-dir
+  /run/p2p-sync/control.sock  socket of the system service
 
 Environment:
-  P2P_SYNC_SOCKET  the socket to use, as --socket";
+  P2P_SYNC_SOCKET  default for --socket";
 
 pub(crate) fn completions(session: &mut Session<'_>, shell: Shell) -> Result<(), Stop> {
     let mut text = Vec::new();
@@ -29,7 +30,7 @@ pub(crate) fn completions(session: &mut Session<'_>, shell: Shell) -> Result<(),
         Failure::new(
             Exit::Software,
             "INTERNAL",
-            format!("Cannot make completions: {e}"),
+            format!("Cannot generate completions: {e}"),
         )
     })?;
     session.out.bytes(&text)
@@ -50,7 +51,11 @@ pub(crate) fn write(session: &mut Session<'_>, dir: &Path) -> Result<(), Stop> {
         .write(dir)
         .map_err(|e| Failure::new(Exit::CantCreate, "CANNOT_CREATE", format!("{e}: {}", e.source)))?;
     let files: Vec<String> = files.iter().map(|file| file.display().to_string()).collect();
-    let text = format!("{} pages are in {}", files.len(), dir.join("man1").display());
+    let text = format!(
+        "Wrote {} man pages to {}",
+        files.len(),
+        dir.join("man1").display()
+    );
     session.out.answer(
         &Json {
             schema: "p2psync.manual/1",

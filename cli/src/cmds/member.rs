@@ -96,7 +96,7 @@ pub(crate) async fn role(session: &mut Session<'_>, wanted: RoleWanted) -> Resul
         let device = done.device.clone().unwrap_or_default();
         let writes = match (done.role(), scopes.is_empty()) {
             (v1::Role::Viewer, _) | (_, true) => String::new(),
-            (_, false) => format!(", writing in {}", scope_text(&scopes)),
+            (_, false) => format!(", with write access to {}", scope_text(&scopes)),
         };
         let role = role_label(done.role()).unwrap_or("member");
         format!("{} is now {role}{writes}", called(&device))
@@ -134,11 +134,11 @@ pub(crate) async fn remove(session: &mut Session<'_>, wanted: RemovalWanted) -> 
     session.out.answer(&json, || {
         let mut text = removal_text(&done);
         if has_cut {
-            text.push_str("what is known here of its changes beyond the cut: syncctl quarantine list\n");
+            text.push_str("To review the reverted changes: syncctl quarantine list\n");
         }
         for voter in &voters {
             text.push_str(&format!(
-                "{} counts among those who grant locks until an owner chooses others: syncctl voters set DEVICE...\n",
+                "{} is still a lock voter; to replace it: syncctl voters set DEVICE...\n",
                 called(voter)
             ));
         }
@@ -176,8 +176,8 @@ pub(crate) async fn person(session: &mut Session<'_>, wanted: PersonWanted) -> R
         person: &device.person,
     };
     session.out.answer(&json, || match device.person.as_str() {
-        "" => format!("{} is nobody's in particular", called(&device)),
-        person => format!("{} is a device of {}", called(&device), escape(person.as_bytes())),
+        "" => format!("{} is no longer assigned to a person", called(&device)),
+        person => format!("{} now belongs to {}", called(&device), escape(person.as_bytes())),
     })
 }
 
@@ -202,7 +202,7 @@ pub(crate) fn to_proto(role: RoleName) -> v1::Role {
 /// Returns the paths that a device may write, for people.
 pub(crate) fn scope_text(scopes: &[Vec<u8>]) -> String {
     if scopes.is_empty() {
-        return "everywhere".to_owned();
+        return "all files".to_owned();
     }
     let list: Vec<String> = scopes.iter().map(|path| escape(path)).collect();
     list.join(", ")
@@ -221,35 +221,35 @@ fn question(devices: &[v1::Device], wanted: &v1::RemoveMemberRequest) -> String 
     let names: Vec<String> = devices.iter().map(whole_name).collect();
     let mut names = names.join(", ");
     if wanted.with_admitted {
-        names.push_str(", and whom only they admitted,");
+        names.push_str(", and members admitted only by them,");
     }
     let undone = match (wanted.cut, wanted.cut_event.as_str()) {
-        (None, "") => "What is known here of its changes stays".to_owned(),
-        (Some(cut), _) => format!("What it did from number {cut} on is undone on all devices"),
+        (None, "") => "Synced changes are kept".to_owned(),
+        (Some(cut), _) => format!("Changes starting at number {cut} will be reverted on all devices"),
         (None, event) => {
             let event = escape(event.as_bytes());
-            format!("What it did from event {event} on is undone on all devices")
+            format!("Changes starting at event {event} will be reverted on all devices")
         }
     };
-    format!("Remove {names} from the group? {undone}; changes of it that are not known here count nowhere.")
+    format!("Remove {names} from the group? {undone}; unsynced changes will be rejected.")
 }
 
 /// Returns a device's name, the beginning of its id, and whose it is.
 fn whole_name(device: &v1::Device) -> String {
     match device.person.as_str() {
         "" => called(device),
-        person => format!("{} of {}", called(device), escape(person.as_bytes())),
+        person => format!("{}'s {}", escape(person.as_bytes()), called(device)),
     }
 }
 
 fn removal_text(done: &v1::RemoveMemberResponse) -> String {
     let mut text = String::new();
     for device in &done.removed {
-        text.push_str(&format!("removed {}\n", called(device)));
+        text.push_str(&format!("Removed {}\n", called(device)));
     }
     for device in &done.again {
         text.push_str(&format!(
-            "removed {} again: that was done by an event that does not count any more\n",
+            "Removed {} again, because its earlier removal was reverted\n",
             called(device)
         ));
     }
@@ -286,7 +286,7 @@ fn render(members: &[v1::Member]) -> String {
         "NAME",
         "PERSON",
         "ROLE",
-        "WRITES",
+        "SCOPE",
         "GRANTED BY",
         "EVENTS",
         "STATE",
@@ -343,7 +343,7 @@ fn state(member: &v1::Member) -> String {
         (v1::Role::Unspecified, ..) => "removed",
         (_, true, _) => "this device",
         (_, false, true) => "connected",
-        (_, false, false) => "disconnected",
+        (_, false, false) => "offline",
     };
     text.to_owned()
 }
@@ -396,9 +396,9 @@ mod tests {
         assert_eq!(
             render(&sample()),
             "\
-DEVICE    NAME        PERSON    ROLE    WRITES       GRANTED BY  EVENTS  STATE
-0b0b0b0b  atlas       -         owner   everywhere   -           1,200   this device
-0c0c0c0c  lap\\x1btop  An\\x1bna  editor  docs, a\\xff  atlas       0       disconnected
+DEVICE    NAME        PERSON    ROLE    SCOPE        GRANTED BY  EVENTS  STATE
+0b0b0b0b  atlas       -         owner   all files    -           1,200   this device
+0c0c0c0c  lap\\x1btop  An\\x1bna  editor  docs, a\\xff  atlas       0       offline
 0a0a0a0a  old         -         none    -            -           7       removed by atlas (0b0b0b0b): sold
 "
         );
@@ -421,15 +421,14 @@ DEVICE    NAME        PERSON    ROLE    WRITES       GRANTED BY  EVENTS  STATE
             ..Default::default()
         };
         let text = question(&devices[1..], &request);
-        let names =
-            "Remove atlas (0b0b0b0b), lap\\x1btop (0c0c0c0c) of An\\x1bna, and whom only they admitted, from";
+        let names = "Remove atlas (0b0b0b0b), An\\x1bna's lap\\x1btop (0c0c0c0c), and members admitted only by them, from";
         assert!(text.starts_with(names), "{text}");
         request.cut = Some(7);
         let text = question(&devices[..1], &request);
-        assert!(text.contains("from number 7 on is undone"), "{text}");
+        assert!(text.contains("starting at number 7 will be reverted"), "{text}");
         (request.cut, request.cut_event) = (None, "8f3a".to_owned());
         let text = question(&devices[..1], &request);
-        assert!(text.contains("from event 8f3a on is undone"), "{text}");
+        assert!(text.contains("starting at event 8f3a will be reverted"), "{text}");
     }
 
     #[test]
@@ -440,7 +439,7 @@ DEVICE    NAME        PERSON    ROLE    WRITES       GRANTED BY  EVENTS  STATE
         };
         let text = removal_text(&done);
         assert!(
-            text.starts_with("removed old (0a0a0a0a)\nremoved 0c0c0c0c again:"),
+            text.starts_with("Removed old (0a0a0a0a)\nRemoved 0c0c0c0c again,"),
             "{text}"
         );
     }

@@ -1,4 +1,4 @@
-//! `syncctl open`: the page in a browser.
+//! `syncctl open`: opens the web UI.
 
 use std::io;
 use std::os::unix::process::CommandExt as _;
@@ -44,10 +44,10 @@ pub(crate) async fn run(session: &mut Session<'_>, print: bool) -> Result<(), St
     }
     if session.environment.runtime.uid == 0 {
         // Root's link works for any user, and every user can read the arguments of a process.
-        session.warn("No browser is started as root; paste the link above into your browser");
+        session.warn("not starting a browser as root; paste the link above into your browser");
     } else if let Err(error) = browse(&page.url).await {
         session.warn(&format!(
-            "No browser was opened ({error}); the address above is good once, in any browser of this user"
+            "cannot open a browser ({error}); paste the link above into your browser"
         ));
     }
     Ok(())
@@ -73,7 +73,7 @@ async fn browse(url: &str) -> io::Result<()> {
     };
     match tokio::time::timeout(PATIENCE, ended).await {
         Ok(Err(error)) => Err(error),
-        Ok(Ok(status)) if !status.success() => Err(io::Error::other(format!("{OPENER} found none"))),
+        Ok(Ok(status)) if !status.success() => Err(io::Error::other(format!("{OPENER} failed"))),
         _ => Ok(()),
     }
 }

@@ -1,4 +1,4 @@
-//! `syncctl` alone: one line of state and what to type next.
+//! `syncctl` without a command: the sync state and the most common commands.
 
 use p2p_sync_proto::v1;
 use serde::Serialize;
@@ -6,7 +6,7 @@ use serde::Serialize;
 use crate::Session;
 use crate::cmds::status;
 use crate::exit::Failure;
-use crate::output::{Stop, escape};
+use crate::output::{Stop, escape, prose};
 use crate::view::StatusJson;
 
 pub(crate) async fn run(session: &mut Session<'_>) -> Result<(), Stop> {
@@ -34,16 +34,17 @@ fn render(status: Result<&v1::Status, &Failure>) -> String {
             format!("{}: {}", escape(&folder.path), status::state(status))
         }
         Err(failure) => match &failure.hint {
-            Some(hint) => format!("{}; {hint}", failure.message),
-            None => failure.message.clone(),
+            Some(hint) => format!("{}\n  {}", prose(&failure.message), hint.replace('\n', "\n  ")),
+            None => prose(&failure.message),
         },
     };
     format!(
         "{state}\n\n\
-         syncctl status          what the daemon is doing\n\
-         syncctl peers           the devices of the group\n\
-         syncctl invite create   a ticket for another device\n\
-         syncctl join TICKET     use such a ticket here\n\
-         syncctl --help          everything else\n"
+         syncctl status          Show the sync state\n\
+         syncctl peers           List devices\n\
+         syncctl lock PATH       Lock a file for editing\n\
+         syncctl invite create   Invite another device\n\
+         syncctl join TICKET     Join a group\n\
+         syncctl --help          List all commands\n"
     )
 }

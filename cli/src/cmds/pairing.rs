@@ -99,9 +99,9 @@ pub(crate) async fn join(session: &mut Session<'_>, name: &str, choice: v1::Join
             let failure = Failure::new(
                 Exit::TempFail,
                 "NOT_APPROVED",
-                format!("Nobody approved it in {timeout:?}"),
+                format!("The join request was not approved within {timeout:?}"),
             );
-            return Err(failure.hint("ask again; to wait longer: --timeout 9m").into());
+            return Err(failure.hint("try again; to wait longer, add --timeout 9m").into());
         };
         let step = step.map_err(Failure::from)?.and_then(|message| message.step);
         match step {
@@ -114,13 +114,7 @@ pub(crate) async fn join(session: &mut Session<'_>, name: &str, choice: v1::Join
                 };
                 return super::join::show(session, &joined, false);
             }
-            None => {
-                return Err(
-                    Failure::new(Exit::Unavailable, "STREAM_ENDED", "The daemon ended the join")
-                        .hint("see whether it runs: syncctl status")
-                        .into(),
-                );
-            }
+            None => return Err(Failure::stream_ended().into()),
         }
     }
 }
@@ -174,7 +168,7 @@ pub(crate) async fn approve(
         .await?;
     let device = approved.device.clone().unwrap_or_default();
     let text = format!(
-        "{} is in the group as {}",
+        "{} joined as {}",
         named(&device),
         role(approved.role()).unwrap_or("member")
     );
@@ -203,7 +197,7 @@ pub(crate) async fn refuse(session: &mut Session<'_>, device: String) -> Result<
         device: &device,
     };
     session.out.answer(&json, || {
-        format!("{} is not let in; it may ask again", escape(device.as_bytes()))
+        format!("Rejected the join request from {}", escape(device.as_bytes()))
     })
 }
 
@@ -227,7 +221,7 @@ fn named(device: &v1::Device) -> String {
 
 fn lan_text(devices: &[v1::LanDevice]) -> String {
     if devices.is_empty() {
-        return "No device of the local network can be asked; make an invite there: syncctl invite create"
+        return "No devices found on the local network\nTo use a ticket instead, run on a member: syncctl invite create"
             .to_owned();
     }
     let mut rows = vec![
@@ -245,10 +239,7 @@ fn lan_text(devices: &[v1::LanDevice]) -> String {
         ];
         rows.push(cells.map(|cell| escape(cell.as_bytes())).to_vec());
     }
-    format!(
-        "{}\nAsk one to let this device in: syncctl join lan:NAME",
-        table(&rows)
-    )
+    format!("{}\nTo send a join request: syncctl join lan:NAME", table(&rows))
 }
 
 fn code_text(step: &v1::JoinCode) -> String {
@@ -257,8 +248,8 @@ fn code_text(step: &v1::JoinCode) -> String {
     let group = escape(asked.group_name.as_bytes());
     let here = step.device.clone().unwrap_or_default();
     format!(
-        "Asking {there} for the group {group}.\nOn that device type: syncctl approve {} {}\n\
-         Waiting; to give up: Ctrl-C",
+        "Asked {there} to let this device join {group}\nOn that device, run: syncctl approve {} {}\n\
+         Waiting for approval (Ctrl-C to cancel)",
         escape(short(&here.id).as_bytes()),
         escape(step.code.as_bytes())
     )
@@ -266,7 +257,7 @@ fn code_text(step: &v1::JoinCode) -> String {
 
 fn requests_text(requests: &[v1::JoinRequested]) -> String {
     if requests.is_empty() {
-        return "No device asks to join".to_owned();
+        return "No join requests".to_owned();
     }
     let mut rows = vec![["DEVICE", "NAME"].map(str::to_owned).to_vec()];
     for request in requests {
@@ -275,7 +266,7 @@ fn requests_text(requests: &[v1::JoinRequested]) -> String {
         rows.push(cells.map(|cell| escape(cell.as_bytes())).to_vec());
     }
     format!(
-        "{}\nApprove a device with the six digits on its screen: syncctl approve DEVICE DIGITS",
+        "{}\nEnter the six-digit code shown on the device: syncctl approve DEVICE CODE",
         table(&rows)
     )
 }
@@ -309,9 +300,9 @@ mod tests {
         assert_eq!(
             code_text(&step),
             "\
-Asking anna\\x1b (0b0b0b0b) for the group photos.
-On that device type: syncctl approve 0d0d0d0d 012345
-Waiting; to give up: Ctrl-C"
+Asked anna\\x1b (0b0b0b0b) to let this device join photos
+On that device, run: syncctl approve 0d0d0d0d 012345
+Waiting for approval (Ctrl-C to cancel)"
         );
     }
 
@@ -323,7 +314,7 @@ Waiting; to give up: Ctrl-C"
 DEVICE    NAME      GROUP     GROUP NAME
 0b0b0b0b  anna\\x1b  07070707  photos
 
-Ask one to let this device in: syncctl join lan:NAME"
+To send a join request: syncctl join lan:NAME"
         );
         assert!(lan_text(&[]).contains("syncctl invite create"));
     }
@@ -339,6 +330,6 @@ Ask one to let this device in: syncctl join lan:NAME"
             text.contains("0b0b0b0b  anna\\x1b") && !text.contains("012345"),
             "{text}"
         );
-        assert!(text.contains("syncctl approve DEVICE DIGITS"), "{text}");
+        assert!(text.contains("syncctl approve DEVICE CODE"), "{text}");
     }
 }

@@ -3,9 +3,9 @@
 use p2p_sync_proto::v1;
 use serde::Serialize;
 
-use super::reach::{is_relayed, relay};
+use super::reach::{host_port, is_relayed, relay};
 use crate::exit::Failure;
-use crate::output::{Stop, escape, or_null, short, table};
+use crate::output::{Stop, counted, escape, or_null, short, table};
 use crate::view::{peer_state, role};
 use crate::{CALL_TIMEOUT, Client, Session};
 
@@ -36,9 +36,10 @@ struct PeerJson<'a> {
     in_sync: bool,
 }
 
-pub(crate) async fn list(session: &mut Session<'_>) -> Result<(), Stop> {
+/// Lists the members, or `all` devices. JSON always lists all.
+pub(crate) async fn list(session: &mut Session<'_>, all: bool) -> Result<(), Stop> {
     let peers = fetch(session).await?;
-    session.out.answer(&json(&peers), || render(&peers))
+    session.out.answer(&json(&peers), || render(&peers, all))
 }
 
 /// Asks for all devices.
@@ -66,7 +67,7 @@ pub(crate) async fn connect(session: &mut Session<'_>, address: String) -> Resul
             schema: "p2psync.connect/1",
             address: &address,
         },
-        || format!("Dialling {}; see: syncctl peers", escape(address.as_bytes())),
+        || format!("Connecting to {}; see: syncctl peers", escape(address.as_bytes())),
     )
 }
 
@@ -92,7 +93,16 @@ fn json(peers: &[v1::Peer]) -> PeersJson<'_> {
     }
 }
 
-fn render(peers: &[v1::Peer]) -> String {
+fn render(peers: &[v1::Peer], all: bool) -> String {
+    let is_removed = peers
+        .iter()
+        .any(|peer| peer.state() == v1::PeerState::ThisDevice && peer.role() == v1::Role::Unspecified);
+    let (shown, hidden): (Vec<&v1::Peer>, Vec<&v1::Peer>) =
+        peers.iter().partition(|peer| match peer.state() {
+            v1::PeerState::ThisDevice => true,
+            v1::PeerState::Stranger => all,
+            _ => all || !is_removed,
+        });
     let heading = ["DEVICE", "NAME", "PERSON", "ROLE", "STATE", "IN SYNC", "ADDRESS"]
         .map(str::to_owned)
         .to_vec();
@@ -103,34 +113,48 @@ fn render(peers: &[v1::Peer]) -> String {
             escape(text.as_bytes())
         }
     };
-    let rows = peers.iter().map(|peer| {
+    let rows = shown.iter().map(|peer| {
         let device = peer.device.clone().unwrap_or_default();
         vec![
             dash(short(&device.id)),
             dash(&device.name),
             dash(&device.person),
             dash(role(peer.role()).unwrap_or_default()),
-            peer_state(peer.state()).replace('_', " "),
-            if peer.in_sync { "yes" } else { "no" }.to_owned(),
-            match (relay(peer, peers), peer.address.split_once("/p2p/")) {
-                (Some(device), _) => format!("through {}", escape(device.name.as_bytes())),
-                (None, Some((relay, _))) if is_relayed(peer) => {
-                    format!("through a relay, {}", escape(relay.as_bytes()))
-                }
-                _ => dash(&peer.address),
+            match peer.state() {
+                v1::PeerState::Disconnected => "offline".to_owned(),
+                v1::PeerState::Stranger => "not a member".to_owned(),
+                state => peer_state(state).replace('_', " "),
+            },
+            match (peer.role(), peer.in_sync) {
+                (v1::Role::Unspecified, _) => "-",
+                (_, true) => "yes",
+                (_, false) => "no",
+            }
+            .to_owned(),
+            match relay(peer, peers) {
+                _ if all || peer.address.is_empty() => dash(&peer.address),
+                _ if peer.state() == v1::PeerState::ThisDevice => dash(""),
+                Some(device) => format!("through {}", escape(device.name.as_bytes())),
+                None => host_port(&peer.address),
             },
         ]
     });
     let mut text = table(&std::iter::once(heading).chain(rows).collect::<Vec<_>>());
-    if peers.iter().any(is_relayed) {
+    if is_removed {
+        text.push_str("This device is not a member; to join: syncctl join TICKET\n");
+    } else if !hidden.is_empty() {
+        let count = counted(hidden.len() as u64, "non-member", "non-members");
+        text.push_str(&format!("{count} not shown; see: syncctl peers --all\n"));
+    }
+    if shown.into_iter().any(is_relayed) {
         text.push_str(RELAYED);
     }
     text
 }
 
 const RELAYED: &str = "
-A device that is reached through another one syncs as fast as that one's line is. To reach it directly, forward TCP port 22010
-of the router before one of the two.
+Relayed connections can be slow. For a direct connection, forward TCP port
+22010 on the router of either device.
 ";
 
 #[cfg(test)]
@@ -139,15 +163,14 @@ mod tests {
     use crate::tests::sample_peers;
 
     #[test]
-    fn the_peers_as_text() {
-        assert_eq!(
-            render(&sample_peers()),
-            "\
-DEVICE    NAME           PERSON  ROLE    STATE        IN SYNC  ADDRESS
-0a0a0a0a  atlas          Anna    owner   this device  yes      -
-0b0b0b0b  lap\\x1b[0mtop  -       editor  connected    no       /ip4/192.0.2.8/tcp/1
-0c0c0c0c  -              -       -       stranger     no       -
-"
+    fn a_removed_device_shows_no_connections() {
+        let mut peers = sample_peers();
+        assert!(render(&peers, false).contains("connected"));
+        peers[0].set_role(v1::Role::Unspecified);
+        let text = render(&peers, false);
+        assert!(
+            !text.contains("connected") && text.contains("not a member"),
+            "{text}"
         );
     }
 
@@ -157,14 +180,14 @@ DEVICE    NAME           PERSON  ROLE    STATE        IN SYNC  ADDRESS
         let relay = peers[0].device.as_mut().unwrap();
         relay.peer_id = "12D3KooWRelay".to_owned();
         peers[1].address = "/ip4/192.0.2.7/tcp/1/p2p/12D3KooWRelay/p2p-circuit/p2p/12D3KooWOther".to_owned();
-        assert!(render(&peers).contains("  through atlas\n"));
-        assert!(render(&peers).ends_with(RELAYED));
+        assert!(render(&peers, false).contains("  through atlas\n"));
+        assert!(render(&peers, false).ends_with(RELAYED));
         assert_eq!(
             json(&peers).peers[1].through,
             peers[0].device.as_ref().unwrap().id
         );
         peers[0].device.as_mut().unwrap().peer_id.clear();
-        assert!(render(&peers).contains("  through a relay, /ip4/192.0.2.7/tcp/1\n"));
+        assert!(render(&peers, false).contains("  192.0.2.7:1 (relay)\n"));
     }
 
     #[test]

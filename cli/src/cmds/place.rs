@@ -1,7 +1,8 @@
-//! A path of the folder as people type it.
+//! Resolves path arguments.
 //!
-//! In the folder, paths are relative to the current directory, as in git. From elsewhere a path is one below the
-//! folder, as scripts write it, or leads into the folder, as a shell completes it.
+//! Inside the folder, paths are relative to the current directory, as in git. Outside it, a path is either
+//! relative to the folder root (convenient for scripts) or leads into the folder (as shell completion writes
+//! it).
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
@@ -111,9 +112,13 @@ fn bytes(path: &Path) -> Vec<u8> {
 }
 
 fn outside(folder: &Path, path: &Path) -> Failure {
-    let text = format!("{} is not in the folder {}", path.display(), folder.display());
+    let text = format!(
+        "{} is outside the synced folder {}",
+        path.display(),
+        folder.display()
+    );
     Failure::new(Exit::Usage, "BAD_PATH", text)
-        .hint("give a path as from where you stand, if that is in the folder, or one below the folder")
+        .hint("inside the folder, paths are relative to the current directory")
 }
 
 #[cfg(test)]

@@ -46,7 +46,11 @@ pub(crate) async fn run(session: &mut Session<'_>, command: PolicyCommand) -> Re
                 path: place::of(session, &path).await?,
                 policy: to_proto(policy).into(),
             };
-            let text = format!("{} from now on: {}", place_text(&rule), label(rule.policy()));
+            let text = format!(
+                "Set the lock policy of {} to {}",
+                place_text(&rule),
+                label(rule.policy())
+            );
             let request = v1::SetPolicyRequest { policy: Some(rule) };
             let call = async |channel: Channel| Locks::new(channel).set_policy(request).await;
             let policies = session.call_on(CALL_TIMEOUT, call).await?.policies;
@@ -90,7 +94,7 @@ fn json(policies: &[v1::PathPolicy]) -> PoliciesJson {
 
 fn render(policies: &[v1::PathPolicy]) -> String {
     if policies.is_empty() {
-        return "auto everywhere: a change without a lock counts".to_owned();
+        return "No lock policies are set; locks are optional everywhere (auto)".to_owned();
     }
     let mut rows = vec![["PATH", "POLICY"].map(str::to_owned).to_vec()];
     let row = |rule: &v1::PathPolicy| vec![place_text(rule), label(rule.policy()).to_owned()];
@@ -116,6 +120,6 @@ mod tests {
             render(&all),
             "PATH              POLICY\nthe whole folder  off\na\\x1b             required"
         );
-        assert!(render(&[]).starts_with("auto everywhere"));
+        assert!(render(&[]).starts_with("No lock policies"));
     }
 }

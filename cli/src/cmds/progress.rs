@@ -1,4 +1,4 @@
-//! `syncctl progress`: how far everything is, here and on the other devices.
+//! `syncctl progress`: transfer progress on this device and its peers.
 
 mod devices;
 mod live;
@@ -176,9 +176,9 @@ fn too_old() -> Failure {
     Failure::new(
         Exit::Unavailable,
         TOO_OLD,
-        "The daemon is too old to say how far it is",
+        "The daemon is too old to report progress",
     )
-    .hint("restart it, so that it is of the same version as syncctl; meanwhile: syncctl status")
+    .hint("restart or upgrade the daemon, or use: syncctl status")
 }
 
 /// Shows how far everything is until interrupted: in place on a terminal, else in lines that are added.

@@ -6,18 +6,16 @@ use p2p_sync_proto::{reason, v1};
 use serde::Serialize;
 use tonic::transport::Channel;
 
-use crate::client::Quarantine;
+use crate::client::{MAX_RESPONSE, Quarantine};
 use crate::cmds::confirm::confirm;
-use crate::cmds::history::{VersionJson, author, kind, time};
+use crate::cmds::history::{VersionJson, author, size_or_kind, stored, time};
 use crate::cmds::place;
 use crate::exit::Failure;
-use crate::output::{JsonPath, Stop, escape, number, size, table};
+use crate::output::{JsonPath, Stop, counted, escape, size, table};
 use crate::{CALL_TIMEOUT, Session};
 
 /// Versions asked for at once.
 const PAGE: i32 = 1_000;
-/// Digits of an event's id that people are shown.
-const EVENT_SHOWN: usize = 12;
 
 #[derive(Debug, Serialize)]
 struct ListJson<'a> {
@@ -41,7 +39,12 @@ pub(crate) async fn list(session: &mut Session<'_>) -> Result<(), Stop> {
             page_size: PAGE,
             page_token,
         };
-        let call = async |channel: Channel| Quarantine::new(channel).list_quarantine(request).await;
+        let call = async |channel: Channel| {
+            Quarantine::new(channel)
+                .max_decoding_message_size(MAX_RESPONSE)
+                .list_quarantine(request)
+                .await
+        };
         let mut page = session.call_on(CALL_TIMEOUT, call).await?;
         items.append(&mut page.items);
         page_token = page.next_page_token;
@@ -66,11 +69,9 @@ fn item(item: &v1::Quarantined) -> ItemJson<'_> {
 
 fn render(items: &[v1::Quarantined]) -> String {
     if items.is_empty() {
-        return "nothing is in quarantine".to_owned();
+        return "No quarantined files".to_owned();
     }
-    let heading = [
-        "PATH", "VERSION", "TIME", "AUTHOR", "WHAT", "SIZE", "EVENT", "BYTES",
-    ];
+    let heading = ["VERSION", "TIME", "AUTHOR", "SIZE", "STORED", "PATH"];
     let mut rows = vec![heading.map(str::to_owned).to_vec()];
     rows.extend(items.iter().map(row));
     table(&rows)
@@ -78,26 +79,13 @@ fn render(items: &[v1::Quarantined]) -> String {
 
 fn row(item: &v1::Quarantined) -> Vec<String> {
     let version = item.version.clone().unwrap_or_default();
-    let is_file = version.kind() == v1::VersionKind::File;
     vec![
-        escape(&item.path),
         version.id.clone(),
         time(&version),
         author(&version),
-        kind(version.kind()).to_owned(),
-        if is_file {
-            size(version.size)
-        } else {
-            "-".to_owned()
-        },
-        escape(item.event.as_bytes()).chars().take(EVENT_SHOWN).collect(),
-        match version.at_hand() {
-            v1::AtHand::Unspecified => "-",
-            v1::AtHand::Folder => "in the folder",
-            v1::AtHand::Versions => "kept here",
-            v1::AtHand::No => "not here",
-        }
-        .to_owned(),
+        size_or_kind(&version),
+        stored(&version).to_owned(),
+        escape(&item.path),
     ]
 }
 
@@ -142,11 +130,11 @@ pub(crate) async fn accept(
         let version = done.version.clone().unwrap_or_default();
         let path = escape(&path);
         if done.unchanged {
-            return format!("{path} is version {} already", version.id);
+            return format!("{path} is already at version {}", version.id);
         }
         format!(
-            "accepted version {} of {path} of {} by {}; this device publishes it\n\
-             what stood there is kept: syncctl history {again}",
+            "Accepted version {} of {path} ({}, {})\n\
+             Earlier versions are kept: syncctl history {again}",
             version.id,
             time(&version),
             author(&version),
@@ -171,13 +159,13 @@ pub(crate) async fn drop(
     }
     let path = place::of(session, &path).await?;
     let what = version.as_ref().map_or_else(
-        || format!("what is in quarantine of {}", escape(&path)),
+        || format!("all quarantined versions of {}", escape(&path)),
         |id| format!("version {} of {}", escape(id.as_bytes()), escape(&path)),
     );
     confirm(
         session,
         yes,
-        &format!("Drop {what}? Its bytes on this device are gone then."),
+        &format!("Permanently delete {what} from this device?"),
     )?;
     let request = v1::DropQuarantinedRequest {
         path: path.clone(),
@@ -194,10 +182,10 @@ pub(crate) async fn drop(
     };
     session.out.answer(&json, || {
         format!(
-            "dropped {} versions of {}; {} files of {} were removed here",
-            number(u64::try_from(done.versions.len()).unwrap_or(u64::MAX)),
+            "Dropped {} of {}; deleted {} ({})",
+            counted(done.versions.len() as u64, "version", "versions"),
             escape(&path),
-            number(done.files),
+            counted(done.files, "file", "files"),
             size(done.bytes)
         )
     })
@@ -205,9 +193,9 @@ pub(crate) async fn drop(
 
 fn advise(failure: Failure) -> Failure {
     match failure.reason.as_str() {
-        reason::NO_SUCH_VERSION => failure.hint("see what there is: syncctl quarantine list"),
+        reason::NO_SUCH_VERSION => failure.hint("list quarantined files: syncctl quarantine list"),
         reason::ROLE_TOO_LOW => {
-            failure.hint("do it on a device that may write there; see which: syncctl member list")
+            failure.hint("use a device with write access to this path: syncctl member list")
         }
         _ => failure,
     }
@@ -238,9 +226,9 @@ mod tests {
         };
         assert_eq!(
             render(&[item]),
-            "PATH    VERSION        TIME                 AUTHOR    WHAT  SIZE     EVENT         BYTES\n\
-             a\\x0ab  3f2a0b0c-17-0  1970-01-01 00:00:05  0b0b0b0b  file  2.0 KiB  5a5a5a5a5a5a  not here\n"
+            "VERSION        TIME              AUTHOR    SIZE     STORED  PATH\n\
+             3f2a0b0c-17-0  1970-01-01 00:00  0b0b0b0b  2.0 KiB  no      a\\x0ab\n"
         );
-        assert_eq!(render(&[]), "nothing is in quarantine");
+        assert_eq!(render(&[]), "No quarantined files");
     }
 }

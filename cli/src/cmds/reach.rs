@@ -1,7 +1,7 @@
-//! How the other devices are reached: on the local network, directly, or through another device.
+//! Describes connections: their addresses, and whether they are local, direct or relayed.
 
 use p2p_sync_proto::v1;
-use p2p_sync_proto::words::way;
+use p2p_sync_proto::words::{escape, way};
 pub(super) use p2p_sync_proto::words::{is_relayed, relay};
 
 use crate::view::{device_text, listed};
@@ -25,9 +25,26 @@ pub(super) fn ways(peers: &[v1::Peer]) -> Vec<String> {
         .filter_map(|(way, names)| Some(format!("{} {way}", listed(names)?)))
         .collect();
     if peers.iter().any(is_relayed) {
-        lines.push("how to get a faster way: syncctl peers".to_owned());
+        lines.push("relayed connections can be slow; see: syncctl peers".to_owned());
     }
     lines
+}
+
+/// Formats a TCP multiaddress as `host:port`. For a relayed address, these are the relay's.
+pub(super) fn host_port(address: &str) -> String {
+    let note = if address.contains("/p2p-circuit") {
+        " (relay)"
+    } else {
+        ""
+    };
+    let address = address.split("/p2p/").next().unwrap_or(address);
+    let parts: Vec<&str> = address.split('/').collect();
+    let text = match parts[..] {
+        ["", "ip4" | "dns" | "dns4" | "dns6", host, "tcp", port] => format!("{host}:{port}"),
+        ["", "ip6", host, "tcp", port] => format!("[{host}]:{port}"),
+        _ => address.to_owned(),
+    };
+    format!("{}{note}", escape(text.as_bytes()))
 }
 
 #[cfg(test)]
@@ -71,7 +88,7 @@ mod tests {
             [
                 "cabin through server",
                 "tent through a relay",
-                "how to get a faster way: syncctl peers"
+                "relayed connections can be slow; see: syncctl peers"
             ]
         );
         peers[1].set_state(v1::PeerState::Disconnected);

@@ -1,7 +1,7 @@
-//! `syncctl recovery`: the recovery key as words.
+//! `syncctl recovery`: backs up and uses the recovery phrase.
 //!
-//! The words are those of BIP-39 for 32 bytes, in English, so that a slip of the pen is noticed. They go to a terminal
-//! and nowhere else, and the daemon erases them only after the user has proven to have written them down.
+//! The phrase encodes the 32-byte key as English BIP-39 words, whose checksum catches typos. It is shown only
+//! on a terminal, and the daemon erases it only after the user has typed some of the words back.
 
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::io::{BufRead as _, Read as _};
@@ -14,7 +14,7 @@ use tonic::transport::Channel;
 use crate::client::Recovery;
 use crate::cmds::confirm::ask;
 use crate::exit::{Exit, Failure};
-use crate::output::Stop;
+use crate::output::{Stop, counted};
 use crate::{CALL_TIMEOUT, Session};
 
 /// Words of a secret of 32 bytes.
@@ -36,10 +36,10 @@ struct Json {
 
 pub(crate) async fn show(session: &mut Session<'_>) -> Result<(), Stop> {
     if session.out.json || !session.out.is_terminal || !session.input.is_terminal {
-        let text = "The recovery words are shown on a terminal only: whoever has them owns the group";
+        let text = "The recovery phrase is secret and is shown only on a terminal";
         let failure = Failure::new(Exit::Usage, "NO_TERMINAL", text);
         return Err(failure
-            .hint("type it in a terminal, without --json: syncctl recovery show")
+            .hint("run it without --json or redirection: syncctl recovery show")
             .into());
     }
     let call = async |channel: Channel| {
@@ -50,14 +50,14 @@ pub(crate) async fn show(session: &mut Session<'_>) -> Result<(), Stop> {
     let secret = session.call_on(CALL_TIMEOUT, call).await?.secret;
     let words = to_words(&secret)?;
     session.out.bytes(sheet(&words).as_bytes())?;
-    ask(session, "Write them down in this order, then press Enter: ")?;
+    ask(session, "Write down these words in order, then press Enter: ")?;
     session.out.bytes(CLEAR.as_bytes())?;
     for number in chosen(&RandomState::new()) {
         let typed = ask(session, &format!("Word {}: ", number + 1))?;
         if typed.to_lowercase() != words[number] {
-            let text = "That is another word; the words stay on this device";
+            let text = "Incorrect word; the recovery phrase was not erased";
             let failure = Failure::new(Exit::No, "NOT_CONFIRMED", text);
-            return Err(failure.hint("look again: syncctl recovery show").into());
+            return Err(failure.hint("try again: syncctl recovery show").into());
         }
     }
     let call = async |channel: Channel| {
@@ -68,7 +68,7 @@ pub(crate) async fn show(session: &mut Session<'_>) -> Result<(), Stop> {
     session.call_on(CALL_TIMEOUT, call).await?;
     session
         .out
-        .bytes(b"The words are not on this device any more. Keep the paper where you keep keys.\n")
+        .bytes(b"Erased the recovery phrase from this device. Keep your copy in a safe place.\n")
 }
 
 pub(crate) async fn take(session: &mut Session<'_>) -> Result<(), Stop> {
@@ -83,14 +83,14 @@ pub(crate) async fn take(session: &mut Session<'_>) -> Result<(), Stop> {
         role: "owner",
     };
     session.out.answer(&json, || {
-        "This device is an owner now, senior to all others; see: syncctl member list".to_owned()
+        "This device is now the most senior owner; see: syncctl member list".to_owned()
     })
 }
 
 /// Reads the words: a line on a terminal, all there is elsewhere.
 fn typed(session: &mut Session<'_>) -> Result<String, Stop> {
     if session.input.is_terminal {
-        return ask(session, "The 24 recovery words: ");
+        return ask(session, "Recovery phrase (24 words): ");
     }
     let mut text = String::new();
     let mut reader = (&mut *session.input.reader).take(MAX_TYPED);
@@ -108,7 +108,7 @@ fn to_words(secret: &[u8]) -> Result<Vec<&'static str>, Failure> {
     Err(Failure::new(
         Exit::Protocol,
         "BAD_SECRET",
-        "The daemon sent no recovery key",
+        "The daemon sent an invalid recovery key",
     ))
 }
 
@@ -117,27 +117,28 @@ fn from_words(text: &str) -> Result<[u8; 32], Failure> {
     let text = text.to_lowercase();
     let words: Vec<&str> = text.split_whitespace().collect();
     if words.len() != WORDS {
-        return Err(bad(&format!("there are {} words, not {WORDS}", words.len())));
+        let found = counted(words.len() as u64, "word", "words");
+        return Err(bad(&format!("found {found}, expected {WORDS}")));
     }
     let unknown = words
         .iter()
         .position(|word| Language::English.find_word(word).is_none());
     if let Some(number) = unknown {
-        return Err(bad(&format!("word {} is none of the list", number + 1)));
+        return Err(bad(&format!("word {} is not in the word list", number + 1)));
     }
     let read = Mnemonic::parse_in_normalized(Language::English, &words.join(" "));
     let (bytes, length) = read
-        .map_err(|_| bad("one of them is another, or they are in another order"))?
+        .map_err(|_| bad("a word is wrong or out of order"))?
         .to_entropy_array();
     bytes
         .get(..length)
         .and_then(|bytes| bytes.try_into().ok())
-        .ok_or_else(|| bad("they are too few"))
+        .ok_or_else(|| bad("too few words"))
 }
 
 fn bad(why: &str) -> Failure {
-    let text = format!("These are not recovery words: {why}");
-    Failure::new(Exit::Data, "BAD_WORDS", text).hint("type all 24 in their order: syncctl recovery use")
+    let text = format!("Invalid recovery phrase: {why}");
+    Failure::new(Exit::Data, "BAD_WORDS", text).hint("enter all 24 words in order: syncctl recovery use")
 }
 
 /// Returns the words with their numbers.
@@ -194,7 +195,7 @@ mod tests {
         let mut words = to_words(&(0..32).collect::<Vec<u8>>()).unwrap();
         let message = |words: &[&str]| from_words(&words.join(" ")).unwrap_err().message;
         words.swap(3, 4);
-        assert!(message(&words).contains("another order"), "{}", message(&words));
+        assert!(message(&words).contains("out of order"), "{}", message(&words));
         words[5] = "p2p";
         assert!(message(&words).contains("word 6"), "{}", message(&words));
         assert!(

@@ -32,10 +32,7 @@ pub(crate) async fn run(session: &mut Session<'_>, path: Option<OsString>) -> Re
         path: JsonPath::new(&path),
     };
     session.out.answer(&json, || match path.as_slice() {
-        [] => "Scanning the folder; wait for it with: syncctl wait --for in-sync".to_owned(),
-        _ => format!(
-            "Scanning {}; wait for it with: syncctl wait --for in-sync",
-            escape(&path)
-        ),
+        [] => "Scanning the folder; to wait: syncctl wait --for in-sync".to_owned(),
+        _ => format!("Scanning {}; to wait: syncctl wait --for in-sync", escape(&path)),
     })
 }

@@ -16,7 +16,7 @@ use crate::Session;
 use crate::cmds::history::{VersionJson, author, time};
 use crate::cmds::place;
 use crate::exit::{Exit, Failure};
-use crate::output::{JsonPath, Stop, escape, number, size};
+use crate::output::{JsonPath, Stop, counted, escape, number, prose, size};
 
 /// Paths named that could not be restored; the rest is counted.
 const PROBLEMS_SHOWN: usize = 20;
@@ -84,7 +84,7 @@ async fn put_back(session: &mut Session<'_>, path: Vec<u8>, again: &str, wanted:
                 return Ok(step);
             }
         }
-        Err(ended())
+        Err(Failure::stream_ended())
     };
     let last = match session.global.timeout {
         Some(limit) => tokio::time::timeout(limit, restore)
@@ -109,13 +109,11 @@ async fn put_back(session: &mut Session<'_>, path: Vec<u8>, again: &str, wanted:
     }
     if !session.out.json {
         for problem in problems.iter().take(PROBLEMS_SHOWN) {
-            // Nothing is left to do if stderr is gone.
-            let _ = writeln!(
-                session.err,
-                "not restored: {}: {}",
+            session.note(&format!(
+                "Cannot restore {}: {}",
                 escape(&problem.path),
-                escape(problem.reason.as_bytes())
-            );
+                prose(&problem.reason)
+            ));
         }
     }
     Err(not_all(&last, &problems).into())
@@ -131,12 +129,12 @@ fn problem(problem: &v1::RestoreProblem) -> ProblemJson {
 
 fn render(path: &[u8], again: &str, last: &v1::RestoreResponse) -> String {
     match &last.version {
-        Some(_) if last.failed > 0 => "restored 0 paths".to_owned(),
+        Some(_) if last.failed > 0 => "Nothing was restored".to_owned(),
         Some(version) if last.unchanged > 0 => {
-            format!("{} is version {} already", escape(path), version.id)
+            format!("{} is already at version {}", escape(path), version.id)
         }
         Some(version) => format!(
-            "restored {} to version {} of {} by {}\nwhat stood there is kept: syncctl history {}",
+            "Restored {} to version {} ({}, {})\nEarlier versions are kept: syncctl history {}",
             escape(path),
             version.id,
             time(version),
@@ -144,8 +142,8 @@ fn render(path: &[u8], again: &str, last: &v1::RestoreResponse) -> String {
             again
         ),
         None => format!(
-            "restored {} paths, {} were as they had been, {} could not be restored",
-            number(last.restored),
+            "Restored {}; {} unchanged, {} failed",
+            counted(last.restored, "path", "paths"),
             number(last.unchanged),
             number(last.failed)
         ),
@@ -154,30 +152,29 @@ fn render(path: &[u8], again: &str, last: &v1::RestoreResponse) -> String {
 
 fn not_all(last: &v1::RestoreResponse, problems: &[v1::RestoreProblem]) -> Failure {
     let missing = problems.iter().filter(|problem| problem.not_at_hand).count();
-    let text = format!(
-        "{} paths were not restored; of {} no connected device has the bytes",
-        number(last.failed),
-        number(u64::try_from(missing).unwrap_or(u64::MAX))
-    );
+    let mut text = format!("Cannot restore {}", counted(last.failed, "path", "paths"));
+    if missing > 0 {
+        text.push_str(&format!(
+            " ({} not available on any connected device)",
+            number(missing as u64)
+        ));
+    }
     let failure = Failure::new(Exit::No, "NOT_ALL_RESTORED", text);
     if missing > 0 {
-        failure.hint("connect a device that may have them and try again: syncctl peers")
+        failure.hint("connect a device that has the files, then retry; see: syncctl peers")
     } else {
-        failure.hint("write a version elsewhere: syncctl restore PATH -o FILE")
+        failure.hint("restore to another location: syncctl restore PATH -o FILE")
     }
 }
 
 fn advise(failure: Failure, path: &str) -> Failure {
     match failure.reason.as_str() {
-        reason::ROLE_TOO_LOW => failure.hint(format!("write it elsewhere: syncctl restore {path} -o FILE")),
-        reason::NO_SUCH_VERSION => failure.hint(format!("see what there is: syncctl history {path}")),
+        reason::ROLE_TOO_LOW => failure.hint(format!(
+            "restore to another location: syncctl restore {path} -o FILE"
+        )),
+        reason::NO_SUCH_VERSION => failure.hint(format!("list versions: syncctl history {path}")),
         _ => failure,
     }
-}
-
-fn ended() -> Failure {
-    Failure::new(Exit::Unavailable, "STREAM_ENDED", "The daemon ended the stream")
-        .hint("see whether it runs: syncctl status")
 }
 
 async fn write_out(
@@ -205,7 +202,7 @@ async fn write_out(
         let mut parts = client.read_version(request).await?.into_inner();
         let first = parts.message().await?.and_then(|message| message.part);
         let Some(Part::Version(version)) = first else {
-            return Err(ended());
+            return Err(Failure::stream_ended());
         };
         let mut target = Target::create(&output, &version)?;
         while let Some(message) = parts.message().await? {
@@ -235,7 +232,7 @@ async fn write_out(
     };
     session.out.answer(&json, || {
         format!(
-            "wrote version {} of {} ({}) to {}",
+            "Wrote version {} of {} ({}) to {}",
             version.id,
             escape(&path),
             size(version.size),
@@ -269,9 +266,9 @@ impl<'p> Target<'p> {
                 std::os::unix::fs::symlink(text, path).map(|()| None)
             }
             v1::VersionKind::Unspecified | v1::VersionKind::Directory | v1::VersionKind::Deleted => {
-                let text = "That version is a directory, which has no bytes to write";
+                let text = "Cannot use --output: this version is a directory or a deletion";
                 return Err(Failure::new(Exit::No, "NOT_A_FILE", text)
-                    .hint("restore what was in it: syncctl restore --before TIME PATH"));
+                    .hint("to restore a directory: syncctl restore --before TIME PATH"));
             }
         };
         match made {
@@ -298,7 +295,7 @@ impl<'p> Target<'p> {
     fn finish(mut self, version: &v1::PathVersion) -> Result<(), Failure> {
         if let Some(file) = &self.file {
             if self.written != version.size {
-                return Err(ended());
+                return Err(Failure::stream_ended());
             }
             let done = file
                 .set_permissions(Permissions::from_mode(version.mode & 0o777))
@@ -337,14 +334,11 @@ fn modified(ns: i64) -> SystemTime {
 }
 
 fn exists(path: &Path) -> Failure {
-    let text = format!(
-        "{} is there already and stays",
-        escape(path.as_os_str().as_bytes())
-    );
-    Failure::new(Exit::CantCreate, "OUTPUT_EXISTS", text).hint("choose another name: -o FILE")
+    let text = format!("{} already exists", escape(path.as_os_str().as_bytes()));
+    Failure::new(Exit::CantCreate, "OUTPUT_EXISTS", text).hint("choose another name with -o")
 }
 
 fn cannot(act: &str, path: &Path, e: &io::Error) -> Failure {
     let text = format!("Cannot {act} {}: {e}", escape(path.as_os_str().as_bytes()));
-    Failure::new(Exit::CantCreate, "IO", text).hint("choose another place: -o FILE")
+    Failure::new(Exit::CantCreate, "IO", text).hint("choose another location with -o")
 }

@@ -10,7 +10,7 @@ use tonic::{Code, Response};
 
 use crate::Session;
 use crate::exit::{Exit, Failure};
-use crate::output::{JsonPath, Stop, escape};
+use crate::output::{JsonPath, Stop, escape, prose};
 
 /// The default time limit; a restore includes the transfer of the files.
 const RESTORE_TIMEOUT: Duration = Duration::from_hours(24);
@@ -86,7 +86,8 @@ pub(crate) async fn run(session: &mut Session<'_>, device: String, dry_run: bool
         return Ok(());
     }
     let message = format!("{} cannot be restored", counted(json.failed, "file", "files"));
-    let hint = "other devices keep the copies they have; fix the cause or connect a device that has the files, then repeat this command";
+    let hint =
+        "other devices keep their copies\nfix the cause or connect a device that has the files, then retry";
     Err(Failure::new(Exit::No, "NOT_RESTORED", message).hint(hint).into())
 }
 
@@ -115,7 +116,7 @@ fn text(report: &v1::RestoreChangesResponse, totals: &ReportJson<'_>) -> String 
         if file.outcome() == UndoOutcome::Unrelated {
             unrelated += 1;
         } else if !why.is_empty() {
-            lines.push(format!("{label:<10}{path}: {}", escape(why.as_bytes())));
+            lines.push(format!("{label:<10}{path}: {}", prose(why)));
         } else if totals.dry_run {
             lines.push(format!("{label:<10}{path}"));
         }
@@ -127,13 +128,13 @@ fn text(report: &v1::RestoreChangesResponse, totals: &ReportJson<'_>) -> String 
         ));
     }
     let files = counted(totals.restored, "file", "files");
-    let wait = "wait for the folder with: syncctl wait --for in-sync";
+    let wait = "to wait: syncctl wait --for in-sync";
     if totals.dry_run {
         lines.push(format!(
             "Would restore {files}, if a connected device has the contents; nothing was changed"
         ));
     } else if report.device.is_none() {
-        lines.push(format!("Fetching the deleted files; {wait}"));
+        lines.push(format!("Downloading the deleted files; {wait}"));
     } else if totals.restored > 0 || totals.failed == 0 {
         lines.push(format!("Restored {files}; {wait}"));
     }

@@ -46,7 +46,7 @@ pub(crate) async fn run(session: &mut Session<'_>, command: VotersCommand) -> Re
             let voters = done.voters.unwrap_or_default();
             let named = voters.voters.iter().filter_map(|voter| voter.device.as_ref());
             let names: Vec<String> = named.map(device_text).collect();
-            let text = format!("Locks are granted by {} from now on", names.join(", "));
+            let text = format!("Locks are now granted by {}", names.join(", "));
             session.out.answer(&json(voters), || text)
         }
     }
@@ -88,23 +88,39 @@ fn render(voters: &v1::ListVotersResponse) -> String {
     }
     let count = voters.voters.len();
     let chosen = match &voters.chosen_by {
-        Some(device) if voters.forced => format!("chosen by {}, by force", device_text(device)),
-        Some(device) => format!("chosen by {}", device_text(device)),
-        None => "since the group was founded".to_owned(),
+        Some(device) if voters.forced => format!("set by {} with --force", device_text(device)),
+        Some(device) => format!("set by {}", device_text(device)),
+        None => "the default since the group was created".to_owned(),
     };
-    format!(
-        "{}\na lock needs {} of {count}; epoch {}, {chosen}",
-        table(&rows).trim_end(),
-        count / 2 + 1,
-        voters.epoch
-    )
+    let needed = if count == 1 {
+        "this voter".to_owned()
+    } else {
+        format!("{} of these {count} voters", count / 2 + 1)
+    };
+    format!("{}A new lock needs {needed} online ({chosen})", table(&rows))
+}
+
+/// Names the voters in one line, marking those that cannot vote now.
+pub(crate) fn summary(voters: &[v1::Voter]) -> String {
+    if voters.is_empty() {
+        return "The lock voters are not known yet".to_owned();
+    }
+    let names = voters.iter().map(|voter| {
+        let name = voter.device.as_ref().map(device_text).unwrap_or_default();
+        if voter.reachable && !voter.removed {
+            name
+        } else {
+            format!("{name} ({})", state(voter))
+        }
+    });
+    format!("Locks are granted by {}", names.collect::<Vec<_>>().join(", "))
 }
 
 const fn state(voter: &v1::Voter) -> &'static str {
     match (voter.removed, voter.reachable) {
         (true, _) => "removed from the group",
-        (false, true) => "reachable",
-        (false, false) => "not reachable",
+        (false, true) => "online",
+        (false, false) => "offline",
     }
 }
 
@@ -130,23 +146,24 @@ mod tests {
             ..Default::default()
         };
         let text = render(&voters);
-        assert!(text.ends_with("a lock needs 1 of 1; epoch 0, since the group was founded"));
+        assert!(text.ends_with("needs this voter online (the default since the group was created)"));
         voters
             .voters
             .extend([voter("de\x1bsk", false, false), voter("old", true, true)]);
         voters.epoch = 3;
         voters.chosen_by = voter("nas", true, false).device;
         let text = render(&voters);
-        assert!(
-            text.contains("de\\x1bsk") && text.contains("not reachable"),
-            "{text}"
-        );
+        assert!(text.contains("de\\x1bsk") && text.contains("offline"), "{text}");
         assert!(text.contains("removed from the group"), "{text}");
+        assert_eq!(
+            summary(&voters.voters[..2]),
+            "Locks are granted by nas, de\\x1bsk (offline)"
+        );
         assert!(
-            text.ends_with("a lock needs 2 of 3; epoch 3, chosen by nas"),
+            text.ends_with("needs 2 of these 3 voters online (set by nas)"),
             "{text}"
         );
         voters.forced = true;
-        assert!(render(&voters).ends_with("chosen by nas, by force"));
+        assert!(render(&voters).ends_with("(set by nas with --force)"));
     }
 }

@@ -1,4 +1,4 @@
-//! `syncctl wait`, with how far everything is on the terminal meanwhile.
+//! `syncctl wait`. Shows live progress while waiting if stderr is a terminal.
 
 mod others;
 mod state;
@@ -16,7 +16,7 @@ use super::progress::{Block, can_move, show};
 use crate::args::{Awaited, Global};
 use crate::client::{self, Environment};
 use crate::exit::{Exit, Failure, TOO_OLD};
-use crate::output::{Output, Stop, escape};
+use crate::output::{Output, Stop, prose};
 use crate::{Keyboard, Session};
 
 /// Between two tries while the daemon restarts.
@@ -153,7 +153,7 @@ impl Wait<'_> {
             if !can_change || self.deadline.is_none() {
                 return Err(failure);
             }
-            self.missing.replace(escape(failure.message.as_bytes()));
+            self.missing.replace(prose(&failure.message));
             tokio::time::sleep(RETRY_PAUSE).await;
         }
     }
@@ -167,7 +167,7 @@ impl Wait<'_> {
             Awaited::Connected => state::watch(channel, Condition::Connected, &self.missing).await?,
             Awaited::Others => others::watch(channel, &self.missing).await?,
         };
-        met.ok_or_else(|| Failure::new(Exit::Unavailable, "STREAM_ENDED", "The daemon ended the stream"))
+        met.ok_or_else(Failure::stream_ended)
     }
 
     /// Says what was waited for in vain: if nobody answers even then, that it is the daemon.
@@ -178,15 +178,18 @@ impl Wait<'_> {
         let waited = start.elapsed().as_secs_f32();
         let (text, hint) = match self.awaited {
             Awaited::InSync | Awaited::Connected => (
-                format!("Not {} after {waited:.1} s", self.awaited.as_str()),
-                "see what is missing: syncctl status, syncctl peers",
+                format!(
+                    "Still not {} after {waited:.1}s",
+                    self.awaited.as_str().replace('-', " ")
+                ),
+                "for details: syncctl status",
             ),
             Awaited::Others => (
                 format!(
-                    "Not everything is on the other devices after {waited:.1} s: {}",
+                    "Other devices are still not up to date after {waited:.1}s: {}",
                     self.missing.borrow()
                 ),
-                "see how far they are: syncctl progress --follow",
+                "watch the transfers: syncctl progress --follow",
             ),
         };
         Failure::new(Exit::TempFail, "TIMEOUT", text).hint(hint)

@@ -5,8 +5,8 @@ use p2p_sync_proto::v1::watch_response::Change;
 use serde::Serialize;
 
 use crate::Session;
-use crate::exit::{Exit, Failure};
-use crate::output::{JsonPath, Stop, escape, number, short};
+use crate::exit::Failure;
+use crate::output::{JsonPath, Stop, counted, escape, prose, short};
 use crate::view::{DeviceJson, StatusJson, folder_state, role};
 use crate::when;
 
@@ -27,11 +27,7 @@ pub(crate) async fn run(session: &mut Session<'_>) -> Result<(), Stop> {
         let text = format!("{at}  {}", render(&change));
         session.out.answer(&json(&message, change), || text)?;
     }
-    Err(
-        Failure::new(Exit::Unavailable, "STREAM_ENDED", "The daemon ended the stream")
-            .hint("see whether it runs: syncctl status")
-            .into(),
-    )
+    Err(Failure::stream_ended().into())
 }
 
 #[derive(Debug, Serialize)]
@@ -188,10 +184,10 @@ fn render(change: &Change) -> String {
             let folder = status.folder.clone().unwrap_or_default();
             let peers = status.peers.unwrap_or_default();
             format!(
-                "status     {}, {} paths to go, {} peers connected",
+                "status     {}, {} pending, {} connected",
                 folder_state(folder.state()).replace('_', " "),
-                number(folder.files_needed),
-                peers.connected
+                counted(folder.files_needed, "file", "files"),
+                counted(peers.connected.into(), "peer", "peers")
             )
         }
         Change::PathSynced(c) if c.removed => format!("removed    {}", escape(&c.path)),
@@ -205,7 +201,7 @@ fn render(change: &Change) -> String {
             format!(
                 "member     {} joined as {}",
                 device(&c.device),
-                role(c.role()).unwrap_or("nothing")
+                role(c.role()).unwrap_or("member")
             )
         }
         Change::JoinRequested(c) => format!(
@@ -219,19 +215,17 @@ fn render(change: &Change) -> String {
             let what = c.path.as_deref().map_or_else(|| "members".to_owned(), escape);
             format!("denied     {} may not change {what}", device(&c.device))
         }
-        Change::ChangeRejected(c) => format!("rejected   {}: not in this device's role", escape(&c.path)),
-        Change::PathStuck(c) => format!("stuck      {}: {}", escape(&c.path), escape(c.reason.as_bytes())),
+        Change::ChangeRejected(c) => {
+            format!("rejected   {}: this device has no write access", escape(&c.path))
+        }
+        Change::PathStuck(c) => format!("stuck      {}: {}", escape(&c.path), prose(&c.reason)),
         Change::PeerMisbehaved(c) => {
-            format!(
-                "misbehaved {}: {}",
-                device(&c.device),
-                escape(c.reason.as_bytes())
-            )
+            format!("misbehaved {}: {}", device(&c.device), prose(&c.reason))
         }
         Change::Heartbeat(_) => "alive".to_owned(),
         Change::Dropped(n) => format!(
-            "dropped    {} lines, because they were read too slowly",
-            number(*n)
+            "dropped    {}: the output was read too slowly",
+            counted(*n, "event", "events")
         ),
     }
 }

@@ -10,7 +10,7 @@ use crate::cmds::conflict::MergeJson;
 use crate::cmds::locks::{OneJson, one, sentence};
 use crate::cmds::place;
 use crate::exit::{Exit, Failure};
-use crate::output::{JsonPath, Stop, escape, or_null, short, size};
+use crate::output::{JsonPath, Stop, escape, or_null, prose, short, size};
 use crate::view::DeviceJson;
 use crate::{CALL_TIMEOUT, Client, Session};
 
@@ -44,7 +44,11 @@ pub(crate) async fn run(session: &mut Session<'_>, path: OsString) -> Result<(),
     let again = place::again(&path);
     let path = place::of(session, &path).await?;
     if path.is_empty() {
-        let failure = Failure::new(Exit::Usage, "BAD_PATH", "That is the folder itself");
+        let failure = Failure::new(
+            Exit::Usage,
+            "BAD_PATH",
+            "Expected a path inside the folder, not the folder root",
+        );
         return Err(failure.hint("see: syncctl status").into());
     }
     let request = v1::WhyRequest { path };
@@ -118,65 +122,61 @@ fn cause_label(cause: v1::PathCause) -> &'static str {
 /// Returns what stands in the way, and what to do next.
 fn cause_text(answer: &v1::WhyResponse) -> (String, &'static str) {
     let bytes = size(answer.bytes_needed);
-    let reason = escape(answer.reason.as_bytes());
+    let reason = prose(&answer.reason);
     let look = "see: syncctl watch";
     match answer.cause() {
         v1::PathCause::Unspecified | v1::PathCause::Unknown => (
-            "nobody knows of it".to_owned(),
-            "if it is in the folder, look once more: syncctl rescan PATH",
+            "not found in the sync index".to_owned(),
+            "if the file exists: syncctl rescan PATH",
         ),
-        v1::PathCause::Deleted => ("it was deleted, and is not here".to_owned(), ""),
+        v1::PathCause::Deleted => ("deleted".to_owned(), ""),
         v1::PathCause::InSync => ("in sync".to_owned(), ""),
         v1::PathCause::Starting => (
-            "the group's ledger is not complete here yet".to_owned(),
-            "see who is connected: syncctl peers",
+            "waiting for the group's file list".to_owned(),
+            "check which devices are online: syncctl peers",
         ),
-        v1::PathCause::Publishing => ("a change made here is about to be published".to_owned(), look),
+        v1::PathCause::Publishing => ("a local change is about to be sent".to_owned(), look),
         v1::PathCause::Leased => (
-            "another device is changing this file; your change is published when it is done".to_owned(),
+            "another device is editing this file; your change will sync afterwards".to_owned(),
             "",
         ),
         v1::PathCause::NeedsLock => (
-            "it was changed here without the lock that is required".to_owned(),
-            "to publish that: syncctl lock PATH",
+            "not synced: changed without the required lock".to_owned(),
+            "to sync the change: syncctl lock PATH",
         ),
-        v1::PathCause::Waiting => ("it waits for its turn".to_owned(), look),
-        v1::PathCause::Fetching => (format!("its content, {bytes}, is being fetched"), look),
+        v1::PathCause::Waiting => ("queued".to_owned(), look),
+        v1::PathCause::Fetching => (format!("downloading ({bytes})"), look),
         v1::PathCause::NoSource => (
-            format!("no connected device has its content, {bytes}"),
-            "start the device that wrote it, or connect to it: syncctl peers",
+            format!("not available on any connected device ({bytes})"),
+            "bring the author's device online; see: syncctl peers",
         ),
-        v1::PathCause::Queued => ("its content is here; it waits for its turn".to_owned(), look),
-        v1::PathCause::Installing => ("it is being put in place".to_owned(), look),
+        v1::PathCause::Queued => ("downloaded, waiting to be written".to_owned(), look),
+        v1::PathCause::Installing => ("being written".to_owned(), look),
         v1::PathCause::Parked if answer.removal && !answer.blockers.is_empty() => (
-            "the directory is to be taken away, but holds something".to_owned(),
-            "move or remove what lies in it",
+            "cannot delete the directory: it is not empty".to_owned(),
+            "move or delete its contents",
         ),
-        v1::PathCause::Parked if answer.reason.is_empty() => (
-            "it changed while it was put in place; it is tried again".to_owned(),
-            look,
-        ),
-        v1::PathCause::Parked => (reason, "mend that; it is tried again by itself"),
+        v1::PathCause::Parked if answer.reason.is_empty() => {
+            ("changed while being updated; will retry".to_owned(), look)
+        }
+        v1::PathCause::Parked => (reason, "fix the cause; the daemon retries automatically"),
         v1::PathCause::DeletionHeld => (
-            "it vanished while nobody looked, with many others; it is not deleted on other devices"
-                .to_owned(),
-            "was it meant? syncctl confirm-deletes; if not: syncctl confirm-deletes --restore",
+            "part of a mass deletion that is paused until you confirm it".to_owned(),
+            "to undo: syncctl confirm-deletes --restore; to apply: syncctl confirm-deletes",
         ),
         v1::PathCause::JoinHeld => (
-            "it differs from the group's since this device joined".to_owned(),
+            "not synced: differed from the group's version when this device joined".to_owned(),
             "choose: syncctl join --keep-both, or syncctl join --prefer-group",
         ),
         v1::PathCause::LocalOnly => (
             reason,
             "move it out of the folder, or ask an admin for write access",
         ),
-        v1::PathCause::Ignored if !reason.is_empty() => {
-            (reason, "to download it: syncctl choose with DIRECTORY")
-        }
-        v1::PathCause::Ignored => ("it is left out by its name".to_owned(), ""),
+        v1::PathCause::Ignored if !reason.is_empty() => (reason, "to download it: syncctl include DIRECTORY"),
+        v1::PathCause::Ignored => ("ignored".to_owned(), "show the pattern: syncctl ignore test PATH"),
         v1::PathCause::Unreadable => (
-            format!("it cannot be read or synced: {reason}"),
-            "mend that, then: syncctl rescan PATH",
+            format!("cannot be synced: {reason}"),
+            "fix the cause, then run: syncctl rescan PATH",
         ),
     }
 }
@@ -189,7 +189,7 @@ fn render(answer: &v1::WhyResponse, again: &str) -> String {
         let _ = writeln!(text, "  {name:<10}{value}");
     };
     if answer.paused {
-        line("paused", "nothing is done before: syncctl resume".to_owned());
+        line("paused", "to continue: syncctl resume".to_owned());
     }
     let names = |list: &[v1::Device]| list.iter().map(device_text).collect::<Vec<_>>().join(", ");
     if !answer.from.is_empty() {
@@ -200,15 +200,15 @@ fn render(answer: &v1::WhyResponse, again: &str) -> String {
     }
     if let Some(wait) = &answer.retry_in {
         line(
-            "next try",
-            format!("in {} s", wait.seconds.saturating_add(i64::from(wait.nanos > 0))),
+            "retry",
+            format!("in {}s", wait.seconds.saturating_add(i64::from(wait.nanos > 0))),
         );
     }
     for lock in &answer.locks {
         line("locked", sentence(lock));
     }
     if answer.needs_lock {
-        let text = "a change counts only after: syncctl lock PATH";
+        let text = "lock it before editing: syncctl lock PATH";
         line("policy", text.replace("PATH", again));
     }
     if let Some(merge) = &answer.merge {
@@ -216,7 +216,7 @@ fn render(answer: &v1::WhyResponse, again: &str) -> String {
         line("merge", format!("{time}: {}", merge.sentence()));
     }
     for blocker in &answer.blockers {
-        line("holds", escape(blocker));
+        line("contains", escape(blocker));
     }
     if !answer.copy_of.is_empty() {
         line("copy of", escape(&answer.copy_of));
@@ -228,7 +228,7 @@ fn render(answer: &v1::WhyResponse, again: &str) -> String {
         line("behind", names(&answer.behind));
     }
     if !next.is_empty() {
-        line("next", next.replace("PATH", again));
+        line("hint", next.replace("PATH", again));
     }
     text
 }
@@ -280,14 +280,14 @@ mod tests {
         assert_eq!(
             render(&answer, "'a b'"),
             "\
-a b: no connected device has its content, 1.5 KiB
+a b: not available on any connected device (1.5 KiB)
   author    atlas (0a0b0c0d)
-  next try  in 10 s
-  locked    a b, by atlas since 1970-01-01 00:00:00: Figures
-  policy    a change counts only after: syncctl lock 'a b'
+  retry     in 10s
+  locked    a b, by atlas since 1970-01-01 00:00: Figures
+  policy    lock it before editing: syncctl lock 'a b'
   copy      a b (conflict 1)
   behind    0f0f0f0f
-  next      start the device that wrote it, or connect to it: syncctl peers
+  hint      bring the author's device online; see: syncctl peers
 "
         );
     }
@@ -302,7 +302,7 @@ a b: no connected device has its content, 1.5 KiB
             ..Default::default()
         };
         let text = render(&answer, "d");
-        assert!(text.contains("holds     d/core\n"), "{text}");
+        assert!(text.contains("contains  d/core\n"), "{text}");
     }
 
     #[test]

@@ -40,7 +40,7 @@ pub(crate) fn sample_status() -> v1::Status {
         }),
         warnings: vec![v1::Warning {
             code: "CONFLICTS".into(),
-            message: "1 conflict copies lie in the folder".into(),
+            message: "1 conflict".into(),
         }],
         listen_addresses: vec!["/ip4/192.0.2.7/tcp/22010/p2p/12D3Koo".into()],
         events: 40,
@@ -232,6 +232,7 @@ impl ControlService for Fake {
         request: Request<v1::RescanRequest>,
     ) -> Result<Response<v1::RescanResponse>, Status> {
         match request.into_inner().path.as_slice() {
+            b"long" => Err(Status::not_found("\u{e9}".repeat(8_000))),
             b"" | b"docs" | b"a\xff" => Ok(Response::new(v1::RescanResponse {})),
             _ => Err(refusal(Code::InvalidArgument, reason::BAD_PATH)),
         }

@@ -25,7 +25,7 @@ async fn a_join_by_name_shows_its_digits_at_once_and_gives_up_in_time() {
     let (exit, out, err) = run("join lan:slow --timeout 300ms").await;
     assert_eq!(exit, Exit::TempFail);
     assert!(out.contains("syncctl approve 0a0a0a0a 012345"), "{out}");
-    assert!(err.contains("Nobody approved it"), "{err}");
+    assert!(err.contains("was not approved"), "{err}");
     let (exit, out, _) = run("join lan:anna --json").await;
     let schemas: Vec<_> = out.lines().map(|line| line.split(',').next().unwrap()).collect();
     assert_eq!(exit, Exit::Ok);

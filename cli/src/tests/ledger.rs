@@ -155,11 +155,11 @@ async fn a_log_has_one_line_for_each_item_and_one_for_the_rest() {
     let lines: Vec<&str> = out.lines().collect();
     assert_eq!(
         lines[1],
-        "1970-01-01 00:00:05  laptop  editor  put   docs/plan.odt  41.1 KiB  8f3a8f3a8f3a"
+        "8f3a8f3a8f3a  1970-01-01 00:00  laptop  write docs/plan.odt (41.1 KiB)"
     );
     assert_eq!(
         lines[2],
-        "1970-01-01 00:00:05  laptop  editor  and   2 more                   8f3a8f3a8f3a"
+        "8f3a8f3a8f3a  1970-01-01 00:00  laptop  and 2 more changes"
     );
     assert_eq!(lines.len(), 7, "{out}");
     let (_, alias, _) = run("ledger log -n 3").await;
@@ -190,10 +190,10 @@ async fn a_damaged_ledger_is_named_and_has_its_exit_code() {
     let (exit, out, err) = run("ledger verify").await;
     assert_eq!(exit, Exit::Data);
     assert!(out.contains("laptop:17  the event does not verify"), "{out}");
-    assert!(err.contains("1 faults") && err.contains("hint:"), "{err}");
+    assert!(err.contains("1 error\n") && err.contains("hint:"), "{err}");
     let (exit, out, err) = run("ledger verify --fast").await;
     assert_eq!((exit, err.as_str()), (Exit::Ok, ""));
-    assert!(out.starts_with("checked 1,200 events of 2 devices in"), "{out}");
+    assert!(out.starts_with("Checked 1,200 events from 2 devices in"), "{out}");
     let (exit, out, _) = run("ledger verify --full --json").await;
     let json: serde_json::Value = serde_json::from_str(&out).unwrap();
     assert_eq!(

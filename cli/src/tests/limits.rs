@@ -52,8 +52,8 @@ async fn limits_are_shown_and_changed_and_wrong_ones_are_wrong_usage() {
         ("limit", "2MB/s"),
         ("limit --up 3MB/s", "3MB/s"),
         ("limit ben --upload 4MB/s --json", r#""rule":"4MB/s""#),
-        ("limit --exempt-lan", "no limit"),
-        ("limit --reset", "no limit"),
+        ("limit --exempt-lan", "No bandwidth limits"),
+        ("limit --reset", "No bandwidth limits"),
     ] {
         let (exit, out, err) = run(line).await;
         assert_eq!((exit, err.as_str()), (Exit::Ok, ""), "{line}");

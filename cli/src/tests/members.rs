@@ -177,11 +177,14 @@ async fn all_of_them_answer_as_text_and_as_json() {
         assert_eq!(json["schema"], format!("p2psync.{schema}"), "{line}");
     }
     let (_, out, _) = run("member role ben editor --scope docs --scope src").await;
-    assert_eq!(out, "ben (0b0b0b0b) is now editor, writing in docs, src\n");
+    assert_eq!(
+        out,
+        "ben (0b0b0b0b) is now editor, with write access to docs, src\n"
+    );
     let (_, out, _) = run("member person ben Ben").await;
-    assert_eq!(out, "ben (0b0b0b0b) is a device of Ben\n");
+    assert_eq!(out, "ben (0b0b0b0b) now belongs to Ben\n");
     let (_, out, _) = run("member person ben --none").await;
-    assert_eq!(out, "ben (0b0b0b0b) is nobody's in particular\n");
+    assert_eq!(out, "ben (0b0b0b0b) is no longer assigned to a person\n");
 }
 
 #[tokio::test]

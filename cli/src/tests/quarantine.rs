@@ -69,16 +69,13 @@ async fn the_quarantine_is_listed_page_by_page_accepted_and_dropped() {
     }
     let (_, out, _) = run("quarantine accept docs/a").await;
     assert!(
-        out.starts_with("accepted version 0a0a0a0a-1-0 of docs/a"),
+        out.starts_with("Accepted version 0a0a0a0a-1-0 of docs/a"),
         "{out}"
     );
     let (_, out, _) = run("quarantine accept docs/a --version 0a").await;
-    assert_eq!(out, "docs/a is version 0a0a0a0a-1-0 already\n");
+    assert_eq!(out, "docs/a is already at version 0a0a0a0a-1-0\n");
     let (_, out, _) = run("quarantine drop docs/a --yes").await;
-    assert_eq!(
-        out,
-        "dropped 1 versions of docs/a; 1 files of 5 B were removed here\n"
-    );
+    assert_eq!(out, "Dropped 1 version of docs/a; deleted 1 file (5 B)\n");
 }
 
 #[tokio::test]

@@ -7,7 +7,7 @@ use crate::exit::Exit;
 async fn a_restore_that_misses_something_names_it_and_fails() {
     let (exit, out, err) = run("restore --before 2h docs/").await;
     assert_eq!(exit, Exit::No);
-    assert!(out.contains("restored 1,200 paths, 3 were"), "{out}");
+    assert!(out.contains("Restored 1,200 paths; 3 unchanged"), "{out}");
     assert!(
         err.contains("docs/b: nobody has it") && err.contains("hint: connect"),
         "{err}"
@@ -23,7 +23,7 @@ async fn a_restore_that_misses_something_names_it_and_fails() {
     assert!(err.contains("syncctl restore secret -o FILE"), "{err}");
     let (exit, _, err) = run("history unknown").await;
     assert_eq!(exit, Exit::No);
-    assert!(err.contains("hint: see"), "{err}");
+    assert!(err.contains("hint: list versions"), "{err}");
 }
 
 #[tokio::test]
@@ -47,5 +47,5 @@ async fn a_version_is_written_to_a_new_file_and_over_none() {
     );
     let (exit, _, err) = run(&line("docs/a")).await;
     assert_eq!(exit, Exit::CantCreate);
-    assert!(err.contains("is there already"), "{err}");
+    assert!(err.contains("already exists"), "{err}");
 }

@@ -6,10 +6,10 @@ mod items;
 use std::time::{Duration, SystemTime};
 
 use p2p_sync_core::ids::{DeviceId, GroupId, ShortId};
+use p2p_sync_proto::v1::follow_events_response::Change;
 use p2p_sync_proto::v1::ledger_service_server::LedgerService;
 use p2p_sync_proto::{reason, v1};
 use tokio::sync::{mpsc, watch as latest};
-use p2p_sync_proto::v1::follow_events_response::Change;
 use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
@@ -144,7 +144,10 @@ impl LedgerService for Rpcs {
             .filter(move |change| !matches!(change, Ok(Change::Event(event)) if brief && is_empty(event)))
             .map(move |change| {
                 seq += 1;
-                change.map(|change| v1::FollowEventsResponse { seq, change: Some(change) })
+                change.map(|change| v1::FollowEventsResponse {
+                    seq,
+                    change: Some(change),
+                })
             });
         Ok(Response::new(Box::pin(messages)))
     }
@@ -232,7 +235,7 @@ fn pump<T: Send + 'static, M: Send + 'static>(
 
 /// Returns whether an event has nothing to show once bookkeeping is omitted.
 const fn is_empty(event: &v1::Event) -> bool {
- event.items_total == 0 && !event.void
+    event.items_total == 0 && !event.void
 }
 
 fn items(wanted: u32) -> usize {

@@ -130,7 +130,7 @@ fn the_log_says_in_which_role_an_event_was_made_and_what_of_it_counts_nowhere() 
         ensure!(followed == *expected, "{followed}");
     }
     let text = anna.ctl_ok(["log"])?;
-    let void = |line: &&str| line.contains("counts nowhere");
+    let void = |line: &&str| line.contains("unauthorized");
     ensure!(text.lines().filter(void).count() == 2, "{text}");
 
     // What was said before counts as it did, in the role of then.

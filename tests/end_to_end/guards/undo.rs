@@ -47,7 +47,7 @@ fn restore_keeps_unrelated_work() -> Result<()> {
             "{status}"
         );
         ensure!(
-            !status.contains("has all that") && !status.contains("lacks"),
+            !status.contains("up to date") && !status.contains(" needs ") && !status.contains("out of sync"),
             "{status}"
         );
     }

@@ -100,13 +100,13 @@ fn render(
 ) -> String {
     let path = escape(&named.conflict.path);
     let mut lines = Vec::new();
-    lines.extend(now.map(|now| format!("{path} is the version of {}", who(now))));
+    lines.extend(now.map(|now| format!("{path}: kept the version by {}", who(now))));
     for (version, path) in own {
-        lines.push(format!("{} is the version of {}", escape(path), who(version)));
+        lines.push(format!("{}: kept the version by {}", escape(path), who(version)));
     }
     for version in given_up {
         lines.push(format!(
-            "given up: the version of {}; to have it again: syncctl restore {} --version {}",
+            "Discarded the version by {}\nTo restore it: syncctl restore {} --version {}",
             who(version),
             named.file_again(),
             version.id
@@ -133,21 +133,31 @@ fn choose<'n>(named: &'n Named, text: &OsStr) -> Result<&'n v1::ConflictVersion,
     };
     let mut found = named.conflict.versions.iter().filter(is_it);
     let text = escape(&typed);
+    let authors = named
+        .conflict
+        .versions
+        .iter()
+        .filter_map(|each| version(each).author);
+    let similar = authors
+        .flat_map(|device| [device.name, device.person])
+        .map(|name| escape(name.as_bytes()))
+        .find(|name| !name.is_empty() && name.to_lowercase() == text.to_lowercase());
+    let suggestion = similar.map_or_else(String::new, |name| format!(". Did you mean '{name}'?"));
     let failure = match (found.next(), found.next()) {
         (Some(found), None) => return Ok(found),
         (None, _) => Failure::new(
             Exit::No,
             reason::NO_SUCH_VERSION,
-            format!("None of the versions is of {text}"),
+            format!("No version by '{text}'{suggestion}"),
         ),
         (Some(_), Some(_)) => Failure::new(
             Exit::Usage,
             reason::AMBIGUOUS,
-            format!("Several versions are of {text}; name the copy"),
+            format!("'{text}' matches several versions; give the name of the conflict copy"),
         ),
     };
     Err(failure.hint(format!(
-        "see which there are: syncctl conflict show {}",
+        "list the versions: syncctl conflict show {}",
         named.again
     )))
 }
@@ -206,6 +216,10 @@ mod tests {
             assert_eq!(chosen(text).unwrap(), "0c0c0c0c-3-0", "{text}");
         }
         assert_eq!(chosen("ben").unwrap_err().reason, reason::AMBIGUOUS);
+        assert_eq!(
+            chosen("Ben").unwrap_err().message,
+            "No version by 'Ben'. Did you mean 'ben'?"
+        );
         assert_eq!(chosen("cleo").unwrap_err().exit, Exit::No);
         assert_eq!(chosen("0a0").unwrap_err().exit, Exit::No);
     }

@@ -16,7 +16,7 @@ use crate::Session;
 use crate::args::MergeArgs;
 use crate::client::Conflicts;
 use crate::exit::{Exit, Failure};
-use crate::output::{JsonPath, Stop, escape, number};
+use crate::output::{JsonPath, Stop, counted, escape};
 
 /// The daemon gives up before that.
 const PROGRAM_TIMEOUT: Duration = Duration::from_secs(250);
@@ -37,7 +37,10 @@ struct Json {
 pub(super) async fn run(session: &mut Session<'_>, wanted: MergeArgs) -> Result<(), Stop> {
     let named = Named::find(session, &wanted.path).await?;
     let Some(file) = named.file().map(version) else {
-        let text = format!("There is no file at {} any more", escape(&named.conflict.path));
+        let text = format!(
+            "Cannot merge {}: the file no longer exists",
+            escape(&named.conflict.path)
+        );
         let failure = Failure::new(Exit::No, "NO_FILE", text);
         return Err(failure
             .hint("choose a version: syncctl conflict keep PATH --version DEVICE")
@@ -114,9 +117,13 @@ async fn finish(
     let is_merged = touching == 0;
     if is_merged || mark {
         if text.len() > MAX_CONTENT {
-            let failure = Failure::new(Exit::No, "TOO_LARGE", "The result has more than 16 MiB");
+            let failure = Failure::new(
+                Exit::No,
+                "TOO_LARGE",
+                "Cannot merge: the result is larger than 16 MiB",
+            );
             return Err(failure
-                .hint("write it into the folder by yourself, then: syncctl conflict keep PATH")
+                .hint("merge the file by hand, then run: syncctl conflict keep PATH")
                 .into());
         }
         let copies = named.copies().filter(|_| is_merged);
@@ -148,30 +155,33 @@ fn say(session: &mut Session<'_>, named: &Named, touching: usize) -> Result<(), 
     session.out.answer(&json, || {
         if is_merged {
             format!(
-                "{path} has the changes of all versions\nto undo: syncctl conflict unmerge {}",
+                "Merged all versions of {path}\nTo undo: syncctl conflict unmerge {}",
                 named.file_again()
             )
         } else {
-            format!("{path} has marks around what to choose from")
+            format!("Wrote conflict markers to {path}")
         }
     })
 }
 
 /// Says that somebody has to choose.
 fn touch(named: &Named, touching: usize, is_marked: bool, lacks_ancestor: bool) -> Failure {
-    let places = number(u64::try_from(touching).unwrap_or(u64::MAX));
+    let places = counted(touching as u64, "place", "places");
+    let path = escape(&named.conflict.path);
     let mut text = if lacks_ancestor {
-        format!("The common ancestor is unavailable or ambiguous, and the versions differ at {places} places")
+        format!(
+            "Cannot merge {path}: the common ancestor is unavailable or ambiguous, and the versions differ in {places}"
+        )
     } else {
-        format!("The same lines were changed at {places} places")
+        format!("Cannot merge {path}: the changes overlap in {places}")
     };
     let again = &named.again;
     let hint = if is_marked {
         format!("edit the file, then: syncctl conflict keep {again}")
     } else {
-        text.push_str("; nothing was done");
+        text.push_str("; nothing was changed");
         format!(
-            "have them marked in the file: --mark, or choose in a program: --with meld; see: syncctl conflict show {again}"
+            "add --mark for conflict markers, or --with meld for a merge tool\ncompare the versions: syncctl conflict show {again}"
         )
     };
     Failure::new(Exit::No, "CHANGES_TOUCH", text).hint(hint)
@@ -183,14 +193,17 @@ async fn bytes(session: &Session<'_>, named: &Named, version: &v1::PathVersion) 
     }
     let bytes = named.read(session, version).await?;
     bytes.ok_or_else(|| {
-        let text = format!("The version of {} is too large, or not at hand", who(version));
-        Failure::new(Exit::No, "NOT_AT_HAND", text).hint("choose one: syncctl conflict keep PATH")
+        let text = format!(
+            "Cannot merge the version by {}: it is too large, or no connected device has it",
+            who(version)
+        );
+        Failure::new(Exit::No, "NOT_AT_HAND", text).hint("choose a version: syncctl conflict keep PATH")
     })
 }
 
 fn no_text(named: &Named) -> Failure {
-    let text = format!("{} is no text", escape(&named.conflict.path));
+    let text = format!("Cannot merge {}: not a text file", escape(&named.conflict.path));
     Failure::new(Exit::No, "NO_TEXT", text).hint(
-        "choose a version: syncctl conflict keep PATH --version DEVICE, or have a program put them together: --with PROGRAM",
+        "choose a version: syncctl conflict keep PATH --version DEVICE\nor use a merge tool: --with PROGRAM",
     )
 }

@@ -1,4 +1,4 @@
-//! Programs in which people put versions together: `--with meld`.
+//! Runs an external merge tool for `conflict merge --with`.
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
@@ -64,7 +64,7 @@ pub(super) fn run(program: &OsStr, texts: &Texts<'_>) -> Result<Vec<u8>, Failure
                 "NO_PROGRAM",
                 format!("Cannot run {shown}: {error}"),
             )
-            .hint("name a program that is installed: --with vimdiff")
+            .hint("use an installed merge tool, for example: --with vimdiff")
         })?;
     let result = fs::read(&files.result).map_err(|error| cannot_write(&error))?;
     let is_chosen = result != begun || texts.together.is_some_and(|together| together.touching == 0);
@@ -72,14 +72,16 @@ pub(super) fn run(program: &OsStr, texts: &Texts<'_>) -> Result<Vec<u8>, Failure
         return Ok(result);
     }
     let why = if status.success() {
-        "left places at which nothing was chosen".to_owned()
+        "left conflicts unresolved".to_owned()
     } else {
-        format!("ended with {status}")
+        format!("failed ({status})")
     };
-    Err(
-        Failure::new(Exit::No, "NOT_MERGED", format!("{shown} {why}; nothing was done"))
-            .hint("save the result before you leave the program"),
+    Err(Failure::new(
+        Exit::No,
+        "NOT_MERGED",
+        format!("{shown} {why}; nothing was changed"),
     )
+    .hint("resolve all conflicts and save before closing the merge tool"))
 }
 
 /// Returns whether the result still has one of the marks that it began with.
@@ -124,8 +126,9 @@ fn arguments(program: &OsStr, files: &Files, has_ancestor: bool) -> Vec<OsString
 }
 
 fn cannot_write(error: &io::Error) -> Failure {
-    let text = format!("Cannot keep the versions for the program: {error}");
-    Failure::new(Exit::CantCreate, "IO", text).hint("make room there, or name another place in TMPDIR")
+    let text = format!("Cannot use temporary files for the merge tool: {error}");
+    Failure::new(Exit::CantCreate, "IO", text)
+        .hint("free some disk space, or set TMPDIR to another directory")
 }
 
 #[cfg(test)]

@@ -11,10 +11,11 @@ use serde::Serialize;
 
 use super::{ConflictJson, Named, render, who};
 use crate::Session;
+use crate::layout::wrap;
 use crate::output::Stop;
 
 /// What stands in place of a difference.
-const NOTHING_TO_SHOW: &str = "no text, or too large, or not at hand; to look at a version elsewhere: \
+const NOTHING_TO_SHOW: &str = "No diff: a version is binary, too large or unavailable.\nTo inspect it: \
                                syncctl restore PATH --version V -o FILE\n";
 
 #[derive(Debug, Serialize)]
@@ -65,7 +66,11 @@ pub(super) async fn run(session: &mut Session<'_>, path: OsString) -> Result<(),
     if session.out.json {
         return session.out.answer(&json, String::new);
     }
-    let mut text = render(std::slice::from_ref(&named.conflict)).into_bytes();
+    let mut text = wrap(
+        &render(std::slice::from_ref(&named.conflict)),
+        session.out.width(),
+    )
+    .into_bytes();
     for each in &differences {
         text.push(b'\n');
         text.extend(describe(each, session.out.is_terminal));
@@ -103,16 +108,16 @@ fn describe(difference: &Difference, is_terminal: bool) -> Vec<u8> {
     } = comparison;
     let (before, after) = (who(from), who(to));
     let mut text = if *from_ancestor {
-        format!("What {after} changed in the version of {before}, from which both came:\n")
+        format!("Changes by {after}\nsince the common ancestor by {before}:\n")
     } else {
         format!(
-            "The version that both came from is not at hand. The file, by {before}, and the version of {after}:\n"
+            "The common ancestor is unavailable.\nComparing the file by {before}\nwith the copy by {after}:\n"
         )
     }
     .into_bytes();
     match diff {
         None => text.extend(NOTHING_TO_SHOW.as_bytes()),
-        Some(diff) if diff.is_empty() => text.extend(b"no line differs\n"),
+        Some(diff) if diff.is_empty() => text.extend(b"No differences\n"),
         Some(diff) if is_terminal => {
             // What another device wrote must not steer this terminal.
             for line in diff.split_inclusive(|byte| *byte == b'\n') {

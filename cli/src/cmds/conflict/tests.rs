@@ -18,9 +18,9 @@ fn a_conflict_has_its_path_and_a_line_for_each_version_whatever_they_are_called(
     assert_eq!(
         render(&[conflict.clone(), conflict]),
         "d/a\\x0a\n  \
-         file  atlas (Anna)  1970-01-01 00:00:05  5 B\n  \
-         copy  atlas (Anna)  1970-01-01 00:00:05  5 B  d/a\\x0a (conflict 0a0a0a0a-1)\n"
+         file  atlas (Anna)  1970-01-01 00:00  5 B\n  \
+         copy  atlas (Anna)  1970-01-01 00:00  5 B  d/a\\x0a (conflict 0a0a0a0a-1)\n"
             .repeat(2)
     );
-    assert_eq!(render_all(&[]), "there are no conflicts");
+    assert_eq!(render_all(&[]), "No conflicts");
 }

@@ -1,4 +1,4 @@
-//! A ticket as a QR code, drawn with characters.
+//! Renders a ticket as a QR code for the terminal.
 
 use qrcode::render::unicode::Dense1x2;
 use qrcode::types::QrError;
@@ -14,8 +14,8 @@ const PLAIN: &str = "\x1b[0m";
 /// most terminals.
 pub(super) fn draw(ticket: &str, with_colours: bool) -> Result<String, Failure> {
     let cannot = |e: QrError| {
-        Failure::new(Exit::Software, "QR", format!("Cannot make a QR code: {e}"))
-            .hint("use the ticket itself: syncctl invite create")
+        Failure::new(Exit::Software, "QR", format!("Cannot create a QR code: {e}"))
+            .hint("use a text ticket instead: syncctl invite create")
     };
     // Capital letters take little more than half of the room, and a ticket may have them.
     let code =

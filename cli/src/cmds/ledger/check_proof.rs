@@ -1,4 +1,4 @@
-//! `syncctl ledger check-proof`: the one command that needs no daemon, and the one place that uses the core.
+//! `syncctl ledger check-proof`. It runs without a daemon and is the only command that uses the core crate.
 
 use std::fmt::Write as _;
 use std::fs::File;
@@ -14,10 +14,10 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::event_item::What;
 use serde::Serialize;
 
-use super::event::{ItemJson, render, seconds};
-use crate::Session;
+use super::event::{ItemJson, render};
 use crate::exit::{Exit, Failure};
 use crate::output::{Stop, escape};
+use crate::{Session, when};
 
 #[derive(Debug, Serialize)]
 struct Json {
@@ -58,9 +58,9 @@ struct StepJson {
 
 pub(super) fn run(session: &mut Session<'_>, file: &Path, genesis: &str) -> Result<(), Stop> {
     let group = GroupId::from_hex(genesis).map_err(|e| {
-        let text = format!("--genesis is no group id: {e}");
+        let text = format!("Invalid group ID in --genesis: {e}");
         Failure::new(Exit::Usage, "BAD_GENESIS", text)
-            .hint("it has 64 digits; on a device of the group: syncctl ledger show --genesis")
+            .hint("get the 64-digit ID on a member: syncctl ledger show --genesis")
     })?;
     let bytes = read(&session.environment.current_dir.join(file))?;
     let statement = proof::check(&bytes, group).map_err(|error| broken(&error))?;
@@ -78,7 +78,7 @@ fn read(path: &Path) -> Result<Vec<u8>, Failure> {
             _ => Exit::NoInput,
         };
         let text = format!("Cannot read {}: {e}", escape(path.as_os_str().as_bytes()));
-        Failure::new(exit, "IO", text).hint("make one: syncctl ledger prove PATH -o FILE")
+        Failure::new(exit, "IO", text).hint("to create a proof: syncctl ledger prove PATH -o FILE")
     })?;
     Ok(bytes)
 }
@@ -91,7 +91,7 @@ fn broken(error: &ProofError) -> Failure {
         source = cause.source();
     }
     Failure::new(Exit::Data, "BAD_PROOF", text)
-        .hint("the file was changed, or is of another group; ask whoever made it for a new one")
+        .hint("the proof was modified or is for another group; ask for a new one")
 }
 
 fn json(statement: &Statement) -> Json {
@@ -136,30 +136,28 @@ fn text(statement: &Statement) -> String {
     let mut line = |name: &str, value: String| {
         let _ = writeln!(text, "{name:<10}{value}");
     };
-    line("What", item_text(&statement.item));
+    line("Change", item_text(&statement.item));
     if let Item::Put(Put { entry, .. }) = &statement.item
         && let Some(content) = entry.node.content()
     {
         line("Content", format!("BLAKE3 {content}"));
     }
-    line("Who", who(&statement.author));
-    let at = seconds(item::time(statement.wall_ms));
-    line("When", format!("{at} by its own clock"));
+    line("Author", who(&statement.author));
+    let at = when::local(item::time(statement.wall_ms));
+    line("Time", format!("{at} (author's clock)"));
     line("Event", statement.event.to_hex());
     let (seq, size) = (statement.dot.seq, statement.log_size);
-    line("Number", format!("{seq} of at least {size} in its log"));
+    line("Sequence", format!("{seq} (log size: at least {size})"));
     for (i, step) in statement.chain.iter().enumerate() {
-        let name = if i == 0 { "Rests on" } else { "" };
+        let name = if i == 0 { "Authority" } else { "" };
         line(name, format!("{}: {}", who(&step.by), item_text(&step.item)));
     }
     for (i, sighting) in statement.seen_by.iter().enumerate() {
         let name = if i == 0 { "Seen by" } else { "" };
-        let at = seconds(item::time(sighting.wall_ms));
-        line(name, format!("{}, {at} by its clock", who(&sighting.member)));
+        let at = when::local(item::time(sighting.wall_ms));
+        line(name, format!("{}, {at} (its own clock)", who(&sighting.member)));
     }
-    text.push_str(
-        "Not shown: whether a role was revoked meanwhile, and whether this is the newest word on it.\n",
-    );
+    text.push_str("The proof does not cover later changes or revoked roles.\n");
     text
 }
 

@@ -1,4 +1,4 @@
-//! How events and items are shown.
+//! Formats ledger events and their items as text and JSON.
 
 mod json;
 #[cfg(test)]
@@ -6,4 +6,4 @@ mod tests;
 mod text;
 
 pub(super) use self::json::{EventJson, ItemJson, items, kind};
-pub(super) use self::text::{author, judged, left_out, lines, render, role_then, seconds, time};
+pub(super) use self::text::{author, heading, judged, lines, render, role_then, time};

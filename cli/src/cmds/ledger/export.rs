@@ -1,13 +1,13 @@
 //! `syncctl ledger export`.
 //!
-//! A bundle is a few lines of text that end in an empty line, then a frame for each event, then the end:
+//! A bundle consists of a text preamble ending in a blank line, one frame per event, and an end marker:
 //!
 //! ```text
 //! frame = header length u32, body length u32, signature 64 bytes, header, body       numbers are big-endian
 //! end   = 0 u32, 0 u32, number of frames u64
 //! ```
 //!
-//! No header is empty, so the end is no frame, and a bundle that was cut off has none.
+//! Headers are never empty, so the end marker cannot be mistaken for a frame. A truncated bundle lacks it.
 
 use std::path::Path;
 
@@ -18,7 +18,7 @@ use super::event::{ItemJson, items, kind};
 use super::file::{NewFile, check_absent};
 use super::show::{SeenJson, seen};
 use crate::exit::{Exit, Failure};
-use crate::output::{Stop, hex, number};
+use crate::output::{Stop, counted, hex};
 use crate::{CALL_TIMEOUT, LedgerClient, Session};
 
 /// Events in one answer; a page ends earlier if they are large.
@@ -93,8 +93,7 @@ pub(super) async fn run(
     }
     if let Some(file) = file {
         file.finish()?;
-        // Nothing is left to do if stderr is gone.
-        let _ = writeln!(session.err, "wrote {} events", number(written));
+        session.note(&format!("Exported {}", counted(written, "event", "events")));
     }
     Ok(())
 }
@@ -121,7 +120,7 @@ async fn page(session: &Session<'_>, page_token: String) -> Result<v1::ListEvent
 }
 
 fn frame(event: &v1::Event) -> Result<Vec<u8>, Failure> {
-    let bad = || Failure::new(Exit::Protocol, "BAD_EVENT", "The daemon sent no whole event");
+    let bad = || Failure::new(Exit::Protocol, "BAD_EVENT", "The daemon sent an incomplete event");
     let length = |bytes: &[u8]| u32::try_from(bytes.len()).map(u32::to_be_bytes);
     if event.header.is_empty() || event.signature.len() != 64 {
         return Err(bad());

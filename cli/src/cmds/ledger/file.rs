@@ -1,4 +1,4 @@
-//! A new file: there as a whole or not at all.
+//! Writes an output file, and removes it again if writing fails.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
@@ -75,16 +75,14 @@ pub(super) fn check_absent(path: &Path, force: bool) -> Result<(), Failure> {
 }
 
 fn exists(path: &Path) -> Failure {
-    let text = format!(
-        "{} is there already and stays",
-        escape(path.as_os_str().as_bytes())
-    );
-    Failure::new(Exit::CantCreate, "OUTPUT_EXISTS", text).hint("choose another name: -o FILE, or: --force")
+    let text = format!("{} already exists", escape(path.as_os_str().as_bytes()));
+    Failure::new(Exit::CantCreate, "OUTPUT_EXISTS", text)
+        .hint("choose another name with -o, or overwrite it with --force")
 }
 
 fn cannot(path: &Path, e: &io::Error) -> Failure {
     let text = format!("Cannot write {}: {e}", escape(path.as_os_str().as_bytes()));
-    Failure::new(Exit::CantCreate, "IO", text).hint("choose another place: -o FILE")
+    Failure::new(Exit::CantCreate, "IO", text).hint("choose another location with -o")
 }
 
 #[cfg(test)]

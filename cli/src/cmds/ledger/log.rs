@@ -1,11 +1,10 @@
-//! `syncctl ledger log`, also called `syncctl log`.
+//! `syncctl log` and `syncctl ledger log`.
 
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::follow_events_response::Change;
 use serde::Serialize;
 
-use super::ended;
-use super::event::{EventJson, left_out, lines};
+use super::event::{EventJson, heading, lines};
 use crate::args::LogArgs;
 use crate::cmds::place;
 use crate::exit::Failure;
@@ -56,7 +55,7 @@ pub(super) async fn list(session: &mut Session<'_>, args: LogArgs) -> Result<(),
         since: args.since.map(Into::into),
         order: order.into(),
         oldest_first: args.oldest_first,
-        brief: !session.out.json,
+        brief: !session.out.json && !args.all,
         ..Default::default()
     };
     let listed = pages(session, request, args.limit.unwrap_or(DEFAULT_LIMIT)).await?;
@@ -66,7 +65,7 @@ pub(super) async fn list(session: &mut Session<'_>, args: LogArgs) -> Result<(),
         events: listed.events.iter().map(EventJson::of).collect(),
         more: listed.more,
     };
-    session.out.answer(&json, || render(&listed))
+    session.out.answer(&json, || render(&listed, args.all))
 }
 
 /// Asks for pages until there are enough events.
@@ -98,67 +97,60 @@ async fn pages(
     }
 }
 
-fn render(listed: &Listed) -> String {
-    let heading = ["TIME", "DEVICE", "ROLE", "WHAT", "ABOUT", "", "EVENT"];
-    let mut rows = vec![heading.map(str::to_owned).to_vec()];
-    for event in &listed.events {
-        rows.extend(lines(event));
-        rows.extend(left_out(event));
-    }
+fn render(listed: &Listed, all: bool) -> String {
+    let mut rows = vec![heading(all)];
+    rows.extend(listed.events.iter().flat_map(|event| lines(event, all)));
     let mut text = table(&rows);
     if listed.more {
-        text.push_str("There are more: -n N\n");
+        text.push_str("For more events, use -n N\n");
     }
     text
 }
 
 /// Shows the last events, and then those that arrive.
-pub(super) async fn follow(session: &mut Session<'_>, limit: Option<u32>) -> Result<(), Stop> {
+pub(super) async fn follow(session: &mut Session<'_>, limit: Option<u32>, all: bool) -> Result<(), Stop> {
+    let brief = !session.out.json && !all;
     let mut client = session.ledger().await?;
-    let request = v1::FollowEventsRequest::default();
+    let request = v1::FollowEventsRequest {
+        brief,
+        ..Default::default()
+    };
     let mut stream = client.follow_events(request).await?.into_inner();
     loop {
         let message = session.out.next(&mut stream).await?;
         match message.map(|message| message.change) {
-            None => return Err(ended().into()),
+            None => return Err(Failure::stream_ended().into()),
             Some(Some(Change::Started(started))) => {
-                let before = before(session, limit.unwrap_or(DEFAULT_BEFORE)).await?;
+                let before = before(session, limit.unwrap_or(DEFAULT_BEFORE), brief).await?;
                 // What arrived since the stream began comes with it.
                 let before = before
                     .iter()
                     .rev()
                     .filter(|event| event.arrival <= started.arrival);
                 for event in before {
-                    show(session, event)?;
+                    show(session, event, all)?;
                 }
             }
-            Some(Some(Change::Event(event))) => show(session, &event)?,
+            Some(Some(Change::Event(event))) => show(session, &event, all)?,
             Some(Some(Change::Heartbeat(_)) | None) => {}
         }
     }
 }
 
 /// Returns the last events that arrived, the last first.
-async fn before(session: &Session<'_>, limit: u32) -> Result<Vec<v1::Event>, Failure> {
+async fn before(session: &Session<'_>, limit: u32, brief: bool) -> Result<Vec<v1::Event>, Failure> {
     let request = v1::ListEventsRequest {
         order: v1::EventOrder::Arrival.into(),
+        brief,
         ..Default::default()
     };
     Ok(pages(session, request, limit).await?.events)
 }
 
-fn show(session: &mut Session<'_>, event: &v1::Event) -> Result<(), Stop> {
+fn show(session: &mut Session<'_>, event: &v1::Event, all: bool) -> Result<(), Stop> {
     let line = Line {
         schema: "p2psync.ledger_event/1",
         event: EventJson::of(event),
     };
-    session.out.answer(&line, || {
-        let mut text = String::new();
-        for line in lines(event).into_iter().chain(left_out(event)) {
-            let filled: Vec<String> = line.into_iter().filter(|cell| !cell.is_empty()).collect();
-            text.push_str(&filled.join("  "));
-            text.push('\n');
-        }
-        text
-    })
+    session.out.answer(&line, || table(&lines(event, all)))
 }

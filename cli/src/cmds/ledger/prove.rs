@@ -12,7 +12,7 @@ use serde::Serialize;
 use super::file::{NewFile, check_absent};
 use crate::cmds::place;
 use crate::exit::Failure;
-use crate::output::{JsonPath, Stop, escape, size};
+use crate::output::{JsonPath, Stop, escape, shell, short, size};
 use crate::{LedgerClient, Session};
 
 /// The default time-out of a proof: the ids of whole logs are read for it.
@@ -59,12 +59,12 @@ pub(super) async fn run(
     };
     session.out.answer(&json, || {
         format!(
-            "wrote the proof of item {} of event {} to {} ({})\ncheck it anywhere: syncctl ledger check-proof {} --genesis {}",
+            "Wrote a proof of item {} of event {} to {} ({})\nTo verify it: syncctl ledger check-proof {} --genesis {}",
             made.item,
-            made.event_id,
+short(&made.event_id),
             escape(path),
             size(made.proof.len() as u64),
-            escape(path),
+shell(path),
             made.group_id
         )
     })

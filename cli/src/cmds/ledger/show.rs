@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::event::{EventJson, author, judged, kind, role_then, time};
 use crate::cmds::status;
 use crate::exit::{Exit, Failure};
-use crate::output::{Stop, escape, hex, table};
+use crate::output::{Stop, counted, escape, hex, short, table};
 use crate::view::role;
 use crate::{CALL_TIMEOUT, LedgerClient, Session};
 
@@ -60,8 +60,8 @@ pub(super) async fn run(session: &mut Session<'_>, event: Option<String>) -> Res
 async fn genesis(session: &Session<'_>) -> Result<String, Failure> {
     let id = status::fetch(session).await?.group_id;
     if id.is_empty() {
-        let text = "This device is in no group";
-        return Err(Failure::new(Exit::No, "NO_GROUP", text).hint("join one: syncctl join TICKET"));
+        let text = "This device is not in a group";
+        return Err(Failure::new(Exit::No, "NO_GROUP", text).hint("join a group: syncctl join TICKET"));
     }
     Ok(id)
 }
@@ -85,21 +85,25 @@ fn text(event: &v1::Event, group: &str) -> String {
     let device = event.author.clone().unwrap_or_default();
     line("Event", escape(event.id.as_bytes()));
     line("Group", escape(group.as_bytes()));
-    let now = role(event.author_role()).unwrap_or("no member");
+    let now = role(event.author_role()).unwrap_or("not a member");
     let id = escape(device.id.as_bytes());
-    line("Device", format!("{} ({id}), now {now}", author(event)));
-    let void = if event.void { ": it counts nowhere" } else { "" };
+    line("Device", format!("{}, now {now}", author(event)));
+    line("Device ID", id);
+    let void = if event.void { " (unauthorized)" } else { "" };
     line("Role then", format!("{}{void}", role_then(event)));
     line(
-        "Number",
-        format!("{} of its log, arrived here as {}", event.seq, event.arrival),
+        "Sequence",
+        format!("{} (arrival number on this device: {})", event.seq, event.arrival),
     );
-    line("Signed", format!("{} by its clock", time(event)));
+    line("Signed", format!("{} (author's clock)", time(event)));
     line("Kind", kind(event.kind()).to_owned());
     for (i, seen) in event.seen.iter().enumerate() {
         let name = if i == 0 { "Had seen" } else { "" };
-        let device = escape(seen.device.as_bytes());
-        line(name, format!("{} events of {device}", seen.next_seq));
+        let device = escape(short(&seen.device).as_bytes());
+        line(
+            name,
+            format!("{} from {device}", counted(seen.next_seq, "event", "events")),
+        );
     }
     let rows: Vec<Vec<String>> = (event.items.iter())
         .map(|item| {

@@ -6,10 +6,9 @@ use p2p_sync_proto::v1;
 use serde::Serialize;
 use tokio::time::Instant;
 
-use super::ended;
 use crate::Session;
 use crate::exit::{Exit, Failure};
-use crate::output::{Stop, escape, number};
+use crate::output::{Stop, counted, number, prose};
 use crate::view::{DeviceJson, device_text};
 
 /// The time between two reports of progress.
@@ -60,9 +59,12 @@ pub(super) async fn run(session: &mut Session<'_>, fast: bool) -> Result<(), Sto
     if last.faults_total == 0 {
         return Ok(());
     }
-    let text = format!("The ledger has {} faults", number(last.faults_total));
+    let text = format!(
+        "The ledger is damaged: {}",
+        counted(last.faults_total, "error", "errors")
+    );
     Err(Failure::new(Exit::Data, "LEDGER_DAMAGED", text)
-        .hint("the disk or another program has changed the store: check the disk; a device that is set up anew gets the ledger from the others")
+        .hint("check the disk; a reinstalled device gets the ledger from the others")
         .into())
 }
 
@@ -84,10 +86,10 @@ async fn check(
             reported_at = Instant::now();
             let (checked, total) = (number(step.checked), number(step.total));
             // Nothing is left to do if stderr is gone.
-            let _ = writeln!(session.err, "checked {checked} of {total} events");
+            let _ = writeln!(session.err, "Checked {checked} of {total} events");
         }
     }
-    Err(ended().into())
+    Err(Failure::stream_ended().into())
 }
 
 fn fault(fault: &v1::LedgerFault) -> FaultJson {
@@ -100,23 +102,23 @@ fn fault(fault: &v1::LedgerFault) -> FaultJson {
 
 fn render(last: &v1::VerifyLedgerResponse, faults: &[v1::LedgerFault], fast: bool, took: Duration) -> String {
     let mut text = format!(
-        "checked {} events of {} devices in {:.1} s: ",
-        number(last.checked),
-        last.devices,
+        "Checked {} from {} in {:.1}s: ",
+        counted(last.checked, "event", "events"),
+        counted(last.devices.into(), "device", "devices"),
         took.as_secs_f64()
     );
     if faults.is_empty() {
         text.push_str(if fast {
-            "chains and counts ok\n"
+            "no errors in the hash chains\n"
         } else {
-            "signatures ok, items ok, chains ok, clocks ok, seen events ok, admissions ok\n"
+            "no errors\n"
         });
         return text;
     }
-    text.push_str(&format!("{} faults\n", number(last.faults_total)));
+    text.push_str(&format!("{}\n", counted(last.faults_total, "error", "errors")));
     for fault in faults {
         let device = fault.device.as_ref().map(device_text).unwrap_or_default();
-        let problem = escape(fault.problem.as_bytes());
+        let problem = prose(&fault.problem);
         text.push_str(&format!("{device}:{}  {problem}\n", fault.seq));
     }
     let hidden = last.faults_total.saturating_sub(faults.len() as u64);

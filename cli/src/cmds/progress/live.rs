@@ -1,4 +1,4 @@
-//! Lines of a terminal that are written again and again.
+//! Redraws the progress display in place on a terminal.
 
 use std::convert::Infallible;
 use std::io::Write as _;
@@ -101,7 +101,7 @@ mod tests {
     fn what_stood_there_is_written_over_and_never_more_than_a_screen() {
         let mut block = Block::default();
         let first = block.replace(&sample(), (80, 24));
-        assert!(first.starts_with("\x1b[?7lThis device gets"), "{first:?}");
+        assert!(first.starts_with("\x1b[?7lDownloading"), "{first:?}");
         let second = block.replace(&sample(), (80, 4));
         assert!(second.starts_with("\x1b[10A\r\x1b[J"), "{second:?}");
         assert_eq!(second.lines().count(), 4, "{second:?}");

@@ -1,7 +1,8 @@
-//! The progress in lines of text.
+//! Formats transfer progress as text.
 
 use p2p_sync_proto::v1;
 pub(crate) use p2p_sync_proto::words::{counted, left, speed};
+use textwrap::core::display_width;
 
 use super::devices::{count, is_nobody_whole, lack, standing};
 use crate::output::{escape, size};
@@ -24,13 +25,13 @@ pub(super) fn lines(progress: &v1::Progress, style: Style) -> Vec<String> {
     let mut lines = Vec::new();
     let folder = progress.folder.unwrap_or_default();
     if folder.files_to_go > 0 {
-        lines.push(format!("This device gets {}", left(&folder)));
+        lines.push(format!("Downloading {}", left(&folder)));
         lines.push(amount_line(&folder, style));
         lines.extend(files(progress, None, style));
     }
     if progress.unpublished > 0 {
         let changes = counted(progress.unpublished, "change", "changes");
-        lines.push(format!("{changes} made here to be told to the others"));
+        lines.push(format!("{changes} waiting to be sent"));
     }
     for device in &progress.devices {
         let named = device.device.clone().unwrap_or_default();
@@ -38,7 +39,7 @@ pub(super) fn lines(progress: &v1::Progress, style: Style) -> Vec<String> {
         match lack(device) {
             Some(lack) => lines.push(lack),
             None if own_files.is_empty() => continue,
-            None => lines.push(format!("{} gets", device_text(&named))),
+            None => lines.push(format!("Uploading to {}", device_text(&named))),
         }
         lines.extend(device.lacks.as_ref().map(|lacks| amount_line(lacks, style)));
         lines.extend(own_files);
@@ -52,16 +53,19 @@ fn at_rest(progress: &v1::Progress) -> Vec<String> {
     let folder = progress.folder.unwrap_or_default();
     let mut lines = Vec::new();
     match progress.elsewhere() {
-        v1::Elsewhere::Alone => lines.push("This device is alone in its group".to_owned()),
+        v1::Elsewhere::Alone => lines.push("The folder is not shared with any other device".to_owned()),
         v1::Elsewhere::Unspecified => {
             let state = crate::view::folder_state(progress.state()).replace('_', " ");
-            lines.push(format!("This device is {state}"));
+            lines.push(format!("Sync state: {state}"));
         }
         _ if !progress.local_only.is_empty() => {
-            lines.push(crate::output::escape(progress.local_only.as_bytes()));
+            lines.push(crate::output::prose(&progress.local_only));
         }
-        _ if is_looking(progress) => lines.push("What changed in this folder is being looked at".to_owned()),
-        _ if folder.files_to_go == 0 => lines.push("This device lacks nothing that it knows of".to_owned()),
+        _ if is_looking(progress) => lines.push("Scanning for local changes".to_owned()),
+        v1::Elsewhere::NobodyConnected if folder.files_to_go == 0 => {
+            lines.push("No known changes to download".to_owned())
+        }
+        _ if folder.files_to_go == 0 => lines.push("This device is up to date".to_owned()),
         _ => {}
     }
     lines.extend(standing(progress));
@@ -111,15 +115,15 @@ fn bar(percent: u32, style: Style) -> String {
     format!("  [{}{}] {percent:>3}%", "#".repeat(full), "-".repeat(empty))
 }
 
-/// Cuts a path to so many characters; its end identifies it better than its beginning.
+/// Cuts a path to `room` columns, keeping its end.
 fn shortened(path: &str, room: usize) -> String {
-    let count = path.chars().count();
     let room = room.max(12);
-    if count <= room {
+    if display_width(path) <= room {
         return path.to_owned();
     }
-    let end = path.chars().skip(count - (room - 1));
-    std::iter::once('\u{2026}').chain(end).collect()
+    let ends = path.char_indices().rev().map(|(at, _)| &path[at..]);
+    let end = ends.take_while(|end| display_width(end) < room).last();
+    format!("\u{2026}{}", end.unwrap_or_default())
 }
 
 #[cfg(test)]
@@ -136,16 +140,16 @@ mod tests {
         assert_eq!(
             lines(&sample(), style).join("\n"),
             "\
-This device gets 1,204 files, 1.1 GiB
+Downloading 1,204 files, 1.1 GiB
   [######----------]  42%  820.0 MiB of 1.9 GiB, 45.0 MiB/s, 25s left
   [########--------]  50%  \u{2026}th a name that is rather long.mkv (2.0 GiB, waiting)
-3 changes made here to be told to the others
-nas lacks 2 files, 1.0 GiB
+3 changes waiting to be sent
+nas needs 2 files, 1.0 GiB
   [########--------]  50%  1.0 GiB of 2.0 GiB, 45.0 MiB/s, 23s left
   [########--------]  50%  disk.img (2.0 GiB, 45.0 MiB/s, 23s left)
-old lacks something; how much is not known
-lap\\x1btop has all that is here
-phone is not connected"
+old is out of sync
+lap\\x1btop is up to date
+phone is offline"
         );
     }
 

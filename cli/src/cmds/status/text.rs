@@ -1,4 +1,4 @@
-//! The status for people: what is new first, on one screen.
+//! Text output of `syncctl status`, with the most urgent information first.
 
 use std::fmt::Write as _;
 use std::time::SystemTime;
@@ -9,8 +9,9 @@ pub(crate) use p2p_sync_proto::words::state;
 
 use crate::cmds::limit::speed as speed_limit;
 use crate::cmds::progress::{counted, lack, left, speed, standing};
-use crate::cmds::reach::ways;
-use crate::output::{escape, number, short, span};
+use crate::cmds::reach::{host_port, ways};
+use crate::layout::wrap;
+use crate::output::{escape, number, prose, short, span};
 use crate::view::role;
 use crate::when;
 
@@ -42,65 +43,47 @@ pub(super) fn render(
     width: Option<usize>,
 ) -> String {
     let folder = status.folder.clone().unwrap_or_default();
-    let mut rows = Rows {
-        text: String::new(),
-        width,
-    };
+    let mut rows = Rows::default();
     rows.add("State", &[state(status)]);
-    rows.add("To go", &to_go(&folder, *progress));
-    // A device that is no member receives nothing from the others.
+    rows.add("Download", &to_go(&folder, *progress));
+    // A removed device does not sync with the others, even while they are connected.
     let members = progress.filter(|_| folder.state() != FolderState::Removed);
     rows.add(
-        "Others",
+        "Peers",
         &members
             .map(|progress| others(progress, &folder))
             .unwrap_or_default(),
     );
-    rows.add("Reached", &ways(peers));
+    if folder.state() != FolderState::Removed {
+        rows.add("Network", &ways(peers));
+    }
     rows.add("Limit", &limit(status.limits).into_iter().collect::<Vec<_>>());
     rows.add("Warning", &warnings(status));
     rows.add("Stuck", &stuck(&folder));
     rows.add("Merged", &merges(&status.merges));
-    let files = counted(folder.files_total, "entry", "entries");
+    let files = counted(folder.files_total, "item", "items");
     rows.add("Folder", &[format!("{}, {files}", escape(&folder.path))]);
     rows.add(
-        "Not held",
+        "Excluded",
         &left_out(&folder.left_out).into_iter().collect::<Vec<_>>(),
     );
     rows.add("Group", &[group(status)]);
     rows.add("Device", &[device(status)]);
     rows.add("Address", &addresses(&status.listen_addresses));
     rows.add("Daemon", &[daemon(status, now)]);
-    rows.text
+    wrap(&rows.text, width)
 }
 
+#[derive(Default)]
 struct Rows {
     text: String,
-    width: Option<usize>,
 }
 
 impl Rows {
     fn add(&mut self, name: &str, values: &[String]) {
         for (i, value) in values.iter().enumerate() {
             let name = if i == 0 { name } else { "" };
-            let mut line = format!("{name:<NAME$}");
-            let mut column = NAME;
-            for word in value.split(' ') {
-                let len = word.chars().count();
-                let is_full = self.width.is_some_and(|width| column + 1 + len > width);
-                if column == NAME {
-                    column += len;
-                } else if is_full {
-                    let _ = write!(line, "\n{:NAME$}", "");
-                    column = NAME + len;
-                } else {
-                    line.push(' ');
-                    column += 1 + len;
-                }
-                line.push_str(word);
-            }
-            self.text.push_str(line.trim_end());
-            self.text.push('\n');
+            let _ = writeln!(self.text, "{name:<NAME$}{value}");
         }
     }
 }
@@ -173,7 +156,7 @@ fn limit(limits: Option<v1::LimitsNow>) -> Option<String> {
         .filter(|(_, limit)| limit.is_some())
         .map(|(way, limit)| format!("{} {way}", speed_limit(limit)))
         .collect();
-    parts.extend(limits.of_devices.then(|| "some for single devices".to_owned()));
+    parts.extend(limits.of_devices.then(|| "per-device limits".to_owned()));
     (!parts.is_empty()).then(|| format!("{}; see: syncctl limit", parts.join(", ")))
 }
 
@@ -204,10 +187,10 @@ fn warnings(status: &v1::Status) -> Vec<String> {
 }
 
 fn warning_text(warning: &v1::Warning) -> String {
-    let message = escape(warning.message.as_bytes());
+    let message = prose(&warning.message);
     match warning.code.as_str() {
         "JOIN_HELD" => format!("{message}; choose: syncctl join --keep-both, or syncctl join --prefer-group"),
-        "PATH_STUCK" => format!("{message}; ask about one: syncctl why PATH"),
+        "PATH_STUCK" => format!("{message}; for details: syncctl why PATH"),
         _ => message,
     }
 }
@@ -222,7 +205,7 @@ fn stuck(folder: &v1::FolderStatus) -> Vec<String> {
         }
     }
     let lines = causes.into_iter().map(|(first, more)| {
-        let (path, reason) = (escape(&first.path), escape(first.reason.as_bytes()));
+        let (path, reason) = (escape(&first.path), prose(&first.reason));
         match more {
             0 => format!("{path}: {reason}"),
             more => format!(
@@ -237,7 +220,7 @@ fn stuck(folder: &v1::FolderStatus) -> Vec<String> {
         lines.push(format!("and {} more", number(unnamed)));
     }
     if !lines.is_empty() {
-        lines.push("ask about one: syncctl why PATH".to_owned());
+        lines.push("for details: syncctl why PATH".to_owned());
     }
     lines
 }
@@ -267,16 +250,23 @@ fn group(status: &v1::Status) -> String {
         return "none yet; join one: syncctl join TICKET".to_owned();
     }
     let id = escape(short(&status.group_id).as_bytes());
+    if status
+        .folder
+        .as_ref()
+        .is_some_and(|folder| folder.state() == FolderState::Removed)
+    {
+        return format!("{id}; this device is no longer a member");
+    }
     let peers = status.peers.unwrap_or_default();
     let others = match peers.total {
-        0 => "no other device".to_owned(),
+        0 => "no other devices".to_owned(),
         total => format!(
             "{} of {} connected",
             peers.connected,
             counted(total.into(), "other device", "other devices")
         ),
     };
-    let role = role(status.role()).unwrap_or("no member");
+    let role = role(status.role()).unwrap_or("not a member");
     format!("{id}, {others}; this device: {role}")
 }
 
@@ -284,7 +274,7 @@ fn device(status: &v1::Status) -> String {
     let device = status.device.clone().unwrap_or_default();
     let mut text = escape(device.name.as_bytes());
     if !device.person.is_empty() {
-        let _ = write!(text, " of {}", escape(device.person.as_bytes()));
+        let _ = write!(text, " ({})", escape(device.person.as_bytes()));
     }
     if !device.id.is_empty() {
         let _ = write!(text, ", {}", escape(short(&device.id).as_bytes()));
@@ -314,7 +304,7 @@ fn addresses(listed: &[String]) -> Vec<String> {
     if shown.is_empty() {
         shown = listed.iter().collect();
     }
-    let mut addresses: Vec<String> = shown.into_iter().map(|address| plain(address)).collect();
+    let mut addresses: Vec<String> = shown.into_iter().map(|address| host_port(address)).collect();
     addresses.dedup();
     let more = addresses.len().saturating_sub(MAX_ADDRESSES);
     if more > 0 {
@@ -325,24 +315,6 @@ fn addresses(listed: &[String]) -> Vec<String> {
         return Vec::new();
     }
     vec![addresses.join(", ")]
-}
-
-/// Returns a multiaddress without the device's id, and host and port alone if there is no more to it. Of one that leads through a
-/// relay those are the relay's.
-fn plain(address: &str) -> String {
-    let note = if address.contains("/p2p-circuit") {
-        " (relay)"
-    } else {
-        ""
-    };
-    let address = address.split("/p2p/").next().unwrap_or(address);
-    let parts: Vec<&str> = address.split('/').collect();
-    let text = match parts[..] {
-        ["", "ip4" | "dns" | "dns4" | "dns6", host, "tcp", port] => format!("{host}:{port}"),
-        ["", "ip6", host, "tcp", port] => format!("[{host}]:{port}"),
-        _ => address.to_owned(),
-    };
-    format!("{}{note}", escape(text.as_bytes()))
 }
 
 #[cfg(test)]

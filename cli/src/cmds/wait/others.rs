@@ -1,8 +1,7 @@
-//! `syncctl wait --for others`: may this device be switched off?
+//! `syncctl wait --for others`: waits until this device can safely be shut down.
 //!
-//! It may when every connected device holds everything that this one has, contents included. Devices that are off are
-//! not waited for, since they can get it from those; without any connected device there would be no source, so the
-//! answer is no.
+//! Every connected device must have all of this device's changes, including file contents. Offline devices
+//! can later sync from them, so at least one device must be connected.
 
 use std::cell::RefCell;
 use std::time::Duration;
@@ -46,30 +45,28 @@ fn in_vain(progress: &Progress) -> Option<Failure> {
     let no = |reason, text: &str| Some(Failure::new(Exit::No, reason, text));
     match progress.state() {
         FolderState::Failed => {
-            return no("FOLDER_FAILED", "The folder failed").map(|it| it.hint("see: syncctl status"));
+            return no("FOLDER_FAILED", "Sync has stopped after an error")
+                .map(|it| it.hint("see: syncctl status"));
         }
         FolderState::Paused => {
-            return no("PAUSED", "The folder is paused").map(|it| it.hint("go on: syncctl resume"));
+            return no("PAUSED", "Sync is paused").map(|it| it.hint("to continue: syncctl resume"));
         }
         FolderState::Removed => {
             return no(
                 "REMOVED",
-                "This device is no member any more: nobody gets anything from it",
+                "This device is no longer a member, so its changes are not synced",
             )
-            .map(|it| it.hint("join again: syncctl join TICKET"));
+            .map(|it| it.hint("to rejoin: syncctl join TICKET"));
         }
         _ => {}
     }
     if progress.elsewhere() == Elsewhere::Alone {
-        return no(
-            "ALONE",
-            "This device is alone in its group: nobody else has its files",
-        )
-        .map(|it| it.hint("invite another device: syncctl invite create"));
+        return no("ALONE", "The folder is not shared with any other device")
+            .map(|it| it.hint("invite another device: syncctl invite create"));
     }
     if progress.held > 0 && progress.unpublished == 0 {
-        let files = counted(progress.held, "file here differs", "files here differ");
-        let text = format!("{files} from the group's and nobody else has them before you choose");
+        let files = counted(progress.held, "local file differs", "local files differ");
+        let text = format!("{files} from the group's and will not sync until you choose");
         return no("JOIN_HELD", &text)
             .map(|it| it.hint("choose: syncctl join --keep-both, or syncctl join --prefer-group"));
     }
@@ -80,16 +77,12 @@ fn in_vain(progress: &Progress) -> Option<Failure> {
 fn describe(progress: &Progress) -> String {
     let have = names(progress, Holds::All).unwrap_or_default();
     let several = |holds: Holds| progress.devices.iter().filter(|it| it.holds() == holds).count() > 1;
-    let verb = if several(Holds::All) { "have" } else { "has" };
-    let mut text = format!("{have} {verb} everything that is here");
+    let verb = |holds| if several(holds) { "are" } else { "is" };
+    let mut text = format!("{have} {} up to date", verb(Holds::All));
     if let Some(away) = names(progress, Holds::Away) {
-        let (are, get) = if several(Holds::Away) {
-            ("are", "get")
-        } else {
-            ("is", "gets")
-        };
         text.push_str(&format!(
-            ".\n{away} {are} not connected and {get} what is new from there"
+            "\n{away} {} offline and can sync from {have} later",
+            verb(Holds::Away)
         ));
     }
     text
@@ -99,18 +92,18 @@ fn describe(progress: &Progress) -> String {
 fn what_is_missing(progress: &Progress) -> String {
     match progress.elsewhere() {
         Elsewhere::NobodyConnected => "no other device is connected".to_owned(),
-        _ if !progress.local_only.is_empty() => crate::output::escape(progress.local_only.as_bytes()),
+        _ if !progress.local_only.is_empty() => crate::output::prose(&progress.local_only),
         _ if progress.unpublished > 0 => {
             let changes = counted(progress.unpublished, "change", "changes");
-            format!("{changes} made here to be told to the others")
+            format!("{changes} waiting to be sent")
         }
         _ => {
             let lacking: Vec<String> = progress.devices.iter().filter_map(lack).collect();
             if lacking.is_empty() && is_nobody_whole(progress) {
-                return "a device that leaves out no directories: those that are connected do".to_owned();
+                return "every connected device excludes some directories".to_owned();
             }
             if lacking.is_empty() {
-                return "what changed in this folder is being looked at".to_owned();
+                return "scanning for local changes".to_owned();
             }
             lacking.join("; ")
         }
@@ -129,10 +122,10 @@ mod tests {
         progress.devices.remove(0);
         assert_eq!(
             describe(&progress),
-            "lap\\x1btop has everything that is here.\nphone is not connected and gets what is new from there"
+            "lap\\x1btop is up to date\nphone is offline and can sync from lap\\x1btop later"
         );
         progress.devices.truncate(1);
-        assert_eq!(describe(&progress), "lap\\x1btop has everything that is here");
+        assert_eq!(describe(&progress), "lap\\x1btop is up to date");
     }
 
     #[test]
@@ -153,14 +146,11 @@ mod tests {
     #[test]
     fn what_is_missing_is_named() {
         let mut progress = sample();
-        assert_eq!(
-            what_is_missing(&progress),
-            "3 changes made here to be told to the others"
-        );
+        assert_eq!(what_is_missing(&progress), "3 changes waiting to be sent");
         progress.unpublished = 0;
         assert_eq!(
             what_is_missing(&progress),
-            "nas lacks 2 files, 1.0 GiB; old lacks something; how much is not known"
+            "nas needs 2 files, 1.0 GiB; old is out of sync"
         );
         progress.elsewhere = Elsewhere::NobodyConnected.into();
         assert_eq!(what_is_missing(&progress), "no other device is connected");

@@ -1,4 +1,4 @@
-//! `syncctl wait --for in-sync` and `--for connected`: what can be seen from the status alone.
+//! `syncctl wait --for in-sync` and `--for connected`, which need only the status stream.
 
 use std::cell::RefCell;
 
@@ -60,17 +60,17 @@ fn hopeless(condition: Condition, status: &v1::Status) -> Option<Failure> {
             ("JOIN_FAILED", text, "see: syncctl status")
         }
         (v1::FolderState::Failed, _) => {
-            let text = format!("The folder failed: {}", folder.failure);
+            let text = format!("Sync has stopped: {}", folder.failure);
             ("FOLDER_FAILED", text, "see: syncctl status")
         }
         (v1::FolderState::Removed, _) => {
-            let text = "This device is no member of the group any more".to_owned();
+            let text = "This device is no longer a member of the group".to_owned();
             ("REMOVED", text, "ask for a new ticket, then: syncctl join TICKET")
         }
         (v1::FolderState::Paused, Condition::InSync) => (
             "PAUSED",
-            "The folder is paused".to_owned(),
-            "go on: syncctl resume",
+            "Sync is paused".to_owned(),
+            "to continue: syncctl resume",
         ),
         _ => return None,
     };
@@ -81,10 +81,10 @@ fn hopeless(condition: Condition, status: &v1::Status) -> Option<Failure> {
 fn what_is_missing(condition: Condition, status: &v1::Status) -> &'static str {
     let state = status.folder.as_ref().map(v1::FolderStatus::state);
     match (condition, state) {
-        (Condition::Connected, _) => "no other device of the group is connected",
-        (Condition::InSync, Some(v1::FolderState::Starting)) => "the group's files are not known yet",
+        (Condition::Connected, _) => "no other device is connected",
+        (Condition::InSync, Some(v1::FolderState::Starting)) => "the group's file list has not arrived yet",
         (Condition::InSync, Some(v1::FolderState::Scanning)) => "the folder is being scanned",
-        (Condition::InSync, _) => "not everything of the other devices is here yet",
+        (Condition::InSync, _) => "changes are still being synced",
     }
 }
 

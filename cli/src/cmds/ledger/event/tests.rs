@@ -67,8 +67,8 @@ fn items_are_short_and_names_are_escaped() {
     };
     for (what, expected) in [
         (person("An\x1bna"), ["person", "nas (An\\x1bna)", ""]),
-        (person(""), ["person", "nas", "nobody's"]),
-        (What::Put(put), ["put", "a\\x0ab", "2.0 KiB, moved from c"]),
+        (person(""), ["person", "nas", "cleared"]),
+        (What::Put(put), ["write", "a\\x0ab", "2.0 KiB, moved from c"]),
         (
             What::Grant(grant),
             ["grant", "n\\x1bas", "admin for docs, by invite"],
@@ -78,7 +78,7 @@ fn items_are_short_and_names_are_escaped() {
             What::LockGrant(lock),
             ["lock", "a\\x0a/", "token 1.57, Fig\\x1bures"],
         ),
-        (What::LockEnd(end), ["unlock", "0a0a0a0a-1-0", "it lapsed"]),
+        (What::LockEnd(end), ["unlock", "0a0a0a0a-1-0", "expired"]),
         (
             What::Policy(v1::PathPolicy {
                 path: b"a\x1b".to_vec(),
@@ -87,10 +87,7 @@ fn items_are_short_and_names_are_escaped() {
             ["policy", "a\\x1b", "required"],
         ),
         (voters(false), ["voters", "0a0a0a0a, 0b0b0b0b", "epoch 2"]),
-        (
-            voters(true),
-            ["voters", "0a0a0a0a, 0b0b0b0b", "epoch 2, by force"],
-        ),
+        (voters(true), ["voters", "0a0a0a0a, 0b0b0b0b", "epoch 2, forced"]),
         (What::LockBreak(broken), ["break lock", "0a0a0a0a-1-0", "left"]),
         (
             What::Other(v1::OtherItem {
@@ -127,8 +124,8 @@ fn an_event_as_json_leaves_no_key_out() {
         ..Default::default()
     };
     assert_eq!(
-        lines(&event),
-        [["", "", "viewer", "delete", "x", "counts nowhere", "ab"]]
+        lines(&event, true),
+        [["ab", "", "", "viewer", "delete x (unauthorized)"]]
     );
     assert_eq!(
         serde_json::to_string(&EventJson::of(&event)).unwrap(),

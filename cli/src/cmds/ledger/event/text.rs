@@ -5,7 +5,7 @@ use p2p_sync_proto::v1::event_item::What;
 
 use crate::cmds::history;
 use crate::cmds::policy::{self, place_text};
-use crate::output::{escape, hex, number, short, size};
+use crate::output::{counted, escape, hex, short, size};
 use crate::view::{device_text, role};
 use crate::when;
 
@@ -13,19 +13,19 @@ use crate::when;
 const ID_SHOWN: usize = 12;
 
 /// The remark on items without effect, since their author had no right to them.
-const VOID: &str = "counts nowhere";
+const VOID: &str = "unauthorized";
 
 /// Returns an item as a verb, its object, and details.
 pub(in crate::cmds::ledger) fn render(item: &v1::EventItem) -> [String; 3] {
     let (verb, about, more) = match item.what.as_ref() {
-        Some(What::Genesis(item)) => ("found", escape(item.name.as_bytes()), String::new()),
+        Some(What::Genesis(item)) => ("create group", escape(item.name.as_bytes()), String::new()),
         Some(What::Grant(item)) => {
             let by = if item.invite_key.is_empty() {
                 ""
             } else {
                 ", by invite"
             };
-            let role = role(item.role()).unwrap_or("nothing");
+            let role = role(item.role()).unwrap_or("no role");
             let device = item.device.clone().unwrap_or_default();
             (
                 "grant",
@@ -34,20 +34,16 @@ pub(in crate::cmds::ledger) fn render(item: &v1::EventItem) -> [String; 3] {
             )
         }
         Some(What::Invite(item)) => {
-            let until = item
-                .expires_at
-                .map_or("for ever".to_owned(), |t| format!("until {}", seconds(t)));
-            let role = role(item.role()).unwrap_or("nothing").to_owned();
-            let uses = if item.max_uses == 1 { "use" } else { "uses" };
+            let until = item.expires_at.map_or("never expires".to_owned(), |t| {
+                format!("until {}", when::local(t))
+            });
+            let role = role(item.role()).unwrap_or("no role").to_owned();
+            let uses = counted(item.max_uses.into(), "use", "uses");
             let mut reach = scope_text(&item.scopes);
             if !item.person.is_empty() {
-                reach.push_str(&format!(" of {}", escape(item.person.as_bytes())));
+                reach.push_str(&format!(" ({})", escape(item.person.as_bytes())));
             }
-            (
-                "invite",
-                role + &reach,
-                format!("{} {uses}, {until}", item.max_uses),
-            )
+            ("invite", role + &reach, format!("{uses}, {until}"))
         }
         Some(What::Put(item)) => put_text(item),
         Some(What::Del(item)) if !item.moved_to.is_empty() => {
@@ -56,7 +52,7 @@ pub(in crate::cmds::ledger) fn render(item: &v1::EventItem) -> [String; 3] {
         }
         Some(What::Del(item)) => ("delete", escape(&item.path), String::new()),
         Some(What::Discard(item)) => {
-            let copies = format!("{} versions", item.dropped.len());
+            let copies = counted(item.dropped.len() as u64, "version", "versions");
             ("discard", escape(&item.path), copies)
         }
         Some(What::Revoke(item)) => {
@@ -71,7 +67,7 @@ pub(in crate::cmds::ledger) fn render(item: &v1::EventItem) -> [String; 3] {
         Some(What::Person(item)) => {
             let device = item.device.clone().unwrap_or_default();
             let whose = match device.person.as_str() {
-                "" => "nobody's".to_owned(),
+                "" => "cleared".to_owned(),
                 _ => String::new(),
             };
             ("person", device_text(&device), whose)
@@ -79,7 +75,7 @@ pub(in crate::cmds::ledger) fn render(item: &v1::EventItem) -> [String; 3] {
         Some(What::LockGrant(item)) => lock_text(item),
         Some(What::Voters(item)) => {
             let voters: Vec<&str> = item.voters.iter().map(|voter| short(voter)).collect();
-            let how = if item.is_forced { ", by force" } else { "" };
+            let how = if item.is_forced { ", forced" } else { "" };
             ("voters", voters.join(", "), format!("epoch {}{how}", item.epoch))
         }
         Some(What::Policy(item)) => (
@@ -88,22 +84,22 @@ pub(in crate::cmds::ledger) fn render(item: &v1::EventItem) -> [String; 3] {
             policy::label(item.policy()).to_owned(),
         ),
         Some(What::LockEnd(item)) => {
-            let why = if item.has_lapsed { "it lapsed" } else { "" };
+            let why = if item.has_lapsed { "expired" } else { "" };
             ("unlock", item.grant.clone(), why.to_owned())
         }
         Some(What::LockBreak(item)) => ("break lock", item.grant.clone(), escape(item.reason.as_bytes())),
         Some(What::Reviewed(item)) => {
             let device = item.device.clone().unwrap_or_default();
-            let verb = if item.restore { "undo" } else { "allow" };
+            let verb = if item.restore { "undo" } else { "confirm" };
             (
                 verb,
-                format!("mass changes of {}", device_text(&device)),
+                format!("mass change by {}", device_text(&device)),
                 format!("up to event {}", item.size),
             )
         }
-        Some(What::Name(item)) => ("name", escape(item.name.as_bytes()), String::new()),
+        Some(What::Name(item)) => ("rename device to", escape(item.name.as_bytes()), String::new()),
         Some(What::DirMove(item)) => (
-            "moved",
+            "move",
             format!("{}/ to {}/", escape(&item.from), escape(&item.to)),
             String::new(),
         ),
@@ -146,7 +142,7 @@ fn put_text(item: &v1::PutItem) -> (&'static str, String, String) {
     if !item.moved_from.is_empty() {
         more.push_str(&format!(", moved from {}", escape(&item.moved_from)));
     }
-    let verb = if item.is_metadata { "touch" } else { "put" };
+    let verb = if item.is_metadata { "touch" } else { "write" };
     (verb, escape(&item.path), more)
 }
 
@@ -154,7 +150,7 @@ fn lock_text(item: &v1::LockGrantItem) -> (&'static str, String, String) {
     let paths: Vec<String> = item.resources.iter().map(|path| escape(path)).collect();
     let mut more = format!("token {}.{}", item.epoch, item.number);
     if let Some(until) = item.until {
-        more.push_str(&format!(", until {}", seconds(until)));
+        more.push_str(&format!(", until {}", when::local(until)));
     }
     if !item.note.is_empty() {
         more.push_str(&format!(", {}", escape(item.note.as_bytes())));
@@ -173,31 +169,45 @@ pub(in crate::cmds::ledger) fn judged(item: &v1::EventItem) -> [String; 3] {
     [verb, about, more]
 }
 
-/// Returns one line for each shown item of an event: time, device, its role then, the item, the event's id.
-pub(in crate::cmds::ledger) fn lines(event: &v1::Event) -> Vec<Vec<String>> {
-    let mut lines: Vec<Vec<String>> = event.items.iter().map(|item| line(event, judged(item))).collect();
-    if lines.is_empty() {
-        let more = if event.void { VOID } else { "" };
-        lines.push(line(event, ["note".to_owned(), String::new(), more.to_owned()]));
-    }
-    lines
+/// Returns the column headings for [`lines`].
+pub(in crate::cmds::ledger) fn heading(with_role: bool) -> Vec<String> {
+    let names = ["EVENT", "TIME", "DEVICE", "ROLE", "CHANGE"].into_iter();
+    names
+        .filter(|name| with_role || *name != "ROLE")
+        .map(str::to_owned)
+        .collect()
 }
 
-fn line(event: &v1::Event, says: [String; 3]) -> Vec<String> {
-    let mut line = vec![time(event), author(event), role_then(event).to_owned()];
-    line.extend(says);
-    line.push(event.id.chars().take(ID_SHOWN).collect());
-    line
+/// Returns one row for each item that the daemon sent, and one that counts the others.
+pub(in crate::cmds::ledger) fn lines(event: &v1::Event, with_role: bool) -> Vec<Vec<String>> {
+    let mut changes: Vec<String> = event.items.iter().map(change).collect();
+    let omitted = u64::from(event.items_total).saturating_sub(changes.len() as u64);
+    if omitted > 0 {
+        changes.push(format!("and {}", counted(omitted, "more change", "more changes")));
+    } else if changes.is_empty() {
+        changes.push(if event.void { VOID } else { "no changes" }.to_owned());
+    }
+    let row = |change: String| {
+        let mut row: Vec<String> = vec![
+            event.id.chars().take(ID_SHOWN).collect(),
+            time(event),
+            author(event),
+        ];
+        row.extend(with_role.then(|| role_then(event).to_owned()));
+        row.push(change);
+        row
+    };
+    changes.into_iter().map(row).collect()
 }
 
-/// Returns the line with the number of items that are not shown; none if all are.
-pub(in crate::cmds::ledger) fn left_out(event: &v1::Event) -> Option<Vec<String>> {
-    let left = u64::from(event.items_total).saturating_sub(event.items.len() as u64);
-    if left == 0 {
-        return None;
+fn change(item: &v1::EventItem) -> String {
+    let [verb, object, details] = judged(item);
+    match &item.what {
+        _ if details.is_empty() => format!("{verb} {object}"),
+        // A merge ends with its undo command, which must be easy to copy.
+        Some(What::Put(put)) if put.merge.is_some() => format!("{verb} {object}: {details}"),
+        _ => format!("{verb} {object} ({details})"),
     }
-    let says = ["and".to_owned(), format!("{} more", number(left)), String::new()];
-    Some(line(event, says))
 }
 
 /// Returns the role in which an event was made.
@@ -205,13 +215,9 @@ pub(in crate::cmds::ledger) fn role_then(event: &v1::Event) -> &'static str {
     role(event.role_then()).unwrap_or("none")
 }
 
-/// Returns when an event was signed, to the second.
+/// Returns when an event was signed.
 pub(in crate::cmds::ledger) fn time(event: &v1::Event) -> String {
-    event.time.map(seconds).unwrap_or_default()
-}
-
-pub(in crate::cmds::ledger) fn seconds(time: prost_types::Timestamp) -> String {
-    when::local(time)
+    event.time.map(when::local).unwrap_or_default()
 }
 
 pub(in crate::cmds::ledger) fn author(event: &v1::Event) -> String {

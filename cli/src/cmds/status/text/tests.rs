@@ -22,13 +22,13 @@ fn the_status_as_text() {
         render(&sample_status(), &Rest::default(), now(), Some(80)),
         "\
 State     syncing
-To go     2 files, 1.5 MiB
-Warning   1 conflict copies lie in the folder
-Folder    /srv/sync, 12,480 entries
+Download  2 files, 1.5 MiB
+Warning   1 conflict
+Folder    /srv/sync, 12,480 items
 Group     07070707, 1 of 2 other devices connected; this device: owner
-Device    atlas of Anna, 0a0a0a0a
+Device    atlas (Anna), 0a0a0a0a
 Address   192.0.2.7:22010
-Daemon    p2p-sync 0.1.0, up 1d 1h since 1970-01-12 13:46:40
+Daemon    p2p-sync 0.1.0, up 1d 1h since 1970-01-12 13:46
 "
     );
 }
@@ -40,11 +40,11 @@ fn how_far_everything_is_comes_first() {
         text.starts_with(
             "\
 State     syncing
-To go     1,204 files, 1.1 GiB; 42% done, 45.0 MiB/s, 25s left
-Others    nas lacks 2 files, 1.0 GiB, 45.0 MiB/s, 23s left
-          old lacks something; how much is not known
-          lap\\x1btop has all that is here
-          phone is not connected
+Download  1,204 files, 1.1 GiB; 42% done, 45.0 MiB/s, 25s left
+Peers     nas needs 2 files, 1.0 GiB, 45.0 MiB/s, 23s left
+          old is out of sync
+          lap\\x1btop is up to date
+          phone is offline
 Warning   "
         ),
         "{text}"
@@ -60,7 +60,7 @@ fn a_limit_that_holds_is_named() {
         of_devices: true,
     });
     let text = render(&status, &Rest::default(), now(), None);
-    let line = "\nLimit     1.25MB/s up, some for single devices; see: syncctl limit\n";
+    let line = "\nLimit     1.25MB/s up, per-device limits; see: syncctl limit\n";
     assert!(text.contains(line), "{text}");
 }
 
@@ -73,7 +73,7 @@ fn the_status_of_a_removed_device_has_no_peers() {
         .set_state(FolderState::Removed);
     let text = render(&status, &with(&sample()), now(), Some(80));
     assert!(
-        text.starts_with("State     removed") && !text.contains("Others"),
+        text.starts_with("State     removed") && !text.contains("Peers") && !text.contains("connected"),
         "{text}"
     );
 }
@@ -137,7 +137,7 @@ fn many_paths_with_one_cause_are_one_line() {
             "a and 2 other paths: nobody has it",
             "b: the disk is full",
             "and 1,000 more",
-            "ask about one: syncctl why PATH"
+            "for details: syncctl why PATH"
         ]
     );
 }
@@ -171,8 +171,8 @@ fn in_sync_takes_two() {
         status.peers = Some(v1::PeerCounts { total, connected });
         state(&status)
     };
-    assert!(with(0, 0).starts_with("alone: no other device is in the group"));
-    assert!(with(2, 0).contains("no other device is connected"));
+    assert!(with(0, 0).starts_with("not shared yet"));
+    assert!(with(2, 0).contains("all other devices are offline"));
     assert_eq!(with(2, 1), "in sync");
 }
 
@@ -182,7 +182,7 @@ fn the_status_of_a_removed_device_shows_how_to_join_again() {
     status.folder.get_or_insert_default().state = FolderState::Removed.into();
     let text = state(&status);
     assert!(
-        text.starts_with("removed: this device is no member any more; its folder is left as it is"),
+        text.starts_with("removed: this device is no longer a member; its files were kept"),
         "{text}"
     );
     assert!(text.ends_with("syncctl join TICKET"), "{text}");
