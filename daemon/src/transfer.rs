@@ -10,8 +10,8 @@
 //!   rotted); a fetcher hashes what it got before it writes it, and what it finds on its own disk before it counts it.
 //! * **Names in `.p2p-sync/tmp`.** `<hash in hex>` is a complete verified content, ready to install; `<hash>.part` a
 //!   partial multi-chunk download. Contents of at most one chunk are written under their final name in one go: if that
-//!   fails the file is removed, a file that already has the name is verified before it is used, and startup recovery
-//!   removes every name without `.part`, so no crash leaves a wrong one. Nothing is synced here; the installer does that.
+//!   fails the file is removed, and an existing file is verified before it is used, so a crash cannot cause a wrong
+//!   install. Both kinds of file survive a restart. Nothing is fsynced here; the installer does that.
 //! * **Lost in a crash:** partial downloads resume from `.part` and the bitmap in the store, whose claims are checked by
 //!   hash (so neither needs to be synced); at most a second or 64 MiB is fetched twice.
 
