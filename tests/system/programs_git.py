@@ -2,7 +2,6 @@
 
 import os
 import random
-import shutil
 import subprocess
 from dataclasses import dataclass
 from pathlib import Path
@@ -23,6 +22,8 @@ push() { clone=$(mktemp -d); git clone -q . "$clone"; (cd "$clone"; commit; git 
 COMMANDS = ["commit", "commit", "stash", "refresh", "git gc -q", "git repack -qad", "git pack-refs --all", "git checkout -q main"]
 COMMANDS += ["git checkout -q topic", "git checkout -qb b$RANDOM$RANDOM; commit"]
 TOPIC = "init; commit; git checkout -qb topic; commit; git checkout -q main"
+SECRET = "init; commit; SIDE=secret edit; git commit -qm oops"
+DELETE = 'rm -rf "$PWD"'
 
 
 @dataclass(frozen=True)
@@ -38,7 +39,7 @@ class Case:
 
 CASES = [
     Case("status", "commit", "refresh", 0),
-    Case("reset", "git reset -q --hard HEAD~", "refresh", 0, "init; commit; SIDE=secret edit; git commit -qm oops"),
+    Case("reset", "git reset -q --hard HEAD~", "refresh", 0, SECRET),
     Case("commits", "commit; commit", "commit", 1),
     Case("same-file", "echo 1 | tee base-*; git add .; commit", "echo 2 | tee base-*; git add .; commit", 1),
     Case("branches", "git checkout -qb x; commit; git gc -q", "git checkout -qb y; commit; git gc -q", 0),
@@ -94,12 +95,11 @@ def gc_in_a_bare_repository_is_not_a_mass_deletion(group: Group) -> None:
     verify(group, "hub", 0)
 
 
-def work_on_disconnected_devices_keeps_every_commit(group: Group) -> None:
-    draw = random.Random(int(os.environ.get("SEED", "1")))
-    cases = CASES + [Case(f"{c.name}-2", c.other, c.one, c.rescued, c.setup, c.check) for c in CASES if c.one != c.other]
-    for number in range(4):
-        one, other = ("; ".join(draw.choices(COMMANDS, k=5)) for _ in range(2))
-        cases.append(Case(f"random-{number}", one, other, None, TOPIC))
+def both_orders(*cases: Case) -> list[Case]:
+    return [*cases, *(Case(f"{c.name}-2", c.other, c.one, c.rescued, c.setup, c.check) for c in cases if c.one != c.other)]
+
+
+def work_apart(group: Group, cases: list[Case]) -> None:
     for case in cases:
         shell(group, group.paths(case.name)[0], case.setup)
     group.settle()
@@ -118,9 +118,43 @@ def work_on_disconnected_devices_keeps_every_commit(group: Group) -> None:
             failures.append(f"{case}: {failure}")
     if failures:
         raise Failed("\n".join(failures))
-    for number, copies in enumerate(group.paths(".p2p-sync/conflicts")):
-        group.wait_for_status(number, "refs/heads/main-conflict-")
+    for copies in group.paths(".p2p-sync/conflicts"):
         expect([path for path in copies.rglob("*") if path.is_file()], [], "unresolved copies of git's files")
+
+
+def work_on_disconnected_devices_keeps_every_commit(group: Group) -> None:
+    draw, cases = random.Random(int(os.environ.get("SEED", "1"))), both_orders(*CASES)
+    for number in range(4):
+        one, other = ("; ".join(draw.choices(COMMANDS, k=5)) for _ in range(2))
+        cases.append(Case(f"random-{number}", one, other, None, TOPIC))
+    work_apart(group, cases)
+    for number in range(3):
+        group.wait_for_status(number, "refs/heads/main-conflict-")
+
+
+def a_dropped_commit_is_not_staged_again(group: Group) -> None:
+    # The check unstages the new file, which must still be staged.
+    staged = Case("staged", "refresh", "SIDE=new edit", 0, check="git rm -q --cached new-*")
+    cases = both_orders(
+        Case("expired", "git reset -q --hard HEAD~; git reflog expire --expire=now --all", "refresh", 0, SECRET),
+        Case("packed", "git reset -q HEAD~; prune", "refresh", 0, f"{SECRET}; git gc -q"),
+    )
+    work_apart(group, [*cases, staged])
+
+
+def a_commit_brings_its_deleted_repository_back(group: Group) -> None:
+    whole = "git rev-parse main topic; git config --local core.bare"
+    cases = [
+        Case("plain", DELETE, "commit", 0, TOPIC, whole),
+        Case("branch", "git checkout -qb x; commit", DELETE, 0, f"{TOPIC}; git gc -q", whole),
+        Case("packed", DELETE, "commit; git gc -q", 0, TOPIC, whole),
+        Case("bare", "push", DELETE, 0, "init --bare; push; git gc -q"),
+    ]
+    work_apart(group, cases)
+    for number, case in enumerate(cases):
+        shell(group, group.paths(case.name)[number % 3], DELETE)
+    group.settle()
+    expect([case.name for case in cases if group.paths(case.name)[0].exists()], [], "repositories after a plain deletion")
 
 
 def a_commit_under_a_lock_is_rescued(group: Group) -> None:
@@ -163,35 +197,32 @@ def work_tree_patterns_do_not_apply_in_git(group: Group) -> None:
     device, patterns = group.devices[0], ["build/", "logs/", "*.pack", "/notes/**", "!/notes/**/"]
     expect(device.ctl("ignore", "add", *patterns).returncode, 0, "adding patterns")
     shell(group, group.paths("patterns")[0], "init; commit; git gc -q; git checkout -qb build/fix; commit")
+    for name in ("hub", "app.git"):
+        shell(group, group.paths(name)[0], "init --bare; push; git gc -q; push; git branch -m build/fix")
     group.settle()
+    for name in ("hub", "app.git"):
+        verify(group, name, 0)
     verify(group, "patterns", 0, "git reflog exists refs/heads/build/fix")
     for path, pattern in (("patterns/a.pack", "*.pack"), ("notes/.git/index", "/notes/**")):
         expect(pattern in device.ctl("ignore", "test", path).stdout, True, f"{pattern} ignores {path}")
     expect(device.ctl("ignore", "remove", *patterns).returncode, 0, "removing patterns")
 
 
-def incomplete_repositories_are_reported(group: Group) -> None:
+def an_ignored_branch_is_reported(group: Group) -> None:
     expect(group.devices[0].ctl("ignore", "add", "**/.git/refs/heads/local/").returncode, 0, "adding a pattern")
-    for name in ("a-deleted", "a-ignored"):
-        shell(group, group.paths(name)[0], "init; commit")
-    group.settle()
-    with group.alone(1) as folder:
-        shell(group, folder / "a-deleted", "commit")
-    with group.alone(0) as folder:
-        shutil.rmtree(folder / "a-deleted")
-    group.start()
-    shell(group, folder / "a-ignored", "git checkout -qb local/fix; commit")
+    shell(group, group.paths("app")[0], "init; commit; git checkout -qb local/fix; commit")
     group.wait_for_status(0, "local/fix is not synced")
-    group.wait_for_status(1, "deleted on one device and changed on another")
-    shutil.rmtree(folder / "a-ignored")
 
 
+# The slowest come first.
 TESTS = [
+    work_on_disconnected_devices_keeps_every_commit,
+    a_commit_under_a_lock_is_rescued,
+    a_commit_brings_its_deleted_repository_back,
+    a_dropped_commit_is_not_staged_again,
+    a_commit_follows_the_rename_of_its_repository,
     work_in_turns_needs_no_repair,
     work_tree_patterns_do_not_apply_in_git,
-    incomplete_repositories_are_reported,
+    an_ignored_branch_is_reported,
     gc_in_a_bare_repository_is_not_a_mass_deletion,
-    work_on_disconnected_devices_keeps_every_commit,
-    a_commit_follows_the_rename_of_its_repository,
-    a_commit_under_a_lock_is_rescued,
 ]

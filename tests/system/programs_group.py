@@ -1,8 +1,11 @@
 """The three daemons of suite-programs."""
 
+import itertools
+import os
 import socket
+import threading
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -10,6 +13,14 @@ from twohosts import Failed, Host, differences, eventually, pair, try_tree
 
 # Appends an option to the daemon's command line.
 NO_RELAY = ("sh", "-c", 'exec "$@" --no-relay', "sh")
+# Below the ephemeral range, so that no outgoing connection takes the port of a stopped daemon.
+PORTS = itertools.count(10000 + os.getpid() % 90 * 100)
+
+
+def free_port() -> int:
+    while True:
+        with suppress(OSError), socket.create_server(("127.0.0.1", port := next(PORTS))):
+            return port
 
 
 def expect(found: object, wanted: object, what: str) -> None:
@@ -24,9 +35,9 @@ def wait_until_published(device: Host) -> None:
 
 class Group:
     def __init__(self, bin_dir: Path, work: Path) -> None:
-        with ExitStack() as stack:
-            servers = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(3)]
-            ports = [server.getsockname()[1] for server in servers]
+        ports = [free_port() for _ in range(3)]
+        self.settings = {"P2P_SYNC_NETWORK__MAP_PORT": "false"}
+        self.lifecycle, self.is_closed = threading.Lock(), False
         self.work = work
         self.devices = [Host(str(bin_dir), n, str(work / str(n)), ports[n], ports[:n]) for n in range(3)]
 
@@ -36,10 +47,19 @@ class Group:
             pair(self.devices[0], device)
         self.settle()
 
-    def start(self) -> None:
-        for device in self.devices:
-            if device.process is None:
-                device.start(NO_RELAY)
+    def start(self, *numbers: int) -> None:
+        """Starts these devices, or all."""
+        with self.lifecycle:
+            expect(self.is_closed, False, "the suite was interrupted")
+            stopped = [self.devices[n] for n in numbers or range(3) if self.devices[n].process is None]
+            for device in stopped:
+                device.start(NO_RELAY, settings=self.settings)
+
+    def close(self) -> None:
+        with self.lifecycle:
+            self.is_closed = True
+            for device in self.devices:
+                device.kill()
 
     def stop(self) -> None:
         for device in self.devices:
@@ -54,7 +74,7 @@ class Group:
         """Runs only this device's daemon, and yields its folder."""
         self.stop()
         device = self.devices[number]
-        device.start(NO_RELAY)
+        self.start(number)
         yield Path(device.folder)
         wait_until_published(device)
 

@@ -3,6 +3,7 @@
 import fcntl
 import subprocess
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
@@ -200,7 +201,100 @@ def a_locked_file_waits_and_names_alone_make_no_sidecar(group: Group) -> None:
         eventually("the update", lambda: laptop.read_text() == "Paris")
 
 
+def a_large_database_arrives_while_it_is_written_faster_than_it_is_sent(group: Group) -> None:
+    desk, laptop, _ = group.paths("large.db")
+    group.devices[2].stop()
+    writer = Session(desk, "PRAGMA journal_mode=wal; CREATE TABLE t AS SELECT 0 who, randomblob(4000) data FROM generate_series(1, 4096);")
+    wait_for_rows([laptop], 4096)
+    expect(group.devices[0].ctl("limit", "--up", "150kB/s").returncode, 0, "limiting the bandwidth")
+    first = laptop.stat().st_ctime_ns
+
+    def write() -> bool:
+        writer.execute("UPDATE t SET who = who + 1, data = randomblob(4000) WHERE rowid <= 512;")
+        return laptop.stat().st_ctime_ns != first
+
+    eventually("a newer state while the writer is busy", write, 90)
+    expect(query(laptop, "SELECT count(*), count(DISTINCT who) FROM t WHERE who > 0"), "512|1", "the rows of one transaction")
+    writer.close()
+
+
+def two_continuous_writers_give_two_databases(group: Group) -> None:
+    """Each writer opens the database for one transaction, except those of `open.db`."""
+    modes, count = {"wal": "wal", "delete": "delete", "open": "wal"}, 24
+    for name, mode in modes.items():
+        query(group.paths(f"{name}.db")[0], f"PRAGMA journal_mode={mode}; {CREATE}")
+    group.settle()
+    sessions = [Session(path, "SELECT * FROM t;") for path in group.paths("open.db")[:2]]
+    for turn in range(count):
+        for number, session in enumerate(sessions):
+            row = insert(f"{number}-{turn}", 1)
+            session.execute(row)
+            for name in ("wal.db", "delete.db"):
+                query(group.paths(name)[number], row)
+        time.sleep(0.8)
+    for session in sessions:
+        session.close()
+    group.settle()
+    rows = {name: [query(path, "SELECT who FROM t").split() for path in group.paths("")[2].glob(f"{name}*.db")] for name in modes}
+    found = {name: (len(each), len(set().union(*each))) for name, each in rows.items()}
+    expect(found, dict.fromkeys(modes, (2, 2 * count)), f"databases and distinct rows of {rows}")
+
+
+def commands_explain_a_database_with_a_log(group: Group) -> None:
+    def says(number: int, text: str, *command: object) -> None:
+        done = group.devices[number].ctl(*map(str, command))
+        output = " ".join((done.stdout + done.stderr).split())
+        expect((done.returncode != 0, text in output), (bool(text), True), f"{command}: {output}")
+
+    desk, laptop, nas = group.paths("data/live.db")
+    desk.parent.mkdir()
+    query(desk, f"PRAGMA journal_mode=wal; {CREATE} {insert('base')}")
+    group.settle()
+    for number, path in ((1, laptop), (0, desk)):
+        with group.alone(number):
+            query(path, insert(str(number)))
+    group.settle()
+    writer = Session(desk, insert("live"))
+    wait_for_rows([laptop, nas], 300)
+    commands = [("choose", "without", desk.parent), ("conflict", "keep", desk, "--version", "host1")]
+    for command in [*commands, ("restore", desk)]:
+        says(0, IN_USE, *command)
+    group.devices[1].stop()
+    says(2, "", "choose", "without", nas.parent)
+    says(2, "excluded directory", "conflict", "keep", nas)
+    writer.crash()
+    for command in commands:
+        says(0, "open and close it once", *command)
+    group.start()
+    eventually("the connection", group.devices[1].is_connected)
+    says(0, "", "restore", desk)
+    expect(query(desk, "SELECT count(*) FROM t"), "200", "rows after the restore")
+
+
+def a_database_without_space_for_a_snapshot_is_not_in_sync(group: Group) -> None:
+    desk, *others = group.paths("full.db")
+    writer = Session(desk, f"PRAGMA journal_mode=wal; {CREATE} {insert('desk')}")
+    wait_for_rows(others, 100)
+    device = group.devices[0]
+    device.stop()
+    group.settings["P2P_SYNC_FOLDER__MIN_FREE"] = "1000000GiB"
+    group.start()
+    writer.execute(insert("desk"))
+    group.wait_for_status(0, "snapshot")
+    expect(device.status()["folder"]["state"], "syncing", "the state")
+    for goal in ("in-sync", "others"):
+        expect(device.ctl("wait", "--for", goal, "--timeout", "2s").returncode == 0, False, f"success of wait --for {goal}")
+    writer.close()
+    wait_for_rows(others, 200)
+    wait_until_published(device)
+
+
+# The slowest come first.
 TESTS = [
+    two_continuous_writers_give_two_databases,
+    a_large_database_arrives_while_it_is_written_faster_than_it_is_sent,
+    commands_explain_a_database_with_a_log,
+    a_database_without_space_for_a_snapshot_is_not_in_sync,
     readers_get_wal_commits_and_never_harm_the_writer,
     only_committed_states_arrive_from_busy_writers,
     an_open_transaction_is_not_sent_and_commits,
