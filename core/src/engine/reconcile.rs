@@ -3,6 +3,7 @@
 //! A path with a need is in exactly one stage. The wanted entry is looked up again at each step, so a need never acts on an
 //! outdated one. One group of installs is in progress at a time; fetching goes on meanwhile.
 
+mod databases;
 mod dates;
 mod explain;
 mod fetch;

@@ -2,6 +2,7 @@
 
 use super::{INSTALL_GROUP, Queued, Stage};
 use crate::engine::{Context, Folder, Merge, Output, Parts, Phase, Store};
+use crate::file_set::IN_USE;
 use crate::time::Now;
 
 impl Folder {
@@ -105,6 +106,10 @@ impl Parts {
             if self.folder.hold_if_pending(&path, have.as_ref(), cx.store()) {
                 continue;
             }
+if self.merge.has_busy_writer(&path, have.as_ref(), cx.now, cx.store()) {
+self.folder.work.park(&path, Some(IN_USE.to_owned()), cx.now);
+continue;
+}
             if self.folder.work.waits_for_set(&path, cx.store()) {
                 continue;
             }
