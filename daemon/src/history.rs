@@ -304,7 +304,7 @@ impl History {
             let files = vouch.files.iter();
             let held = files.map(|file| {
                 let file = file.as_ref();
-                file.is_some_and(|(path, fingerprint)| this.installer.stands(path, fingerprint))
+                file.is_some_and(|(path, fingerprint)| this.installer.has_version(path, fingerprint))
             });
             answer(Response::Holds(held.collect()));
         });

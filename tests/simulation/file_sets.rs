@@ -118,46 +118,54 @@ fn a_file_in_use_is_named_and_installed_soon_after_it_is_closed() {
 
 /// Commits to a database on a device; returns the new state.
 fn commit(peers: &mut TestGroup, device: usize, number: u64) -> Node {
-let mut after = file(number).observed();
-let content = after.entry.node.content().expect("a file");
-after.entry.node = Node::File { content, size: 4096 };
-after.entry.mtime_ns = i64::try_from((EPOCH_MS + peers.now_ms()) * 1_000_000).expect("in range");
-peers.found(device, vec![(path("db"), Some(after.clone()))], FoundBy::Watcher);
-peers.pass(1_000);
-after.entry.node
+    let mut after = file(number).observed();
+    let content = after.entry.node.content().expect("a file");
+    after.entry.node = Node::File { content, size: 4096 };
+    after.entry.mtime_ns = i64::try_from((EPOCH_MS + peers.now_ms()) * 1_000_000).expect("in range");
+    peers.found(device, vec![(path("db"), Some(after.clone()))], FoundBy::Watcher);
+    peers.pass(1_000);
+    after.entry.node
 }
 
 fn database(peers: &TestGroup, device: usize) -> Option<Node> {
-let row = peers.devices[device].store.durable().installed(&path("db"))?;
-Some(row.entry.node)
+    let row = peers.devices[device].store.durable().installed(&path("db"))?;
+    Some(row.entry.node)
 }
 
 #[test]
 fn an_overtaken_state_of_a_database_is_installed_before_the_newest() {
-let mut peers = TestGroup::pair();
-peers.holds_fetches = true;
-let [first, _, last] = [1, 2, 3].map(|number| commit(&mut peers, 0, number));
-for (state, needed) in [(first, 1), (last, 0)] {
-peers.tell(1, Input::Fetched(state.content().into_iter().collect()));
-peers.pass(1_000);
-assert_eq!(database(&peers, 1), Some(state));
-assert_eq!(peers.devices[1].engine.status().files_needed, needed);
-}
+    let mut peers = TestGroup::pair();
+    peers.holds_fetches = true;
+    let [first, _, last] = [1, 2, 3].map(|number| commit(&mut peers, 0, number));
+    for (state, needed) in [(first, 1), (last, 0)] {
+        peers.tell(1, Input::Fetched(state.content().into_iter().collect()));
+        peers.pass(1_000);
+        assert_eq!(database(&peers, 1), Some(state));
+        assert_eq!(peers.devices[1].engine.status().files_needed, needed);
+    }
 }
 
 #[test]
 fn two_busy_writers_keep_their_own_database_until_they_pause() {
-let mut peers = TestGroup::pair();
-peers.disconnect(0, 1);
-let mut states = [0, 1].map(|device| commit(&mut peers, device, device as u64 + 1));
-peers.connect(0, 1);
-for number in 4..20 {
-let device = number % 2;
-assert_eq!(database(&peers, device).as_ref(), Some(&states[device]), "{number}");
-states[device] = commit(&mut peers, device, number as u64);
-}
-peers.pass(20_000);
-assert_eq!(database(&peers, 0), database(&peers, 1));
-let state = peers.devices[0].store.durable().path_state(&path("db")).expect("published");
-assert_eq!(state.standing().count(), 2);
+    let mut peers = TestGroup::pair();
+    peers.disconnect(0, 1);
+    let mut states = [0, 1].map(|device| commit(&mut peers, device, device as u64 + 1));
+    peers.connect(0, 1);
+    for number in 4..20 {
+        let device = number % 2;
+        assert_eq!(
+            database(&peers, device).as_ref(),
+            Some(&states[device]),
+            "{number}"
+        );
+        states[device] = commit(&mut peers, device, number as u64);
+    }
+    peers.pass(20_000);
+    assert_eq!(database(&peers, 0), database(&peers, 1));
+    let state = peers.devices[0]
+        .store
+        .durable()
+        .path_state(&path("db"))
+        .expect("published");
+    assert_eq!(state.standing().count(), 2);
 }

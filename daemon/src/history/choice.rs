@@ -99,7 +99,13 @@ impl History {
         let request = self.blocking(move |this| this.exclude_request(surveyed)).await?;
         let (mut total, removed) = self.evict(request, steps).await?;
         if total.obstacles_total > 0 {
-            return Ok(total);
+            let explain = move |this: &Self| {
+                for Obstacle { path, reason } in &mut total.obstacles {
+                    *reason = this.installer.database_obstacle(path).unwrap_or(*reason);
+                }
+                Ok(total)
+            };
+            return self.blocking(explain).await;
         }
         sleep(PAUSE).await;
         self.blocking(move |this| {

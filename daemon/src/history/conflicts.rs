@@ -398,7 +398,14 @@ pub(super) fn check(
     if installer.stands(path, fingerprint) {
         return Ok(());
     }
-    Err(ControlError::Changed { path: path.clone() })
+    let path = path.clone();
+    Err(match installer.database_obstacle(&path) {
+        Some(why) => ControlError::NotChanged {
+            path,
+            why: why.to_owned(),
+        },
+        None => ControlError::Changed { path },
+    })
 }
 
 /// Returns what the file becomes; `None`: it stays.

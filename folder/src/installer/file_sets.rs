@@ -16,11 +16,12 @@ use super::versions::Keep;
 use super::{Effect, Installer};
 use crate::file_set::locks::{Claimed, Lock, OpenWatch, WHOLE, is_open_elsewhere};
 use crate::file_set::wal::Wal;
-use crate::file_set::{git_role, has_hot_journal, head, head_at, is_companion, is_database};
+use crate::file_set::{git_role, has_hot_journal, head, head_at, is_companion, is_database, is_locked};
 use crate::journal::{Intent, IntentAction, Tx};
 use crate::vfs::Handle;
 
 const INTERRUPTED: &str = "the database has an interrupted transaction; open it once with its program";
+const LOG_LEFT: &str = "the database was not closed cleanly; open and close it once with its program";
 const NOT_RESTORED: &str = "It is a program's log or lock file; restore the file that it belongs to";
 
 /// Keeps other programs away from a file while it is exchanged.
@@ -48,6 +49,43 @@ fn failed(error: impl Into<io::Error>) -> InstallOutcome {
 }
 
 impl Installer {
+    /// Returns why a database cannot be treated as one file: it has a write-ahead log. `None` for any other path.
+    #[must_use]
+    pub fn database_obstacle(&self, path: &RelPath) -> Option<&'static str> {
+        Wal::open(&self.root, path).ok()??;
+        Some(if is_locked(&self.root, path)? {
+            IN_USE
+        } else {
+            LOG_LEFT
+        })
+    }
+
+    /// Returns whether this device has the version with a fingerprint: as a file, or as a database with its write-ahead log.
+    #[must_use]
+    pub fn has_version(&self, path: &RelPath, fingerprint: &Fingerprint) -> bool {
+        let is_snapshot = || {
+            let stat = self.root.lstat(path).ok().flatten();
+            stat.is_some_and(|stat| {
+                *fingerprint
+                    == Fingerprint {
+                        ctime_ns: 0,
+                        ..stat.fingerprint()
+                    }
+            })
+        };
+        self.stands(path, fingerprint) || (is_snapshot() && self.database_obstacle(path).is_some())
+    }
+
+    /// Applies the log that a crashed writer left to its database.
+    pub(super) fn checkpoint(&self, path: &RelPath) -> Result<(), InstallOutcome> {
+        if self.database_obstacle(path) == Some(LOG_LEFT)
+            && let Some(stat) = self.root.lstat(path).map_err(failed)?
+        {
+            self.claim(path, &stat.fingerprint())?;
+        }
+        Ok(())
+    }
+
     /// Ends a job without touching the disk if its path has a companion, or would get one.
     pub(super) fn withhold_companion(
         &self,

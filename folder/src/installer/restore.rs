@@ -156,6 +156,7 @@ impl Installer {
     }
 
     fn job_of(&self, job: &RestoreJob) -> Result<InstallJob, RestoreOutcome> {
+        self.checkpoint(&job.path).map_err(outcome)?;
         let failed = |e: io::Error| RestoreOutcome::Failed(format!("Cannot inspect the path: {e}"));
         let now = self
             .root

@@ -49,7 +49,11 @@ impl Folder {
                 .collect();
             let mut count = 0;
             for path in takers {
-                if merge.want_with(&path, Some(*content), cx.store()).and_then(|want| want.content()) == Some(*content) {
+                if merge
+                    .want_with(&path, Some(*content), cx.store())
+                    .and_then(|want| want.content())
+                    == Some(*content)
+                {
                     count += 1;
                     if self
                         .work

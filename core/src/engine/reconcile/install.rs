@@ -86,9 +86,13 @@ impl Folder {
         let wanted = self.work.stage(&queued.path) == Some(Stage::Queued)
             && !self.local.renames.covers(&queued.path)
             && !self.ignoring.pins(&queued.path);
-let have = cx.store().installed(&queued.path);
-let wanted = wanted && (queued.fetched.is_none() || !merge.has_busy_writer(&queued.path, have.as_ref(), cx.now, cx.store()));
-let want = merge.want_with(&queued.path, queued.fetched, cx.store()).filter(|_| wanted);
+        let have = cx.store().installed(&queued.path);
+        let wanted = wanted
+            && (queued.fetched.is_none()
+                || !merge.has_busy_writer(&queued.path, have.as_ref(), cx.now, cx.store()));
+        let want = merge
+            .want_with(&queued.path, queued.fetched, cx.store())
+            .filter(|_| wanted);
         let want = want.map(|want| self.with_date_in_time(&queued.path, want, have.as_ref()));
         let same = matches!((&want, &have), (Some(w), Some(h)) if w.entry.node == h.entry.node);
         let content = want

@@ -106,10 +106,13 @@ impl Parts {
             if self.folder.hold_if_pending(&path, have.as_ref(), cx.store()) {
                 continue;
             }
-if self.merge.has_busy_writer(&path, have.as_ref(), cx.now, cx.store()) {
-self.folder.work.park(&path, Some(IN_USE.to_owned()), cx.now);
-continue;
-}
+            if self
+                .merge
+                .has_busy_writer(&path, have.as_ref(), cx.now, cx.store())
+            {
+                self.folder.work.park(&path, Some(IN_USE.to_owned()), cx.now);
+                continue;
+            }
             if self.folder.work.waits_for_set(&path, cx.store()) {
                 continue;
             }
