@@ -3,9 +3,11 @@
 
 use std::fmt::Write as _;
 
+use clap::CommandFactory as _;
 use expect_test::expect_file;
 
 use super::Case;
+use crate::config::Cli;
 use crate::configured::CHANGEABLE;
 
 const INTRODUCTION: &str = "\
@@ -113,4 +115,17 @@ fn the_configuration_reference_is_current() {
         }
     }
     expect_file!["../../../../docs/configuration-reference.md"].assert_eq(&page);
+}
+
+#[test]
+fn the_command_reference_is_current() {
+    let introduction = "\
+# Daemon command reference
+
+<!-- Generated from the help by daemon/src/config/tests/reference.rs. Do not edit. -->
+
+The output of `p2p_sync_daemon --help`. See also the [configuration reference](configuration-reference.md).
+";
+    let page = format!("{introduction}\n{}", p2p_sync_manual::markdown(Cli::command()));
+    expect_file!["../../../../docs/daemon.md"].assert_eq(&page);
 }
