@@ -1,6 +1,7 @@
 //! Converts the requests and responses of the version history RPCs.
 
 use std::pin::Pin;
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use p2p_sync_core::engine::PeerStatus;
@@ -32,7 +33,7 @@ pub(super) type Reply<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>
 /// Passes the steps of a restore on to the caller.
 pub(super) fn restore_stream(
     steps: mpsc::Receiver<Result<RestoreStep, ControlError>>,
-    names: StatusSnapshot,
+    names: Arc<StatusSnapshot>,
 ) -> Reply<v1::RestoreResponse> {
     Box::pin(ReceiverStream::new(steps).map(move |next| match next {
         Ok(next) => Ok(step(next, &names)),
