@@ -269,6 +269,32 @@ fn a_lock_of_one_who_was_removed_before_he_took_it_fences_nothing() {
     peers.expect("a", Some(2), &[]);
 }
 
+#[test]
+fn a_release_that_a_removal_cuts_off_fences_no_later_write() {
+    for remover_has_release in [false, true] {
+        let mut peers = TestGroup::locked(Role::Editor);
+        peers.acquire(HOLDER, "a").expect("it is free");
+        let cut = Cut::Number(peers.log(VOTER, HOLDER).size());
+        if !remover_has_release {
+            peers.disconnect(VOTER, HOLDER);
+            peers.disconnect(VOTER, OTHER);
+        }
+        peers.release(HOLDER, "a").expect("released");
+        peers.edit("a", 2);
+        peers.remove(VOTER, HOLDER, Some(cut)).expect("removed");
+        peers.connect(VOTER, OTHER);
+        peers.pass(60_000);
+        peers.expect("a", Some(2), &[]);
+        peers.report(VOTER, &[(path("a"), file(3))]);
+        peers.pass(20_000);
+        peers.expect("a", Some(3), &[]);
+        // A member that never receives the release needs the break.
+        let events = peers.devices[OTHER].store.durable().events.values();
+        let items = events.flat_map(|stored| stored.event.read_stored().expect("readable").body.items);
+        assert_eq!(items.filter(|item| matches!(item, Item::LockBreak(_))).count(), 1);
+    }
+}
+
 fn resource(text: &str) -> Resource {
     Resource::parse(text.as_bytes()).expect("a resource")
 }

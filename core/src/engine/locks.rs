@@ -12,6 +12,7 @@
 mod judge;
 mod policy;
 mod read_only;
+mod removed;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -174,12 +175,7 @@ pub(super) struct Grant {
 }
 
 impl Grant {
-    fn fence(&self) -> Fence {
-        Fence {
-            grant: self.place,
-            token: self.item.token,
-            holder: self.holder,
-            ends: Vec::new(),
+    fn fence(&self, ends: Vec<Dot>) -> Fence { Fence { grant: self.place, token: self.item.token, holder: self.holder, ends,
         }
     }
 }
@@ -201,11 +197,12 @@ impl Past for Before<'_> {
 }
 
 impl Before<'_> {
-    /// Adds the item as an end of a lock, unless its author had already seen another end.
+    /// Adds the item as an end of a lock, unless its log already has one. An end in another log does not make it redundant,
+    /// because a removal may keep that one from reaching every member.
     fn end(&self, fences: &mut Fences, grant: Dot) {
         let mut same = fences.as_slice().iter().filter(|fence| fence.grant == grant);
-        let had_seen_end = same.any(|fence| fence.ends.iter().any(|end| self.has(*end)));
-        if !had_seen_end {
+        let is_earlier = |end: &Dot| end.device == self.place.device && self.has(*end);
+if !same.any(|fence| fence.ends.iter().any(is_earlier)) {
             fences.end(grant, self.place);
         }
     }
@@ -391,7 +388,7 @@ impl Parts {
         }
         self.merge.locks.held.insert(grant.place);
         self.merge.locks.top = self.merge.locks.top.max(grant.item.token);
-        let mut touched = Vec::new();
+        let mut touched = Vec::new();let fence = grant.fence(self.merge.replica.cuts_after(grant));
         let before = Before {
             log,
             place: grant.place,
@@ -400,13 +397,13 @@ impl Parts {
             let mut paths = BTreeSet::new();
             if resource.is_subtree() {
                 let tree = self.merge.locks.trees.entry(resource.path().clone()).or_default();
-                tree.add(grant.fence());
+                tree.add(fence.clone());
                 let stretches = self.merge.replica.unseen_by(log);
                 cx.store().collect_paths(&stretches, resource, &mut paths);
             } else {
                 let path = resource.path();
                 let mut state = cx.store().path_state_to_change(path);
-                state.fences.add(grant.fence());
+                state.fences.add(fence.clone());
                 cx.pending.set_path_state(path, Some(state));
                 paths.insert(path.clone());
             }

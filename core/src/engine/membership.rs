@@ -429,7 +429,7 @@ impl Parts {
         {
             return Err(CommandError::Outranked);
         }
-        let broken = self.merge.breaks_of(&removed, &how.reason, cx.store());
+        let broken = self.merge.breaks_of(&removed, &outcome, &how.reason, cx.store());
         for some in broken.chunks(MAX_BROKEN) {
             self.publish(EventKind::Work, some.to_vec(), cx);
         }

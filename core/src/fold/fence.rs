@@ -34,7 +34,7 @@ pub struct Fence {
     pub token: Token,
     /// The holder of the lock.
     pub holder: DeviceId,
-    /// The items that ended the lock, none of whose authors had received another of them.
+    /// The items that ended the lock, and the cut of its holder's log if the holder was removed.
     pub ends: Vec<Dot>,
 }
 
@@ -69,7 +69,7 @@ impl Fences {
         }
     }
 
-    /// Records the end of a lock. The author of `end` must not have received another end of the same lock.
+    /// Records the end of a lock.
     pub fn end(&mut self, grant: Dot, end: Dot) {
         let ended = self.0.iter_mut().filter(|fence| fence.grant == grant);
         ended.for_each(|fence| fence.ends.push(end));

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{Ending, LockReply, LockReport, PUBLISH_TIMEOUT};
 use crate::access::Role;
+use crate::engine::group::Group;
 use crate::engine::holding::Holding;
 use crate::engine::locks::Grant;
 use crate::engine::{CommandError, CommandId, Context, LookNo, Merge, Output, Parts, Store};
@@ -14,14 +15,14 @@ use crate::rel_path::RelPath;
 
 impl Merge {
     /// Returns the items that break the locks of devices that are about to be removed, as far as this device may; the holders
-    /// will not release them.
+    /// will not release them. `outcome` is the group after the removal.
     pub(in crate::engine) fn breaks_of(
         &self,
-        holders: &BTreeSet<DeviceId>,
+        holders: &BTreeSet<DeviceId>, outcome: &Group,
         reason: &str,
         store: Store<'_>,
     ) -> Vec<Item> {
-        let mut locks = self.held_locks(store);
+        let mut locks = self.held_locks(store);for holder in holders { locks.extend(self.replica.locks_reopened_by_cut(holder, outcome, store)); }
         locks.retain(|lock| {
             holders.contains(&lock.holder) && self.replica.may_lock(&self.replica.me, &lock.item.resources)
         });

@@ -101,7 +101,12 @@ impl Parts {
             (path, is_live)
         });
         self.folder.refresh_touched(conflicts.collect(), &self.merge, cx);
-        if must_save {
+        if is_other_release && let Some(group) = &self.merge.replica.group {
+// Earlier releases did not count a cut as the end of a lock.
+let cuts = group.log_limits();
+self.judge_locks_at_cuts(&cuts, cx);
+}
+if must_save {
             self.merge.replica.save_upgrade_record(cx);
         }
         self.update_halt(cx);

@@ -22,6 +22,8 @@ pub struct Lock {
     pub item: LockGrant,
     /// The items that ended it, or broke it.
     pub ends: Vec<Dot>,
+/// The first positions in its holder's logs that a removal has cut off.
+cuts: Vec<Dot>,
     past: Past,
 }
 
@@ -99,7 +101,7 @@ impl Locks {
                             place,
                             holder: author,
                             item: grant.clone(),
-                            ends: Vec::new(),
+                            ends: Vec::new(), cuts: cuts(&author, place, rights, tables),
                             past: past.clone(),
                         });
                     }
@@ -134,7 +136,7 @@ impl Locks {
         let knew = known().map(Lock::token).max().unwrap_or_default();
         let open = || {
             let newest = known().filter(|lock| lock.token() == knew);
-            newest.filter(|lock| !lock.ends.iter().any(|end| heard(*end)))
+            newest.filter(|lock| !lock.ends.iter().chain(&lock.cuts).any(|end| heard(*end)))
         };
         let held = open().any(|lock| lock.holder == *author);
         let is_out_of_turn = open().next().is_some() && !held;
@@ -151,6 +153,17 @@ impl Locks {
             fenced: false,
         }
     }
+}
+
+fn cuts(holder: &DeviceId, grant: Dot, rights: &Rights, tables: &Tables) -> Vec<Dot> {
+let logs = tables.logs_of(holder.short()).filter(|_| rights.role(holder).is_none());
+let cuts = logs.filter_map(|log| {
+let ends = rights.grants(holder).iter().filter_map(|role| role.ends.get(&log));
+let seq = ends.max()?.0;
+let device = tables.holder(log, seq);
+(grant.seq < seq).then_some(Dot { device, seq, item: 0 })
+});
+cuts.collect()
 }
 
 fn counts(
