@@ -1,6 +1,6 @@
 //! A restore is the inverse of exactly the mass change, whoever answers and whenever.
 
-use p2p_sync_core::engine::{Command, FetchFailure, Input, RestoreFailure, RestoreOutcome, RestoreReport};
+use p2p_sync_core::engine::{Command, FetchFailure, Input, InstallOutcome, RestoreFailure, RestoreOutcome, RestoreReport};
 use p2p_sync_core::ledger::{EventKind, Item};
 
 use super::{Found, LONG_MS, answer, asked, files, gone, group, path, there};
@@ -372,4 +372,23 @@ fn files_that_were_encrypted_and_then_renamed_come_back() {
     peers.pass(60_000);
     answer(&mut peers, 1, true);
     assert_everywhere(&peers, &before);
+}
+
+#[test]
+fn nothing_is_restored_before_its_content_is_durable() {
+    let mut peers = group(&files("d", 150, 1));
+    change(&mut peers, &gone("d", 150));
+    let events = peers.devices[0].engine.own_seq();
+    peers.refuses = Some(InstallOutcome::Failed("fsync".into()));
+    let id = peers.command(0, restore_command(&peers));
+    peers.pass(60_000);
+    let report = peers.devices[0].engine.take_restore_report(id).expect("a report");
+    assert_eq!(report[0].1, RestoreOutcome::Failed(RestoreFailure::Disk("fsync".into())));
+    (peers.refuses, peers.holds_installs) = (None, true);
+    peers.command(0, restore_command(&peers));
+    peers.pass(60_000);
+    assert_eq!(peers.devices[0].engine.own_seq(), events);
+    peers.let_install();
+    peers.pass(60_000);
+    assert_everywhere(&peers, &files("d", 150, 1));
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::prefetch::temporary_content;
 use super::{INSTALL_GROUP, Installing, Queued, Stage, content_of};
 use crate::engine::merge::author_of;
 use crate::engine::merge::{IMPLIED_DIR, Want};
@@ -63,7 +64,7 @@ impl Folder {
         self.start_unrecorded(cx);
     }
 
-    fn start_unrecorded(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn start_unrecorded(&mut self, cx: &mut Context<'_>) {
         let count = self.work.unrecorded.len().min(INSTALL_GROUP);
         if count == 0 || self.work.is_installing() {
             return;
@@ -143,7 +144,7 @@ impl Folder {
             move_from,
         } = queued;
         let keep =
-            fetched.is_some_and(|content| self.work.held.get(&content).is_some_and(|count| *count > 1));
+            fetched.is_some_and(|content| self.work.must_copy(&content));
         let released = fetched.and_then(|content| self.work.release(content));
         if let Some(content) = released
             && (content_of(&want) != Some(content) || same)
@@ -268,7 +269,11 @@ impl Folder {
         let mut rescan: BTreeSet<RelPath> = std::mem::take(&mut self.work.rescan_after);
         for (mut job, result) in installing.into_iter().zip(results) {
             debug_assert_eq!(job.path, result.path, "results come in the order of the jobs");
-            if let Some(want) = job.want.as_mut().filter(|_| result.date_ns != 0) {
+            if let Some(content) = temporary_content(&job.path) {
+self.restore_flushed(content, result.outcome);
+continue;
+}
+if let Some(want) = job.want.as_mut().filter(|_| result.date_ns != 0) {
                 want.entry.mtime_ns = result.date_ns;
             }
             if !job.is_unrecorded {
@@ -389,6 +394,9 @@ impl Folder {
         cx: &mut Context<'_>,
     ) {
         let removed = now_there.is_none();
+let content = now_there.as_ref().and_then(|(want, _)| want.content());
+let copied = content.filter(|content| self.work.flushed.remove(content));
+self.work.unused.extend(copied);
         let author = now_there.as_ref().and_then(|(want, _)| author_of(want.dot));
         if let Some(from) = move_from {
             self.record_installed(from, None, cx);
