@@ -4,6 +4,7 @@ mod file_sets;
 mod hidden_copies;
 mod portion;
 mod renumbered;
+mod unwatched;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
@@ -22,6 +23,7 @@ use rustix::fs::FileType;
 use rustix::io::Errno;
 
 use self::renumbered::Lookalikes;
+use self::unwatched::Unwatched;
 use super::observe::{date_of, observe};
 use super::{Below, HELD_MAX, ScanError, ScanReport, Scanner};
 use crate::lock_files::is_lock_file;
@@ -64,6 +66,9 @@ pub(super) struct Walk<'a> {
     reads_unchanged: bool,
     /// Files that only their inode numbers distinguish; filled on first use.
     lookalikes: Option<Lookalikes>,
+unwatched: Option<Unwatched>,
+/// Whether a file changed without a new time. The next full scan checks again, in case the report is lost.
+has_hidden_write: bool,
     /// The time from which on the current entries have been examined.
     seen_at: BootInstant,
     report: ScanReport,
@@ -89,7 +94,7 @@ impl<'a> Walk<'a> {
             dates: Vec::new(),
             other_names: None,
             reads_unchanged: !scanner.root.volume().notes_changes,
-            lookalikes: None,
+            lookalikes: None, unwatched: (found_by == FoundBy::Scan).then(|| Unwatched::until_now(&scanner.root)).flatten(), has_hidden_write: false,
             seen_at: scanner.now(),
             report: ScanReport::default(),
         };
@@ -247,7 +252,10 @@ impl<'a> Walk<'a> {
         self.release_held()?;
         self.release_dates()?;
         self.flush()?;
-        self.report.retry.sort();
+        if let Some(period) = self.unwatched.as_ref().filter(|_| !self.has_hidden_write && !self.stopped()) {
+period.close(&self.scanner.root);
+}
+self.report.retry.sort();
         self.report.retry.dedup();
         Ok(self.report)
     }
@@ -369,7 +377,9 @@ impl<'a> Walk<'a> {
         let fingerprint = stat.fingerprint();
         let changed = installed.as_ref().is_none_or(|i| i.fingerprint != fingerprint);
         let was_dir = was_dir(installed.as_ref());
-        match stat.file_type() {
+let period = self.unwatched.as_mut().filter(|_| is_file(stat) && installed.is_some() && !was_dir);
+let must_read = period.is_some_and(|period| period.must_read(&fingerprint));
+match stat.file_type() {
             FileType::Directory => {
                 if !self.scanner.root.same_device(stat) {
                     return self.name_problem(path, "Another file system is mounted here; it is not synced");
@@ -400,7 +410,8 @@ impl<'a> Walk<'a> {
                     self.stack.push(Some(path));
                 }
             }
-            _ if !changed || self.was_reported(&path, &fingerprint) => {}
+            _ if must_read => self.push(Found::Hash(path, installed), fingerprint.size),
+_ if !changed || self.was_reported(&path, &fingerprint) => {}
             FileType::RegularFile if self.is_renumbered(&path, fingerprint, installed.as_ref()) => {}
             FileType::RegularFile => {
                 self.push_deletions_below(&path, was_dir);
