@@ -244,7 +244,11 @@ pub(super) fn entry_over(have: &Installed, after: &Observed) -> Entry {
         }
         let is_same_time = match entry.node {
             // The scanner reports the date of a directory only if it has changed.
-            Node::Dir => entry.mtime_ns == 0,
+            Node::Dir => {
+// A new inode alone may be the result of a remount.
+let is_other = after.fingerprint.ino != have.fingerprint.ino && entry.mode != have.entry.mode;
+entry.mtime_ns == 0 && !is_other
+}
             Node::File { .. } | Node::Link { .. } => after.fingerprint.mtime_ns == have.fingerprint.mtime_ns,
         };
         if is_same_time {

@@ -47,8 +47,8 @@ const SAME_DATE_NS: u64 = 2 * SECOND.unsigned_abs();
 const OLD_NS: i64 = 10 * SECOND;
 
 /// Returns the date of a directory if it should be reported. Each new entry changes the date, here and on all other devices. So
-/// only two dates are reported: one that was set explicitly, and that of a directory that is new here but was not created just
-/// now.
+/// a date is reported only if it was set explicitly, if the directory is new here but was not created just now, or if it
+/// replaces a directory with a date.
 pub(super) fn date_of(
     stat: &Stat,
     installed: Option<&Installed>,
@@ -59,7 +59,10 @@ pub(super) fn date_of(
     let is_set = volume.notes_changes && stat.ctime_ns.abs_diff(stat.mtime_ns) >= SAME_DATE_NS;
     let is_old = installed.is_none() && now_ns.saturating_sub(stat.mtime_ns) >= OLD_NS;
     let is_news = stat.mtime_ns.abs_diff(known) >= SAME_DATE_NS;
-    (is_news && (is_set || is_old)).then_some(stat.mtime_ns)
+    // The date in the ledger belongs to the directory that was replaced.
+let is_replacement = volume.keeps_inodes && known != 0 && stat.mtime_ns != 0
+&& installed.is_some_and(|row| row.entry.node.is_dir() && row.fingerprint.ino != stat.ino);
+(is_news && (is_set || is_old || is_replacement)).then_some(stat.mtime_ns)
 }
 
 /// Returns the mode of a new entry on a file system that stores no modes.
@@ -187,7 +190,10 @@ mod tests {
         }
         assert_eq!(date(set, Some(&known(0)), Volume::default()), Some(set.mtime_ns));
         assert_eq!(date(set, Some(&known(0)), fat), None);
-        // A file system with steps of two seconds has truncated the date.
+        let replacement = Stat { ino: 7, ..dir(NOW, NOW) };
+assert_eq!(date(replacement, Some(&known(SECOND)), Volume::default()), Some(NOW));
+assert_eq!(date(replacement, Some(&known(0)), Volume::default()), None);
+// A file system with steps of two seconds has truncated the date.
         assert_eq!(date(set, Some(&known(11 * SECOND - 1)), Volume::default()), None);
         assert_eq!(
             date(dir(NOW + 9 * SECOND, NOW), None, Volume::default()),
