@@ -33,7 +33,6 @@ mod forward;
 mod guarded;
 mod idempotent;
 pub(crate) mod intent;
-pub(crate) mod known_faults;
 mod locks;
 mod no_stragglers;
 mod not_blamed;

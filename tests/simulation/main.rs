@@ -115,14 +115,7 @@ fn check_drawn(draw: &Draw, seed: u64) {
     let twice = seed.is_multiple_of(TWICE_EVERY);
     let sink = if twice { Sink::Hash } else { Sink::Drop };
     let hash = || invariants::run(draw.plan(seed), sink).map(|world| world.trace().hash());
-    let first = hash();
-    if first
-        .as_ref()
-        .is_err_and(|reason| invariants::known_faults::contains(seed, reason))
-    {
-        return;
-    }
-    let first = first.unwrap_or_else(|reason| {
+    let first = hash().unwrap_or_else(|reason| {
         let restores = if draw.restores { " --restores" } else { "" };
         let roles = if draw.roles { " --roles" } else { "" };
         let twins = if draw.twins { " --twins" } else { "" };

@@ -158,9 +158,6 @@ fn run_seeds(options: &Options) -> u64 {
                 Ok(length) => {
                     lines.fetch_add(length, Ordering::Relaxed);
                 }
-                Err(reason) if invariants::known_faults::contains(seed, &reason) => {
-                    println!("seed {seed}: known fault: {}", cut(&reason));
-                }
                 Err(reason) => {
                     failed.fetch_add(1, Ordering::Relaxed);
                     println!("seed {seed}: {}\nsee `simulate --shrink {seed}`", cut(&reason));
