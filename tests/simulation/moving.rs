@@ -389,3 +389,17 @@ fn a_carried_conflict_copy_is_named_after_its_author() {
         );
     });
 }
+
+#[test]
+fn conflict_copies_in_a_renamed_directory_stay_conflicts() {
+    each_timing(|group| {
+        group.play("0 stop; 1 offline; 2 offline; 0 write a/x 3; 1 write a/x 4; 2 write a/x 5; rest; 0 start; 1 online; 2 online");
+        let tree = group.tree(0);
+        for (script, dir) in [("1 mv a b", "b/"), ("2 stop; 2 mv b c; 2 start; 0 mv c d", "d/")] {
+            group.play(script).all_have(&tree.replace("a/", dir));
+            for device in &group.0.devices {
+                assert_eq!(device.status().conflicts, 2, "after {script}");
+            }
+        }
+    });
+}

@@ -398,9 +398,9 @@ impl Parts {
         }
         draft.finish();
         let adopted = std::mem::take(&mut draft.adopted);
-        if !draft.items.is_empty() {
+        let copies = std::mem::take(&mut draft.moved_copies);if !draft.items.is_empty() {
             self.publish_draft(draft, cx);
-        }
+        } self.publish_moved_copies(copies, cx);
         for lock in recorded {
             self.holding.manager.recorded(lock, cx.now.boot);
         }

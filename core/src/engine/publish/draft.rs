@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::renames::MovedCopy;
 use crate::engine::Observed;
 use crate::ids::{Dot, ShortId};
 use crate::ledger::{Annotation, Byline, DirMove, Item, MAX_ITEMS};
@@ -39,6 +40,8 @@ pub(in crate::engine) struct Draft {
     pub(super) author: Option<String>,
     /// The directory moves among the annotations.
     pub(super) dir_moves: BTreeSet<DirMove>,
+/// Conflict copies to publish after this event.
+pub(super) moved_copies: Vec<MovedCopy>,
 }
 
 impl Draft {

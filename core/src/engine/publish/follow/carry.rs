@@ -228,11 +228,9 @@ impl Parts {
 
     /// Has a draft name the author of a version that may become a conflict copy; returns `false` if it names another device.
     fn credit_author(&self, carry: &Carry, draft: &mut Draft, store: Store<'_>) -> bool {
-        let group = self.merge.replica.group.as_ref();
-        let name = group.and_then(|group| Some(group.name_of(&group.device(carry.version.dot.device)?)));
         let may_conflict = carry.has_lost || store.is_live(&carry.route.to);
-        name.filter(|_| may_conflict)
-            .is_none_or(|name| draft.author.get_or_insert_with(|| name.to_owned()).as_str() == name)
+let name = may_conflict.then(|| self.merge.replica.author_name(carry.version.dot, store));
+name.flatten().is_none_or(|name| *draft.author.get_or_insert_with(|| name.clone()) == name)
     }
 
     /// Returns how long to leave a version to the device that made the move.
