@@ -403,3 +403,54 @@ fn conflict_copies_in_a_renamed_directory_stay_conflicts() {
         }
     });
 }
+
+#[test]
+fn a_concurrent_deletion_follows_an_unchanged_file() {
+    for (deletion, tree) in [("2 rm a/x", "b/s/y=2"), ("2 rm a/s", "b/x=1")] {
+        converges(&format!("2 offline; 1 mv a c; 0 mv c b; {deletion}; 2 online"), tree);
+        converges(&format!("2 stop; 1 mv a b; {deletion}; 2 start"), tree);
+        converges(&format!("1 stop; 1 mv a b; {deletion}; 1 start"), tree);
+    }
+}
+
+#[test]
+fn a_concurrent_deletion_spares_changed_and_moved_files() {
+    converges("2 offline; 1 mv a b; 1 write b/x 3; 2 rm a/x; 2 online", "b/s/y=2 b/x=3");
+    converges("2 offline; 1 write a/x 3; 1 mv a b; 2 rm a/x; 2 online", "b/s/y=2 b/x=3");
+    converges("2 offline; 1 mv a b; 1 write b/s/n 3; 2 rm a/s; 2 online", "b/s/n=3 b/x=1");
+    converges("2 offline; 1 mv a b; 2 mv a/x w; 2 online", "b/s/y=2 b/x=1 w=1");
+}
+
+#[test]
+fn an_unconfirmed_mass_deletion_does_not_follow() {
+    converges("0 write a/z 3; rest; 2 offline; 1 mv a b; 2 rm a; 2 online", "b/s/y=2 b/x=1 b/z=3");
+}
+
+#[test]
+fn empty_directories_follow() {
+    converges("0 mkdir a/e/f; 1 mv a b", "b/e/f/ b/s/y=2 b/x=1");
+    converges("0 mkdir a/e; 2 offline; 1 mv a b; 2 rm a/e; 2 online", "b/s/y=2 b/x=1");
+    converges("0 mkdir d/e; 2 offline; 1 mv d g; 2 mkdir d/e/f; 2 online", "a/s/y=2 a/x=1 g/e/f/");
+}
+
+#[test]
+fn an_exclusion_follows_a_swap_of_two_directories() {
+    for swap in ["1 mv a t; 1 mv b a; 1 mv t b", "1 mv a t & 1 mv b a & 1 mv t b"] {
+        each_timing(|group| {
+            group.play(&format!("0 write b/z 3; rest; 2 exclude a; rest; {swap}"));
+            group.has(0, "a/z=3 b/s/y=2 b/x=1").has(2, "a/z=3").is_in_sync();
+            assert_eq!(group.0.excluded(2), [RelPath::parse("b").unwrap()]);
+        });
+    }
+}
+
+#[test]
+fn a_directory_whose_only_child_is_excluded_can_be_renamed() {
+    for mover in [1, 2] {
+        each_timing(|group| {
+            group.play(&format!("0 rm a/x; 2 exclude a/s; rest; {mover} mv a b"));
+            group.has(0, "b/s/y=2").has(2, "b/").is_in_sync();
+            assert_eq!(group.0.excluded(2), [RelPath::parse("b/s").unwrap()]);
+        });
+    }
+}

@@ -254,7 +254,12 @@ impl MassChanges {
         changes.any(|change| change.kind == Kind::Rewrite && !change.before.node.is_dir())
     }
 
-    fn update_pending(&mut self, path: &RelPath, store: Store<'_>) {
+    /// Returns whether the change of a path is part of a mass change that no user has answered, or may turn out to be.
+pub(in crate::engine) fn is_unanswered(&self, path: &RelPath) -> bool {
+self.holds(path) || self.trackers.values().any(|tracker| tracker.change(path).is_some())
+}
+
+fn update_pending(&mut self, path: &RelPath, store: Store<'_>) {
         for log in self.trackers.keys() {
             let change = self
                 .current(*log, path, store)

@@ -13,7 +13,7 @@ use crate::sim::disk::Kind;
 impl World {
     /// Plays steps that are separated by `;`. A step is `rest`, or a device's number and one of: `write PATH TEXT`, `cp FROM
     /// TO`, `mv FROM TO`, `mkdir PATH`, `rm PATH`, `lock PATH`, `unlock PATH`, `open PATH`, `close PATH`, `offline`, `online`,
-    /// `stop`, `start`. The group gets a few seconds after each step, unless the next one is joined to it by `&`.
+    /// `stop`, `start`, `exclude PATH`. The group gets a few seconds after each step, unless `&` joins the next one to it.
     ///
     /// # Errors
     /// A step is malformed, or an observer found a fault.
@@ -47,7 +47,7 @@ impl World {
             ["offline"] => others.try_for_each(|other| self.cut(device, other))?,
             ["online"] => others.for_each(|other| self.mend(device, other)),
             ["stop"] => self.crash(device, false)?,
-            ["start"] => self.start(device)?,
+            ["start"] => self.start(device)?, ["exclude", dir] => self.exclude(device, resource(dir)?.path())?,
             [verb @ ("lock" | "unlock" | "open" | "close"), text] => {
                 let resource = resource(text)?;
                 let path = resource.path().clone();

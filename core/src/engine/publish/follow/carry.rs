@@ -178,7 +178,7 @@ impl Merge {
 impl Parts {
     /// Carries the versions that are ready, if an event may be published now.
     pub(in crate::engine) fn publish_followers(&mut self, cx: &mut Context<'_>) {
-        self.folder.retry_blocked(&self.merge, cx);
+        self.repeat_deletions(cx);self.folder.retry_blocked(&self.merge, cx);
         let due = self
             .folder
             .followers_deadline(self.folder.may_publish() && !self.folder.rests());

@@ -99,7 +99,12 @@ impl DirMoves {
         dirs.filter_map(|dir| self.0.get(&dir)).flatten()
     }
 
-    /// Returns the paths at or above `path` from which a directory was moved, and where none was published since.
+    /// Returns whether the event of an item moved a path with its directory.
+pub(super) fn is_part_of_move(&self, path: &RelPath, item: Dot) -> bool {
+self.covering(path).any(|moved| moved.at.0 == Dot { item: 0, ..item })
+}
+
+/// Returns the paths at or above `path` from which a directory was moved, and where none was published since.
     pub(in crate::engine) fn vacated(&self, path: &RelPath, store: Store<'_>) -> Vec<RelPath> {
         let moves = self
             .covering(path)

@@ -1,0 +1,85 @@
+//! Repeats a deletion at the new path if another device moved the unchanged entry with its directory.
+//!
+//! Only the deleting device does this, and only before it has installed the moved file: a user who has both may have deleted
+//! a duplicate. Whenever a condition fails, the file stays.
+
+use std::collections::BTreeMap;
+
+use crate::engine::publish::Draft;
+use crate::engine::{Context, Folder, Merge, Parts, Phase, Store, below};
+use crate::fold::{PathState, Version};
+use crate::ids::Dot;
+use crate::ledger::Item;
+use crate::rel_path::RelPath;
+
+impl Folder {
+    /// Notes a path that has just been deleted, if it was deleted concurrently as well.
+    pub(super) fn note_deletion(&mut self, path: &RelPath, state: &PathState) {
+        let is_current = matches!(self.phase, Phase::Running | Phase::Scanning { joining: false });
+        if is_current && state.heads_with(None).len() > 1 && !self.mass.is_unanswered(path) {
+            self.local.followers.deleted.insert(path.clone());
+        }
+    }
+
+    /// Returns the path and version that a move gave to an entry which this device deleted.
+    fn revived_by_move(&self, path: &RelPath, merge: &Merge, store: Store<'_>) -> Option<(RelPath, Dot)> {
+        let (replica, moves) = (&merge.replica, &self.local.dir_moves);
+        let state = store.path_state(path)?;
+        let deletions = || state.heads.iter().filter(|head| head.entry.is_none());
+        let is_move = |deletion: &Version| moves.is_part_of_move(path, deletion.dot);
+        let own = deletions().find(|head| replica.is_own(head.dot.device) && !is_move(head))?;
+        deletions().find(|head| is_move(head))?;
+        let Item::Del { moved_to: None, .. } = store.item_at(own.dot)? else {
+            return None;
+        };
+        let (to, _) = moves.route(path, Some((own.dot, own.hlc)), replica, store)?;
+        let there = store.path_state(&to)?;
+        let [moved] = there.heads.as_slice() else { return None };
+        let node = moved.node()?;
+        let mut equal = store.versions_of(path);
+        equal.retain(|_, version| version.node() == Some(node));
+        let is_unchanged = own.base.iter().any(|dot| equal.contains_key(dot));
+        let was_restored = !node.is_dir() && equal.values().any(|version| version.hlc > own.hlc);
+        let was_moved = node.is_dir() || matches!(store.item_at(moved.dot)?, Item::Put(put) if put.moved_from.is_some());
+        (is_unchanged && was_moved && !was_restored && !replica.is_own(moved.dot.device)).then_some((to, moved.dot))
+    }
+
+    fn may_repeat_deletion(&self, from: &RelPath, to: &RelPath, merge: &Merge, store: Store<'_>) -> bool {
+        let is_changing = |path: &RelPath| self.local.is_waiting(path) || self.local.renames.covers(path);
+        merge.replica.may_write(to)
+            && merge.is_free(to, store)
+            && !self.mass.is_unanswered(from)
+            && !self.is_ignored(to, None, None)
+            && !is_changing(from)
+            && !is_changing(to)
+    }
+}
+
+impl Parts {
+    /// Publishes the deletions that follow a move; must run before installs are scheduled.
+    pub(super) fn repeat_deletions(&mut self, cx: &mut Context<'_>) {
+        if self.folder.phase != Phase::Running || self.folder.rests() {
+            return;
+        }
+        let paths = std::mem::take(&mut self.folder.local.followers.deleted);
+        let (folder, store) = (&self.folder, cx.store());
+        let mut revived = BTreeMap::new();
+        // Entries come before their directory, which is deleted only if it ends up empty.
+        for path in paths.iter().rev() {
+            if let Some((to, dot)) = folder.revived_by_move(path, &self.merge, store)
+                && folder.may_repeat_deletion(path, &to, &self.merge, store)
+                && (store.installed(&to).is_none() || below(&revived, &to).next().is_some())
+                && store.live_within(&to).iter().all(|entry| *entry == to || revived.contains_key(entry))
+            {
+                revived.insert(to, dot);
+            }
+        }
+        while !revived.is_empty() {
+            let mut draft = Draft::default();
+            while !draft.is_full() && let Some((path, dot)) = revived.pop_first() {
+                draft.add(Item::Del { path, base: vec![dot], moved_to: None });
+            }
+            self.publish_draft(draft, cx);
+        }
+    }
+}
