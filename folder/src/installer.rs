@@ -280,11 +280,13 @@ impl Installer {
         };
         let is_untracked = |job: &InstallJob| job.untracked_source().is_some();
         let is_flush = |job: &InstallJob| job.content_to_flush().is_some();
-let runs = jobs.chunk_by(|a, b| is_untracked(a) == is_untracked(b) && is_flush(a) == is_flush(b));
+        let runs = jobs.chunk_by(|a, b| is_untracked(a) == is_untracked(b) && is_flush(a) == is_flush(b));
         for group in runs.flat_map(|run| run.chunks(GROUP_MAX)) {
             if group.first().is_some_and(is_untracked) {
                 self.move_untracked(group, &mut batch);
-            } else if group.first().is_some_and(is_flush) { batch.results.extend(self.flush_fetched(group)); } else {
+            } else if group.first().is_some_and(is_flush) {
+                batch.results.extend(self.flush_fetched(group));
+            } else {
                 self.install_group(group, IntentAction::Put, &mut batch);
             }
         }

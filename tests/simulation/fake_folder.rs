@@ -43,7 +43,8 @@ impl FakeFolder {
 
     /// Does an install that nothing speaks against; returns the directories that it made for it.
     pub(crate) fn install(&mut self, job: &InstallJob) -> Vec<(RelPath, Fingerprint)> {
-        match &job.action { _ if job.content_to_flush().is_some() => return Vec::new(),
+        match &job.action {
+            _ if job.content_to_flush().is_some() => return Vec::new(),
             InstallAction::Put { entry, .. } | InstallAction::SetMeta { entry } => {
                 self.set(&job.path, Some(&entry.node));
             }

@@ -407,7 +407,10 @@ fn conflict_copies_in_a_renamed_directory_stay_conflicts() {
 #[test]
 fn a_concurrent_deletion_follows_an_unchanged_file() {
     for (deletion, tree) in [("2 rm a/x", "b/s/y=2"), ("2 rm a/s", "b/x=1")] {
-        converges(&format!("2 offline; 1 mv a c; 0 mv c b; {deletion}; 2 online"), tree);
+        converges(
+            &format!("2 offline; 1 mv a c; 0 mv c b; {deletion}; 2 online"),
+            tree,
+        );
         converges(&format!("2 stop; 1 mv a b; {deletion}; 2 start"), tree);
         converges(&format!("1 stop; 1 mv a b; {deletion}; 1 start"), tree);
     }
@@ -415,22 +418,40 @@ fn a_concurrent_deletion_follows_an_unchanged_file() {
 
 #[test]
 fn a_concurrent_deletion_spares_changed_and_moved_files() {
-    converges("2 offline; 1 mv a b; 1 write b/x 3; 2 rm a/x; 2 online", "b/s/y=2 b/x=3");
-    converges("2 offline; 1 write a/x 3; 1 mv a b; 2 rm a/x; 2 online", "b/s/y=2 b/x=3");
-    converges("2 offline; 1 mv a b; 1 write b/s/n 3; 2 rm a/s; 2 online", "b/s/n=3 b/x=1");
+    converges(
+        "2 offline; 1 mv a b; 1 write b/x 3; 2 rm a/x; 2 online",
+        "b/s/y=2 b/x=3",
+    );
+    converges(
+        "2 offline; 1 write a/x 3; 1 mv a b; 2 rm a/x; 2 online",
+        "b/s/y=2 b/x=3",
+    );
+    converges(
+        "2 offline; 1 mv a b; 1 write b/s/n 3; 2 rm a/s; 2 online",
+        "b/s/n=3 b/x=1",
+    );
     converges("2 offline; 1 mv a b; 2 mv a/x w; 2 online", "b/s/y=2 b/x=1 w=1");
 }
 
 #[test]
 fn an_unconfirmed_mass_deletion_does_not_follow() {
-    converges("0 write a/z 3; rest; 2 offline; 1 mv a b; 2 rm a; 2 online", "b/s/y=2 b/x=1 b/z=3");
+    converges(
+        "0 write a/z 3; rest; 2 offline; 1 mv a b; 2 rm a; 2 online",
+        "b/s/y=2 b/x=1 b/z=3",
+    );
 }
 
 #[test]
 fn empty_directories_follow() {
     converges("0 mkdir a/e/f; 1 mv a b", "b/e/f/ b/s/y=2 b/x=1");
-    converges("0 mkdir a/e; 2 offline; 1 mv a b; 2 rm a/e; 2 online", "b/s/y=2 b/x=1");
-    converges("0 mkdir d/e; 2 offline; 1 mv d g; 2 mkdir d/e/f; 2 online", "a/s/y=2 a/x=1 g/e/f/");
+    converges(
+        "0 mkdir a/e; 2 offline; 1 mv a b; 2 rm a/e; 2 online",
+        "b/s/y=2 b/x=1",
+    );
+    converges(
+        "0 mkdir d/e; 2 offline; 1 mv d g; 2 mkdir d/e/f; 2 online",
+        "a/s/y=2 a/x=1 g/e/f/",
+    );
 }
 
 #[test]
@@ -453,4 +474,32 @@ fn a_directory_whose_only_child_is_excluded_can_be_renamed() {
             assert_eq!(group.0.excluded(2), [RelPath::parse("b/s").unwrap()]);
         });
     }
+}
+
+#[test]
+fn an_anchored_pattern_follows_a_rename_that_is_recorded_file_by_file() {
+    for (script, tree) in [
+        ("1 mkdir b & 1 mv a/s/y b/y & 1 rm a/s", "a/x=1 b/y=2"),
+        ("1 mkdir b & 1 mv a/s/y b/y", "a/s/ a/x=1 b/.env=3 b/y=2"),
+        ("0 mkdir b; 1 mv a/s/y b/y & 1 rm a/s", "a/x=1 b/.env=3 b/y=2"),
+    ] {
+        each_timing(|group| {
+            group.0.ignore(2, device::rules(&["/a/s/.env"])).unwrap();
+            group.play(script).play("2 write b/.env 3").has(0, tree);
+        });
+    }
+}
+
+#[test]
+fn anchored_patterns_follow_the_renames_that_an_upgrade_replays() {
+    each_timing(|group| {
+        group.0.ignore(2, device::rules(&["/a/.env"])).unwrap();
+        group.play("1 mv a b; 0 mv b c; rest; 2 stop; 2 write c/.env 3");
+        let mut tables = group.0.devices[2].store.durable().clone();
+        for unknown_to_old_release in ["upgrades", "dir_moves", "moved_patterns"] {
+            tables.settings.remove(unknown_to_old_release).unwrap();
+        }
+        group.0.devices[2].store.restore(tables);
+        group.play("2 start").has(0, "c/s/y=2 c/x=1").is_in_sync();
+    });
 }

@@ -60,8 +60,8 @@ pub(super) struct Change {
     pub(super) ruled: Vec<Option<RelPath>>,
     /// Ranges of logs in which the writable paths changed: the log, the first event, and the one after the last.
     pub(super) judged: Vec<(ShortId, u64, u64)>,
-/// The logs whose limit changed, with the lower of the two limits.
-pub(super) cuts: Vec<(ShortId, u64)>,
+    /// The logs whose limit changed, with the lower of the two limits.
+    pub(super) cuts: Vec<(ShortId, u64)>,
 }
 
 /// The id of hypothetical events, which sorts after all others.
@@ -170,13 +170,15 @@ impl Group {
     }
 
     /// Returns the limit of each log of a current or former member.
-pub(super) fn log_limits(&self) -> Vec<(ShortId, u64)> {
-let Some(history) = &self.history else { return Vec::new() };
-let logs = self.devices().flat_map(|device| history.logs(device));
-logs.map(|log| (log, self.log_limit(log))).collect()
-}
+    pub(super) fn log_limits(&self) -> Vec<(ShortId, u64)> {
+        let Some(history) = &self.history else {
+            return Vec::new();
+        };
+        let logs = self.devices().flat_map(|device| history.logs(device));
+        logs.map(|log| (log, self.log_limit(log))).collect()
+    }
 
-/// Returns how many events of a log this device certainly has, if the log is that long: none for a device without any
+    /// Returns how many events of a log this device certainly has, if the log is that long: none for a device without any
     /// grant. Events between a removal and the next admission may have reached only other devices.
     pub(super) fn taken(&self, log: ShortId) -> u64 {
         let Some(device) = self.device(log) else {
@@ -395,11 +397,17 @@ logs.map(|log| (log, self.log_limit(log))).collect()
             self.add(event.id, event.header.hlc, log, known.collect());
         }
         self.history.as_ref()?;
-        let limits = self.log_limits();let (before, epochs) = (std::mem::take(&mut self.rights), std::mem::take(&mut self.epochs));
+        let limits = self.log_limits();
+        let (before, epochs) = (std::mem::take(&mut self.rights), std::mem::take(&mut self.epochs));
         let rules = std::mem::take(&mut self.rules);
         self.settle();
-        let mut change = self.change_since(&before);let moved = limits.into_iter().filter(|(log, old)| self.log_limit(*log) != *old);
-change.cuts = moved.map(|(log, old)| (log, old.min(self.log_limit(log)))).collect();
+        let mut change = self.change_since(&before);
+        let moved = limits
+            .into_iter()
+            .filter(|(log, old)| self.log_limit(*log) != *old);
+        change.cuts = moved
+            .map(|(log, old)| (log, old.min(self.log_limit(log))))
+            .collect();
         let is_here = |place: Dot| (place.device, place.seq) == (log.name, event.header.seq);
         let begins = |epoch: &Epoch| epoch.place.is_none_or(is_here);
         // Locks granted by voters that this event appoints come after it.

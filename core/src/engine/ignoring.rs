@@ -14,6 +14,7 @@
 
 mod anchors;
 mod group_rules;
+mod inferred;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -175,7 +175,12 @@ pub(super) struct Grant {
 }
 
 impl Grant {
-    fn fence(&self, ends: Vec<Dot>) -> Fence { Fence { grant: self.place, token: self.item.token, holder: self.holder, ends,
+    fn fence(&self, ends: Vec<Dot>) -> Fence {
+        Fence {
+            grant: self.place,
+            token: self.item.token,
+            holder: self.holder,
+            ends,
         }
     }
 }
@@ -202,7 +207,7 @@ impl Before<'_> {
     fn end(&self, fences: &mut Fences, grant: Dot) {
         let mut same = fences.as_slice().iter().filter(|fence| fence.grant == grant);
         let is_earlier = |end: &Dot| end.device == self.place.device && self.has(*end);
-if !same.any(|fence| fence.ends.iter().any(is_earlier)) {
+        if !same.any(|fence| fence.ends.iter().any(is_earlier)) {
             fences.end(grant, self.place);
         }
     }
@@ -388,7 +393,8 @@ impl Parts {
         }
         self.merge.locks.held.insert(grant.place);
         self.merge.locks.top = self.merge.locks.top.max(grant.item.token);
-        let mut touched = Vec::new();let fence = grant.fence(self.merge.replica.cuts_after(grant));
+        let mut touched = Vec::new();
+        let fence = grant.fence(self.merge.replica.cuts_after(grant));
         let before = Before {
             log,
             place: grant.place,

@@ -245,10 +245,10 @@ pub(super) fn entry_over(have: &Installed, after: &Observed) -> Entry {
         let is_same_time = match entry.node {
             // The scanner reports the date of a directory only if it has changed.
             Node::Dir => {
-// A new inode alone may be the result of a remount.
-let is_other = after.fingerprint.ino != have.fingerprint.ino && entry.mode != have.entry.mode;
-entry.mtime_ns == 0 && !is_other
-}
+                // A new inode alone may be the result of a remount.
+                let is_other = after.fingerprint.ino != have.fingerprint.ino && entry.mode != have.entry.mode;
+                entry.mtime_ns == 0 && !is_other
+            }
             Node::File { .. } | Node::Link { .. } => after.fingerprint.mtime_ns == have.fingerprint.mtime_ns,
         };
         if is_same_time {
@@ -398,9 +398,11 @@ impl Parts {
         }
         draft.finish();
         let adopted = std::mem::take(&mut draft.adopted);
-        let copies = std::mem::take(&mut draft.moved_copies);if !draft.items.is_empty() {
+        let copies = std::mem::take(&mut draft.moved_copies);
+        if !draft.items.is_empty() {
             self.publish_draft(draft, cx);
-        } self.publish_moved_copies(copies, cx);
+        }
+        self.publish_moved_copies(copies, cx);
         for lock in recorded {
             self.holding.manager.recorded(lock, cx.now.boot);
         }

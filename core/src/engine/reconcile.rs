@@ -143,9 +143,9 @@ pub(super) struct Work {
     unused: BTreeSet<ContentHash>,
     /// Complete temporary files, each with the number of queued paths that use it.
     held: BTreeMap<ContentHash, usize>,
-/// Durable temporary files that may be the only copy of a published version. An install copies them, because a crash can
-/// lose a file that is being staged.
-flushed: BTreeSet<ContentHash>,
+    /// Durable temporary files that may be the only copy of a published version. An install copies them, because a crash can
+    /// lose a file that is being staged.
+    flushed: BTreeSet<ContentHash>,
     queue: VecDeque<Queued>,
     installing: Vec<Installing>,
     /// Jobs whose results are not recorded: they move untracked entries, flush contents, or restore modes after leaving the group.

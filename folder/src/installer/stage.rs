@@ -46,29 +46,36 @@ impl Installer {
     }
 
     /// Runs jobs that have an [`InstallJob::content_to_flush`].
-pub(super) fn flush_fetched(&self, jobs: &[InstallJob]) -> Vec<InstallResult> {
-let contents = jobs.iter().filter_map(InstallJob::content_to_flush);
-let names: Vec<String> = contents.map(|content| content.to_hex()).collect();
-let synced = self.sync_temporaries(&names);
-let results = jobs.iter().zip(&names).zip(synced).map(|((job, name), synced)| {
-let outcome = match (lstat_at(&self.own.tmp, name.as_bytes()), synced) {
-(Ok(None), _) => InstallOutcome::ContentMissing,
-(Err(error), _) | (_, Err(error)) => self.not_taken(name, &error),
-(Ok(Some(_)), Ok(())) => InstallOutcome::Done(None),
-};
-InstallResult { path: job.path.clone(), outcome, made: Vec::new(), date_ns: 0 }
-});
-results.collect()
-}
+    pub(super) fn flush_fetched(&self, jobs: &[InstallJob]) -> Vec<InstallResult> {
+        let contents = jobs.iter().filter_map(InstallJob::content_to_flush);
+        let names: Vec<String> = contents.map(|content| content.to_hex()).collect();
+        let synced = self.sync_temporaries(&names);
+        let results = jobs.iter().zip(&names).zip(synced).map(|((job, name), synced)| {
+            let outcome = match (lstat_at(&self.own.tmp, name.as_bytes()), synced) {
+                (Ok(None), _) => InstallOutcome::ContentMissing,
+                (Err(error), _) | (_, Err(error)) => self.not_taken(name, &error),
+                (Ok(Some(_)), Ok(())) => InstallOutcome::Done(None),
+            };
+            InstallResult {
+                path: job.path.clone(),
+                outcome,
+                made: Vec::new(),
+                date_ns: 0,
+            }
+        });
+        results.collect()
+    }
 
-/// Makes entries of the temporary directory durable, with their names.
-fn sync_temporaries(&self, names: &[String]) -> Vec<io::Result<()>> {
-let mut results = sync_many(&self.root, names, |name| self.sync_slot(name));
-if let Err(e) = sync(&self.own.tmp, &self.root) { results.fill_with(|| Err(e.into())); }
-results
-}
+    /// Makes entries of the temporary directory durable, with their names.
+    fn sync_temporaries(&self, names: &[String]) -> Vec<io::Result<()>> {
+        let mut results = sync_many(&self.root, names, |name| self.sync_slot(name));
+        if let Err(e) = sync(&self.own.tmp, &self.root) {
+            results.fill_with(|| Err(e.into()));
+        }
+        results
+    }
 
-fn sync_temporary(&self, file: &Handle) -> io::Result<()> {
+    fn sync_temporary(&self, file: &Handle) -> io::Result<()> {
         #[cfg(test)]
         if self.refuses_sync {
             return Err(Errno::IO.into());
@@ -223,7 +230,8 @@ fn sync_temporary(&self, file: &Handle) -> io::Result<()> {
             .iter()
             .map(|s| s.as_ref().map(|i| i.tx.slot()).unwrap_or_default())
             .collect();
-        let results = self.sync_temporaries(&names); for (slot, result) in slots.iter_mut().zip(results) {
+        let results = self.sync_temporaries(&names);
+        for (slot, result) in slots.iter_mut().zip(results) {
             if let (Ok(intent), Err(e)) = (slot.as_ref(), result) {
                 **slot = Err(self.not_taken(&intent.tx.slot(), &e));
             }

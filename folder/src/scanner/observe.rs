@@ -60,9 +60,11 @@ pub(super) fn date_of(
     let is_old = installed.is_none() && now_ns.saturating_sub(stat.mtime_ns) >= OLD_NS;
     let is_news = stat.mtime_ns.abs_diff(known) >= SAME_DATE_NS;
     // The date in the ledger belongs to the directory that was replaced.
-let is_replacement = volume.keeps_inodes && known != 0 && stat.mtime_ns != 0
-&& installed.is_some_and(|row| row.entry.node.is_dir() && row.fingerprint.ino != stat.ino);
-(is_news && (is_set || is_old || is_replacement)).then_some(stat.mtime_ns)
+    let is_replacement = volume.keeps_inodes
+        && known != 0
+        && stat.mtime_ns != 0
+        && installed.is_some_and(|row| row.entry.node.is_dir() && row.fingerprint.ino != stat.ino);
+    (is_news && (is_set || is_old || is_replacement)).then_some(stat.mtime_ns)
 }
 
 /// Returns the mode of a new entry on a file system that stores no modes.
@@ -190,10 +192,16 @@ mod tests {
         }
         assert_eq!(date(set, Some(&known(0)), Volume::default()), Some(set.mtime_ns));
         assert_eq!(date(set, Some(&known(0)), fat), None);
-        let replacement = Stat { ino: 7, ..dir(NOW, NOW) };
-assert_eq!(date(replacement, Some(&known(SECOND)), Volume::default()), Some(NOW));
-assert_eq!(date(replacement, Some(&known(0)), Volume::default()), None);
-// A file system with steps of two seconds has truncated the date.
+        let replacement = Stat {
+            ino: 7,
+            ..dir(NOW, NOW)
+        };
+        assert_eq!(
+            date(replacement, Some(&known(SECOND)), Volume::default()),
+            Some(NOW)
+        );
+        assert_eq!(date(replacement, Some(&known(0)), Volume::default()), None);
+        // A file system with steps of two seconds has truncated the date.
         assert_eq!(date(set, Some(&known(11 * SECOND - 1)), Volume::default()), None);
         assert_eq!(
             date(dir(NOW + 9 * SECOND, NOW), None, Volume::default()),

@@ -66,9 +66,9 @@ pub(super) struct Walk<'a> {
     reads_unchanged: bool,
     /// Files that only their inode numbers distinguish; filled on first use.
     lookalikes: Option<Lookalikes>,
-unwatched: Option<Unwatched>,
-/// Whether a file changed without a new time. The next full scan checks again, in case the report is lost.
-has_hidden_write: bool,
+    unwatched: Option<Unwatched>,
+    /// Whether a file changed without a new time. The next full scan checks again, in case the report is lost.
+    has_hidden_write: bool,
     /// The time from which on the current entries have been examined.
     seen_at: BootInstant,
     report: ScanReport,
@@ -94,7 +94,11 @@ impl<'a> Walk<'a> {
             dates: Vec::new(),
             other_names: None,
             reads_unchanged: !scanner.root.volume().notes_changes,
-            lookalikes: None, unwatched: (found_by == FoundBy::Scan).then(|| Unwatched::until_now(&scanner.root)).flatten(), has_hidden_write: false,
+            lookalikes: None,
+            unwatched: (found_by == FoundBy::Scan)
+                .then(|| Unwatched::until_now(&scanner.root))
+                .flatten(),
+            has_hidden_write: false,
             seen_at: scanner.now(),
             report: ScanReport::default(),
         };
@@ -252,10 +256,14 @@ impl<'a> Walk<'a> {
         self.release_held()?;
         self.release_dates()?;
         self.flush()?;
-        if let Some(period) = self.unwatched.as_ref().filter(|_| !self.has_hidden_write && !self.stopped()) {
-period.close(&self.scanner.root);
-}
-self.report.retry.sort();
+        if let Some(period) = self
+            .unwatched
+            .as_ref()
+            .filter(|_| !self.has_hidden_write && !self.stopped())
+        {
+            period.close(&self.scanner.root);
+        }
+        self.report.retry.sort();
         self.report.retry.dedup();
         Ok(self.report)
     }
@@ -377,9 +385,12 @@ self.report.retry.sort();
         let fingerprint = stat.fingerprint();
         let changed = installed.as_ref().is_none_or(|i| i.fingerprint != fingerprint);
         let was_dir = was_dir(installed.as_ref());
-let period = self.unwatched.as_mut().filter(|_| is_file(stat) && installed.is_some() && !was_dir);
-let must_read = period.is_some_and(|period| period.must_read(&fingerprint));
-match stat.file_type() {
+        let period = self
+            .unwatched
+            .as_mut()
+            .filter(|_| is_file(stat) && installed.is_some() && !was_dir);
+        let must_read = period.is_some_and(|period| period.must_read(&fingerprint));
+        match stat.file_type() {
             FileType::Directory => {
                 if !self.scanner.root.same_device(stat) {
                     return self.name_problem(path, "Another file system is mounted here; it is not synced");
@@ -411,7 +422,7 @@ match stat.file_type() {
                 }
             }
             _ if must_read => self.push(Found::Hash(path, installed), fingerprint.size),
-_ if !changed || self.was_reported(&path, &fingerprint) => {}
+            _ if !changed || self.was_reported(&path, &fingerprint) => {}
             FileType::RegularFile if self.is_renumbered(&path, fingerprint, installed.as_ref()) => {}
             FileType::RegularFile => {
                 self.push_deletions_below(&path, was_dir);

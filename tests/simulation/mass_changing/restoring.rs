@@ -1,6 +1,8 @@
 //! A restore is the inverse of exactly the mass change, whoever answers and whenever.
 
-use p2p_sync_core::engine::{Command, FetchFailure, Input, InstallOutcome, RestoreFailure, RestoreOutcome, RestoreReport};
+use p2p_sync_core::engine::{
+    Command, FetchFailure, Input, InstallOutcome, RestoreFailure, RestoreOutcome, RestoreReport,
+};
 use p2p_sync_core::ledger::{EventKind, Item};
 
 use super::{Found, LONG_MS, answer, asked, files, gone, group, path, there};
@@ -383,7 +385,10 @@ fn nothing_is_restored_before_its_content_is_durable() {
     let id = peers.command(0, restore_command(&peers));
     peers.pass(60_000);
     let report = peers.devices[0].engine.take_restore_report(id).expect("a report");
-    assert_eq!(report[0].1, RestoreOutcome::Failed(RestoreFailure::Disk("fsync".into())));
+    assert_eq!(
+        report[0].1,
+        RestoreOutcome::Failed(RestoreFailure::Disk("fsync".into()))
+    );
     (peers.refuses, peers.holds_installs) = (None, true);
     peers.command(0, restore_command(&peers));
     peers.pass(60_000);

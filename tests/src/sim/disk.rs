@@ -308,8 +308,12 @@ impl Disk {
         self.set_by_user(false);
         let name = RelPath::parse(format!("{TMP}/{}", ContentHash::of(&bytes).to_hex()));
         // Like the fetcher, leave a complete file in place: it may be durable.
-let is_there = |path: &RelPath| self.lstat(path).is_some_and(|inode| inode.kind == Kind::File(bytes.clone()));
-if let Some(path) = name.ok().filter(|path| !is_there(path)) { let mtime_ns = self.state().tick();
+        let is_there = |path: &RelPath| {
+            self.lstat(path)
+                .is_some_and(|inode| inode.kind == Kind::File(bytes.clone()))
+        };
+        if let Some(path) = name.ok().filter(|path| !is_there(path)) {
+            let mtime_ns = self.state().tick();
             self.create(&path, Kind::File(bytes), 0o600, mtime_ns);
         }
     }

@@ -260,7 +260,8 @@ fn install(installer: &Installer, clock: &Root, task: InstallTask) -> InstallDon
                 )
             };
             let tried = jobs.iter().zip(&batch.results);
-            let changed = tried.filter(|(job, result)| !failed(&result.outcome) && job.content_to_flush().is_none());
+            let changed =
+                tried.filter(|(job, result)| !failed(&result.outcome) && job.content_to_flush().is_none());
             let touched = changed.flat_map(|(job, _)| match &job.action {
                 InstallAction::Move { from, .. } => vec![from.clone(), job.path.clone()],
                 _ => vec![job.path.clone()],

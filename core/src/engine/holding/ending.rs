@@ -18,11 +18,15 @@ impl Merge {
     /// will not release them. `outcome` is the group after the removal.
     pub(in crate::engine) fn breaks_of(
         &self,
-        holders: &BTreeSet<DeviceId>, outcome: &Group,
+        holders: &BTreeSet<DeviceId>,
+        outcome: &Group,
         reason: &str,
         store: Store<'_>,
     ) -> Vec<Item> {
-        let mut locks = self.held_locks(store);for holder in holders { locks.extend(self.replica.locks_reopened_by_cut(holder, outcome, store)); }
+        let mut locks = self.held_locks(store);
+        for holder in holders {
+            locks.extend(self.replica.locks_reopened_by_cut(holder, outcome, store));
+        }
         locks.retain(|lock| {
             holders.contains(&lock.holder) && self.replica.may_lock(&self.replica.me, &lock.item.resources)
         });

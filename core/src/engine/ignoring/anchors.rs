@@ -10,10 +10,12 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::Ignoring;
+use super::{Ignoring, inferred};
 use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, infallible};
 use crate::engine::{Context, LocalChange, StateView, SyncEngine};
+use crate::ids::ShortId;
 use crate::ignore::{IgnoreRules, MovedPattern};
+use crate::ledger::{DirMove, VerifiedEvent};
 use crate::rel_path::RelPath;
 use crate::time::{BootInstant, Now};
 
@@ -72,6 +74,24 @@ impl Anchors {
 }
 
 impl Ignoring {
+    /// Makes anchored patterns follow the renames in an applied event of `log`; `recorded` are its authorized moves.
+    pub(in crate::engine) fn follow_event(
+        &mut self,
+        event: &VerifiedEvent,
+        log: ShortId,
+        recorded: &[DirMove],
+        cx: &mut Context<'_>,
+    ) {
+        for moved in recorded {
+            self.follow_rename(&moved.from, &moved.to, cx);
+        }
+        if recorded.is_empty() {
+            for (from, to) in inferred::renames(event, log, cx.store()) {
+                self.follow_rename(&from, &to, cx);
+            }
+        }
+    }
+
     /// Extends the patterns that are anchored in a directory to its new name.
     pub(in crate::engine) fn follow_rename(&mut self, from: &RelPath, to: &RelPath, cx: &mut Context<'_>) {
         if self.lacks_group_rules() {

@@ -116,7 +116,8 @@ impl Parts {
                 .map(|of| (of.name, 0, size(of)))
                 .collect();
         }
-        self.judge_again(&judged, cx);self.judge_locks_at_cuts(&change.cuts, cx);
+        self.judge_again(&judged, cx);
+        self.judge_locks_at_cuts(&change.cuts, cx);
         self.folder.rules_changed(&change.ruled, &self.merge, cx);
     }
 

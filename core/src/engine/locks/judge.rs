@@ -130,13 +130,13 @@ impl Replica {
     }
 
     /// Returns the valid items that end a lock.
-pub(super) fn ends_of(&self, grant: &Grant, store: Store<'_>) -> Vec<Dot> {
-let facts = self.facts_at(grant.item.resources[0].path(), store);
-let same = facts.into_iter().filter(|fact| fact.grant.place == grant.place);
-same.flat_map(|fact| fact.ends).map(|(end, _)| end).collect()
-}
+    pub(super) fn ends_of(&self, grant: &Grant, store: Store<'_>) -> Vec<Dot> {
+        let facts = self.facts_at(grant.item.resources[0].path(), store);
+        let same = facts.into_iter().filter(|fact| fact.grant.place == grant.place);
+        same.flat_map(|fact| fact.ends).map(|(end, _)| end).collect()
+    }
 
-/// Returns whether the lock of a claim was recorded, and has ended.
+    /// Returns whether the lock of a claim was recorded, and has ended.
     pub(in crate::engine) fn is_claim_over(&self, claim: &Claim, store: Store<'_>) -> bool {
         let facts = self.facts_at(claim.resources[0].path(), store);
         let same = |fact: &&Fact| fact.grant.item.certificate(fact.grant.holder).claim == *claim;
@@ -177,9 +177,9 @@ same.flat_map(|fact| fact.ends).map(|(end, _)| end).collect()
             let grant = (fact.grant.place, fact.grant.hlc);
             if self.is_before(grant, here, store) {
                 let mut cuts = self.cuts_after(&fact.grant);
-// The event beyond a cut may be missing here; the grant's clock is a lower bound for its clock.
-cuts.retain(|cut| self.is_before((*cut, fact.grant.hlc), here, store));
-known.add(fact.grant.fence(cuts));
+                // The event beyond a cut may be missing here; the grant's clock is a lower bound for its clock.
+                cuts.retain(|cut| self.is_before((*cut, fact.grant.hlc), here, store));
+                known.add(fact.grant.fence(cuts));
                 let met = fact.ends.iter().filter(|end| self.is_before(**end, here, store));
                 met.for_each(|(end, _)| known.end(fact.grant.place, *end));
             }

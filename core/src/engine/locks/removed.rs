@@ -17,12 +17,18 @@ impl Store<'_> {
     fn unreleased_grants(self, log: ShortId, size: u64) -> BTreeSet<Dot> {
         let mut grants = BTreeSet::new();
         for seq in 0..size {
-            let event = self.event(log, seq).and_then(|stored| stored.event.read_stored().ok());
+            let event = self
+                .event(log, seq)
+                .and_then(|stored| stored.event.read_stored().ok());
             for (item, number) in event.iter().flat_map(|event| &event.body.items).zip(0..) {
                 if let Item::LockEnd(end) = item {
                     grants.remove(&end.grant);
                 } else if matches!(item, Item::LockGrant(_)) {
-                    grants.insert(Dot { device: log, seq, item: number });
+                    grants.insert(Dot {
+                        device: log,
+                        seq,
+                        item: number,
+                    });
                 }
             }
         }
@@ -43,7 +49,12 @@ impl Replica {
 
     /// Returns the locks of a device that have ended, but only in events that its removal cuts off. `outcome` is the group after
     /// the removal.
-    pub(in crate::engine) fn locks_reopened_by_cut(&self, holder: &DeviceId, outcome: &Group, store: Store<'_>) -> Vec<Grant> {
+    pub(in crate::engine) fn locks_reopened_by_cut(
+        &self,
+        holder: &DeviceId,
+        outcome: &Group,
+        store: Store<'_>,
+    ) -> Vec<Grant> {
         let logs = self.logs_of(holder.short());
         let cut = logs.filter(|log| outcome.log_limit(log.name) < log.size());
         let places = cut.flat_map(|log| store.unreleased_grants(log.name, outcome.log_limit(log.name)));
@@ -51,7 +62,10 @@ impl Replica {
             let ends = self.ends_of(grant, store);
             !ends.is_empty() && ends.iter().all(|end| end.seq >= outcome.log_limit(end.device))
         };
-        places.filter_map(|place| store.read_grant(place)).filter(is_reopened).collect()
+        places
+            .filter_map(|place| store.read_grant(place))
+            .filter(is_reopened)
+            .collect()
     }
 }
 
@@ -59,7 +73,10 @@ impl Parts {
     /// Evaluates again the locks that were open at cuts which were made, moved or lifted. Each cut is a log and a size.
     pub(in crate::engine) fn judge_locks_at_cuts(&mut self, cuts: &[(ShortId, u64)], cx: &mut Context<'_>) {
         let mut events = Vec::new();
-        for (name, size) in cuts.iter().filter(|(_, size)| self.merge.locks.any && *size < u64::MAX) {
+        for (name, size) in cuts
+            .iter()
+            .filter(|(_, size)| self.merge.locks.any && *size < u64::MAX)
+        {
             if let Some(log) = self.merge.replica.logs.get(name) {
                 let grants = cx.store().unreleased_grants(*name, log.size().min(*size));
                 events.extend(grants.iter().map(|grant| (*name, grant.seq, grant.seq + 1)));

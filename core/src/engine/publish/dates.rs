@@ -49,7 +49,9 @@ impl Folder {
     /// are therefore accepted only if they are older than the directory's first version: only a deliberate change gives a
     /// directory such a date.
     pub(super) fn keep_date(&mut self, dir: RelPath, change: Change, found_by: FoundBy, store: Store<'_>) {
-        let have = store.installed(&dir).filter(|have| found_by == FoundBy::Scan && !change.is_date_of_other(Some(have)));
+        let have = store
+            .installed(&dir)
+            .filter(|have| found_by == FoundBy::Scan && !change.is_date_of_other(Some(have)));
         let is_sure = have.is_none_or(|have| {
             let versions = have.dots.iter();
             let versions = versions.filter_map(|dot| store.version(&dir, *dot));

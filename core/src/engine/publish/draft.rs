@@ -40,8 +40,8 @@ pub(in crate::engine) struct Draft {
     pub(super) author: Option<String>,
     /// The directory moves among the annotations.
     pub(super) dir_moves: BTreeSet<DirMove>,
-/// Conflict copies to publish after this event.
-pub(super) moved_copies: Vec<MovedCopy>,
+    /// Conflict copies to publish after this event.
+    pub(super) moved_copies: Vec<MovedCopy>,
 }
 
 impl Draft {

@@ -35,8 +35,8 @@ pub(super) struct Followers {
     newest_move: Option<Dot>,
     /// Paths to check once they need nothing else.
     unchecked: BTreeSet<RelPath>,
-/// Paths with concurrent deletions, one of which may be a move.
-deleted: BTreeSet<RelPath>,
+    /// Paths with concurrent deletions, one of which may be a move.
+    deleted: BTreeSet<RelPath>,
     /// Paths with a version to carry, and since when.
     ready: BTreeMap<RelPath, BootInstant>,
     /// Paths with a version that a lock keeps in place, with the reason to report.
@@ -160,8 +160,10 @@ impl Folder {
         state: &PathState,
         store: Store<'_>,
     ) {
-        if matches!(item, Item::Del { .. }) { self.note_deletion(path, state); }
-// A deletion under another device's lock has no effect, so it is not among the heads.
+        if matches!(item, Item::Del { .. }) {
+            self.note_deletion(path, state);
+        }
+        // A deletion under another device's lock has no effect, so it is not among the heads.
         let is_move = matches!(item, Item::Del { moved_to, .. } if moved_to.is_some());
         let was_deleted = is_move || state.heads.iter().any(|head| head.entry.is_none());
         let is_there = state.standing().any(|version| version.entry.is_some());

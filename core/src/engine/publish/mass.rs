@@ -255,11 +255,15 @@ impl MassChanges {
     }
 
     /// Returns whether the change of a path is part of a mass change that no user has answered, or may turn out to be.
-pub(in crate::engine) fn is_unanswered(&self, path: &RelPath) -> bool {
-self.holds(path) || self.trackers.values().any(|tracker| tracker.change(path).is_some())
-}
+    pub(in crate::engine) fn is_unanswered(&self, path: &RelPath) -> bool {
+        self.holds(path)
+            || self
+                .trackers
+                .values()
+                .any(|tracker| tracker.change(path).is_some())
+    }
 
-fn update_pending(&mut self, path: &RelPath, store: Store<'_>) {
+    fn update_pending(&mut self, path: &RelPath, store: Store<'_>) {
         for log in self.trackers.keys() {
             let change = self
                 .current(*log, path, store)

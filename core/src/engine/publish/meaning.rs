@@ -74,7 +74,7 @@ impl Folder {
                 self.joiner_entry(path, after, joining, draft, merge, cx);
             }
             Some(after) if have.is_none() && self.local.renames.defer_copy(&path, &after, draft) => {}
-Some(after) => self.changed(path, have, (after, change.import), draft, merge, cx),
+            Some(after) => self.changed(path, have, (after, change.import), draft, merge, cx),
             None if have.as_ref().is_some_and(Installed::is_set_aside) => {
                 self.record_installed(&path, None, cx);
                 draft.adopted.push(path);

@@ -46,8 +46,8 @@ pub(in crate::engine) struct Renames {
     new_dirs: BTreeMap<u64, RelPath>,
     /// The move that each queued change is a part of.
     parts: BTreeMap<RelPath, DirMove>,
-/// The conflict copies among the queued changes, by new path.
-copies: BTreeMap<RelPath, MovedCopy>,
+    /// The conflict copies among the queued changes, by new path.
+    copies: BTreeMap<RelPath, MovedCopy>,
     last_report_at: BootInstant,
     /// Until when the open renames wait for leases to end.
     recalled_until: Option<BootInstant>,
@@ -265,8 +265,8 @@ impl Folder {
         let to = &rename.to;
         let is_dir_move = rename.dir.is_some() && self.dir_inode(from, store) != rename.dir;
         let old_paths = within(&self.local.renames.parked, from);
-self.note_moved_copies(&old_paths, from, to, store);
-let Renames { parked, parts, .. } = &mut self.local.renames;
+        self.note_moved_copies(&old_paths, from, to, store);
+        let Renames { parked, parts, .. } = &mut self.local.renames;
         for old in &old_paths {
             let is_gone = parked.get(old).is_some_and(|change| change.after.is_none());
             let is_file = |new: &RelPath| {
@@ -297,7 +297,8 @@ impl Parts {
         let (folder, merge, now) = (&mut self.folder, &self.merge, cx.now.boot);
         folder.local.renames.deadline = None;
         if folder.local.queue.is_empty() && now >= folder.local.renames.last_report_at.after(RECALL) {
-            folder.local.renames.parts.clear(); folder.local.renames.copies.clear();
+            folder.local.renames.parts.clear();
+            folder.local.renames.copies.clear();
         }
         if folder.local.renames.is_empty()
             || folder.rests()

@@ -143,8 +143,7 @@ impl Folder {
             fetched,
             move_from,
         } = queued;
-        let keep =
-            fetched.is_some_and(|content| self.work.must_copy(&content));
+        let keep = fetched.is_some_and(|content| self.work.must_copy(&content));
         let released = fetched.and_then(|content| self.work.release(content));
         if let Some(content) = released
             && (content_of(&want) != Some(content) || same)
@@ -270,10 +269,10 @@ impl Folder {
         for (mut job, result) in installing.into_iter().zip(results) {
             debug_assert_eq!(job.path, result.path, "results come in the order of the jobs");
             if let Some(content) = temporary_content(&job.path) {
-self.restore_flushed(content, result.outcome);
-continue;
-}
-if let Some(want) = job.want.as_mut().filter(|_| result.date_ns != 0) {
+                self.restore_flushed(content, result.outcome);
+                continue;
+            }
+            if let Some(want) = job.want.as_mut().filter(|_| result.date_ns != 0) {
                 want.entry.mtime_ns = result.date_ns;
             }
             if !job.is_unrecorded {
@@ -394,9 +393,9 @@ if let Some(want) = job.want.as_mut().filter(|_| result.date_ns != 0) {
         cx: &mut Context<'_>,
     ) {
         let removed = now_there.is_none();
-let content = now_there.as_ref().and_then(|(want, _)| want.content());
-let copied = content.filter(|content| self.work.flushed.remove(content));
-self.work.unused.extend(copied);
+        let content = now_there.as_ref().and_then(|(want, _)| want.content());
+        let copied = content.filter(|content| self.work.flushed.remove(content));
+        self.work.unused.extend(copied);
         let author = now_there.as_ref().and_then(|(want, _)| author_of(want.dot));
         if let Some(from) = move_from {
             self.record_installed(from, None, cx);

@@ -21,14 +21,26 @@ impl InstallJob {
 
     fn flush(content: ContentHash, size: u64) -> Option<Self> {
         let path = RelPath::parse([OWN_DIR, b"/tmp/", content.to_hex().as_bytes()].concat()).ok()?;
-        let entry = Entry { node: Node::File { content, size }, mode: 0o600, mtime_ns: 0 };
-        Some(Self { path, expect: None, action: InstallAction::Put { entry, keep: true } })
+        let entry = Entry {
+            node: Node::File { content, size },
+            mode: 0o600,
+            mtime_ns: 0,
+        };
+        Some(Self {
+            path,
+            expect: None,
+            action: InstallAction::Put { entry, keep: true },
+        })
     }
 }
 
 impl Folder {
     /// Starts making pinned contents of these sizes durable.
-    pub(in crate::engine) fn flush_contents(&mut self, contents: impl Iterator<Item = (ContentHash, u64)>, cx: &mut Context<'_>) {
+    pub(in crate::engine) fn flush_contents(
+        &mut self,
+        contents: impl Iterator<Item = (ContentHash, u64)>,
+        cx: &mut Context<'_>,
+    ) {
         for (content, size) in contents {
             self.work.flushed.insert(content);
             self.work.unrecorded.extend(InstallJob::flush(content, size));
@@ -49,11 +61,11 @@ impl Work {
     }
 
     /// Returns whether an install must leave a temporary file in place.
-pub(super) fn must_copy(&self, content: &ContentHash) -> bool {
-self.flushed.contains(content) || self.held.get(content).is_some_and(|count| *count > 1)
-}
+    pub(super) fn must_copy(&self, content: &ContentHash) -> bool {
+        self.flushed.contains(content) || self.held.get(content).is_some_and(|count| *count > 1)
+    }
 
-/// Keeps a complete temporary file until [`Work::unpin`].
+    /// Keeps a complete temporary file until [`Work::unpin`].
     pub(in crate::engine) fn pin(&mut self, content: ContentHash) {
         *self.held.entry(content).or_default() += 1;
     }

@@ -28,8 +28,10 @@ impl Folder {
             let is_wanted = self.work.held.contains_key(content) || self.work.fetching.contains_key(content);
             !is_wanted && !self.work.overtaken.is_base(content)
         });
-        for content in &unused { self.work.flushed.remove(content); }
-if !unused.is_empty() {
+        for content in &unused {
+            self.work.flushed.remove(content);
+        }
+        if !unused.is_empty() {
             cx.emit_now(Output::DropContent(unused.into_iter().collect()));
         }
     }

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use super::{MAX_EXCLUDED, Selection};
 use crate::engine::{Context, Folder, Merge, Store};
-use crate::ids::{Dot, ShortId};
+use crate::ids::ShortId;
 use crate::ledger::{DirMove, Item, LogState, VerifiedEvent};
 use crate::rel_path::RelPath;
 
@@ -18,31 +18,6 @@ const MAX_RENAMED: usize = 256;
 const DELETED_WITHIN: u64 = 4;
 
 impl Folder {
-    /// Makes anchored ignore patterns follow the authorized directory moves of an event, and returns those moves.
-    pub(in crate::engine) fn move_patterns(
-        &mut self,
-        event: &VerifiedEvent,
-        log: &LogState,
-        merge: &Merge,
-        cx: &mut Context<'_>,
-    ) -> Vec<DirMove> {
-        let dot = Dot {
-            device: log.name,
-            seq: event.header.seq,
-            item: 0,
-        };
-        let mut moves = event.dir_moves();
-        moves.retain(|moved| {
-            [&moved.from, &moved.to]
-                .iter()
-                .all(|end| merge.replica.may_have_written(dot, end))
-        });
-        for moved in &moves {
-            self.ignoring.follow_rename(&moved.from, &moved.to, cx);
-        }
-        moves
-    }
-
     /// Makes exclusions and anchored ignore patterns follow the renames of an event whose items have just been applied.
     pub(in crate::engine) fn follow_renames(
         &mut self,
@@ -51,7 +26,8 @@ impl Folder {
         merge: &Merge,
         cx: &mut Context<'_>,
     ) {
-        let mut moves = self.move_patterns(event, log, merge, cx);
+        let mut moves = merge.replica.authorized_moves(event, log);
+        self.ignoring.follow_event(event, log.name, &moves, cx);
         if moves.is_empty() && self.selection.is_empty() {
             return;
         }

@@ -102,11 +102,11 @@ impl Parts {
         });
         self.folder.refresh_touched(conflicts.collect(), &self.merge, cx);
         if is_other_release && let Some(group) = &self.merge.replica.group {
-// Earlier releases did not count a cut as the end of a lock.
-let cuts = group.log_limits();
-self.judge_locks_at_cuts(&cuts, cx);
-}
-if must_save {
+            // Earlier releases did not count a cut as the end of a lock.
+            let cuts = group.log_limits();
+            self.judge_locks_at_cuts(&cuts, cx);
+        }
+        if must_save {
             self.merge.replica.save_upgrade_record(cx);
         }
         self.update_halt(cx);
@@ -129,7 +129,8 @@ if must_save {
             // Later events were applied without the versions of this one.
             self.judge_again(&[(log.name, event.header.seq, log.size())], cx);
         } else if !reader.contains(DirMove::TAG) {
-            self.folder.move_patterns(event, log, &self.merge, cx);
+            let moves = self.merge.replica.authorized_moves(event, log);
+            self.folder.ignoring.follow_event(event, log.name, &moves, cx);
         }
         for tag in &extension_tags(event) & &self.merge.replica.upgrades.supported.0 {
             if was_skipped || !reader.contains(tag) {

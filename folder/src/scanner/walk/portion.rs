@@ -107,8 +107,10 @@ impl Walk<'_> {
                     content,
                     size: manifest.size(),
                 };
-                self.has_hidden_write |= installed.is_some_and(|row| row.fingerprint.mtime_ns == fingerprint.mtime_ns && row.entry.node != node);
-// An install may have written the file after the walk found it. Its values are taken from the current index, or
+                self.has_hidden_write |= installed.is_some_and(|row| {
+                    row.fingerprint.mtime_ns == fingerprint.mtime_ns && row.entry.node != node
+                });
+                // An install may have written the file after the walk found it. Its values are taken from the current index, or
                 // the change would look like a revert of the install.
                 let repeats = installed.is_some() || self.scanner.repeats_new_entries();
                 let installed = repeats.then(|| self.scanner.index.installed(&path)).flatten();

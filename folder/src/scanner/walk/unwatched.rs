@@ -34,7 +34,10 @@ impl Unwatched {
         }
         let now = now_ns(root);
         let marker = root.dir().open_dir(OWN_DIR).and_then(|own| own.stat_at(MARKER));
-        let since = marker.ok().map(|stat| stat.mtime_ns).filter(|since| *since <= now);
+        let since = marker
+            .ok()
+            .map(|stat| stat.mtime_ns)
+            .filter(|since| *since <= now);
         Some(Self {
             times: since.unwrap_or(now).saturating_sub(SLACK_NS)..=now,
             is_outdated: since.is_none(),
@@ -57,7 +60,9 @@ impl Unwatched {
             marker.sync_if_it_can()?;
             own.sync_if_it_can()
         };
-        if self.is_outdated && let Err(error) = write() {
+        if self.is_outdated
+            && let Err(error) = write()
+        {
             tracing::debug!(%error, "Cannot record the time of a scan");
         }
     }

@@ -22,8 +22,8 @@ pub struct Lock {
     pub item: LockGrant,
     /// The items that ended it, or broke it.
     pub ends: Vec<Dot>,
-/// The first positions in its holder's logs that a removal has cut off.
-cuts: Vec<Dot>,
+    /// The first positions in its holder's logs that a removal has cut off.
+    cuts: Vec<Dot>,
     past: Past,
 }
 
@@ -101,7 +101,8 @@ impl Locks {
                             place,
                             holder: author,
                             item: grant.clone(),
-                            ends: Vec::new(), cuts: cuts(&author, place, rights, tables),
+                            ends: Vec::new(),
+                            cuts: cuts(&author, place, rights, tables),
                             past: past.clone(),
                         });
                     }
@@ -156,14 +157,19 @@ impl Locks {
 }
 
 fn cuts(holder: &DeviceId, grant: Dot, rights: &Rights, tables: &Tables) -> Vec<Dot> {
-let logs = tables.logs_of(holder.short()).filter(|_| rights.role(holder).is_none());
-let cuts = logs.filter_map(|log| {
-let ends = rights.grants(holder).iter().filter_map(|role| role.ends.get(&log));
-let seq = ends.max()?.0;
-let device = tables.holder(log, seq);
-(grant.seq < seq).then_some(Dot { device, seq, item: 0 })
-});
-cuts.collect()
+    let logs = tables
+        .logs_of(holder.short())
+        .filter(|_| rights.role(holder).is_none());
+    let cuts = logs.filter_map(|log| {
+        let ends = rights
+            .grants(holder)
+            .iter()
+            .filter_map(|role| role.ends.get(&log));
+        let seq = ends.max()?.0;
+        let device = tables.holder(log, seq);
+        (grant.seq < seq).then_some(Dot { device, seq, item: 0 })
+    });
+    cuts.collect()
 }
 
 fn counts(

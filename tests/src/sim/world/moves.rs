@@ -47,7 +47,8 @@ impl World {
             ["offline"] => others.try_for_each(|other| self.cut(device, other))?,
             ["online"] => others.for_each(|other| self.mend(device, other)),
             ["stop"] => self.crash(device, false)?,
-            ["start"] => self.start(device)?, ["exclude", dir] => self.exclude(device, resource(dir)?.path())?,
+            ["start"] => self.start(device)?,
+            ["exclude", dir] => self.exclude(device, resource(dir)?.path())?,
             [verb @ ("lock" | "unlock" | "open" | "close"), text] => {
                 let resource = resource(text)?;
                 let path = resource.path().clone();

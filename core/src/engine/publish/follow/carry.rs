@@ -178,7 +178,8 @@ impl Merge {
 impl Parts {
     /// Carries the versions that are ready, if an event may be published now.
     pub(in crate::engine) fn publish_followers(&mut self, cx: &mut Context<'_>) {
-        self.repeat_deletions(cx);self.folder.retry_blocked(&self.merge, cx);
+        self.repeat_deletions(cx);
+        self.folder.retry_blocked(&self.merge, cx);
         let due = self
             .folder
             .followers_deadline(self.folder.may_publish() && !self.folder.rests());
@@ -229,8 +230,9 @@ impl Parts {
     /// Has a draft name the author of a version that may become a conflict copy; returns `false` if it names another device.
     fn credit_author(&self, carry: &Carry, draft: &mut Draft, store: Store<'_>) -> bool {
         let may_conflict = carry.has_lost || store.is_live(&carry.route.to);
-let name = may_conflict.then(|| self.merge.replica.author_name(carry.version.dot, store));
-name.flatten().is_none_or(|name| *draft.author.get_or_insert_with(|| name.clone()) == name)
+        let name = may_conflict.then(|| self.merge.replica.author_name(carry.version.dot, store));
+        name.flatten()
+            .is_none_or(|name| *draft.author.get_or_insert_with(|| name.clone()) == name)
     }
 
     /// Returns how long to leave a version to the device that made the move.

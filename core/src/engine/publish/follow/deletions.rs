@@ -34,14 +34,18 @@ impl Folder {
         };
         let (to, _) = moves.route(path, Some((own.dot, own.hlc)), replica, store)?;
         let there = store.path_state(&to)?;
-        let [moved] = there.heads.as_slice() else { return None };
+        let [moved] = there.heads.as_slice() else {
+            return None;
+        };
         let node = moved.node()?;
         let mut equal = store.versions_of(path);
         equal.retain(|_, version| version.node() == Some(node));
         let is_unchanged = own.base.iter().any(|dot| equal.contains_key(dot));
         let was_restored = !node.is_dir() && equal.values().any(|version| version.hlc > own.hlc);
-        let was_moved = node.is_dir() || matches!(store.item_at(moved.dot)?, Item::Put(put) if put.moved_from.is_some());
-        (is_unchanged && was_moved && !was_restored && !replica.is_own(moved.dot.device)).then_some((to, moved.dot))
+        let was_moved =
+            node.is_dir() || matches!(store.item_at(moved.dot)?, Item::Put(put) if put.moved_from.is_some());
+        (is_unchanged && was_moved && !was_restored && !replica.is_own(moved.dot.device))
+            .then_some((to, moved.dot))
     }
 
     fn may_repeat_deletion(&self, from: &RelPath, to: &RelPath, merge: &Merge, store: Store<'_>) -> bool {
@@ -69,15 +73,24 @@ impl Parts {
             if let Some((to, dot)) = folder.revived_by_move(path, &self.merge, store)
                 && folder.may_repeat_deletion(path, &to, &self.merge, store)
                 && (store.installed(&to).is_none() || below(&revived, &to).next().is_some())
-                && store.live_within(&to).iter().all(|entry| *entry == to || revived.contains_key(entry))
+                && store
+                    .live_within(&to)
+                    .iter()
+                    .all(|entry| *entry == to || revived.contains_key(entry))
             {
                 revived.insert(to, dot);
             }
         }
         while !revived.is_empty() {
             let mut draft = Draft::default();
-            while !draft.is_full() && let Some((path, dot)) = revived.pop_first() {
-                draft.add(Item::Del { path, base: vec![dot], moved_to: None });
+            while !draft.is_full()
+                && let Some((path, dot)) = revived.pop_first()
+            {
+                draft.add(Item::Del {
+                    path,
+                    base: vec![dot],
+                    moved_to: None,
+                });
             }
             self.publish_draft(draft, cx);
         }

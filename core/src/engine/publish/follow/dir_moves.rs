@@ -60,7 +60,7 @@ impl DirMoves {
             item: 0,
         };
         let (mut sources, mut has_changed) = (Vec::new(), false);
-        for DirMove { from, to } in event.dir_moves() {
+        for DirMove { from, to } in replica.authorized_moves(event, log) {
             let deletes = |item: &Item| matches!(item, Item::Del { path, .. } if *path == from);
             let vacated = event.body.items.iter().any(deletes) || !cx.store().is_live(&from);
             let moved = Recorded {
@@ -69,14 +69,12 @@ impl DirMoves {
                 at: (dot, event.header.hlc),
                 vacated,
             };
-            if moved.is_authorized(replica) {
-                let last = self.0.get(&moved.from).and_then(|moves| moves.last());
-                if !last.is_some_and(|last| moved.continues(last)) {
-                    sources.push(moved.from.clone());
-                }
-                has_changed = true;
-                self.insert(moved);
+            let last = self.0.get(&moved.from).and_then(|moves| moves.last());
+            if !last.is_some_and(|last| moved.continues(last)) {
+                sources.push(moved.from.clone());
             }
+            has_changed = true;
+            self.insert(moved);
         }
         if has_changed {
             let mut all: Vec<Recorded> = std::mem::take(&mut self.0).into_values().flatten().collect();
@@ -100,11 +98,12 @@ impl DirMoves {
     }
 
     /// Returns whether the event of an item moved a path with its directory.
-pub(super) fn is_part_of_move(&self, path: &RelPath, item: Dot) -> bool {
-self.covering(path).any(|moved| moved.at.0 == Dot { item: 0, ..item })
-}
+    pub(super) fn is_part_of_move(&self, path: &RelPath, item: Dot) -> bool {
+        self.covering(path)
+            .any(|moved| moved.at.0 == Dot { item: 0, ..item })
+    }
 
-/// Returns the paths at or above `path` from which a directory was moved, and where none was published since.
+    /// Returns the paths at or above `path` from which a directory was moved, and where none was published since.
     pub(in crate::engine) fn vacated(&self, path: &RelPath, store: Store<'_>) -> Vec<RelPath> {
         let moves = self
             .covering(path)
@@ -218,6 +217,24 @@ self.covering(path).any(|moved| moved.at.0 == Dot { item: 0, ..item })
     }
 }
 
+impl Replica {
+    /// Returns the directory moves that the last event of a log records and that its author was allowed to make.
+    pub(in crate::engine) fn authorized_moves(&self, event: &VerifiedEvent, log: &LogState) -> Vec<DirMove> {
+        let dot = Dot {
+            device: log.name,
+            seq: event.header.seq,
+            item: 0,
+        };
+        let mut moves = event.dir_moves();
+        moves.retain(|moved| self.may_have_moved(dot, &moved.from, &moved.to));
+        moves
+    }
+
+    fn may_have_moved(&self, dot: Dot, from: &RelPath, to: &RelPath) -> bool {
+        self.may_have_written(dot, from) && self.may_have_written(dot, to)
+    }
+}
+
 impl Recorded {
     fn continues(&self, last: &Self) -> bool {
         let is_next = self.at.0.device == last.at.0.device && self.at.0.seq == last.at.0.seq + 1;
@@ -231,7 +248,7 @@ impl Recorded {
 
     /// Returns whether the author could write both paths. A later removal can change the answer.
     fn is_authorized(&self, replica: &Replica) -> bool {
-        replica.may_have_written(self.at.0, &self.from) && replica.may_have_written(self.at.0, &self.to)
+        replica.may_have_moved(self.at.0, &self.from, &self.to)
     }
 }
 

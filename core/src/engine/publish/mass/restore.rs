@@ -10,7 +10,8 @@ use super::change::content_of;
 use super::report::{RestoreFailure, RestoreOutcome, RestoreReport};
 use crate::engine::publish::Draft;
 use crate::engine::{
-    CommandError, CommandId, Context, FetchFailure, FetchJob, Folder, InstallOutcome, Output, Parts, Phase, Reply, Store,
+    CommandError, CommandId, Context, FetchFailure, FetchJob, Folder, InstallOutcome, Output, Parts, Phase,
+    Reply, Store,
 };
 use crate::ids::{ContentHash, DeviceId, ShortId};
 use crate::ledger::{EndReason, Item, LockEnd, Put, Restore};
@@ -45,9 +46,9 @@ pub(super) struct Restoring {
     leased: BTreeSet<Target>,
     batch: Vec<Target>,
     fetching: BTreeSet<ContentHash>,
-/// The contents of the batch that have yet to be made durable, with their sizes.
-unflushed: BTreeMap<ContentHash, u64>,
-flushing: BTreeSet<ContentHash>,
+    /// The contents of the batch that have yet to be made durable, with their sizes.
+    unflushed: BTreeMap<ContentHash, u64>,
+    flushing: BTreeSet<ContentHash>,
     fetched: BTreeMap<ContentHash, Result<(), RestoreFailure>>,
     report: RestoreReport,
 }
@@ -68,7 +69,9 @@ impl Restoring {
             queue: BTreeSet::new(),
             leased: BTreeSet::new(),
             batch: Vec::new(),
-            fetching: BTreeSet::new(), unflushed: BTreeMap::new(), flushing: BTreeSet::new(),
+            fetching: BTreeSet::new(),
+            unflushed: BTreeMap::new(),
+            flushing: BTreeSet::new(),
             fetched: BTreeMap::new(),
             report: Vec::new(),
         }
@@ -97,7 +100,9 @@ impl Folder {
         {
             if result.is_ok() {
                 self.work.pin(content);
-            } else { run.unflushed.remove(&content); }
+            } else {
+                run.unflushed.remove(&content);
+            }
             let result = result.map_err(|failure| match failure {
                 FetchFailure::NoSource => RestoreFailure::NoSource,
                 FetchFailure::Disk(text) => RestoreFailure::Disk(text.clone()),
@@ -107,19 +112,21 @@ impl Folder {
     }
 
     /// Passes the result of a flush to a restore that waits for it.
-pub(in crate::engine) fn restore_flushed(&mut self, content: ContentHash, outcome: InstallOutcome) {
-if let Some(run) = &mut self.mass.restoring && run.flushing.remove(&content) {
-match outcome {
-InstallOutcome::Done(_) => return,
-InstallOutcome::Failed(text) => run.fetched.insert(content, Err(RestoreFailure::Disk(text))),
-// An install for another path has used the file, so it is fetched again.
-_ => run.fetched.remove(&content),
-};
-self.work.unpin(content);
-}
-}
+    pub(in crate::engine) fn restore_flushed(&mut self, content: ContentHash, outcome: InstallOutcome) {
+        if let Some(run) = &mut self.mass.restoring
+            && run.flushing.remove(&content)
+        {
+            match outcome {
+                InstallOutcome::Done(_) => return,
+                InstallOutcome::Failed(text) => run.fetched.insert(content, Err(RestoreFailure::Disk(text))),
+                // An install for another path has used the file, so it is fetched again.
+                _ => run.fetched.remove(&content),
+            };
+            self.work.unpin(content);
+        }
+    }
 
-fn release_fetched(&mut self, run: &mut Restoring) {
+    fn release_fetched(&mut self, run: &mut Restoring) {
         for (content, result) in std::mem::take(&mut run.fetched) {
             if result.is_ok() {
                 self.work.unpin(content);
@@ -177,15 +184,17 @@ impl Parts {
     fn run_restore(&mut self, run: &mut Restoring, cx: &mut Context<'_>) -> bool {
         while self.folder.phase == Phase::Running
             && self.folder.may_publish()
-            && run.fetching.is_empty() && run.flushing.is_empty()
+            && run.fetching.is_empty()
+            && run.flushing.is_empty()
             && run.wake_at.is_none()
         {
             if !run.is_planned {
                 self.plan_restore(run, cx);
             } else if !run.unflushed.is_empty() {
-run.flushing.extend(run.unflushed.keys());
-self.folder.flush_contents(std::mem::take(&mut run.unflushed).into_iter(), cx);
-} else if !run.batch.is_empty() {
+                run.flushing.extend(run.unflushed.keys());
+                self.folder
+                    .flush_contents(std::mem::take(&mut run.unflushed).into_iter(), cx);
+            } else if !run.batch.is_empty() {
                 self.publish_batch(run, cx);
             } else if !run.queue.is_empty() {
                 self.fetch_batch(run, cx);
@@ -267,7 +276,8 @@ self.folder.flush_contents(std::mem::take(&mut run.unflushed).into_iter(), cx);
                 continue;
             };
             let size = put.entry.node.size();
-            run.fetching.insert(content); run.unflushed.insert(content, size);
+            run.fetching.insert(content);
+            run.unflushed.insert(content, size);
             if self.folder.work.start_prefetch(content, size) {
                 bytes = bytes.saturating_add(size);
                 let installed = cx.store().installed(&put.path);

@@ -24,7 +24,12 @@ pub(in crate::engine::publish) struct MovedCopy {
 
 impl Renames {
     /// Leaves a new file to [`Parts::publish_moved_copies`] if it is an unchanged conflict copy; returns whether it is.
-    pub(in crate::engine::publish) fn defer_copy(&mut self, path: &RelPath, after: &Observed, draft: &mut Draft) -> bool {
+    pub(in crate::engine::publish) fn defer_copy(
+        &mut self,
+        path: &RelPath,
+        after: &Observed,
+        draft: &mut Draft,
+    ) -> bool {
         let copy = self.copies.remove(path);
         let Some(mut copy) = copy.filter(|copy| copy.row.entry.node == after.entry.node) else {
             return false;
@@ -49,12 +54,19 @@ impl Replica {
 
 impl Folder {
     /// Notes the conflict copies among the old paths of a renamed directory.
-    pub(super) fn note_moved_copies(&mut self, old_paths: &[RelPath], from: &RelPath, to: &RelPath, store: Store<'_>) {
+    pub(super) fn note_moved_copies(
+        &mut self,
+        old_paths: &[RelPath],
+        from: &RelPath,
+        to: &RelPath,
+        store: Store<'_>,
+    ) {
         let moved = |old: &RelPath| {
             let row = store.installed(old)?;
             let (origin, path) = (row.copy_of.as_ref()?.rebased(from, to)?, old.rebased(from, to)?);
             let is_synced = !self.is_ignored(&origin, None, None) && !self.selection.excludes(&origin);
-            (is_synced && self.local.seen_at(&origin).is_some()).then(|| (path.clone(), MovedCopy { path, origin, row }))
+            (is_synced && self.local.seen_at(&origin).is_some())
+                .then(|| (path.clone(), MovedCopy { path, origin, row }))
         };
         let copies: Vec<_> = old_paths.iter().filter_map(moved).collect();
         self.local.renames.copies.extend(copies);
@@ -63,12 +75,24 @@ impl Folder {
 
 impl Parts {
     /// Publishes moved conflict copies as versions of their files. An install then gives each copy its new name.
-    pub(in crate::engine::publish) fn publish_moved_copies(&mut self, copies: Vec<MovedCopy>, cx: &mut Context<'_>) {
-        let author = |copy: &MovedCopy| self.merge.replica.author_name(*copy.row.dots.first()?, cx.store());
+    pub(in crate::engine::publish) fn publish_moved_copies(
+        &mut self,
+        copies: Vec<MovedCopy>,
+        cx: &mut Context<'_>,
+    ) {
+        let author = |copy: &MovedCopy| {
+            self.merge
+                .replica
+                .author_name(*copy.row.dots.first()?, cx.store())
+        };
         let mut rest: Vec<_> = copies.into_iter().map(|copy| (author(&copy), copy)).collect();
         while let Some((author, _)) = rest.first() {
             let log = self.merge.replica.own_log();
-            let mut draft = Draft { seq: log.size(), author: author.clone(), ..Draft::default() };
+            let mut draft = Draft {
+                seq: log.size(),
+                author: author.clone(),
+                ..Draft::default()
+            };
             let mut paths = Vec::new();
             for (author, mut copy) in std::mem::take(&mut rest) {
                 if author != draft.author || draft.is_full() || !draft.written.insert(copy.origin.clone()) {
@@ -81,7 +105,10 @@ impl Parts {
                     path: copy.origin,
                     entry: copy.row.entry.clone(),
                     base: Vec::new(),
-                    flags: PutFlags { import: true, metadata: false },
+                    flags: PutFlags {
+                        import: true,
+                        metadata: false,
+                    },
                 }));
                 self.folder.record_installed(&copy.path, Some(copy.row), cx);
                 paths.push(copy.path);
