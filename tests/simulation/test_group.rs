@@ -392,7 +392,7 @@ impl TestGroup {
         changes.collect()
     }
 
-    fn now(&self) -> Now {
+    pub(crate) fn now(&self) -> Now {
         Now {
             boot: BootInstant::from_millis(self.now_ms()),
             wall_ms: EPOCH_MS + self.now_ms(),

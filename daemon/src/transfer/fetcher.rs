@@ -13,6 +13,7 @@ mod chunks;
 mod conn;
 mod delta;
 mod job;
+mod probe;
 mod schedule;
 mod store;
 mod swarm;
@@ -29,11 +30,12 @@ use p2p_sync_core::content::CHUNK_SIZE;
 use p2p_sync_core::engine::{FetchFailure, FetchJob};
 use p2p_sync_core::ids::{ContentHash, DeviceId};
 use p2p_sync_core::rel_path::RelPath;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 
 use self::conn::CloseReason;
 use self::job::{Job, Phase};
+use self::probe::{Contents, Probe};
 use self::schedule::Peer;
 use self::store::{Ask, Outcome};
 use super::disk::{DiskError, Folder};
@@ -117,7 +119,14 @@ impl FetchHandle {
         self.send(Command::Fetch(jobs));
     }
 
-    /// Records that the last connection to a device is gone: it is no source any more until named again.
+    /// Returns those of the contents that neither this device nor any of these members has.
+pub(crate) fn find_missing(&self, contents: Contents, members: Vec<DeviceId>) -> oneshot::Receiver<Contents> {
+let (reply, missing) = oneshot::channel();
+self.send(Command::Probe(Probe { contents, members, reply }));
+missing
+}
+
+/// Records that the last connection to a device is gone: it is no source any more until named again.
     pub fn peer_gone(&self, device: DeviceId) {
         self.send(Command::PeerGone(device));
     }
@@ -140,7 +149,7 @@ impl FetchHandle {
 
 #[derive(Debug)]
 enum Command {
-    Fetch(Vec<FetchJob>),
+    Fetch(Vec<FetchJob>), Probe(Probe),
     PeerGone(DeviceId),
     PeerCame(DeviceId),
     CancelAll,
@@ -338,7 +347,8 @@ impl Fetcher {
                 self.drop_source_everywhere(device);
             }
             Command::PeerCame(device) => self.handle_came(device),
-            Command::CancelAll => self.cancel_all(),
+            Command::Probe(probe) => drop(tokio::spawn(probe.run(Arc::clone(&self.shared)))),
+Command::CancelAll => self.cancel_all(),
         }
     }
 

@@ -1,7 +1,6 @@
 //! A restore is the inverse of exactly the mass change, whoever answers and whenever.
 
-use p2p_sync_core::engine::{
-    Command, FetchFailure, Input, InstallOutcome, RestoreFailure, RestoreOutcome, RestoreReport,
+use p2p_sync_core::engine::{Command, CommandId, FetchFailure, Input, InstallOutcome, RestoreFailure, RestoreOutcome, RestoreReport,
 };
 use p2p_sync_core::ledger::{EventKind, Item};
 
@@ -396,4 +395,41 @@ fn nothing_is_restored_before_its_content_is_durable() {
     peers.let_install();
     peers.pass(60_000);
     assert_everywhere(&peers, &files("d", 150, 1));
+}
+
+#[test]
+fn a_restore_of_unpublished_deletions_replies_when_the_files_are_back() {
+    let (photos, id) = (files("d", 150, 1), CommandId(1 << 40));
+    let mut peers = group(&photos);
+    peers.scan(1, &gone("d", 150));
+    peers.holds_fetches = true;
+    let (now, device) = (peers.now(), &mut peers.devices[1]);
+    device.replies.clear();
+    let needed = device.engine.contents_to_restore(None, device.store.durable());
+    device.engine.restore_held_deletions(id, now, device.store.durable());
+    peers.pass(120_000);
+    assert_eq!(peers.devices[1].replies, []);
+    let mut contents: Vec<_> = needed.into_values().map(|(content, _)| content).collect();
+    let (content, reason) = (contents.pop().expect("a content"), FetchFailure::NoSource);
+    peers.tell(1, Input::Fetched(contents));
+    peers.tell(1, Input::FetchFailed { content, reason });
+    peers.pass(3_000);
+    assert!(matches!(peers.devices[1].replies.pop(), Some(Err(_))));
+    let report = peers.devices[1].engine.take_restore_report(id).expect("a report");
+    assert_eq!(report[148].1, RestoreOutcome::Undeleted);
+    assert_eq!(report[149].1, RestoreOutcome::Failed(RestoreFailure::NoSource));
+    peers.holds_fetches = false;
+    peers.pass(60_000);
+    assert_everywhere(&peers, &photos);
+}
+
+#[test]
+fn a_held_file_that_a_receiver_renamed_is_reported_as_moved() {
+    let mut peers = group(&files("d", 150, 1));
+    change(&mut peers, &gone("d", 150));
+    let (from, to) = (path("d/f00149"), path("e/f00149"));
+    let ino = peers.devices[1].store.durable().installed[&from].fingerprint.ino;
+    peers.witness(1, &[(to.clone(), Some(File { ino, content: 10_149 })), (from, None)]);
+    peers.pass(5_000);
+    assert_eq!(preview(&peers, 2)[149].1, RestoreOutcome::Moved(to));
 }

@@ -19,7 +19,7 @@ use std::ops::Bound;
 
 use super::{Change, Local};
 use crate::engine::{
-    CommandError, CommandId, Context, Folder, FoundBy, Merge, Observed, Output, Phase, Replica, Reply, Store,
+    CommandError, Context, Folder, FoundBy, Merge, Observed, Output, Phase, Replica, Reply, Store,
 };
 use crate::rel_path::RelPath;
 use crate::time::{BootInstant, Now};
@@ -400,13 +400,7 @@ impl Folder {
     /// Handles the user's answer about held deletions.
     pub(in crate::engine) fn confirm_deletes(
         &mut self,
-        id: CommandId,
-        restore: bool,
-        merge: &Merge,
-        cx: &mut Context<'_>,
-    ) {
-        let held = std::mem::take(&mut self.local.guard.held);
-        let reply = if held.is_empty() {
+        restore: bool, merge: &Merge, cx: &mut Context<'_>) -> Result<Reply, CommandError> { let held = std::mem::take(&mut self.local.guard.held); if held.is_empty() {
             Err(CommandError::Invalid("No deletions await confirmation"))
         } else {
             self.set_unanswered(false, cx);
@@ -422,8 +416,7 @@ impl Folder {
                 self.ask_scan(cx);
             }
             Ok(Reply::Done)
-        };
-        cx.emit(Output::Reply { id, reply });
+        }
     }
 }
 

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use super::{Need, Stage, Work};
-use crate::engine::{Cause, Folder};
+use crate::engine::{Cause, Folder, RestoreFailure};
 use crate::ids::ContentHash;
 use crate::rel_path::RelPath;
 use crate::time::{BootInstant, Now};
@@ -30,7 +30,19 @@ impl Work {
             .collect()
     }
 
-    /// Returns the number of stuck paths.
+    /// Returns why the fetch or install of a path has failed.
+pub(in crate::engine) fn failure(&self, path: &RelPath) -> Option<RestoreFailure> {
+match &**self.reasons.get(path)? {
+NO_SOURCE => Some(RestoreFailure::NoSource),
+DELETION_HELD => None,
+reason => Some(RestoreFailure::Disk(reason.to_owned())),
+}
+}
+
+/// Returns whether nothing is being fetched or installed.
+pub(in crate::engine) fn is_idle(&self) -> bool { self.fetching.is_empty() && !self.is_installing() }
+
+/// Returns the number of stuck paths.
     pub(in crate::engine) fn stuck_count(&self) -> u64 {
         self.reasons.len() as u64
     }

@@ -91,7 +91,7 @@ impl Conn {
     }
 }
 
-async fn open(shared: &Shared, device: DeviceId) -> Result<BoxStream, CloseReason> {
+pub(super) async fn open(shared: &Shared, device: DeviceId) -> Result<BoxStream, CloseReason> {
     let mut stream = shared.streams.open(device).await?;
     stream.write_all(&PREAMBLE).await?;
     stream.flush().await?;

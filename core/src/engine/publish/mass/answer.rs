@@ -63,11 +63,7 @@ impl Parts {
         {
             return Err(CommandError::NotAllowed);
         }
-        if restore && self.folder.rests() {
-            return Err(CommandError::Invalid(
-                "Cannot restore while sync is paused or stopping; run syncctl resume",
-            ));
-        }
+        if restore { self.folder.check_may_restore()?; }
         Ok(())
     }
 

@@ -26,8 +26,7 @@ const BATCH_BYTES: u64 = 256 << 20;
 const QUIET: Duration = Duration::from_secs(1);
 /// How long a restore waits for the mass change to stop growing and for other devices' leases to end or lapse.
 const MAX_WAIT: Duration = Duration::from_secs(65);
-/// The number of reports that are kept for callers.
-const MAX_REPORTS: usize = 4;
+
 
 /// A path, and the log that changed it.
 type Target = (ShortId, RelPath);
@@ -370,7 +369,7 @@ impl Parts {
     }
 
     /// Replies, and closes the question unless a file is left: closing it lets the other devices delete their copies.
-    fn finish_restore(&mut self, mut run: Restoring, cx: &mut Context<'_>) {
+    fn finish_restore(&mut self, run: Restoring, cx: &mut Context<'_>) {
         let Some(id) = run.command else { return };
         let Restore { device, size, .. } = run.answer;
         self.folder.update_holds(&self.merge, cx);
@@ -401,17 +400,6 @@ impl Parts {
                 cx,
             );
         }
-        let has_failed = run
-            .report
-            .iter()
-            .any(|(_, outcome)| matches!(outcome, RestoreOutcome::Failed(_)));
-        let error = CommandError::Invalid("Some files could not be restored");
-        run.reply(if has_failed { Err(error) } else { Ok(Reply::Done) }, cx);
-        run.report.sort_by(|a, b| a.0.cmp(&b.0));
-        let reports = &mut self.folder.mass.reports;
-        if reports.len() >= MAX_REPORTS {
-            reports.pop_first();
-        }
-        reports.insert(id, run.report);
+        self.folder.mass.reply_with_report(id, run.report, cx);
     }
 }
