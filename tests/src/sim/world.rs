@@ -4,6 +4,7 @@ mod daemon;
 mod disks;
 mod faults;
 mod guarding;
+mod ignoring;
 pub(super) mod intent;
 mod links;
 mod locks;
@@ -173,6 +174,8 @@ pub struct World {
     wakes: BTreeMap<usize, u64>,
     links: Links,
     merges: merging::Merges,
+/// The ignore patterns that actions have given to each device.
+patterns: BTreeMap<usize, Vec<String>>,
     next_command: u64,
     tickets: BTreeMap<usize, String>,
     invite_asked: BTreeMap<CommandId, usize>,
@@ -214,7 +217,7 @@ impl World {
             next_event: 0,
             wakes: BTreeMap::new(),
             links: Links::new(&mut rng),
-            merges: merging::Merges::default(),
+            merges: merging::Merges::default(), patterns: BTreeMap::new(),
             next_command: 0,
             tickets: BTreeMap::new(),
             invite_asked: BTreeMap::new(),
@@ -245,7 +248,7 @@ impl World {
                 self.exchange_all()?;
             }
         }
-        self.run_to_rest()?;
+        self.unignore_everything()?;self.run_to_rest()?;
         self.include_everything()?;
         self.run_to_rest()
     }
