@@ -93,17 +93,24 @@ fn a_folder_emptied_while_the_daemon_was_down_empties_others_only_when_confirmed
 #[test]
 fn an_emptied_folder_is_brought_back() -> Result<()> {
     let (mut group, tree) = emptied_pair()?;
-let dry_run = ["confirm-deletes", "--restore", "--dry-run"];
-group[1].wait("a dry run that finds all files", PATIENCE, |device| {
-let preview = device.ctl(dry_run)?;
-Ok(if preview.code == Some(0) { Ok(()) } else { Err(preview.stdout) })
-})?;
-group[0].stop()?;
-for args in [&dry_run[..3], &dry_run[..2]] {
-let alone = group[1].ctl(args.iter().copied())?;
-ensure!(alone.code == Some(1) && alone.stdout.contains("no connected device"), "{alone:?}");
-}
-group[0].start()?;
+    let dry_run = ["confirm-deletes", "--restore", "--dry-run"];
+    group[1].wait("a dry run that finds all files", PATIENCE, |device| {
+        let preview = device.ctl(dry_run)?;
+        Ok(if preview.code == Some(0) {
+            Ok(())
+        } else {
+            Err(preview.stdout)
+        })
+    })?;
+    group[0].stop()?;
+    for args in [&dry_run[..3], &dry_run[..2]] {
+        let alone = group[1].ctl(args.iter().copied())?;
+        ensure!(
+            alone.code == Some(1) && alone.stdout.contains("no connected device"),
+            "{alone:?}"
+        );
+    }
+    group[0].start()?;
     group.settle_as(&tree)?;
     settle_without_conflict(&group)?;
     Ok(())

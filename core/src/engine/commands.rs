@@ -50,7 +50,10 @@ impl Parts {
                 cx.emit(Output::Reply { id, reply });
             }
             Command::ResolveJoin { choice } => self.resolve_join(id, choice, cx),
-            Command::ConfirmDeletes { restore } => { let reply = self.folder.confirm_deletes(restore, &self.merge, cx); cx.emit(Output::Reply { id, reply }); }
+            Command::ConfirmDeletes { restore } => {
+                let reply = self.folder.confirm_deletes(restore, &self.merge, cx);
+                cx.emit(Output::Reply { id, reply });
+            }
             Command::ReviewChanges { device, restore } => self.review_changes(id, device, restore, cx),
             Command::Why { path } => self.explain(id, path, cx),
             Command::WhoHolds(files) => self.ask_holders(id, files, cx),

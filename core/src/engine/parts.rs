@@ -237,7 +237,8 @@ impl Parts {
         self.settle_mass_changes(cx);
         self.folder.resume_scan(cx);
         self.evict(cx);
-        self.schedule(cx); self.folder.finish_refetches(cx);
+        self.schedule(cx);
+        self.folder.finish_refetches(cx);
         self.peers.announce_in_sync(&self.merge, &self.folder, cx);
         self.peers.note_lacking(cx.now, &self.folder);
         if self.folder.work.is_empty() && self.folder.local.is_empty() {

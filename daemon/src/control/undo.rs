@@ -89,8 +89,11 @@ fn to_proto((path, outcome): (RelPath, RestoreOutcome)) -> v1::RestoredFile {
         RestoreOutcome::Reverted => UndoOutcome::Reverted,
         RestoreOutcome::KeptBoth => UndoOutcome::KeptBoth,
         RestoreOutcome::Superseded => UndoOutcome::Superseded,
-        RestoreOutcome::Moved(to) => { reason = format!("moved to {to}"); UndoOutcome::Superseded }
-RestoreOutcome::Unrelated => UndoOutcome::Unrelated,
+        RestoreOutcome::Moved(to) => {
+            reason = format!("moved to {to}");
+            UndoOutcome::Superseded
+        }
+        RestoreOutcome::Unrelated => UndoOutcome::Unrelated,
         RestoreOutcome::Failed(failure) => {
             reason = failure.to_string();
             UndoOutcome::Failed

@@ -120,13 +120,21 @@ impl FetchHandle {
     }
 
     /// Returns those of the contents that neither this device nor any of these members has.
-pub(crate) fn find_missing(&self, contents: Contents, members: Vec<DeviceId>) -> oneshot::Receiver<Contents> {
-let (reply, missing) = oneshot::channel();
-self.send(Command::Probe(Probe { contents, members, reply }));
-missing
-}
+    pub(crate) fn find_missing(
+        &self,
+        contents: Contents,
+        members: Vec<DeviceId>,
+    ) -> oneshot::Receiver<Contents> {
+        let (reply, missing) = oneshot::channel();
+        self.send(Command::Probe(Probe {
+            contents,
+            members,
+            reply,
+        }));
+        missing
+    }
 
-/// Records that the last connection to a device is gone: it is no source any more until named again.
+    /// Records that the last connection to a device is gone: it is no source any more until named again.
     pub fn peer_gone(&self, device: DeviceId) {
         self.send(Command::PeerGone(device));
     }
@@ -149,7 +157,8 @@ missing
 
 #[derive(Debug)]
 enum Command {
-    Fetch(Vec<FetchJob>), Probe(Probe),
+    Fetch(Vec<FetchJob>),
+    Probe(Probe),
     PeerGone(DeviceId),
     PeerCame(DeviceId),
     CancelAll,
@@ -348,7 +357,7 @@ impl Fetcher {
             }
             Command::PeerCame(device) => self.handle_came(device),
             Command::Probe(probe) => drop(tokio::spawn(probe.run(Arc::clone(&self.shared)))),
-Command::CancelAll => self.cancel_all(),
+            Command::CancelAll => self.cancel_all(),
         }
     }
 

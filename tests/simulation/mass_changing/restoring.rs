@@ -1,6 +1,7 @@
 //! A restore is the inverse of exactly the mass change, whoever answers and whenever.
 
-use p2p_sync_core::engine::{Command, CommandId, FetchFailure, Input, InstallOutcome, RestoreFailure, RestoreOutcome, RestoreReport,
+use p2p_sync_core::engine::{
+    Command, CommandId, FetchFailure, Input, InstallOutcome, RestoreFailure, RestoreOutcome, RestoreReport,
 };
 use p2p_sync_core::ledger::{EventKind, Item};
 
@@ -406,7 +407,9 @@ fn a_restore_of_unpublished_deletions_replies_when_the_files_are_back() {
     let (now, device) = (peers.now(), &mut peers.devices[1]);
     device.replies.clear();
     let needed = device.engine.contents_to_restore(None, device.store.durable());
-    device.engine.restore_held_deletions(id, now, device.store.durable());
+    device
+        .engine
+        .restore_held_deletions(id, now, device.store.durable());
     peers.pass(120_000);
     assert_eq!(peers.devices[1].replies, []);
     let mut contents: Vec<_> = needed.into_values().map(|(content, _)| content).collect();
@@ -429,7 +432,10 @@ fn a_held_file_that_a_receiver_renamed_is_reported_as_moved() {
     change(&mut peers, &gone("d", 150));
     let (from, to) = (path("d/f00149"), path("e/f00149"));
     let ino = peers.devices[1].store.durable().installed[&from].fingerprint.ino;
-    peers.witness(1, &[(to.clone(), Some(File { ino, content: 10_149 })), (from, None)]);
+    peers.witness(
+        1,
+        &[(to.clone(), Some(File { ino, content: 10_149 })), (from, None)],
+    );
     peers.pass(5_000);
     assert_eq!(preview(&peers, 2)[149].1, RestoreOutcome::Moved(to));
 }

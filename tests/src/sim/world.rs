@@ -174,8 +174,8 @@ pub struct World {
     wakes: BTreeMap<usize, u64>,
     links: Links,
     merges: merging::Merges,
-/// The ignore patterns that actions have given to each device.
-patterns: BTreeMap<usize, Vec<String>>,
+    /// The ignore patterns that actions have given to each device.
+    patterns: BTreeMap<usize, Vec<String>>,
     next_command: u64,
     tickets: BTreeMap<usize, String>,
     invite_asked: BTreeMap<CommandId, usize>,
@@ -217,7 +217,8 @@ impl World {
             next_event: 0,
             wakes: BTreeMap::new(),
             links: Links::new(&mut rng),
-            merges: merging::Merges::default(), patterns: BTreeMap::new(),
+            merges: merging::Merges::default(),
+            patterns: BTreeMap::new(),
             next_command: 0,
             tickets: BTreeMap::new(),
             invite_asked: BTreeMap::new(),
@@ -248,7 +249,8 @@ impl World {
                 self.exchange_all()?;
             }
         }
-        self.unignore_everything()?;self.run_to_rest()?;
+        self.unignore_everything()?;
+        self.run_to_rest()?;
         self.include_everything()?;
         self.run_to_rest()
     }

@@ -400,7 +400,12 @@ impl Folder {
     /// Handles the user's answer about held deletions.
     pub(in crate::engine) fn confirm_deletes(
         &mut self,
-        restore: bool, merge: &Merge, cx: &mut Context<'_>) -> Result<Reply, CommandError> { let held = std::mem::take(&mut self.local.guard.held); if held.is_empty() {
+        restore: bool,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) -> Result<Reply, CommandError> {
+        let held = std::mem::take(&mut self.local.guard.held);
+        if held.is_empty() {
             Err(CommandError::Invalid("No deletions await confirmation"))
         } else {
             self.set_unanswered(false, cx);

@@ -20,11 +20,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use self::change::{Change, Effect, Kind};
-pub use self::report::{MassCounts, RestoreFailure, RestoreOutcome, RestoreReport};
 use self::refetch::Refetch;
+pub use self::report::{MassCounts, RestoreFailure, RestoreOutcome, RestoreReport};
 use self::restore::Restoring;
 use self::tracker::{Bounds, Tracker};
-use crate::engine::{CommandError, CommandId, Context, Folder, MassChange, Merge, Output, Parts, Phase, Store};
+use crate::engine::{
+    CommandError, CommandId, Context, Folder, MassChange, Merge, Output, Parts, Phase, Store,
+};
 use crate::fold::Version;
 use crate::ids::{DeviceId, Dot, ShortId};
 use crate::ledger::{Item, VerifiedEvent};
@@ -64,7 +66,8 @@ pub(in crate::engine) struct MassChanges {
     waiting: BTreeMap<RelPath, ()>,
     /// Deletions that the user confirmed to the local guard, and when that expires.
     confirmed: Option<(BTreeSet<RelPath>, BootInstant)>,
-    restoring: Option<Restoring>, refetches: Vec<Refetch>,
+    restoring: Option<Restoring>,
+    refetches: Vec<Refetch>,
     /// Restores that members with release a19c34f asked for, with the number of events that each covers.
     requested: BTreeMap<DeviceId, u64>,
     reports: BTreeMap<CommandId, RestoreReport>,
@@ -94,8 +97,13 @@ impl MassChanges {
         if let Some(run) = &self.restoring {
             run.reply(Err(CommandError::NoGroup), cx);
         }
-        for run in &self.refetches { cx.emit(Output::Reply { id: run.command, reply: Err(CommandError::NoGroup) }); }
-*self = Self {
+        for run in &self.refetches {
+            cx.emit(Output::Reply {
+                id: run.command,
+                reply: Err(CommandError::NoGroup),
+            });
+        }
+        *self = Self {
             limit: self.limit,
             is_recovered: true,
             ..Self::default()
@@ -135,8 +143,10 @@ impl MassChanges {
     pub(in crate::engine) fn deadline(&self) -> Option<(BootInstant, &'static str)> {
         let evaluate = self.evaluate_at.map(|at| (at, "evaluate a mass change"));
         let restore = self.restoring.as_ref().and_then(|run| run.wake_at);
-        let refetches = self.refetches.iter().filter_map(|run| run.give_up_at);evaluate
-            .into_iter().chain(refetches.map(|at| (at, "report files that did not come back")))
+        let refetches = self.refetches.iter().filter_map(|run| run.give_up_at);
+        evaluate
+            .into_iter()
+            .chain(refetches.map(|at| (at, "report files that did not come back")))
             .chain(restore.map(|at| (at, "continue a restore")))
             .min()
     }

@@ -31,18 +31,20 @@ impl Work {
     }
 
     /// Returns why the fetch or install of a path has failed.
-pub(in crate::engine) fn failure(&self, path: &RelPath) -> Option<RestoreFailure> {
-match &**self.reasons.get(path)? {
-NO_SOURCE => Some(RestoreFailure::NoSource),
-DELETION_HELD => None,
-reason => Some(RestoreFailure::Disk(reason.to_owned())),
-}
-}
+    pub(in crate::engine) fn failure(&self, path: &RelPath) -> Option<RestoreFailure> {
+        match &**self.reasons.get(path)? {
+            NO_SOURCE => Some(RestoreFailure::NoSource),
+            DELETION_HELD => None,
+            reason => Some(RestoreFailure::Disk(reason.to_owned())),
+        }
+    }
 
-/// Returns whether nothing is being fetched or installed.
-pub(in crate::engine) fn is_idle(&self) -> bool { self.fetching.is_empty() && !self.is_installing() }
+    /// Returns whether nothing is being fetched or installed.
+    pub(in crate::engine) fn is_idle(&self) -> bool {
+        self.fetching.is_empty() && !self.is_installing()
+    }
 
-/// Returns the number of stuck paths.
+    /// Returns the number of stuck paths.
     pub(in crate::engine) fn stuck_count(&self) -> u64 {
         self.reasons.len() as u64
     }

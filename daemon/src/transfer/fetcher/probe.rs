@@ -54,8 +54,12 @@ impl Probe {
 
 fn is_here(shared: &Shared, content: &ContentHash, size: u64) -> bool {
     let mut files = shared.index.files(content).into_iter();
-    files.any(|(path, _)| shared.folder.open_user(&path).is_ok_and(|(_, actual)| actual == size))
-        || !shared.index.kept(content).is_empty()
+    files.any(|(path, _)| {
+        shared
+            .folder
+            .open_user(&path)
+            .is_ok_and(|(_, actual)| actual == size)
+    }) || !shared.index.kept(content).is_empty()
 }
 
 /// Removes the contents that a member has from `missing`.

@@ -147,7 +147,10 @@ impl World {
             }
             Output::DropContent(contents) => self.queue_install(device, InstallTask::Drop(contents)),
             Output::Install(jobs) => self.queue_install(device, InstallTask::Install(jobs)),
-            Output::Scan(no) => { self.feed_moved_patterns(device); self.queue_scan(device, ScanTask::Full(no)); }
+            Output::Scan(no) => {
+                self.feed_moved_patterns(device);
+                self.queue_scan(device, ScanTask::Full(no));
+            }
             Output::Rescan(paths) => {
                 let delay = self.devices[device].dice.between(1, 500);
                 self.later(device, delay, Work::Look(paths, FoundBy::Look));

@@ -20,8 +20,14 @@ impl World {
     /// Ignores an entry, by name or by path.
     pub(super) fn ignore_some(&mut self, device: usize, rng: &mut Rng) -> Result<(), String> {
         let paths = self.with_hand(device, |hand| hand.paths(|_| true));
-        let Some(path) = rng.pick(&paths).filter(|path| !is_copy(path)) else { return Ok(()) };
-        let pattern = if rng.percent(50) { format!("/{path}") } else { String::from_utf8_lossy(path.file_name()).into_owned() };
+        let Some(path) = rng.pick(&paths).filter(|path| !is_copy(path)) else {
+            return Ok(());
+        };
+        let pattern = if rng.percent(50) {
+            format!("/{path}")
+        } else {
+            String::from_utf8_lossy(path.file_name()).into_owned()
+        };
         self.edit_patterns(device, |patterns| patterns.push(pattern))
     }
 
@@ -35,9 +41,13 @@ impl World {
     pub(super) fn save_secret(&mut self, device: usize, rng: &mut Rng) -> Result<(), String> {
         let mut dirs = self.with_hand(device, |hand| hand.paths(|kind| *kind == Kind::Dir));
         let here = &self.devices[device];
-        dirs.retain(|dir| here.store.durable().installed.get(dir).map(|row| row.fingerprint) == here.disk.fingerprint(dir));
+        dirs.retain(|dir| {
+            here.store.durable().installed.get(dir).map(|row| row.fingerprint) == here.disk.fingerprint(dir)
+        });
         let name = format!("{SECRET}{}", rng.bits());
-        let Some(path) = rng.pick(&dirs).and_then(|dir| dir.join(name.as_bytes()).ok()) else { return Ok(()) };
+        let Some(path) = rng.pick(&dirs).and_then(|dir| dir.join(name.as_bytes()).ok()) else {
+            return Ok(());
+        };
         self.edit_patterns(device, |patterns| patterns.push(format!("/{path}")))?;
         self.by_hand(device, rng, |hand, rng| {
             let bytes = hand.fresh(rng);
@@ -48,7 +58,10 @@ impl World {
     fn edit_patterns(&mut self, device: usize, edit: impl FnOnce(&mut Vec<String>)) -> Result<(), String> {
         let patterns = self.patterns.entry(device).or_default();
         edit(patterns);
-        self.trace.line(format_args!("{:>8} {device} user: ignore {patterns:?}", self.time_ms));
+        self.trace.line(format_args!(
+            "{:>8} {device} user: ignore {patterns:?}",
+            self.time_ms
+        ));
         self.last_activity_ms = self.time_ms;
         let compiled = rules(&patterns.iter().map(String::as_str).collect::<Vec<_>>());
         self.ignore(device, compiled)
@@ -73,7 +86,13 @@ impl World {
         }
         let is_secret = |path: &&RelPath| path.file_name().starts_with(SECRET.as_bytes());
         for device in devices {
-            if let Some(path) = self.devices[device].store.durable().versions.keys().find(is_secret) {
+            if let Some(path) = self.devices[device]
+                .store
+                .durable()
+                .versions
+                .keys()
+                .find(is_secret)
+            {
                 return Err(format!("ignored: {path} was published"));
             }
             self.edit_patterns(device, Vec::clear)?;

@@ -40,7 +40,10 @@ pub(in crate::sim) const ACTIONS: &[(&str, u64, Perform)] = &[
     ("unlock", 6, World::unlock_own),
     ("exclude", 6, World::exclude_some),
     ("include", 3, World::include_some),
-    ("put-excluded", 6, World::put_into_excluded),("ignore", 4, World::ignore_some), ("unignore", 2, World::unignore_some), ("save-secret", 4, World::save_secret),
+    ("put-excluded", 6, World::put_into_excluded),
+    ("ignore", 4, World::ignore_some),
+    ("unignore", 2, World::unignore_some),
+    ("save-secret", 4, World::save_secret),
 ];
 
 /// The action that creates [`FILES`]; every schedule begins with it.

@@ -63,7 +63,9 @@ impl Parts {
         {
             return Err(CommandError::NotAllowed);
         }
-        if restore { self.folder.check_may_restore()?; }
+        if restore {
+            self.folder.check_may_restore()?;
+        }
         Ok(())
     }
 

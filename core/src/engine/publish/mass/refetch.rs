@@ -29,9 +29,16 @@ impl SyncEngine {
         self.with(now, view, |parts, cx| {
             let folder = &mut parts.folder;
             let files = folder.held_files(cx.store());
-            let started = folder.check_may_restore().and_then(|()| folder.confirm_deletes(true, &parts.merge, cx));
+            let started = folder
+                .check_may_restore()
+                .and_then(|()| folder.confirm_deletes(true, &parts.merge, cx));
             match started {
-                Ok(_) => folder.mass.refetches.push(Refetch { command: id, files, settled: 0, give_up_at: None }),
+                Ok(_) => folder.mass.refetches.push(Refetch {
+                    command: id,
+                    files,
+                    settled: 0,
+                    give_up_at: None,
+                }),
                 reply => cx.emit(Output::Reply { id, reply }),
             }
         });
@@ -53,27 +60,40 @@ impl SyncEngine {
 impl Folder {
     pub(super) const fn check_may_restore(&self) -> Result<(), CommandError> {
         if self.rests() {
-            return Err(CommandError::Invalid("Cannot restore while sync is paused or stopping; run syncctl resume"));
+            return Err(CommandError::Invalid(
+                "Cannot restore while sync is paused or stopping; run syncctl resume",
+            ));
         }
         Ok(())
     }
 
     fn held_files(&self, store: Store<'_>) -> Vec<RelPath> {
         let is_file = |path: &&RelPath| store.installed(path).is_some_and(|row| !row.entry.node.is_dir());
-        self.local.held_deletions().iter().filter(is_file).cloned().collect()
+        self.local
+            .held_deletions()
+            .iter()
+            .filter(is_file)
+            .cloned()
+            .collect()
     }
 
     /// Replies to the commands that have nothing left to wait for; must run after fetches are scheduled.
     pub(in crate::engine) fn finish_refetches(&mut self, cx: &mut Context<'_>) {
         for mut run in std::mem::take(&mut self.mass.refetches) {
-            run.settled += run.files[run.settled..].iter().take_while(|path| !self.work.needs(path)).count();
+            run.settled += run.files[run.settled..]
+                .iter()
+                .take_while(|path| !self.work.needs(path))
+                .count();
             let due = run.give_up_at.unwrap_or(cx.now.boot.after(GIVE_UP_AFTER));
             run.give_up_at = self.work.is_idle().then_some(due);
             if run.settled < run.files.len() && run.give_up_at.is_none_or(|at| cx.now.boot < at) {
                 self.mass.refetches.push(run);
                 continue;
             }
-            let outcomes = run.files.iter().map(|path| (path.clone(), self.refetch_outcome(path, cx.store())));
+            let outcomes = run
+                .files
+                .iter()
+                .map(|path| (path.clone(), self.refetch_outcome(path, cx.store())));
             let report = outcomes.collect();
             self.mass.reply_with_report(run.command, report, cx);
         }

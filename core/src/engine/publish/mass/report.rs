@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::MassChanges;
 use super::change::{Change, Effect, Kind, content_of};
-use crate::engine::{CommandError, CommandId, Context, Merge, Output, Parts, Reply, StateView, Store, SyncEngine};
+use crate::engine::{
+    CommandError, CommandId, Context, Merge, Output, Parts, Reply, StateView, Store, SyncEngine,
+};
 use crate::ids::{ContentHash, DeviceId};
 use crate::ledger::{Item, Put};
 use crate::rel_path::RelPath;
@@ -35,8 +37,8 @@ pub enum RestoreOutcome {
     KeptBoth,
     /// The file was changed again, and that change stays.
     Superseded,
-/// A device that still had the file has moved it to this path.
-Moved(RelPath),
+    /// A device that still had the file has moved it to this path.
+    Moved(RelPath),
     /// The device changed the file at about the same time, but not as part of the mass change.
     Unrelated,
     /// The file cannot come back.
@@ -65,9 +67,10 @@ pub enum RestoreFailure {
     /// Deleting a conflict copy discards its version, which has no inverse.
     #[error("its deleted conflict copy is not restored; find it with syncctl history")]
     ConflictCopy,
-/// The file waits for something else, such as the rest of its repository.
-#[error("it is still waiting; see syncctl why")]
-Waiting, }
+    /// The file waits for something else, such as the rest of its repository.
+    #[error("it is still waiting; see syncctl why")]
+    Waiting,
+}
 
 /// The files that a restore concerns.
 pub type RestoreReport = Vec<(RelPath, RestoreOutcome)>;
@@ -111,20 +114,29 @@ impl SyncEngine {
     }
 
     /// Returns the content and size of each non-empty file that a restore needs: for the mass change of a device, or else for the
-/// held deletions.
-#[must_use]
-pub fn contents_to_restore(&self, device: Option<DeviceId>, view: &dyn StateView) -> BTreeMap<RelPath, (ContentHash, u64)> {
-let (mass, merge, store) = (&self.parts.folder.mass, &self.parts.merge, self.store(view));
-let file = |path: &RelPath, entry: Entry| Some((path.clone(), (content_of(&entry)?, entry.node.size())));
-let Some(device) = device else {
-let held = self.held_deletions().iter();
-return held.filter_map(|path| file(path, merge.want(path, store)?.entry)).collect();
-};
-let pending = mass.pending_of(device, merge);
-pending.filter_map(|(log, path, _)| file(path, mass.current(log, path, store)?.before)).collect()
-}
+    /// held deletions.
+    #[must_use]
+    pub fn contents_to_restore(
+        &self,
+        device: Option<DeviceId>,
+        view: &dyn StateView,
+    ) -> BTreeMap<RelPath, (ContentHash, u64)> {
+        let (mass, merge, store) = (&self.parts.folder.mass, &self.parts.merge, self.store(view));
+        let file =
+            |path: &RelPath, entry: Entry| Some((path.clone(), (content_of(&entry)?, entry.node.size())));
+        let Some(device) = device else {
+            let held = self.held_deletions().iter();
+            return held
+                .filter_map(|path| file(path, merge.want(path, store)?.entry))
+                .collect();
+        };
+        let pending = mass.pending_of(device, merge);
+        pending
+            .filter_map(|(log, path, _)| file(path, mass.current(log, path, store)?.before))
+            .collect()
+    }
 
-/// Takes the report of a [`Command::ReviewChanges`](crate::engine::Command::ReviewChanges) that restored files, after its
+    /// Takes the report of a [`Command::ReviewChanges`](crate::engine::Command::ReviewChanges) that restored files, after its
     /// reply. There is none if the command was refused.
     pub fn take_restore_report(&mut self, id: CommandId) -> Option<RestoreReport> {
         self.parts.folder.mass.reports.remove(&id)
@@ -132,26 +144,37 @@ pending.filter_map(|(log, path, _)| file(path, mass.current(log, path, store)?.b
 }
 
 impl MassChanges {
-pub(super) fn reply_with_report(&mut self, id: CommandId, mut report: RestoreReport, cx: &mut Context<'_>) {
-let has_failed = report.iter().any(|(_, outcome)| matches!(outcome, RestoreOutcome::Failed(_)));
-let error = CommandError::Invalid("Some files could not be restored");
-let reply = if has_failed { Err(error) } else { Ok(Reply::Done) };
-cx.emit(Output::Reply { id, reply });
-report.sort_by(|a, b| a.0.cmp(&b.0));
-if self.reports.len() >= MAX_REPORTS { self.reports.pop_first(); }
-self.reports.insert(id, report);
-}
+    pub(super) fn reply_with_report(
+        &mut self,
+        id: CommandId,
+        mut report: RestoreReport,
+        cx: &mut Context<'_>,
+    ) {
+        let has_failed = report
+            .iter()
+            .any(|(_, outcome)| matches!(outcome, RestoreOutcome::Failed(_)));
+        let error = CommandError::Invalid("Some files could not be restored");
+        let reply = if has_failed { Err(error) } else { Ok(Reply::Done) };
+        cx.emit(Output::Reply { id, reply });
+        report.sort_by(|a, b| a.0.cmp(&b.0));
+        if self.reports.len() >= MAX_REPORTS {
+            self.reports.pop_first();
+        }
+        self.reports.insert(id, report);
+    }
 }
 
 impl Change {
-/// Returns the path to which the replaced content was moved.
-fn moved_to(&self, path: &RelPath, store: Store<'_>) -> Option<RelPath> {
-let deletions = store.path_state(path)?.heads_with(None);
-deletions.into_iter().find_map(|dot| match store.item_at(dot)? {
-Item::Del { moved_to, .. } => moved_to.filter(|to| !store.versions_with(to, &self.before.node).is_empty()),
-_ => None,
-})
-}
+    /// Returns the path to which the replaced content was moved.
+    fn moved_to(&self, path: &RelPath, store: Store<'_>) -> Option<RelPath> {
+        let deletions = store.path_state(path)?.heads_with(None);
+        deletions.into_iter().find_map(|dot| match store.item_at(dot)? {
+            Item::Del { moved_to, .. } => {
+                moved_to.filter(|to| !store.versions_with(to, &self.before.node).is_empty())
+            }
+            _ => None,
+        })
+    }
 
     pub(super) fn report_restored(&self, path: &RelPath, report: &mut RestoreReport) {
         let outcome = match self.kind {
@@ -197,15 +220,16 @@ impl Parts {
             let files =
                 changes.filter(|(_, change)| tracker.is_unanswered(change) && !change.before.node.is_dir());
             for path in files.map(|(path, _)| path).collect::<BTreeSet<_>>() {
-                match tracker.change(path)
-                {
+                match tracker.change(path) {
                     None if tracker.relocated.old_paths.contains(path) => {}
                     None => report.push((path.clone(), RestoreOutcome::Unrelated)),
                     Some(change) if mass.effect(&change, path, store) == Effect::Superseded => {
-let outcome = change.moved_to(path, store).map_or(RestoreOutcome::Superseded, RestoreOutcome::Moved);
-report.push((path.clone(), outcome));
-}
-Some(_) => {}
+                        let outcome = change
+                            .moved_to(path, store)
+                            .map_or(RestoreOutcome::Superseded, RestoreOutcome::Moved);
+                        report.push((path.clone(), outcome));
+                    }
+                    Some(_) => {}
                 }
             }
         }

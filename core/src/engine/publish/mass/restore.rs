@@ -27,7 +27,6 @@ const QUIET: Duration = Duration::from_secs(1);
 /// How long a restore waits for the mass change to stop growing and for other devices' leases to end or lapse.
 const MAX_WAIT: Duration = Duration::from_secs(65);
 
-
 /// A path, and the log that changed it.
 type Target = (ShortId, RelPath);
 
