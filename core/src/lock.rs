@@ -26,6 +26,7 @@ mod voter;
 pub use attempt::{Attempt, Progress};
 pub use claim::{Certificate, CertificateError, Claim, Nonce, Token, Vote};
 pub use lease::Lease;
+pub(crate) use manager::LEASE;
 pub use manager::{AskNo, Electorate, LockError, LockManager, LockNo, LockOutput, Wanted};
 pub use resource::{Resource, ResourceError};
 pub use voter::{

@@ -31,6 +31,7 @@ mod pairing_by_name;
 mod pausing;
 mod persons;
 mod publishing;
+mod rebuilding;
 mod recovering;
 mod recovering_key;
 mod removing;

@@ -88,7 +88,7 @@ pub(super) struct Joining {
     active: Option<ActiveJoin>,
     must_compare: bool,
     /// Whether the folder can be compared at once, because the ledger is already complete.
-    compare_now: bool,
+    pub(super) compare_now: bool,
     dial: Vec<String>,
     /// Devices of the local network that are willing to share a group, with their groups and the times of their last
     /// announcements.
@@ -550,8 +550,8 @@ impl Parts {
             .group
             .as_ref()
             .is_some_and(|group| group.is_member(&self.merge.replica.me));
-        if granted && !self.peers.awaits_own_events(&self.merge) {
-            self.merge.replica.expected_log = OwnLogSize::default();
+        if granted && !self.peers.awaits_lost_events(&self.merge) {
+            self.merge.replica.expected_log = OwnLogSize::default(); self.merge.replica.end_rebuild(cx.pending);
             self.folder.recover_needs(&self.merge, cx);
             self.folder.scan(true, &self.merge, cx);
         }

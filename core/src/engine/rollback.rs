@@ -105,7 +105,8 @@ impl Replica {
     /// Returns the number of this device's own events that it lacks; 0 as well if it has always been the only member, since no
     /// peer could return them.
     pub(super) fn own_events_missing(&self) -> u64 {
-        let missing = self.expected_log.events.saturating_sub(self.own_seq());
+        let expected = self.expected_log.events.max(self.former_size(self.me.short()));
+let missing = expected.saturating_sub(self.own_seq());
         // This is called at every step, and members are counted one by one.
         if missing == 0 || self.was_always_alone() {
             return 0;
@@ -137,13 +138,13 @@ impl Voting {
 }
 
 impl Peers {
-    /// Returns whether own events are missing that some member may still have, because not all members have been asked.
-    pub(super) fn awaits_own_events(&self, merge: &Merge) -> bool {
+    /// Returns whether own events, or those of a damaged database, are missing and not all members have been asked.
+pub(super) fn awaits_lost_events(&self, merge: &Merge) -> bool {
         let everybody = || {
             let mut members = merge.replica.group.iter().flat_map(|group| group.members());
             let asked = members.all(|(device, ..)| *device == merge.replica.me || self.has_caught_up(device));
             asked && merge.replica.members_count() >= merge.replica.expected_log.members
         };
-        merge.replica.own_events_missing() > 0 && !everybody()
+        (merge.replica.own_events_missing() > 0 || merge.replica.lacks_former_events()) && !everybody()
     }
 }

@@ -5,6 +5,8 @@
 //! that ended according to the ledger are dropped without a request, because the ledger then also contains the holder's last
 //! write.
 
+mod recovery;
+
 use std::collections::BTreeMap;
 
 use super::{Context, Merge, Parts, Phase, Recovered, Replica, Store};
@@ -31,7 +33,7 @@ pub(super) struct Voting {
     /// Whether this device cannot have voted before: the group was founded here, or by a release without locks.
     is_new: bool,
     /// How often the voter's state was written.
-    votes: u64,
+    votes: u64, recovery: Option<recovery::Recovery>,
 }
 
 impl Voting {
@@ -41,7 +43,7 @@ impl Voting {
         let votes = recovered.settings.get(VOTES);
         Self {
             recovered: bytes.and_then(|bytes| VoterState::from_bytes(bytes).ok()),
-            voter: None,
+            voter: None, recovery: None,
             is_new: in_group && bytes.is_none(),
             votes: votes
                 .and_then(|votes| Decoder::new(votes).u64().ok())
@@ -168,7 +170,7 @@ impl Voting {
     }
 
     /// Starts in a group that was not founded here, or not with the present state: if this device is one of its voters, it
-    /// may have voted before, and must not vote until voters are chosen again.
+    /// may have voted before, and must not vote until it has recovered its state.
     pub(super) fn joined_as_voter(&mut self, cx: &mut Context<'_>) {
         let mut state = first_state();
         state.forgot = true;

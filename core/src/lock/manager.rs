@@ -20,7 +20,7 @@ use crate::ids::DeviceId;
 use crate::time::BootInstant;
 
 /// How long voters keep a claim that is not renewed.
-pub(super) const LEASE: Duration = Duration::from_mins(1);
+pub(crate) const LEASE: Duration = Duration::from_mins(1);
 /// The first delay before asking a voter again that lacks an event, which is usually on its way; doubled each time up to
 /// `NOT_YET_MAX`. After `NOT_YET_TRIES` the event is probably not coming, and the delay is doubled further.
 const NOT_YET: Duration = Duration::from_millis(5);

@@ -103,7 +103,7 @@ impl Layers {
             group: None,
             logs: BTreeMap::new(),
             forks: Forks::default(),
-            expected_log: OwnLogSize::default(),
+            expected_log: OwnLogSize::default(), rebuild: None,
             presented: [].into(),
         };
         Self {
