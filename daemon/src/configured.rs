@@ -6,7 +6,7 @@
 use tracing::{error, info, warn};
 
 use crate::config::{self, Cli, MaxSize, Settings};
-use crate::daemon::{Changer, Options};
+use crate::daemon::{Changeable, Changer, Options};
 use crate::ignore_rules::RuleSource;
 use crate::installer::{Retention, SizeLimit};
 use crate::logging::Log;
@@ -99,6 +99,8 @@ pub struct Reloader {
     now: Settings,
     log: Log,
     changer: Changer,
+    /// The result of the last reload.
+    reloaded: Option<Changeable>,
 }
 
 impl Reloader {
@@ -111,6 +113,25 @@ impl Reloader {
             now: settings,
             log,
             changer,
+            reloaded: None,
+        }
+    }
+
+    /// Like [`Self::new`], before the daemon runs. Reloads fail until one is attached.
+    #[must_use]
+    pub fn detached(cli: Cli, settings: Settings, log: Log) -> Self {
+        Self::new(cli, settings, log, Changer::new().0)
+    }
+
+    /// Directs reloads to a daemon that has just started.
+    pub fn attach(&mut self, changer: Changer) {
+        self.changer = changer;
+    }
+
+    /// Applies the reloads so far to the options of the next start.
+    pub fn apply_to(&self, options: &mut Options) {
+        if let Some(reloaded) = &self.reloaded {
+            options.set_changeable(reloaded.clone());
         }
     }
 
@@ -158,6 +179,7 @@ impl Reloader {
         changed.retain(|key| CHANGEABLE.contains(key));
         info!(changed = changed.join(" "), "The configuration was reloaded");
         self.now = next;
+        self.reloaded = Some(options.changeable());
         Ok(())
     }
 

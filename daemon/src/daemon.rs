@@ -11,9 +11,12 @@ mod binding;
 mod network;
 mod opened;
 mod options;
+mod repair;
 mod socket;
+pub mod standby;
 mod unasked;
 
+pub use repair::repair;
 pub use socket::refuse_callers;
 
 use std::collections::BTreeSet;
@@ -94,6 +97,16 @@ pub enum DaemonError {
     /// The store cannot be used.
     #[error("Cannot use the database")]
     Store(#[from] StoreError),
+    /// The database has lost events that no member can supply.
+    #[error("The database {} is damaged, and there is no other member to rebuild it from. Your files are unchanged. \
+        To continue with a new group and an empty history, move that file away. To keep the history, stop the daemon \
+        and restore the file's directory from a backup", path.display())]
+    Unrecoverable {
+        /// The database.
+        path: PathBuf,
+        /// The damage.
+        source: StoreError,
+    },
     /// The folder is not the one that the store belongs to.
     #[error("{} is not the folder that the state in {} belongs to. Check that its disk is mounted. If it \
         was moved, replaced or restored from a backup, start once with --rebind, which compares every file \
@@ -149,6 +162,7 @@ pub struct Daemon {
     notifications: broadcast::Sender<Notification>,
     socket: Option<PathBuf>,
     stop: watch::Sender<bool>,
+    has_failed: watch::Receiver<bool>,
     task: JoinHandle<Result<(), DaemonError>>,
 }
 
@@ -225,6 +239,7 @@ impl Daemon {
         });
         info!(device = %device.short(), folder = %options.folder.display(), "Started");
         let join = options.join.clone();
+        let has_failed = running.has_failed.subscribe();
         // On a thread of its own: a large event keeps no connection waiting, and the engine's memory is not spread over the heaps
         // of all the runtime's threads.
         let runtime = tokio::runtime::Handle::current();
@@ -239,6 +254,7 @@ impl Daemon {
             socket: socket_path,
             stop,
             task,
+            has_failed,
         })
     }
 
@@ -284,6 +300,16 @@ impl Daemon {
         self.notifications.subscribe()
     }
 
+    /// Completes when the store or the journal has failed. Only a new start resumes syncing.
+    pub fn storage_failed(&self) -> impl Future<Output = ()> + use<> {
+        let mut has_failed = self.has_failed.clone();
+        async move {
+            if has_failed.wait_for(|has_failed| *has_failed).await.is_err() {
+                std::future::pending::<()>().await;
+            }
+        }
+    }
+
     /// Runs until `shutdown` is done or something fails, then stops in order.
     ///
     /// # Errors
@@ -316,6 +342,8 @@ struct Ends {
 
 /// All services, wired.
 struct Running {
+    database: crate::store::LedgerFile,
+    has_failed: watch::Sender<bool>,
     event_loop: EventLoop,
     channels: Channels,
     first: Option<(Arc<Rules>, Input, InstallToken)>,
@@ -341,6 +369,8 @@ impl Running {
         let writer = Arc::new(opened.store.writer(move |result| {
             let _ = persisted_sender.send(result);
         })?);
+        let kept = opened.installer.kept();
+        writer.prune_manifests(move |content| !kept.with_content(content, 1).is_empty());
         let shared = |store: &Store| -> Result<Arc<SharedStore>, StoreError> {
             let kept = opened.installer.kept();
             Ok(Arc::new(SharedStore::new(store.view()?, writer.clone(), kept)))
@@ -448,6 +478,7 @@ impl Running {
         let news = ends.notifications.subscribe();
         let unasked = Unasked::start(options, &history, &mergers, news, ends.control);
         let services = Services {
+            damaged_copy: opened.store.damaged_copy(),
             view: opened.store.view()?,
             writer: writer.clone(),
             journal: opened.journal,
@@ -505,6 +536,8 @@ impl Running {
             )),
             stamp: opened.stamp,
             writer,
+            database: opened.store.ledger(),
+            has_failed: watch::Sender::new(false),
             network,
             network_task: network::run(network_service),
             scan,
@@ -525,15 +558,23 @@ impl Running {
         if let Err(error) = &mut result
             && error.is_of_disk()
         {
+            self.has_failed.send_replace(true);
             self.event_loop.run_failed(&mut self.channels, error).await;
+        } else {
+            if let Err(error) = &result {
+                error!(error = %crate::error_chain(error), "The daemon cannot continue");
+            }
+            crate::service_manager::stopping();
         }
-        if let Err(error) = &result {
-            error!(error = %crate::error_chain(error), "The daemon cannot continue");
-        }
-        crate::service_manager::stopping();
         self.event_loop.wind_down(&mut self.channels, started).await;
         let _ = self.network.send(NetworkCommand::Shutdown);
-        let _ = tokio::time::timeout(Duration::from_secs(1), &mut self.network_task).await;
+        if tokio::time::timeout(Duration::from_secs(1), &mut self.network_task)
+            .await
+            .is_err()
+        {
+            self.network_task.abort();
+            let _ = (&mut self.network_task).await;
+        }
         if let Some(server) = server {
             server.abort();
         }
@@ -575,6 +616,9 @@ impl Running {
         if let Some(ticket) = join {
             self.event_loop.join_at_start(ticket)?;
         }
-        self.event_loop.run(&mut self.channels).await
+        tokio::select! {
+            result = self.event_loop.run(&mut self.channels) => result,
+            () = self.database.watch_for_faults() => Err(LoopError::View),
+        }
     }
 }

@@ -90,6 +90,8 @@ pub(crate) struct Channels {
 /// The services that the loop drives.
 pub(crate) struct Services {
     pub(crate) view: StoreView,
+    /// The database that was set aside as damaged, and when.
+    pub(crate) damaged_copy: Option<(std::path::PathBuf, std::time::SystemTime)>,
     pub(crate) writer: Arc<StoreWriter>,
     pub(crate) journal: Arc<JournalService>,
     pub(crate) activity: Activity,
@@ -354,7 +356,7 @@ impl EventLoop {
 
     /// Carries out what the engine wants done.
     fn drain(&mut self) -> Result<(), LoopError> {
-        if self.services.view.failed() {
+        if self.services.view.any_failed() {
             return Err(LoopError::View);
         }
         self.feed_rules();

@@ -2,19 +2,21 @@
 
 mod last_failure;
 mod signals;
+mod supervisor;
 
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser;
-use p2p_sync_daemon::config::{Cli, EXIT_CONFIG, Settings, Subcommand, print_first_start};
+use p2p_sync_daemon::config::{Cli, EXIT_CONFIG, Settings, Subcommand};
 use p2p_sync_daemon::configured::{Reloader, options};
-use p2p_sync_daemon::daemon::{Daemon, DaemonError, refuse_callers};
+use p2p_sync_daemon::daemon::refuse_callers;
 use p2p_sync_daemon::speed_limits::Rule;
-use p2p_sync_daemon::{arrivals, demo, error_chain, logging, manual, memory, notices, relay, user_program};
+use p2p_sync_daemon::{demo, error_chain, logging, manual, memory, relay, user_program};
 use tokio::runtime::{Builder, Runtime};
 
 use crate::signals::Signals;
+use crate::supervisor::Supervisor;
 
 #[global_allocator]
 static ALLOCATOR: memory::Allocator = memory::Allocator;
@@ -147,7 +149,6 @@ fn run_daemon(cli: &Cli) -> ExitCode {
     serve(cli, settings)
 }
 
-#[expect(clippy::print_stdout, reason = "the first start tells how to go on")]
 fn serve(cli: &Cli, settings: Settings) -> ExitCode {
     let folder = settings.folder.clone();
     // Directories of the folder have the modes that the group gave them, at once; whatever else is made says its own.
@@ -160,32 +161,8 @@ fn serve(cli: &Cli, settings: Settings) -> ExitCode {
         Ok(options) => options,
         Err(error) => return fail(&error, EXIT_CONFIG),
     };
-    let runtime = match runtime() {
-        Ok(runtime) => runtime,
-        Err(error) => return fail(&error, EXIT_UNAVAILABLE),
-    };
-    let result = runtime.block_on(async {
-        let signals = Signals::listen().map_err(DaemonError::Thread)?;
-        let daemon = Daemon::start(options)?;
-        last_failure::clear(&folder);
-        if daemon.is_fresh()
-            && let Some(socket) = daemon.socket()
-        {
-            print!(
-                "{}",
-                print_first_start(&settings, &daemon.device().to_hex(), socket)
-            );
-        }
-        if !settings.notify_command.is_empty() {
-            tokio::spawn(notices::tell(daemon.status(), settings.notify_command.clone()));
-        }
-        if !settings.arrived_command.is_empty() {
-            let (folder, command) = (settings.folder.clone(), settings.arrived_command.clone());
-            tokio::spawn(arrivals::tell(daemon.notifications(), folder, command));
-        }
-        let reloader = Reloader::new(cli.clone(), settings, log, daemon.changer());
-        daemon.run_until(signals.wait(reloader)).await
-    });
+    let reloader = Reloader::detached(cli.clone(), settings.clone(), log);
+    let result = Supervisor::new(settings, options, reloader).supervise();
     if let Err(error) = result {
         last_failure::record(Some(&folder), &error);
         return fail(&error, EXIT_UNAVAILABLE);

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use p2p_sync_core::engine::FolderState;
@@ -17,7 +17,9 @@ use crate::control::{StatusSnapshot, Warning};
 use crate::user_program;
 
 /// The warnings that are worth a notice.
-const WORTH: [&str; 6] = [
+const WORTH: &[&str] = &[
+    "DATABASE_REBUILDING",
+    "DATABASE_REBUILT",
     CONFLICTS,
     "JOIN_REQUESTED",
     "JOIN_HELD",
@@ -32,18 +34,53 @@ const SETTLE: Duration = Duration::from_secs(2);
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Tells what comes up, until the daemon has stopped. `command` is the program and its arguments.
-pub async fn tell(mut status: watch::Receiver<Arc<StatusSnapshot>>, command: Vec<String>) {
-    let mut told = Told::default();
-    while status.changed().await.is_ok() {
-        tokio::time::sleep(SETTLE).await;
-        let snapshot = status.borrow_and_update().clone();
-        for notice in told.news(
-            snapshot.engine.state,
-            snapshot.engine.conflicts,
-            snapshot.all_warnings(),
-        ) {
-            run(&command, notice).await;
+pub async fn tell(status: watch::Receiver<Arc<StatusSnapshot>>, command: Vec<String>) {
+    Notifier::new(command).run(status).await;
+}
+
+/// The notify hook. Clones share the record of past notices, so a daemon that is started again repeats none.
+#[derive(Debug, Clone)]
+pub struct Notifier {
+    command: Vec<String>,
+    told: Arc<Mutex<Told>>,
+}
+
+impl Notifier {
+    /// Takes the program and its arguments; an empty command disables the hook.
+    #[must_use]
+    pub fn new(command: Vec<String>) -> Self {
+        Self {
+            command,
+            told: Arc::default(),
         }
+    }
+
+    /// Runs the hook for each notice until the daemon has stopped.
+    pub async fn run(self, mut status: watch::Receiver<Arc<StatusSnapshot>>) {
+        status.mark_changed();
+        while !self.command.is_empty() && status.changed().await.is_ok() {
+            tokio::time::sleep(SETTLE).await;
+            let snapshot = status.borrow_and_update().clone();
+            for notice in self.notices(&snapshot) {
+                run(&self.command, notice).await;
+            }
+        }
+    }
+
+    fn notices(&self, snapshot: &StatusSnapshot) -> Vec<Warning> {
+        let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
+        let engine = &snapshot.engine;
+        let Some(why) = &snapshot.failure else {
+            told.has_failed &= engine.state != FolderState::InSync;
+            return told.news(engine.state, engine.conflicts, snapshot.all_warnings());
+        };
+        if std::mem::replace(&mut told.has_failed, true) {
+            return Vec::new();
+        }
+        vec![Warning {
+            code: "FOLDER_FAILED",
+            message: format!("Cannot sync {}: {why}", snapshot.folder.display()),
+        }]
     }
 }
 
@@ -53,6 +90,8 @@ struct Told {
     /// `None` until the folder was looked at: the copies that lay there at the start are no news.
     conflicts: Option<u64>,
     warnings: BTreeSet<String>,
+    /// Whether a failure was reported since the folder was last in sync.
+    has_failed: bool,
 }
 
 impl Told {

@@ -26,8 +26,10 @@ pub fn reloading() {
 /// Says in a line what the daemon is doing, for `systemctl status`.
 pub fn status(text: &str) {
     let mut line = LINE.lock().unwrap_or_else(PoisonError::into_inner);
-    text.clone_into(&mut line.doing);
-    line.send();
+    if line.doing != text {
+        text.clone_into(&mut line.doing);
+        line.send();
+    }
 }
 
 /// Adds to the line what the administrator should know, until there is something else to be known.
@@ -84,6 +86,19 @@ pub fn alive_ticks() -> tokio::time::Interval {
     let mut ticks = tokio::time::interval(every);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     ticks
+}
+
+/// Feeds the watchdog and extends the start timeout while no event loop runs, such as during a rebuild. Never returns.
+pub async fn keep_alive() {
+    const EVERY: Duration = Duration::from_secs(10);
+    const EXTENSION_USEC: u32 = 60_000_000;
+    loop {
+        send(&[
+            NotifyState::Watchdog,
+            NotifyState::ExtendTimeoutUsec(EXTENSION_USEC),
+        ]);
+        tokio::time::sleep(alive_interval().unwrap_or(EVERY).min(EVERY)).await;
+    }
 }
 
 fn send(state: &[NotifyState<'_>]) {

@@ -36,13 +36,21 @@ impl Signals {
     }
 
     /// Returns when the daemon is to stop; until then reloads the configuration when asked to.
-    pub(crate) async fn wait(mut self, mut reloader: Reloader) {
+    pub(crate) async fn wait(&mut self, reloader: &mut Reloader) {
         while self.next_is_hangup().await {
             // The same signal says that the terminal was closed, and with it everything that runs there ends.
             if self.on_terminal && !has_terminal() {
                 return;
             }
             reloader.reload().await;
+        }
+    }
+
+    /// Waits for SIGTERM or SIGINT. A SIGHUP stays pending.
+    pub(crate) async fn wait_for_stop(&mut self) {
+        tokio::select! {
+            _ = self.terminate.recv() => {}
+            _ = self.interrupt.recv() => {}
         }
     }
 

@@ -14,6 +14,7 @@
 //! The file has mode 0600, since it holds names of files; SQLite gives `-wal` and `-shm` beside it the same mode.
 
 mod apply;
+mod check;
 mod codec;
 mod folder;
 mod ledger;
@@ -21,7 +22,9 @@ mod load;
 mod lock;
 mod missing_events;
 mod rows;
+mod salvage;
 mod schema;
+mod upkeep;
 mod view;
 mod writer;
 
@@ -50,6 +53,8 @@ pub use folder::Compare;
 pub use ledger::{AuditEnd, AuditStep, LedgerEnd, LedgerFile, LedgerReader};
 pub use load::Counts;
 pub use rows::RowError;
+pub(crate) use salvage::{Salvage, suffixed};
+pub(crate) use upkeep::read_backup;
 pub use view::StoreView;
 pub use writer::StoreWriter;
 
@@ -141,6 +146,12 @@ pub enum StoreError {
     /// The writer has failed or was closed.
     #[error("The database no longer accepts writes")]
     Refused,
+    /// A check found damage.
+    #[error("The database failed its integrity check: {finding}")]
+    Damaged {
+        /// The first problem that was found.
+        finding: String,
+    },
     /// The system gives no thread.
     #[error("Cannot start the database's writer")]
     Thread {
@@ -207,7 +218,13 @@ impl Store {
     ) -> Result<StoreWriter, StoreError> {
         let writes = connect(&self.path, Purpose::Write)?;
         let reads = connect(&self.path, Purpose::Read)?;
-        StoreWriter::start(writes, reads, Arc::clone(&self.lock), on_persisted)
+        StoreWriter::start(
+            writes,
+            reads,
+            upkeep::Upkeep::new(&self.path),
+            Arc::clone(&self.lock),
+            on_persisted,
+        )
     }
 
     /// Opens a view of what is durable; each thread that reads needs its own.

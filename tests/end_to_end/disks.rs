@@ -6,6 +6,7 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use p2p_sync_tests::harness::{Device, Group, PATIENCE};
 
+use crate::healing::{IN_SYNC, LOG_NOTICES, wait_for_log, wait_for_status};
 use crate::settle_as_left;
 
 /// More than the log and the crash journal of a short test, less than the store's write-ahead log after joining.
@@ -23,29 +24,34 @@ fn wait_failed(device: &mut Device) -> Result<String> {
 }
 
 #[test]
-fn a_store_that_takes_no_writes_ends_all_work_but_not_the_daemon() -> Result<()> {
+fn a_full_disk_stops_all_work_until_there_is_space() -> Result<()> {
     let mut group = Group::of(2)?;
+    group[1].configure(LOG_NOTICES)?;
+    group[1].restart()?;
     group[0].write("before", "synced")?;
     settle_as_left(&group, 0)?;
     let events = group[0].status()?.events();
 
+    group[1].configure(&format!("{LOG_NOTICES}[folder]\nignore = ['private']\n"))?;
+    group[1].reload()?;
+    wait_for_log(&mut group[1], "folder.ignore")?;
     group[1].limit_file_size(Some(STORE_LIMIT))?;
     group[1].write("after", "cannot be recorded")?;
     let why = wait_failed(&mut group[1])?;
-    ensure!(why.contains("database") && why.contains("restart"), "{why}");
-    group[1].limit_file_size(None)?;
+    ensure!(
+        why.contains("database") && why.contains("resumes automatically"),
+        "{why}"
+    );
+    wait_for_log(&mut group[1], "notice=FOLDER_FAILED")?;
 
     let refused = group[1].ctl(["invite", "create"])?;
     ensure!(
-        refused.code == Some(1) && refused.stderr.contains("restart"),
+        refused.code == Some(1) && refused.stderr.contains("automatically"),
         "{refused:?}"
     );
     ensure!(group[1].ctl(["rescan"])?.code == Some(1), "A rescan was accepted");
     group[1].ctl_ok(["status"])?;
-    ensure!(
-        wait_failed(&mut group[1])? == why,
-        "A disk that works again does not bring the daemon back"
-    );
+
     group[0].write("from the other", "not taken")?;
     group[0].wait("the other to publish", PATIENCE, |device| {
         Ok((device.status()?.events() > events)
@@ -57,9 +63,12 @@ fn a_store_that_takes_no_writes_ends_all_work_but_not_the_daemon() -> Result<()>
         "Something was synced"
     );
 
-    let status = group[1].stop_with_any_code()?;
-    ensure!(status.code() == Some(69), "It stopped with {status}");
-    group[1].start()?;
+    group[1].limit_file_size(None)?;
+    wait_for_status(&mut group[1], &[IN_SYNC])?;
+    ensure!(
+        group[1].ctl_ok(["ignore", "list"])?.contains("private"),
+        "The reload was forgotten"
+    );
     let tree = group.settle()?;
     ensure!(tree.conflict_copies().is_empty(), "{:?}", tree.conflict_copies());
     for number in [0, 1] {
@@ -67,7 +76,7 @@ fn a_store_that_takes_no_writes_ends_all_work_but_not_the_daemon() -> Result<()>
             ensure!(group[number].path(name).exists(), "{name} was lost");
         }
     }
-    Ok(())
+    group[1].stop()
 }
 
 #[test]
@@ -96,13 +105,14 @@ fn a_device_whose_store_failed_still_gives_contents_to_others() -> Result<()> {
     group[1].limit_file_size(Some(STORE_LIMIT))?;
     group[1].write("after", "cannot be recorded")?;
     wait_failed(&mut group[1])?;
-    group[1].limit_file_size(None)?;
     group[0].stop()?;
     group[2].limit_file_size(None)?;
     group[2].wait("the file from the failed device", PATIENCE, |device| {
         let len = std::fs::metadata(device.path("large")).map_or(0, |meta| meta.len());
         Ok((len == 6 << 20).then_some(()).ok_or(format!("{len} bytes")))
     })?;
+    let status = group[1].stop_with_any_code()?;
+    ensure!(status.code() == Some(69), "It stopped with {status}");
     Ok(())
 }
 

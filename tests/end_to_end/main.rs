@@ -11,6 +11,7 @@ mod crash;
 mod disks;
 mod forged;
 mod guards;
+mod healing;
 mod history;
 mod hooks;
 mod ignoring;

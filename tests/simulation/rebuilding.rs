@@ -1,7 +1,9 @@
 //! A damaged database is rebuilt from its intact events, the members and the folder (I39, I18, I23).
 
 use p2p_sync_core::access::Role;
-use p2p_sync_core::engine::{Backup, Batch, Command, CommandError, FolderState, LockReply, Rebuilder, Request};
+use p2p_sync_core::engine::{
+    Backup, Batch, Command, CommandError, FolderState, LockReply, Rebuilder, Request,
+};
 use p2p_sync_core::lock::LockError;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_tests::sim::store::MemoryStore;
@@ -14,7 +16,13 @@ type Found = (RelPath, Option<File>);
 const INTACT: usize = usize::MAX;
 
 fn file(name: &str, content: u64) -> Found {
-    (gone(name).0, Some(File { ino: content, content }))
+    (
+        gone(name).0,
+        Some(File {
+            ino: content,
+            content,
+        }),
+    )
 }
 
 fn gone(name: &str) -> Found {
@@ -74,7 +82,11 @@ fn a_rebuild_publishes_nothing_whichever_event_is_damaged() {
             peers.pass(60_000);
             for device in &peers.devices {
                 let status = device.engine.status();
-                assert_eq!((status.state, status.events), (FolderState::InSync, count as u64), "{index} {damaged}");
+                assert_eq!(
+                    (status.state, status.events),
+                    (FolderState::InSync, count as u64),
+                    "{index} {damaged}"
+                );
                 assert_eq!(device.folder.0, tree, "{index} {damaged}");
             }
             if damaged == count {
@@ -104,7 +116,10 @@ fn a_member_that_is_behind_does_not_end_the_rebuild() {
         peers.pass(120_000);
         for device in &peers.devices {
             let status = device.engine.status();
-            assert!(device.folder.0.is_empty() && status.forked.is_empty(), "{status:?}");
+            assert!(
+                device.folder.0.is_empty() && status.forked.is_empty(),
+                "{status:?}"
+            );
             assert_eq!(status.state, FolderState::InSync);
         }
     }
@@ -140,9 +155,19 @@ fn a_held_mass_deletion_stays_held_and_a_confirmed_one_stays_confirmed() {
             peers.connect(0, 1);
             peers.pass(60_000);
             let questions = peers.devices[1].engine.status().mass_changes.len();
-            assert_eq!((peers.devices[1].folder.0.len(), questions), expected, "{damaged}");
+            assert_eq!(
+                (peers.devices[1].folder.0.len(), questions),
+                expected,
+                "{damaged}"
+            );
             let device = peers.devices[0].id();
-            peers.command(1, Command::ReviewChanges { device, restore: false });
+            peers.command(
+                1,
+                Command::ReviewChanges {
+                    device,
+                    restore: false,
+                },
+            );
         }
     }
 }
@@ -153,14 +178,22 @@ fn a_rebuilt_voter_waits_for_every_writer_and_keeps_their_locks() {
     let old = peers.devices[0].store.durable().clone();
     peers.disconnect(1, 2);
     peers.disconnect(0, 2);
-    let Ok(LockReply::Held(first)) = peers.acquire(1, "a") else { panic!("no lock") };
+    let Ok(LockReply::Held(first)) = peers.acquire(1, "a") else {
+        panic!("no lock")
+    };
     // Only the holder still knows of the lock.
     peers.devices[0].store.restore(old);
     rebuild(&mut peers, 0, INTACT, &[]);
     peers.connect(0, 2);
     peers.pass(600_000);
-    assert_eq!(peers.acquire(2, "a").map(drop), Err(CommandError::Lock(LockError::Unfit)));
-    assert_eq!(peers.devices[0].engine.voter_recovery(), Some(vec![peers.name(1)]));
+    assert_eq!(
+        peers.acquire(2, "a").map(drop),
+        Err(CommandError::Lock(LockError::Unfit))
+    );
+    assert_eq!(
+        peers.devices[0].engine.voter_recovery(),
+        Some(vec![peers.name(1)])
+    );
 
     peers.disconnect(0, 2);
     peers.connect(0, 1);
@@ -170,12 +203,18 @@ fn a_rebuilt_voter_waits_for_every_writer_and_keeps_their_locks() {
     peers.loses_question = Box::new(|from, _, request| from == 2 && !matches!(request, Request::Lock(_)));
     peers.connect(0, 2);
     let refused = peers.acquire(2, "a");
-    assert!(matches!(refused, Err(CommandError::Lock(LockError::Busy { .. }))), "{refused:?}");
+    assert!(
+        matches!(refused, Err(CommandError::Lock(LockError::Busy { .. }))),
+        "{refused:?}"
+    );
     peers.loses_question = Box::new(|_, _, _| false);
     peers.release(1, "a").expect("its own lock");
     peers.pass(120_000);
     let second = peers.acquire(2, "a");
-    assert!(matches!(&second, Ok(LockReply::Held(lock)) if lock.token > first.token), "{second:?}");
+    assert!(
+        matches!(&second, Ok(LockReply::Held(lock)) if lock.token > first.token),
+        "{second:?}"
+    );
 }
 
 #[test]
@@ -185,7 +224,10 @@ fn a_rebuilt_voter_waits_for_leases_to_expire_and_keeps_its_own_lock() {
     rebuild(&mut peers, 0, 0, &[]);
     peers.connect(0, 1);
     peers.pass(60_000);
-    assert_eq!(peers.acquire(1, "b").map(drop), Err(CommandError::Lock(LockError::Unfit)));
+    assert_eq!(
+        peers.acquire(1, "b").map(drop),
+        Err(CommandError::Lock(LockError::Unfit))
+    );
     peers.acquire(1, "b").expect("the voter has recovered");
     assert!(matches!(peers.acquire(1, "a"), Err(CommandError::Locked(_))));
     peers.release(0, "a").expect("its own lock");

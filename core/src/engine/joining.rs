@@ -551,7 +551,8 @@ impl Parts {
             .as_ref()
             .is_some_and(|group| group.is_member(&self.merge.replica.me));
         if granted && !self.peers.awaits_lost_events(&self.merge) {
-            self.merge.replica.expected_log = OwnLogSize::default(); self.merge.replica.end_rebuild(cx.pending);
+            self.merge.replica.expected_log = OwnLogSize::default();
+            self.merge.replica.end_rebuild(cx.pending);
             self.folder.recover_needs(&self.merge, cx);
             self.folder.scan(true, &self.merge, cx);
         }

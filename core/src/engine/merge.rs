@@ -488,7 +488,9 @@ impl Parts {
                 touched.push((path.clone(), was_live));
             }
         }
-        if !self.merge.replica.was_applied_before(&event.header) { self.folder.follow_renames(event, log, &self.merge, cx); }
+        if !self.merge.replica.was_applied_before(&event.header) {
+            self.folder.follow_renames(event, log, &self.merge, cx);
+        }
         self.folder.refresh_touched(touched, &self.merge, cx);
         self.track_mass_changes(event, log.name, cx);
         self.folder.look_behind_moves(event, &self.merge, cx);

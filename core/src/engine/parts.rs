@@ -70,7 +70,8 @@ impl Parts {
                     presented: presented(&recovered.settings),
                     upgrades: Upgrades::recover(&recovered.settings),
                     logs: recovered.logs,
-                    expected_log: OwnLogSize::default(), rebuild: super::rebuild::recover(&recovered.settings),
+                    expected_log: OwnLogSize::default(),
+                    rebuild: super::rebuild::recover(&recovered.settings),
                 },
                 locks,
                 keeps_modes: config.keeps_modes,
@@ -162,7 +163,8 @@ impl Parts {
             self.folder
                 .leasing
                 .deadline(may_publish.then(|| self.folder.local.next_at())),
-            self.choosing.deadline(), self.voting.recovery_deadline(),
+            self.choosing.deadline(),
+            self.voting.recovery_deadline(),
             self.folder.followers_deadline(may_publish),
             self.folder.local.deadline(may_publish, |path, is_dir| {
                 self.folder.leasing.allows_publishing(path, is_dir)
@@ -227,7 +229,8 @@ impl Parts {
     pub(super) fn settle(&mut self, cx: &mut Context<'_>) {
         self.advertise(cx);
         self.publish_local(cx);
-        self.recover_voter(cx); self.choose(cx);
+        self.recover_voter(cx);
+        self.choose(cx);
         self.hold(cx);
         if self.folder.leasing.is_ready() {
             self.publish_local(cx);

@@ -33,7 +33,11 @@ pub(super) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Option<LogSizes> 
 impl Replica {
     /// Returns how many events of an author the damaged database had; 0 unless a rebuild is in progress.
     pub(super) fn former_size(&self, author: ShortId) -> u64 {
-        self.rebuild.as_ref().and_then(|sizes| sizes.get(&author)).copied().unwrap_or(0)
+        self.rebuild
+            .as_ref()
+            .and_then(|sizes| sizes.get(&author))
+            .copied()
+            .unwrap_or(0)
     }
 
     /// Returns whether an event was applied before the rebuild, so that the local settings already reflect it.
@@ -85,10 +89,17 @@ impl Rebuilder {
     /// Starts a rebuild.
     #[must_use]
     pub fn new(config: EngineConfig, backup: Backup) -> Self {
-        let Backup { group, sizes, mut settings } = backup;
+        let Backup {
+            group,
+            sizes,
+            mut settings,
+        } = backup;
         settings.insert(REBUILD, encoding::to_vec(|e| backup::write_sizes(e, &sizes)));
         let recovered = Recovered {
-            settings: settings.iter().map(|(name, value)| ((*name).to_owned(), value.clone())).collect(),
+            settings: settings
+                .iter()
+                .map(|(name, value)| ((*name).to_owned(), value.clone()))
+                .collect(),
             ..Recovered::default()
         };
         let mut engine = SyncEngine::new(config, recovered);
@@ -97,7 +108,10 @@ impl Rebuilder {
         }
         engine.return_to_group(group);
         engine.parts.folder.phase = Phase::CatchingUp;
-        Self { engine, written: BatchNo(0) }
+        Self {
+            engine,
+            written: BatchNo(0),
+        }
     }
 
     /// Applies events in their order of arrival. One that does not verify is skipped, as are those that depend on it.
@@ -124,7 +138,12 @@ impl Rebuilder {
         self.step(now, view, |parts, cx| parts.voting.joined_as_voter(cx))
     }
 
-    fn step(&mut self, now: Now, view: &dyn StateView, act: impl FnOnce(&mut Parts, &mut Context<'_>)) -> Option<Batch> {
+    fn step(
+        &mut self,
+        now: Now,
+        view: &dyn StateView,
+        act: impl FnOnce(&mut Parts, &mut Context<'_>),
+    ) -> Option<Batch> {
         let engine = &mut self.engine;
         let mut cx = Context {
             now,

@@ -24,8 +24,8 @@ pub(super) struct Replica {
     pub(super) forks: Forks,
     /// The least size that this device's own log must have (`rollback`).
     pub(super) expected_log: OwnLogSize,
-/// The log sizes of a damaged database, until its ledger is complete again (`rebuild`).
-pub(super) rebuild: Option<super::rebuild::LogSizes>,
+    /// The log sizes of a damaged database, until its ledger is complete again (`rebuild`).
+    pub(super) rebuild: Option<super::rebuild::LogSizes>,
     /// Devices that presented a valid admission which the ledger does not contain yet.
     pub(super) presented: BTreeSet<DeviceId>,
     pub(super) upgrades: Upgrades,

@@ -227,15 +227,18 @@ impl Peers {
     }
 
     /// Compares heads with all connected members again. Answers to earlier requests no longer count as catching up.
-pub(super) fn compare_again(&mut self, merge: &Merge, now: BootInstant) {
-self.requests.retain(|_, (_, asked)| !matches!(asked, Asked::Heads | Asked::Pull));
-for (device, peer) in &mut self.map {
-(peer.caught_up, peer.pulling) = (false, false);
-if merge.replica.is_member(device) { peer.ask_at = peer.not_before.max(Some(now)); }
-}
-}
+    pub(super) fn compare_again(&mut self, merge: &Merge, now: BootInstant) {
+        self.requests
+            .retain(|_, (_, asked)| !matches!(asked, Asked::Heads | Asked::Pull));
+        for (device, peer) in &mut self.map {
+            (peer.caught_up, peer.pulling) = (false, false);
+            if merge.replica.is_member(device) {
+                peer.ask_at = peer.not_before.max(Some(now));
+            }
+        }
+    }
 
-pub(super) fn ask_heads(&mut self, device: DeviceId, merge: &Merge, cx: &mut Context<'_>) {
+    pub(super) fn ask_heads(&mut self, device: DeviceId, merge: &Merge, cx: &mut Context<'_>) {
         if let Some(peer) = self.map.get_mut(&device) {
             peer.ask_at = None;
             if peer.pulling {

@@ -106,7 +106,7 @@ impl Replica {
     /// peer could return them.
     pub(super) fn own_events_missing(&self) -> u64 {
         let expected = self.expected_log.events.max(self.former_size(self.me.short()));
-let missing = expected.saturating_sub(self.own_seq());
+        let missing = expected.saturating_sub(self.own_seq());
         // This is called at every step, and members are counted one by one.
         if missing == 0 || self.was_always_alone() {
             return 0;
@@ -139,7 +139,7 @@ impl Voting {
 
 impl Peers {
     /// Returns whether own events, or those of a damaged database, are missing and not all members have been asked.
-pub(super) fn awaits_lost_events(&self, merge: &Merge) -> bool {
+    pub(super) fn awaits_lost_events(&self, merge: &Merge) -> bool {
         let everybody = || {
             let mut members = merge.replica.group.iter().flat_map(|group| group.members());
             let asked = members.all(|(device, ..)| *device == merge.replica.me || self.has_caught_up(device));

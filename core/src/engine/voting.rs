@@ -33,7 +33,8 @@ pub(super) struct Voting {
     /// Whether this device cannot have voted before: the group was founded here, or by a release without locks.
     is_new: bool,
     /// How often the voter's state was written.
-    votes: u64, recovery: Option<recovery::Recovery>,
+    votes: u64,
+    recovery: Option<recovery::Recovery>,
 }
 
 impl Voting {
@@ -43,7 +44,8 @@ impl Voting {
         let votes = recovered.settings.get(VOTES);
         Self {
             recovered: bytes.and_then(|bytes| VoterState::from_bytes(bytes).ok()),
-            voter: None, recovery: None,
+            voter: None,
+            recovery: None,
             is_new: in_group && bytes.is_none(),
             votes: votes
                 .and_then(|votes| Decoder::new(votes).u64().ok())

@@ -156,6 +156,7 @@ pub(super) fn engine(
         return Ok(engine);
     };
     if options.rebind {
+        engine.rebuild_without_peers();
         journal.note_own_log(log, engine.own_log_size())?;
     }
     let made = journal.own_log(&log)?;

@@ -26,7 +26,7 @@ pub(super) fn bind(options: &Options) -> Result<Option<ControlSocket>, DaemonErr
     Ok(Some(ControlSocket::bind(place, &access)?))
 }
 
-fn access(options: &Options) -> Access {
+pub(super) fn access(options: &Options) -> Access {
     let (all, readers) = (&options.control_group, &options.control_read_only_group);
     Access::current(all.clone(), readers.clone())
 }

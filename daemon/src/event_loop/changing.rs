@@ -52,6 +52,21 @@ pub(crate) struct Change {
 pub(crate) type Changes = mpsc::Receiver<Change>;
 
 impl Options {
+    /// Replaces the options that can change while the daemon runs.
+    pub(crate) fn set_changeable(&mut self, to: Changeable) {
+        Changeable {
+            peers: self.peers,
+            lan_pairing: self.lan_pairing,
+            ignore: self.ignore,
+            retention: self.retention,
+            min_free: self.min_free,
+            author_quota: self.author_quota,
+            automatic_locks: self.automatic_locks,
+            document_locks: self.document_locks,
+            speed_limits: self.speed_limits,
+        } = to;
+    }
+
     /// Returns the part of the options that can change while the daemon runs.
     #[must_use]
     pub fn changeable(&self) -> Changeable {

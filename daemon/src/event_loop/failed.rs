@@ -15,7 +15,7 @@ use crate::network::NetworkEvent;
 
 /// The instruction at the end of every failure's text.
 const NEXT_STEP: &str =
-    "sync has stopped. Check whether the disk is full or failing, then restart: systemctl restart p2p-sync";
+    "sync has stopped and resumes automatically. If this lasts, free disk space or check the disk";
 
 /// The time between two snapshots for `status`: little changes any more.
 const FAILED_STATUS_INTERVAL: Duration = Duration::from_secs(1);
@@ -78,7 +78,6 @@ impl EventLoop {
         // Callers that wait find the reason in the status.
         self.waiting.clear();
         self.refreshing.clear();
-        crate::service_manager::status(&format!("Failed: {why}"));
     }
 
     /// Answers what needs no more than the journal or the ledger as it is stored; all else is dropped, and the caller

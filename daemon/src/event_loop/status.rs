@@ -1,5 +1,6 @@
 //! Publishes the daemon's status and progress.
 
+mod healing;
 mod upgrades;
 
 use std::sync::Arc;
@@ -76,7 +77,6 @@ impl EventLoop {
             self.last_state = Some(engine.state);
             let (files, needed, conflicts) = (engine.files_total, engine.files_needed, engine.conflicts);
             info!(state = ?engine.state, files, needed, conflicts, "Folder state changed");
-            crate::service_manager::status(&format!("{:?}: {files} total, {needed} pending", engine.state));
         }
         let unreadable = self.scan_problems.iter().take(MAX_UNREADABLE).cloned().collect();
         let releases = self.engine.upgrade_status();
@@ -88,6 +88,7 @@ impl EventLoop {
             .chain(self.local_only_warning())
             .chain(self.repositories.warnings())
             .chain(self.displaced_warnings())
+            .chain(self.healing_warnings())
             .chain(self.services.is_shared.then(shared))
             .chain(upgrades::warnings(&releases, &engine))
             .collect();
@@ -121,6 +122,7 @@ impl EventLoop {
         };
         let questions = crate::control::mass_change_warnings(&next, |device| self.engine.mass_counts(device));
         next.warnings.splice(..0, questions);
+        crate::service_manager::status(&next.summary());
         self.services.status.send_if_modified(|current| {
             let changed = **current != next;
             if changed {

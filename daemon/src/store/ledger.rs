@@ -39,7 +39,7 @@ const PAGE_BYTES: usize = 256 << 10;
 #[derive(Debug, Clone)]
 pub struct LedgerFile {
     path: PathBuf,
-    lock: Arc<LockFile>,
+    pub(super) lock: Arc<LockFile>,
 }
 
 impl LedgerFile {
@@ -54,7 +54,7 @@ impl LedgerFile {
     pub fn open(&self) -> Result<LedgerReader, StoreError> {
         Ok(LedgerReader {
             connection: connect(&self.path, Purpose::Read)?,
-            _lock: Arc::clone(&self.lock),
+            lock: Arc::clone(&self.lock),
         })
     }
 }
@@ -62,8 +62,8 @@ impl LedgerFile {
 /// A connection that reads the ledger.
 #[derive(Debug)]
 pub struct LedgerReader {
-    connection: Connection,
-    _lock: Arc<LockFile>,
+    pub(super) connection: Connection,
+    lock: Arc<LockFile>,
 }
 
 impl LedgerReader {
@@ -126,7 +126,9 @@ impl LedgerReader {
         what: &'static str,
         read: impl FnOnce(&Connection) -> Result<T, RowError>,
     ) -> Result<T, StoreError> {
-        read(&self.connection).map_err(|source| StoreError::Read { what, source })
+        read(&self.connection)
+            .map_err(|source| StoreError::Read { what, source })
+            .inspect_err(|error| self.lock.note_error(error))
     }
 }
 

@@ -9,6 +9,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use p2p_sync_folder::file_lock::FileLock;
+use tokio::sync::watch;
 
 use super::StoreError;
 
@@ -19,6 +20,8 @@ const MAX_CONTENT: u64 = 32;
 #[derive(Debug)]
 pub(super) struct LockFile {
     _lock: FileLock,
+    /// Whether any reader of the store has failed or found damage.
+    pub(super) has_failed: watch::Sender<bool>,
 }
 
 impl LockFile {
@@ -45,7 +48,17 @@ impl LockFile {
         };
         file.set_len(0).map_err(io)?;
         writeln!(file, "{}", std::process::id()).map_err(io)?;
-        Ok(Self { _lock: lock })
+        Ok(Self {
+            _lock: lock,
+            has_failed: watch::Sender::new(false),
+        })
+    }
+
+    /// Marks the store as failed if an error shows damage.
+    pub(super) fn note_error(&self, error: &StoreError) {
+        if error.is_damage() {
+            self.has_failed.send_replace(true);
+        }
     }
 }
 

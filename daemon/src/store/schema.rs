@@ -25,7 +25,7 @@ const LOG_SIZE_LIMIT: i64 = CHECKPOINT_PAGES * PAGE_SIZE;
 const STATEMENTS: usize = 64;
 
 /// How long a statement waits for another connection of this process (a checkpoint, recovery at the first open).
-const BUSY_WAIT: Duration = Duration::from_secs(10);
+pub(super) const BUSY_WAIT: Duration = Duration::from_secs(10);
 
 /// The purpose of a connection.
 #[derive(Debug, Clone, Copy)]

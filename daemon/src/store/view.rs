@@ -34,7 +34,7 @@ pub struct StoreView {
     connection: Connection,
     group: Cell<Group>,
     failed: Cell<bool>,
-    _lock: Arc<LockFile>,
+    lock: Arc<LockFile>,
 }
 
 /// Whether reads belong together.
@@ -52,7 +52,7 @@ impl StoreView {
             connection,
             group: Cell::new(Group::No),
             failed: Cell::new(false),
-            _lock: lock,
+            lock,
         }
     }
 
@@ -60,6 +60,11 @@ impl StoreView {
     #[must_use]
     pub fn failed(&self) -> bool {
         self.failed.get()
+    }
+
+    /// Returns whether any reader of the store has failed. Reports of the scanner, for example, may then be wrong.
+    pub(crate) fn any_failed(&self) -> bool {
+        *self.lock.has_failed.borrow()
     }
 
     /// Has all reads of `work` show one state. It takes and gives back the lock on the file once for all, which costs as much
@@ -271,6 +276,7 @@ Ok(found)
             .and_then(|()| read(&self.connection))
             .unwrap_or_else(|source| {
                 if !self.failed.replace(true) {
+                    self.lock.has_failed.send_replace(true);
                     let error: &dyn std::error::Error = &source;
                     tracing::error!(what, error, "The database cannot be read");
                 }

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::mem;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, SyncSender, channel, sync_channel};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -24,6 +24,7 @@ use rusqlite::{Connection, TransactionBehavior};
 use super::apply::{apply, put_manifest, put_partial, settle};
 use super::lock::LockFile;
 use super::schema::release_memory;
+use super::upkeep::{IsKept, Upkeep};
 use super::{StoreError, rows};
 use crate::memory::{REST_AFTER, give_back};
 
@@ -43,6 +44,7 @@ pub struct StoreWriter {
     shared: Arc<Shared>,
     thread: Mutex<Option<JoinHandle<()>>>,
     reads: Mutex<Connection>,
+    is_kept: Arc<OnceLock<IsKept>>,
 }
 
 #[derive(Debug)]
@@ -96,12 +98,15 @@ impl StoreWriter {
     pub(super) fn start(
         writes: Connection,
         reads: Connection,
+        upkeep: Upkeep,
         lock: Arc<LockFile>,
         on_persisted: impl FnMut(Result<BatchNo, StoreError>) + Send + 'static,
     ) -> Result<Self, StoreError> {
         let (queue, inbox) = channel();
         let shared = Arc::new(Shared::default());
+        let is_kept = upkeep.is_kept.clone();
         let worker = Worker {
+            upkeep,
             inbox,
             shared: Arc::clone(&shared),
             connection: writes,
@@ -119,7 +124,13 @@ impl StoreWriter {
             shared,
             thread: Mutex::new(Some(thread)),
             reads: Mutex::new(reads),
+            is_kept,
         })
+    }
+
+    /// Enables the deletion of manifests whose content is neither installed nor kept as an old version.
+    pub(crate) fn prune_manifests(&self, is_kept: impl Fn(&ContentHash) -> bool + Send + Sync + 'static) {
+        let _already = self.is_kept.set(IsKept(Box::new(is_kept)));
     }
 
     /// Queues a batch behind all before it; never waits. `on_persisted` is called when it is durable.
@@ -235,6 +246,7 @@ impl Drop for StoreWriter {
 }
 
 struct Worker<F> {
+    upkeep: Upkeep,
     inbox: Receiver<Message>,
     shared: Arc<Shared>,
     connection: Connection,
@@ -266,6 +278,7 @@ impl Group {
 
 impl<F: FnMut(Result<BatchNo, StoreError>)> Worker<F> {
     fn run(mut self) {
+        self.upkeep.back_up(&self.connection);
         loop {
             let group = self.next_group();
             let last = group.batches.last().map(|batch| batch.no);
@@ -285,6 +298,7 @@ impl<F: FnMut(Result<BatchNo, StoreError>)> Worker<F> {
                 let _ = settled.done.send(());
             }
             if group.closing {
+                self.upkeep.back_up(&self.connection);
                 return;
             }
         }
@@ -314,6 +328,10 @@ impl<F: FnMut(Result<BatchNo, StoreError>)> Worker<F> {
 
     /// Gives back memory while nothing is written.
     fn rest(&mut self) {
+        if self.upkeep.due.is_some_and(|due| due <= Instant::now()) {
+            self.upkeep.idle(&self.connection);
+            self.rest_due = Some(Instant::now());
+        }
         if self.rest_due.is_some_and(|due| due <= Instant::now()) {
             self.rest_due = None;
             give_back();
@@ -324,7 +342,13 @@ impl<F: FnMut(Result<BatchNo, StoreError>)> Worker<F> {
     }
 
     fn wait(&self) -> Result<Message, RecvTimeoutError> {
-        match self.lazy_due.into_iter().chain(self.rest_due).min() {
+        match self
+            .lazy_due
+            .into_iter()
+            .chain(self.rest_due)
+            .chain(self.upkeep.due)
+            .min()
+        {
             Some(due) => self
                 .inbox
                 .recv_timeout(due.saturating_duration_since(Instant::now())),
@@ -371,6 +395,7 @@ impl<F: FnMut(Result<BatchNo, StoreError>)> Worker<F> {
         }
         commit_lazy(&transaction, &locked(&self.shared.lazy).writing).map_err(write)?;
         transaction.commit().map_err(write)?;
+        self.upkeep.committed(&self.connection, &group.batches);
         self.rest_due = Some(Instant::now() + REST_AFTER);
         locked(&self.shared.lazy).writing = LazyWrites::default();
         Ok(())

@@ -103,7 +103,8 @@ impl Layers {
             group: None,
             logs: BTreeMap::new(),
             forks: Forks::default(),
-            expected_log: OwnLogSize::default(), rebuild: None,
+            expected_log: OwnLogSize::default(),
+            rebuild: None,
             presented: [].into(),
         };
         Self {

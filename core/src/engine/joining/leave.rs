@@ -64,7 +64,8 @@ impl Parts {
 
     /// Deletes all state of the group, but keeps this device's name and whether it is paused.
     pub(super) fn leave_group(&mut self, cx: &mut Context<'_>) {
-        self.merge.replica.expected_log = OwnLogSize::default(); self.merge.replica.rebuild = None;
+        self.merge.replica.expected_log = OwnLogSize::default();
+        self.merge.replica.rebuild = None;
         self.joining.requests.clear();
         cx.pending.forget();
         self.joining.recovery = None;

@@ -415,7 +415,9 @@ impl Parts {
         let group = self.merge.replica.group.as_ref();
         let is_alone = group.is_none_or(|group| group.members().count() < 2);
         // The history from before a device joined may contain mass changes that nobody was asked about.
-        let is_history = self.folder.phase == Phase::CatchingUp && self.folder.installed_count == 0 && self.merge.replica.rebuild.is_none();
+        let is_history = self.folder.phase == Phase::CatchingUp
+            && self.folder.installed_count == 0
+            && self.merge.replica.rebuild.is_none();
         let mass = &mut self.folder.mass;
         if mass.trackers.contains_key(&log) || !(is_alone || is_history) {
             let tracker = mass.trackers.entry(log).or_default();

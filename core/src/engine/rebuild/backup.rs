@@ -21,7 +21,11 @@ const GROUP_SETTINGS: &[&str] = &["choosing", "dial", "former", "recovery", "rem
 
 /// Returns a setting's name if backups include it.
 fn included(name: &str) -> Option<&'static str> {
-    LOCAL_SETTINGS.iter().chain(GROUP_SETTINGS).copied().find(|known| *known == name)
+    LOCAL_SETTINGS
+        .iter()
+        .chain(GROUP_SETTINGS)
+        .copied()
+        .find(|known| *known == name)
 }
 
 /// The group, the sizes of its logs, and the settings that do not follow from them.
@@ -35,7 +39,10 @@ pub struct Backup {
 /// Omits the settings, which may contain the recovery secret.
 impl std::fmt::Debug for Backup {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Backup").field("group", &self.group).field("sizes", &self.sizes).finish_non_exhaustive()
+        f.debug_struct("Backup")
+            .field("group", &self.group)
+            .field("sizes", &self.sizes)
+            .finish_non_exhaustive()
     }
 }
 
@@ -43,16 +50,26 @@ impl Backup {
     /// Returns a backup that only names the group.
     #[must_use]
     pub const fn empty(group: GroupId) -> Self {
-        Self { group, sizes: BTreeMap::new(), settings: BTreeMap::new() }
+        Self {
+            group,
+            sizes: BTreeMap::new(),
+            settings: BTreeMap::new(),
+        }
     }
 
     /// Extracts the backup from a store's settings and logs; `None` without a readable group.
     #[must_use]
-    pub fn of<'a>(settings: &BTreeMap<String, Vec<u8>>, logs: impl IntoIterator<Item = &'a LogState>) -> Option<Self> {
+    pub fn of<'a>(
+        settings: &BTreeMap<String, Vec<u8>>,
+        logs: impl IntoIterator<Item = &'a LogState>,
+    ) -> Option<Self> {
         let mut backup = Self {
             group: Group::from_bytes(settings.get(GROUP)?).ok()?.id,
             sizes: super::recover(settings).unwrap_or_default(),
-            settings: settings.iter().filter_map(|(name, value)| Some((included(name)?, value.clone()))).collect(),
+            settings: settings
+                .iter()
+                .filter_map(|(name, value)| Some((included(name)?, value.clone())))
+                .collect(),
         };
         for log in logs {
             backup.note_log(log.author.short(), log.size());
@@ -87,8 +104,13 @@ impl Backup {
     /// Returns the writes that carry the user's choices over to a new group.
     #[must_use]
     pub fn local_choices(self) -> Vec<Write> {
-        let local = self.settings.into_iter().filter(|(name, _)| LOCAL_SETTINGS.contains(name));
-        local.map(|(name, value)| Write::Setting(name, Some(value))).collect()
+        let local = self
+            .settings
+            .into_iter()
+            .filter(|(name, _)| LOCAL_SETTINGS.contains(name));
+        local
+            .map(|(name, value)| Write::Setting(name, Some(value)))
+            .collect()
     }
 
     /// Encodes the backup with a checksum.
@@ -162,7 +184,11 @@ mod tests {
         backup.note_log(ShortId::new(*b"12345678"), 5);
         backup.settings.insert("name", b"nas".to_vec());
         let bytes = backup.to_bytes();
-        let body: [&[u8]; 3] = [b"\x84\x01\x58\x20", &[7; 32], b"\x81\x82\x4812345678\x05\x81\x82\x64name\x43nas"];
+        let body: [&[u8]; 3] = [
+            b"\x84\x01\x58\x20",
+            &[7; 32],
+            b"\x81\x82\x4812345678\x05\x81\x82\x64name\x43nas",
+        ];
         assert!(bytes.starts_with(&body.concat()));
         assert_eq!(Backup::from_bytes(&bytes).unwrap(), backup);
         for at in 0..bytes.len() {

@@ -242,7 +242,11 @@ impl Peers {
 
 impl Parts {
     /// Checks all properties of an event and applies it (docs/internals/replication.md).
-    pub(in crate::engine) fn accept(&mut self, event: &SignedEvent, cx: &mut Context<'_>) -> Result<(), Refused> {
+    pub(in crate::engine) fn accept(
+        &mut self,
+        event: &SignedEvent,
+        cx: &mut Context<'_>,
+    ) -> Result<(), Refused> {
         let Some(group) = &self.merge.replica.group else {
             return Err(Refused::Gap);
         };

@@ -32,7 +32,9 @@ impl Recovery {
     fn unheard<'a>(&'a self, replica: &'a Replica) -> impl Iterator<Item = (DeviceId, &'a str)> {
         let members = replica.group.iter().flat_map(|group| group.members());
         members
-            .filter(move |(device, role, _)| role.may_write() && **device != replica.me && !self.heard.contains(*device))
+            .filter(move |(device, role, _)| {
+                role.may_write() && **device != replica.me && !self.heard.contains(*device)
+            })
             .map(|(device, _, name)| (*device, name))
     }
 }
@@ -100,7 +102,12 @@ impl SyncEngine {
     /// If this device is a lock voter that is recovering its state, returns the names of the offline members that it waits for.
     #[must_use]
     pub fn voter_recovery(&self) -> Option<Vec<String>> {
-        let unheard = self.parts.voting.recovery.as_ref()?.unheard(&self.parts.merge.replica);
+        let unheard = self
+            .parts
+            .voting
+            .recovery
+            .as_ref()?
+            .unheard(&self.parts.merge.replica);
         let offline = unheard.filter(|(device, _)| self.parts.peers.get(device).is_none());
         Some(offline.map(|(_, name)| name.to_owned()).collect())
     }

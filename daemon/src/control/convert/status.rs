@@ -62,6 +62,17 @@ pub(in crate::control) fn folder_state(snapshot: &StatusSnapshot) -> v1::FolderS
     }
 }
 
+impl StatusSnapshot {
+    /// Returns the state that `syncctl status` shows, as one line for the service manager.
+    pub(crate) fn summary(&self) -> String {
+        let state = p2p_sync_proto::words::folder_state(folder_state(self)).replace('_', " ");
+        match &self.failure {
+            Some(why) => format!("{state}: {why}"),
+            None => state,
+        }
+    }
+}
+
 pub(super) fn folder(snapshot: &StatusSnapshot) -> v1::FolderStatus {
     let engine = &snapshot.engine;
     let (stuck, stuck_total) = guards::stuck(snapshot);
@@ -102,7 +113,11 @@ pub(in crate::control) fn all_warnings(snapshot: &StatusSnapshot) -> Vec<Warning
     let engine = &snapshot.engine;
     let mut list = Vec::new();
     let mut warn = |code, message| list.push(Warning { code, message });
-    if engine.own_events_missing > 0 && !elsewhere::is_lost(engine) {
+    let is_rebuilding = snapshot
+        .warnings
+        .iter()
+        .any(|warning| warning.code == "DATABASE_REBUILDING");
+    if engine.own_events_missing > 0 && !is_rebuilding && !elsewhere::is_lost(engine) {
         let missing = counted(engine.own_events_missing, "event", "events");
         warn(
             "STATE_OLD",
@@ -130,7 +145,7 @@ pub(in crate::control) fn all_warnings(snapshot: &StatusSnapshot) -> Vec<Warning
                 .to_owned(),
         );
     }
-    list.extend(elsewhere::warnings(engine));
+    list.extend(elsewhere::warnings(engine).filter(|warning| !is_rebuilding || warning.code != "STATE_LOST"));
     list.extend(pairing::warnings(&engine.join_requests));
     let mut warn = |code, message| list.push(Warning { code, message });
     if engine.join_held > 0 {

@@ -4,7 +4,7 @@ use p2p_sync_core::engine::Taken;
 use p2p_sync_core::ids::GroupId;
 use p2p_sync_core::ledger::audit::{Audit, Depth, Fault};
 
-use super::super::StoreError;
+use super::super::{StoreError, check};
 use super::LedgerReader;
 
 /// The progress of an audit.
@@ -47,6 +47,11 @@ impl LedgerReader {
         mut report: impl FnMut(AuditStep) -> bool,
     ) -> Result<AuditEnd, StoreError> {
         let (total, _) = self.extent()?;
+        let mut is_damaged = false;
+        let mut report = |step: AuditStep| {
+            is_damaged |= step.faults.iter().any(check::is_damage);
+            report(step)
+        };
         let mut audit = Audit::new(group, depth);
         let (mut after, mut first) = (0, None);
         let end = loop {
@@ -91,6 +96,9 @@ impl LedgerReader {
         };
         if !report(last) {
             return Ok(AuditEnd::Stopped);
+        }
+        if is_damaged {
+            self.lock.has_failed.send_replace(true);
         }
         let logs = audit.logs();
         Ok(AuditEnd::Done { events, logs })

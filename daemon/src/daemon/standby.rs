@@ -1,0 +1,111 @@
+//! The time between a storage failure and the next start: reporting the reason, and testing the disks.
+
+use std::error::Error;
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use rustix::fs::Advice;
+use tokio::sync::{broadcast, mpsc, watch};
+
+use super::{DaemonError, Options, STORE, socket};
+use crate::control::{Backend, ControlService, StatusSnapshot};
+use crate::service_manager;
+use crate::store::suffixed;
+
+/// The space that the database needs for a start and some transactions.
+const STATE_PROBE_BYTES: usize = 2 << 20;
+/// The space that the journal needs.
+const FOLDER_PROBE_BYTES: usize = 64 << 10;
+
+impl DaemonError {
+    /// Returns whether the database is damaged.
+    #[must_use]
+    pub fn is_damage(&self) -> bool {
+        matches!(self, Self::Store(source) | Self::Unrecoverable { source, .. } if source.is_damage())
+    }
+
+    /// Returns whether a disk or a quota is full.
+    #[must_use]
+    pub fn is_disk_full(&self) -> bool {
+        std::iter::successors(self.source(), |&error| error.source()).any(|error| {
+            let kind = error.downcast_ref::<io::Error>().map(io::Error::kind);
+            let code = error
+                .downcast_ref::<rusqlite::ffi::Error>()
+                .map(|error| error.extended_code);
+            matches!(kind, Some(ErrorKind::StorageFull | ErrorKind::QuotaExceeded))
+                || matches!(
+                    code,
+                    Some(rusqlite::ffi::SQLITE_FULL | rusqlite::ffi::SQLITE_IOERR_SHMSIZE)
+                )
+        })
+    }
+}
+
+/// Serves the control socket with the state `failed` until the runtime ends, and returns that status.
+///
+/// # Errors
+/// [`DaemonError::Socket`].
+pub fn report_failure(
+    options: &Options,
+    why: String,
+) -> Result<watch::Sender<Arc<StatusSnapshot>>, DaemonError> {
+    let mut snapshot =
+        StatusSnapshot::starting(options.name.clone(), options.folder.clone(), SystemTime::now());
+    snapshot.failure = Some(why);
+    service_manager::status(&snapshot.summary());
+    let (sender, status) = watch::channel(Arc::new(snapshot));
+    if let Some(listener) = socket::bind(options)? {
+        let backend = Backend {
+            commands: mpsc::channel(1).0,
+            status,
+            notifications: broadcast::channel(1).0,
+        };
+        tokio::spawn(
+            ControlService::new(backend, socket::access(options)).serve(listener, std::future::pending()),
+        );
+    }
+    service_manager::ready();
+    Ok(sender)
+}
+
+/// Returns whether the disks of the state directory and the folder accept durable writes. Blocks.
+#[must_use]
+pub fn is_writable(options: &Options) -> bool {
+    // A missing directory is for the start to create or to refuse.
+    let passes = |dir: &Path, bytes| !dir.exists() || probe(dir, bytes).is_ok();
+    passes(&options.state_dir, STATE_PROBE_BYTES)
+        && passes(&options.folder.join(".p2p-sync"), FOLDER_PROBE_BYTES)
+}
+
+fn probe(dir: &Path, bytes: usize) -> io::Result<()> {
+    let path = dir.join("write-test");
+    let _absent = fs::remove_file(&path);
+    // The test must not take the last free blocks from other programs.
+    let disk = rustix::fs::statvfs(dir)?;
+    if disk.f_blocks > 0 && disk.f_bfree.saturating_mul(disk.f_frsize) < 2 * bytes as u64 {
+        return Err(ErrorKind::StorageFull.into());
+    }
+    let mut file = File::options()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(&path)?;
+    let written = file.write_all(&vec![0xa5; bytes]).and_then(|()| file.sync_all());
+    written.and(fs::remove_file(&path))
+}
+
+/// Evicts the write-ahead log and the journal from the page cache. After a failed fsync it may hold data that never reached the
+/// disk, on which recovery must not build.
+pub fn drop_cached_logs(options: &Options) {
+    let logs = [
+        suffixed(&options.state_dir.join(STORE), "-wal"),
+        options.folder.join(".p2p-sync/journal"),
+    ];
+    for file in logs.iter().flat_map(File::open) {
+        let _unsupported = rustix::fs::fadvise(&file, 0, None, Advice::DontNeed);
+    }
+}
