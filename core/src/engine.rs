@@ -17,6 +17,7 @@
 //! A crash loses everything that no [`Input::Persisted`] covers; no output that depends on it has left the engine.
 
 mod choosing;
+pub mod purging;
 mod commands;
 mod context;
 mod folder;

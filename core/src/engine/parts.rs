@@ -12,6 +12,7 @@ use super::joining::{self, Joining};
 use super::locks::Locks;
 use super::merge::Merge;
 use super::reconcile::MAX_STUCK;
+use super::purging::Purges;
 use super::replica::Replica;
 use super::replication::{Peers, Place};
 use super::upgrade::Upgrades;
@@ -33,6 +34,7 @@ pub(super) struct Parts {
     pub(super) holding: Holding,
     pub(super) choosing: Choosing,
     pub(super) joining: Joining,
+pub(super) purges: Purges,
 }
 
 impl Parts {
@@ -80,6 +82,7 @@ impl Parts {
             peers: Peers::default(),
             voting,
             holding: Holding::new(me),
+purges: Purges::recover(&recovered.settings),
             choosing: Choosing::recover(&recovered.settings),
             joining,
         }
@@ -159,6 +162,7 @@ impl Parts {
             self.folder.mass.deadline(),
             self.folder.ignoring_deadline(),
             self.folder.merging_deadline(),
+self.purges.deadline(),
             self.holding.deadline(),
             self.folder
                 .leasing
@@ -241,6 +245,7 @@ impl Parts {
         self.folder.resume_scan(cx);
         self.evict(cx);
         self.schedule(cx);
+self.settle_purges(cx);
         self.folder.finish_refetches(cx);
         self.peers.announce_in_sync(&self.merge, &self.folder, cx);
         self.peers.note_lacking(cx.now, &self.folder);
