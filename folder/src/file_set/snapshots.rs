@@ -144,7 +144,7 @@ impl Snapshots {
         }
         let dir = open_dir(database.root)?;
         dir.kernel()
-            .map_or(Ok(()), |fd| self.reserve.get().check(fd, size))?;
+            .map_or(Ok(()), |fd| self.reserve.check(fd, size))?;
         let _ = dir.remove(UNFINISHED);
         let copy = dir.open(UNFINISHED, OFlags::RDWR | OFlags::CREATE | OFlags::EXCL)?;
         let reading = attempts(database, Some(&copy));

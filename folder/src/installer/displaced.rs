@@ -24,12 +24,14 @@ const CHECKS: [Duration; 4] = [
     Duration::from_secs(3600),
     Duration::from_secs(23 * 3600),
 ];
-/// The interval between quick checks of all replaced files. A program may write to an open file at any time, and its user waits
+/// The interval between quick checks of replaced files. A program may write to an open file at any time, and its user waits
 /// for the result.
 const QUICK_CHECK_EVERY: Duration = Duration::from_secs(3);
 /// The same interval as a multiple of the duration of a quick check, which needs one system call per file: some disks respond
 /// slowly.
 const QUICK_CHECK_FACTOR: u32 = 20;
+/// A quick check visits this many of the newest files, and as many of the others in turn, so that it stays cheap after a large sync.
+const QUICK_CHECK_FILES: usize = 64;
 /// The delay after which a check that failed is repeated.
 const LOOK_AGAIN: Duration = Duration::from_secs(60);
 /// The maximum number of watched files; beyond it, the oldest are checked immediately for the last time.
@@ -55,8 +57,20 @@ pub struct Displaced {
 #[derive(Debug, Default)]
 pub(super) struct Watched {
     files: VecDeque<WatchedFile>,
-    /// The earliest time of the next quick check of all files.
+    /// The earliest time of the next quick check.
     quick_check_at: Option<Instant>,
+    /// The position at which the next quick check continues.
+    cursor: usize,
+}
+
+impl Watched {
+    /// Returns the positions that the next quick check visits among `count` files.
+    fn next_quick_check(&mut self, count: usize) -> Vec<usize> {
+        let older = count.saturating_sub(QUICK_CHECK_FILES);
+        let start = if self.cursor < older { self.cursor } else { 0 };
+        self.cursor = older.min(start + QUICK_CHECK_FILES);
+        (start..self.cursor).chain(older..count).collect()
+    }
 }
 
 #[derive(Debug)]
@@ -222,16 +236,19 @@ impl Installer {
         let over = watched.files.len().saturating_sub(WATCHED_MAX);
         let mut due: Vec<_> = watched.files.drain(..over).collect();
         due.iter_mut().for_each(|file| file.check = CHECKS.len());
-        let is_quick_check_due = watched.quick_check_at.is_none_or(|at| at <= now);
-        let began = self.root.instant();
-        let is_due = |file: &WatchedFile| file.due <= now || is_quick_check_due && self.looks_changed(file);
-        let (more, rest) = watched.files.drain(..).partition(is_due);
-        watched.files = rest;
-        if is_quick_check_due {
+if watched.quick_check_at.is_none_or(|at| at <= now) {
+let (began, count) = (self.root.instant(), watched.files.len());
+for at in watched.next_quick_check(count) {
+if watched.files[at].due > now && self.looks_changed(&watched.files[at]) { watched.files[at].due = now; }
+}
             let pause = (self.root.instant() - began).saturating_mul(QUICK_CHECK_FACTOR);
             watched.quick_check_at = Some(now + pause.max(QUICK_CHECK_EVERY));
         }
-        due.extend::<VecDeque<_>>(more);
+if watched.files.iter().any(|file| file.due <= now) {
+let (more, rest) = watched.files.drain(..).partition(|file| file.due <= now);
+watched.files = rest;
+due.extend::<VecDeque<_>>(more);
+}
         due
     }
 
@@ -370,4 +387,16 @@ mod tests {
             assert!(long.len() <= max && String::from_utf8(long).is_ok());
         }
     }
+
+#[test]
+fn quick_checks_are_bounded_and_reach_every_file() {
+let (mut watched, mut visited) = (Watched::default(), std::collections::BTreeSet::new());
+for _ in 0..WATCHED_MAX / QUICK_CHECK_FILES {
+let positions = watched.next_quick_check(WATCHED_MAX);
+assert!(positions.len() <= 2 * QUICK_CHECK_FILES && positions.contains(&(WATCHED_MAX - 1)));
+visited.extend(positions);
+}
+assert_eq!(visited.len(), WATCHED_MAX);
+assert_eq!(watched.next_quick_check(2), [0, 1]);
+}
 }

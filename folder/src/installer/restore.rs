@@ -105,7 +105,7 @@ impl Installer {
             other => other?,
         };
         let size = bytes.len() as u64;
-        let has_room = |fd| self.reserve.get().check(fd, size);
+        let has_room = |fd| self.reserve.check(fd, size);
         let written = file
             .kernel()
             .map_or(Ok(()), has_room)

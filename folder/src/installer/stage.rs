@@ -184,7 +184,7 @@ impl Installer {
                 return Ok(None);
             }
             if keep {
-                let has_room = |fd| self.reserve.get().check(fd, size);
+                let has_room = |fd| self.reserve.check(fd, size);
                 slots::copy(tmp, &name, slot, || tmp.kernel().map_or(Ok(()), has_room))?
             } else {
                 // A temporary file that an earlier install prepared may be read-only.

@@ -14,8 +14,19 @@
 //! and the files are authoritative: a torn tail is truncated, a record without a file is ignored, and a file without a record is
 //! kept and gets a record when it is found. A crash loses at most the original paths of the versions kept in its last moments.
 //! Nothing here depends on the store; a set of contents is kept in memory, at 24 bytes each.
+//!
+//! A background pass (`maintain`) replaces a plain file by a recipe, `<tx>+<name>`, that lists compressed chunks (`chunks`). The
+//! version keeps its record and its place; [`Kept::open_version`] reads both forms.
 
 mod index;
+mod chunks;
+mod inventory;
+mod maintain;
+mod pack;
+mod policy;
+mod probe;
+mod read;
+mod requests;
 mod keep;
 mod purge;
 mod seen;
@@ -24,6 +35,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
@@ -34,6 +46,11 @@ use rustix::io::Errno;
 
 use self::index::{Record, Records};
 pub(super) use self::keep::{Keep, KeepOutcome};
+use self::inventory::Item;
+use self::maintain::Maintainer;
+pub use self::maintain::{Maintained, Maintenance};
+pub use self::policy::PathHistory;
+pub use self::requests::{Prune, Usage};
 pub use self::purge::{Purged, Retention, SizeLimit};
 use super::slots::{SHORT_NAME, cut, day_name};
 use crate::journal::Tx;
@@ -53,7 +70,7 @@ const HASH_BUFFER: usize = 1 << 20;
 /// A kept version.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeptFile {
-    /// Its path, relative to the folder.
+    /// The path of its plain file, relative to the folder. Once it is packed, only [`Kept::open_version`] can open it.
     pub place: RelPath,
     /// The install or restore that took it out of the folder, 16 hexadecimal digits.
     pub tx: String,
@@ -87,6 +104,11 @@ pub struct Kept {
     state: Mutex<State>,
     /// The last recorded time of the wall clock, in milliseconds since 1970; locked while it is being recorded.
     noted: Mutex<Option<u64>>,
+    maintainer: Mutex<Maintainer>,
+    /// The number of user requests that wait for `maintainer`.
+    waiting: AtomicUsize,
+    /// Locked while a probe has moved a file away from its place.
+    relinking: Mutex<()>,
 }
 
 #[derive(Debug, Default)]
@@ -113,14 +135,16 @@ struct OpenIndex {
 }
 
 impl Kept {
+fn new(path: PathBuf, dir: Handle) -> Self {
+Self { path, dir, state: Mutex::default(), noted: Mutex::default(), maintainer: Mutex::default(), waiting: AtomicUsize::new(0), relinking: Mutex::default() }
+}
+
     /// Opens the old versions in the directory `versions` and reads their indexes; torn tails are truncated.
     pub(super) fn open(path: PathBuf, dir: Handle) -> io::Result<Self> {
-        let kept = Self {
-            path,
-            dir,
-            state: Mutex::default(),
-            noted: Mutex::default(),
-        };
+let kept = Self::new(path, dir);
+if let Err(error) = kept.recover_probes() {
+tracing::warn!(%error, "Cannot move an old version back to its place");
+}
         for day in kept.days()? {
             if let Err(error) = kept.load(day) {
                 tracing::warn!(day, %error, "Cannot read the index of old versions");
@@ -135,7 +159,7 @@ impl Kept {
         &self.path
     }
 
-    /// Returns the paths at which this content should be, relative to the folder. The caller must verify the bytes.
+    /// Returns the slots and [places](KeptFile::place) that should have this content. The caller must verify the bytes.
     #[must_use]
     pub fn with_content(&self, content: &ContentHash, limit: usize) -> Vec<RelPath> {
         let state = self.state();
@@ -203,7 +227,7 @@ impl Kept {
         }
         let (day, name) = day_and_name(&file.place)?;
         let dir = self.dir.open_dir(day_text(day))?;
-        let content = hash(&dir, &name, &|| false)?;
+        let content = self.copy_to(file, &mut io::sink())?;
         let known = self.records(day)?.remove(&name).map(|(_, record)| record);
         self.note_content(day, &dir, name, known, content)?;
         Ok(content)
@@ -263,26 +287,31 @@ impl Kept {
     /// # Errors
     /// If a directory cannot be read; a version that cannot be read is skipped.
     pub fn complete(&self, stop: &dyn Fn() -> bool) -> io::Result<()> {
-        for day in self.days()? {
-            let dir = self.dir.open_dir(day_text(day))?;
-            let mut records = self.records(day)?;
-            for name in dir.names()? {
-                if stop() {
-                    return Ok(());
-                }
-                let known = records.remove(&name).map(|(_, record)| record);
-                let is_complete = known.as_ref().is_some_and(|r| r.content.is_some() || r.is_link());
-                if name == INDEX || is_complete {
-                    continue;
-                }
-                match hash(&dir, &name, stop) {
-                    Ok(content) => self.note_content(day, &dir, name, known, content)?,
-                    Err(e) if e.kind() == io::ErrorKind::Interrupted => return Ok(()),
-                    Err(error) => tracing::debug!(%error, "Cannot read an old version"),
-                }
+        let _maintainer = lock(&self.maintainer);
+        self.complete_items(&mut self.items()?, stop);
+        Ok(())
+    }
+
+    fn complete_items(&self, items: &mut [Item], stop: &dyn Fn() -> bool) {
+        for item in items.iter_mut().filter(|item| !item.record.is_link()) {
+            // The installer deals with a watched file that was written to.
+            let is_due = if item.offset.is_some() { item.record.content.is_none() } else { !self.is_pinned(item) };
+            if is_due && let Err(error) = self.complete_item(item, stop) {
+                tracing::debug!(%error, "Cannot index an old version");
             }
         }
-        Ok(())
+    }
+
+    fn complete_item(&self, item: &mut Item, stop: &dyn Fn() -> bool) -> io::Result<()> {
+        let dir = self.dir.open_dir(day_text(item.day))?;
+        if item.record.content.is_none() {
+            item.record.content = Some(hash(&dir, &item.record.name, stop)?);
+        }
+        self.append(item.day, &dir, std::slice::from_ref(&item.record))
+    }
+
+    fn is_pinned(&self, item: &Item) -> bool {
+        self.state().pinned.contains(&(item.day, item.record.name.clone()))
     }
 
     fn note_content(
@@ -399,7 +428,8 @@ impl Kept {
 
     fn exists(&self, day: u32, name: &[u8]) -> bool {
         let dir = self.dir.open_dir(day_text(day));
-        dir.is_ok_and(|dir| dir.stat_at(name).is_ok())
+        let _relinking = lock(&self.relinking);
+dir.is_ok_and(|dir| dir.stat_at(name).is_ok() || dir.stat_at(&recipe_name(name)).is_ok())
     }
 
     /// Returns the days that have versions, oldest first.
@@ -410,8 +440,7 @@ impl Kept {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // No operation can panic between related changes, so the state is consistent.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+lock(&self.state)
     }
 }
 
@@ -421,6 +450,26 @@ impl State {
             self.contents.insert((prefix(&content), day, offset));
         }
     }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    // No operation can panic between related changes, so the state is consistent.
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn recipe_name(plain: &[u8]) -> Vec<u8> {
+    replace_separator(plain.to_vec(), b'-', b'+')
+}
+
+fn plain_name(name: Vec<u8>) -> Vec<u8> {
+    replace_separator(name, b'+', b'-')
+}
+
+fn replace_separator(mut name: Vec<u8>, from: u8, to: u8) -> Vec<u8> {
+    if name.get(16) == Some(&from) {
+        name[16] = to;
+    }
+    name
 }
 
 fn is_linked(file: &Handle) -> bool {

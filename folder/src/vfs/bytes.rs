@@ -6,6 +6,17 @@ use std::sync::atomic::Ordering;
 
 use super::{Handle, Inner, Opened};
 
+impl Handle {
+    /// Returns the allocated bytes of an entry of this directory; 0 if it is gone.
+    pub(crate) fn allocated_at(&self, name: &[u8]) -> u64 {
+        let Some(dir) = self.kernel() else {
+            return self.stat_at(name).map_or(0, |stat| stat.size);
+        };
+        let stat = rustix::fs::statat(dir, name, rustix::fs::AtFlags::SYMLINK_NOFOLLOW);
+        stat.map_or(0, |stat| (stat.st_blocks as u64).saturating_mul(512))
+    }
+}
+
 impl Read for &Handle {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         match &self.0 {

@@ -1,4 +1,4 @@
-//! Limits the age and total size of old versions. Their age counts only the time that was observed to pass (`seen`).
+//! The limits of old versions and their clock. Age counts only the time that was observed to pass (`seen`).
 
 use std::collections::BTreeSet;
 use std::io;
@@ -9,12 +9,9 @@ use p2p_sync_core::rel_path::RelPath;
 use rustix::fs::OFlags;
 
 use super::seen::{self, SeenClock};
-use super::{INDEX, Kept, KeptFile, day_and_name, day_number, day_start_ms, day_text, millis, place, prefix};
+use super::pack::MIN_PACKED;
+use super::{INDEX, Kept, day_number, day_text, millis, place};
 use crate::free_space::size_of;
-use crate::vfs::lstat_at;
-
-/// The number of bytes kept since the last purge that make another one worth its cost.
-const WORTH_A_PURGE: u64 = 1 << 30;
 
 /// The file with the observations of the wall clock, next to the directories of the days.
 const CLOCK: &str = "clock";
@@ -38,7 +35,7 @@ pub enum SizeLimit {
 pub struct Retention {
     /// The maximum age.
     pub keep: Duration,
-    /// The maximum total size; beyond it, the oldest are removed first.
+    /// The maximum total size, in allocated blocks.
     pub max_size: SizeLimit,
 }
 
@@ -52,33 +49,25 @@ impl Default for Retention {
     }
 }
 
-/// The result of a purge.
+/// A number of versions and their size.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Purged {
-    /// The number of removed versions.
+    /// The number of versions.
     pub files: u64,
     /// Their total size in bytes.
     pub bytes: u64,
 }
 
-/// A version that a purge may remove.
-struct Candidate {
-    kept_at_ms: u64,
-    name: Vec<u8>,
-    size: u64,
-    /// The version's key in the set of contents.
-    content: Option<(u64, u32, u64)>,
-}
-
 impl Kept {
-    /// Returns whether so much was kept since the last purge that another one should run now.
+    /// Returns whether [`maintain`](Self::maintain) has new work: files were kept, or a program has closed one.
     #[must_use]
     pub fn has_grown(&self) -> bool {
-        self.state().grown >= WORTH_A_PURGE
+        let was_closed = self.maintainer.try_lock().is_ok_and(|mut state| state.probes.poll(self));
+        was_closed || self.state().grown >= MIN_PACKED
     }
 
     /// Removes versions that are too old, then the oldest ones until the rest is within the size limit. Versions that a program
-    /// may still write to (for up to a day) are not removed.
+    /// may still write to (for up to a day) are not removed. Unlike [`maintain`](Self::maintain), it treats all versions alike.
     ///
     /// # Errors
     /// If a directory cannot be read. A version that cannot be removed stays.
@@ -114,68 +103,23 @@ impl Kept {
         spared: &BTreeSet<RelPath>,
         now: SystemTime,
     ) -> io::Result<Purged> {
+        let _maintainer = self.interrupt();
         self.state().grown = 0;
-        let (now_ms, limit) = (millis(now), self.limit(retention.max_size));
-        let keep_ms = u64::try_from(retention.keep.as_millis()).unwrap_or(u64::MAX);
-        let clock = self.see_clock(now_ms);
-        let is_old = |kept_at_ms| clock.age(kept_at_ms, now_ms) > keep_ms;
-        let mut total = self.total(spared)?;
-        let mut purged = Purged::default();
-        for day in self.days()? {
-            if total <= limit && !is_old(day_start_ms(day)) {
-                break;
-            }
-            let dir = self.dir.open_dir(day_text(day))?;
-            let mut left = false;
-            for file in self.candidates(day)? {
-                if !spared.is_empty() && place(day, &file.name).is_some_and(|place| spared.contains(&place)) {
-                    left = true;
-                    continue;
-                }
-                let goes = is_old(file.kept_at_ms) || total > limit;
-                if !goes || self.state().pinned.contains(&(day, file.name.clone())) {
-                    left = true;
-                    continue;
-                }
-                if let Err(error) = dir.remove(&file.name) {
-                    tracing::warn!(day, %error, "Cannot remove an old version");
-                    left = true;
-                    continue;
-                }
-                if let Some(key) = file.content {
-                    self.state().contents.remove(&key);
-                }
-                total -= file.size.min(total);
-                purged.files += 1;
-                purged.bytes += file.size;
-            }
-            if !left && day < day_number(now) {
-                self.remove_day(day)?;
+        let (clock, limit) = (self.see_clock(millis(now)), self.limit(retention.max_size));
+        let mut items = self.items()?;
+        items.retain(|item| place(item.day, &item.record.name).is_none_or(|place| !spared.contains(&place)));
+        let mut references = self.references(&items)?;
+        let (total, mut doomed, mut bytes) = (references.total(&items), Vec::new(), 0);
+        for item in items.iter().filter(|item| !self.is_pinned(item)) {
+            let age = Duration::from_millis(clock.age(item.record.kept_at_ms, millis(now)));
+            if age > retention.keep || total - bytes > limit {
+                bytes += references.release(self, item)?;
+                doomed.push(item);
             }
         }
-        Ok(purged)
-    }
-
-    /// Removes these versions at the user's request. A version that was written to since it was listed stays, because its content
-    /// is a different one.
-    ///
-    /// # Errors
-    /// If a version cannot be removed; those before it are removed.
-    pub fn forget(&self, files: &[KeptFile]) -> io::Result<Purged> {
-        let mut purged = Purged::default();
-        for file in files {
-            let (day, name) = day_and_name(&file.place)?;
-            let dir = self.dir.open_dir(day_text(day))?;
-            let fingerprint = lstat_at(&dir, &name)?.map(|stat| stat.fingerprint());
-            if fingerprint.is_none_or(|now| (now.size, now.mtime_ns) != (file.size, file.mtime_ns)) {
-                continue;
-            }
-            dir.remove(&name)?;
-            self.state().pinned.remove(&(day, name));
-            purged.files += 1;
-            purged.bytes += file.size;
-        }
-        Ok(purged)
+        self.remove_with_chunks(&doomed)?;
+        self.remove_empty_days(now)?;
+        Ok(Purged { files: doomed.len() as u64, bytes })
     }
 
     /// Records the wall clock if it has jumped since the last observation; called before a version is kept with the current time.
@@ -187,11 +131,12 @@ impl Kept {
     }
 
     /// Records the wall clock, so that the next purge can tell how much of a jump to count.
-    fn see_clock(&self, now_ms: u64) -> SeenClock {
+    pub(super) fn see_clock(&self, now_ms: u64) -> SeenClock {
         let mut noted = self.noted.lock().unwrap_or_else(PoisonError::into_inner);
-        *noted = Some(now_ms);
         let mut clock = self.read_clock().unwrap_or_default();
         clock.see(now_ms);
+if noted.is_some_and(|noted| noted.abs_diff(now_ms) < LEAP_MS / 4) { return clock; }
+*noted = Some(now_ms);
         if let Err(error) = self.write_clock(&clock) {
             tracing::warn!(%error, "Cannot record the retention timestamp for old versions");
         }
@@ -214,7 +159,7 @@ impl Kept {
         Ok(self.dir.rename(CLOCK_NEW, &self.dir, CLOCK)?)
     }
 
-    fn limit(&self, max: SizeLimit) -> u64 {
+    pub(super) fn limit(&self, max: SizeLimit) -> u64 {
         match max {
             SizeLimit::Bytes(bytes) => bytes,
             SizeLimit::Percent(percent) => {
@@ -224,40 +169,13 @@ impl Kept {
         }
     }
 
-    fn total(&self, spared: &BTreeSet<RelPath>) -> io::Result<u64> {
-        let mut total: u64 = 0;
-        for day in self.days()? {
-            let dir = self.dir.open_dir(day_text(day))?;
-            let counts = |name: &&Vec<u8>| {
-                *name != INDEX && place(day, name).is_none_or(|place| !spared.contains(&place))
-            };
-            for name in dir.names()?.iter().filter(counts) {
-                let size = lstat_at(&dir, name)?.map_or(0, |stat| stat.size);
-                total = total.saturating_add(size);
+    pub(super) fn remove_empty_days(&self, now: SystemTime) -> io::Result<()> {
+        for day in self.days()?.into_iter().filter(|day| *day < day_number(now)) {
+            if self.dir.open_dir(day_text(day))?.names()?.iter().all(|name| name == INDEX) {
+                self.remove_day(day)?;
             }
         }
-        Ok(total)
-    }
-
-    /// Returns the versions of a day, oldest first; those without a record come first.
-    fn candidates(&self, day: u32) -> io::Result<Vec<Candidate>> {
-        let dir = self.dir.open_dir(day_text(day))?;
-        let records = self.records(day)?;
-        let mut files = Vec::new();
-        for name in dir.names()?.into_iter().filter(|name| name != INDEX) {
-            let Some(stat) = lstat_at(&dir, &name)? else {
-                continue;
-            };
-            let record = records.get(&name);
-            files.push(Candidate {
-                kept_at_ms: record.map_or_else(|| day_start_ms(day), |(_, record)| record.kept_at_ms),
-                size: stat.size,
-                content: record.and_then(|(at, record)| Some((prefix(&record.content?), day, *at))),
-                name,
-            });
-        }
-        files.sort_by(|a, b| (a.kept_at_ms, &a.name).cmp(&(b.kept_at_ms, &b.name)));
-        Ok(files)
+        Ok(())
     }
 
     fn remove_day(&self, day: u32) -> io::Result<()> {

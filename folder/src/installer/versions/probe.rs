@@ -1,0 +1,157 @@
+//! Finds out whether any process still has a replaced file open or mapped. Unlinking such a file would lose later writes.
+//!
+//! `/proc` does not show other users or containers, and leases need the file's owner. But Linux reports the deletion of a
+//! directory to inotify only once the last file that was open in it is closed. So the file is moved to `probes/<name>/<day>/`,
+//! linked back to its place, and that directory is removed. Each probe first checks, with a descriptor of its own, that the
+//! kernel behaves this way.
+//!
+//! A second probe would miss descriptors that were opened before the first. Therefore `probes/<name>` stays until the file is
+//! closed, and after a restart it makes the answer unknown.
+
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::io;
+use std::mem::MaybeUninit;
+use std::os::fd::OwnedFd;
+use std::os::unix::ffi::OsStrExt as _;
+
+use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
+use rustix::fs::{Mode, OFlags};
+
+use super::inventory::if_present;
+use super::{Kept, day_text, lock};
+use crate::installer::slots::make_dir;
+use crate::vfs::{Handle, lstat_at};
+
+const PROBES: &str = "probes";
+/// File systems whose open files are all known to this kernel: ext4, XFS, Btrfs, ZFS, F2FS, bcachefs, tmpfs and overlayfs.
+const LOCAL: [u32; 8] = [0xef53, 0x5846_5342, 0x9123_683e, 0x2fc1_2fc1, 0xf2f5_2010, 0xca45_1a4e, 0x0102_1994, 0x794c_7630];
+
+/// The probes of files that are still open.
+#[derive(Debug, Default)]
+pub(super) struct Probes {
+    inotify: Option<OwnedFd>,
+    /// Names of versions by watch descriptor.
+    open: BTreeMap<i32, Vec<u8>>,
+}
+
+impl Probes {
+    pub(super) fn is_known_open(&self, name: &[u8]) -> bool {
+        self.open.values().any(|open| open == name)
+    }
+
+    /// Returns whether a plain version is open; `None` if that cannot be determined.
+    pub(super) fn is_open(&mut self, kept: &Kept, day: u32, name: &[u8]) -> Option<bool> {
+        if kept.dir.kernel().is_none() || !LOCAL.contains(&kept.dir.kind()) {
+            return None;
+        }
+        if !self.is_known_open(name) && let Err(error) = self.start(kept, &day_text(day), name) {
+            tracing::debug!(%error, "Cannot check whether an old version is open");
+            return None;
+        }
+        self.poll(kept);
+        Some(self.is_known_open(name))
+    }
+
+    /// Ends the probes of files that were closed; returns whether there were any.
+    pub(super) fn poll(&mut self, kept: &Kept) -> bool {
+        let closed = self.read_events();
+        self.end(kept, &closed);
+        !closed.is_empty()
+    }
+
+    /// Closes the inotify instance if it is idle; a user may have only a few.
+    pub(super) fn release(&mut self) {
+        if self.open.is_empty() {
+            self.inotify = None;
+        }
+    }
+
+    fn end(&mut self, kept: &Kept, closed: &[i32]) {
+        for name in closed.iter().filter_map(|watch| self.open.remove(watch)) {
+            // A marker that stays only delays packing.
+            let _ = kept.dir.open_dir(PROBES).and_then(|probes| probes.remove_dir(name));
+        }
+    }
+
+    fn read_events(&self) -> Vec<i32> {
+        let mut closed = Vec::new();
+        let mut buffer = [MaybeUninit::uninit(); 1024];
+        if let Some(fd) = &self.inotify {
+            let mut events = inotify::Reader::new(fd, &mut buffer);
+            while let Ok(event) = events.next() {
+                if event.events().contains(ReadFlags::DELETE_SELF) {
+                    closed.push(event.wd());
+                }
+            }
+        }
+        closed
+    }
+
+    fn start(&mut self, kept: &Kept, day: &str, name: &[u8]) -> io::Result<()> {
+        let home = kept.dir.open_dir(day)?;
+        let own_descriptor = home.open(name, OFlags::PATH)?;
+        let probes = make_dir(&kept.dir, PROBES.as_bytes())?;
+        probes.make_dir(name, Mode::RWXU)?;
+        let marker = probes.open_dir(name)?;
+        let watch = self.relink(kept, &marker, day, name);
+        put_back(kept, &marker, name)?;
+        let watch = watch.inspect_err(|_| {
+            let _ = probes.remove_dir(name);
+        })?;
+        let closed = self.read_events();
+        self.end(kept, &closed);
+        if closed.contains(&watch) {
+            return Err(io::ErrorKind::Unsupported.into());
+        }
+        drop(own_descriptor);
+        self.open.insert(watch, name.to_vec());
+        Ok(())
+    }
+
+    /// Moves a file into a new watched directory and links it back.
+    fn relink(&mut self, kept: &Kept, marker: &Handle, day: &str, name: &[u8]) -> io::Result<i32> {
+        let fd = self.inotify.take().map_or_else(|| inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK), Ok)?;
+        let fd = &*self.inotify.insert(fd);
+        let (home, dir) = (kept.dir.open_dir(day)?, make_dir(marker, day.as_bytes())?);
+        let path = kept.path.join(PROBES).join(OsStr::from_bytes(name)).join(day);
+        let watch = inotify::add_watch(fd, path, WatchFlags::DELETE_SELF)?;
+        let _relinking = lock(&kept.relinking);
+        home.rename(name, &dir, name)?;
+        if let Err(error) = dir.add_name(name, &home, name) {
+            dir.rename(name, &home, name)?;
+            return Err(error.into());
+        }
+        Ok(watch)
+    }
+}
+
+/// Empties the directory of a probe, leaving the file at its place.
+fn put_back(kept: &Kept, marker: &Handle, name: &[u8]) -> io::Result<()> {
+    for day in marker.names()? {
+        let (home, dir) = (make_dir(&kept.dir, &day)?, marker.open_dir(&day)?);
+        if lstat_at(&home, name)?.is_none() {
+            if_present(dir.rename(name, &home, name))?;
+        }
+        home.sync_if_it_can()?;
+        if_present(dir.remove(name))?;
+        drop(dir);
+        marker.remove_dir(&day)?;
+    }
+    Ok(())
+}
+
+impl Kept {
+    /// Finishes interrupted probes, and removes the markers of plain files that no longer exist.
+    pub(super) fn recover_probes(&self) -> io::Result<()> {
+        let Some(probes) = if_present(self.dir.open_dir(PROBES))? else { return Ok(()) };
+        for name in probes.names()? {
+            put_back(self, &probes.open_dir(&name)?, &name)?;
+            let is_in = |day| self.dir.open_dir(day_text(day)).is_ok_and(|dir| dir.stat_at(&name).is_ok());
+            if !self.days()?.into_iter().any(is_in) {
+                probes.remove_dir(&name)?;
+            }
+        }
+        Ok(())
+    }
+}
