@@ -64,6 +64,8 @@ fn only_reads(command: &Command) -> bool {
         Command::Peers { command, .. } => matches!(command, None | Some(PeersCommand::List { .. })),
         Command::Policy { command } => matches!(command, PolicyCommand::List),
         Command::Quarantine { command } => matches!(command, QuarantineCommand::List),
+        Command::Purge(args) => args.only_lists(),
+        Command::Versions { command } => command.is_none(),
         Command::Voters { command } => matches!(command, VotersCommand::List),
         _ => false,
     }

@@ -12,6 +12,7 @@ mod peers;
 mod policy;
 mod quarantine;
 mod value;
+mod versions;
 mod voters;
 mod wait;
 
@@ -36,6 +37,7 @@ pub(crate) use self::peers::PeersCommand;
 pub(crate) use self::policy::{PolicyCommand, PolicyName};
 pub(crate) use self::quarantine::QuarantineCommand;
 use self::value::{duration, past};
+pub(crate) use self::versions::{PruneArgs, PurgeArgs, VersionsCommand};
 pub(crate) use self::voters::VotersCommand;
 pub(crate) use self::wait::Awaited;
 
@@ -245,6 +247,15 @@ pub(crate) enum Command {
         #[command(subcommand)]
         command: Option<ConflictCommand>,
     },
+    /// Show or free the disk space of old versions
+    #[command(after_help = versions::VERSIONS_HELP)]
+    Versions {
+        #[command(subcommand)]
+        command: Option<VersionsCommand>,
+    },
+    /// Erase a file's past versions on all devices
+    #[command(after_help = versions::PURGE_HELP)]
+    Purge(PurgeArgs),
     /// Review unauthorized changes
     #[command(after_help = help::QUARANTINE)]
     Quarantine {

@@ -318,6 +318,8 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
             cmds::restore::run(session, path, wanted, output).await
         }
         Some(Command::Conflict { command }) => cmds::conflict::run(session, command).await,
+        Some(Command::Versions { command }) => cmds::versions::run(session, command).await,
+        Some(Command::Purge(args)) => cmds::purge::run(session, args).await,
         Some(Command::Quarantine { command }) => match command {
             QuarantineCommand::List => cmds::quarantine::list(session).await,
             QuarantineCommand::Accept { path, version } => {

@@ -17,7 +17,6 @@
 //! A crash loses everything that no [`Input::Persisted`] covers; no output that depends on it has left the engine.
 
 mod choosing;
-pub mod purging;
 mod commands;
 mod context;
 mod folder;
@@ -37,6 +36,7 @@ mod parts;
 mod path_map;
 mod pending;
 mod publish;
+pub mod purging;
 mod rebuild;
 mod recent;
 mod reconcile;

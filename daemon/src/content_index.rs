@@ -1,6 +1,7 @@
 //! Adapters between independent services: the store for transfer and the scanner, the network for transfer,
 //! and the watcher for the scanner.
 
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -73,6 +74,10 @@ impl ContentIndex for SharedStore {
         let mut places = self.old_versions.with_content(content, MAX_PLACES);
         places.extend(find_snapshot(self.old_versions.path(), content));
         places
+    }
+
+    fn open_packed(&self, place: &RelPath) -> std::io::Result<(Box<dyn FileExt + Send + Sync>, u64)> {
+        self.old_versions.open_version(place)
     }
 
     fn partial(&self, content: &ContentHash) -> Option<Vec<u8>> {

@@ -38,6 +38,7 @@ mod service;
 mod socket;
 mod status;
 mod undo;
+pub(crate) mod versions;
 mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};

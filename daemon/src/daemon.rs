@@ -57,7 +57,7 @@ use crate::scanner::{ScanError, Scanner};
 use crate::speed_limits::Limiter;
 use crate::store::{Store, StoreError, StoreWriter};
 use crate::transfer::{FetchTiming, Fetcher, OpenFolderError, Provider, TransferStats};
-use crate::versions_task::{self, VersionsTask};
+use crate::versions_task::{OldVersions, VersionsTask};
 use crate::vfs::Modes;
 use crate::watcher::FileWatcher;
 
@@ -232,6 +232,7 @@ impl Daemon {
                 socket,
                 backend,
                 running.event_loop.merge_backend(),
+                running.event_loop.versions_backend(),
                 undo,
                 &options,
                 stopping,
@@ -447,9 +448,6 @@ impl Running {
             disk_sender,
         )
         .map_err(DaemonError::Thread)?;
-        let versions =
-            versions_task::spawn(opened.installer.clone(), options.retention, options.keep_deleted)
-                .map_err(DaemonError::Thread)?;
         let peer_id = peer_of(&engine.device())
             .map_err(|_| DaemonError::DeviceId)?
             .to_string();
@@ -466,6 +464,15 @@ impl Running {
         let mergers = Mergers::new(options.merge_texts, &options.merge_with, &options.state_dir)?;
         engine.set_merge_rules(mergers.rules.clone());
         let mergers = Arc::new(mergers);
+        let versions = OldVersions::new(
+            installer.clone(),
+            opened.store.view()?,
+            texts.clone(),
+            opened.reserve.clone(),
+            ask_sender.clone(),
+        )
+        .spawn(options.retention, options.keep_deleted)
+        .map_err(DaemonError::Thread)?;
         let history = History::new(
             view,
             writer.clone(),
@@ -498,6 +505,7 @@ impl Running {
             provider,
             limits,
             history,
+            versions: versions.shared.clone(),
             ledger: Arc::new(Ledger::new(opened.store.ledger(), judge_sender)),
             stats,
             status: ends.status,

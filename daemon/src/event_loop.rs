@@ -19,6 +19,7 @@ mod merging;
 mod network;
 mod own_log;
 mod pairing;
+mod purging;
 mod refreshing;
 mod repositories;
 mod rules;
@@ -61,6 +62,7 @@ use crate::network::{NetworkCommand, NetworkEvent};
 use crate::scan_task::{ScanCommand, ScanEvent};
 use crate::store::{StoreError, StoreView, StoreWriter};
 use crate::transfer::{FetchEvent, FetchHandle, Provider, TransferStats};
+use crate::versions_task::OldVersions;
 use crate::watcher::{Hint, Hints};
 use crate::{clock, memory};
 
@@ -106,6 +108,7 @@ pub(crate) struct Services {
     pub(crate) provider: Provider,
     pub(crate) limits: StreamLimits,
     pub(crate) history: Arc<History>,
+    pub(crate) versions: Arc<OldVersions>,
     pub(crate) ledger: Arc<Ledger>,
     pub(crate) stats: Arc<TransferStats>,
     pub(crate) status: watch::Sender<Arc<StatusSnapshot>>,
@@ -364,6 +367,9 @@ impl EventLoop {
             self.output(output)?;
         }
         self.drain_merges();
+        if let Some(job) = self.engine.poll_purge() {
+            self.services.versions.start_purge(job);
+        }
         self.give_back()
     }
 

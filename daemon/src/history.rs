@@ -31,6 +31,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::merging::MergeRecord;
+use p2p_sync_core::engine::purging::{PurgeJob, PurgeOutcome};
 use p2p_sync_core::engine::{Cause, FetchFailure, InstallJob, Response, Vouch};
 use p2p_sync_core::ids::{ContentHash, ShortId};
 use p2p_sync_core::rel_path::RelPath;
@@ -41,6 +42,7 @@ use self::choice::SelectionAsk;
 pub(crate) use self::last_texts::LastTexts;
 pub(crate) use self::merge_program::Mergers;
 pub(crate) use self::merging::MergeAsk;
+use crate::control::versions::PurgeCommand;
 use crate::control::{ControlError, ReplyTo};
 use crate::history_query::{HistoryPage, PathVersion, Pick, VersionPart};
 use crate::installer::{Installer, Kept, RestoreJob, RestoreOutcome};
@@ -66,6 +68,10 @@ pub(crate) enum Ask {
     Release(ContentHash),
     /// Take a step of a merge.
     Merge(Box<MergeAsk>),
+    /// Pass on a request about purges.
+    Purge(PurgeCommand),
+    /// Report the result of a purge.
+    Purged(Box<PurgeJob>, PurgeOutcome),
     /// Remove a content that the task itself provided, unless it is needed.
     Drop(ContentHash),
     /// Put versions at their paths.

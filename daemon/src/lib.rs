@@ -27,6 +27,7 @@ mod open_documents;
 pub mod paths;
 pub mod progress;
 pub mod relay;
+pub mod salvage;
 mod scan_task;
 pub mod service_manager;
 pub mod speed_limits;

@@ -7,10 +7,11 @@ mod supervisor;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::Parser;
+use clap::FromArgMatches as _;
 use p2p_sync_daemon::config::{Cli, EXIT_CONFIG, Settings, Subcommand};
 use p2p_sync_daemon::configured::{Reloader, options};
 use p2p_sync_daemon::daemon::refuse_callers;
+use p2p_sync_daemon::salvage::{Salvage, command_line};
 use p2p_sync_daemon::speed_limits::Rule;
 use p2p_sync_daemon::{demo, error_chain, logging, manual, memory, relay, user_program};
 use tokio::runtime::{Builder, Runtime};
@@ -34,8 +35,8 @@ const _: () = assert!(
 );
 
 fn main() -> ExitCode {
-    let cli = match Cli::try_parse() {
-        Ok(cli) => cli,
+    let matches = match command_line().try_get_matches() {
+        Ok(matches) => matches,
         Err(error) => {
             if error.use_stderr() {
                 logging::print_usage(&error);
@@ -46,6 +47,21 @@ fn main() -> ExitCode {
             return ExitCode::SUCCESS;
         }
     };
+    let done = match matches.subcommand_matches("versions") {
+        Some(args) => Salvage::from_arg_matches(args).map(|salvage| run_salvage(&salvage)),
+        None => Cli::from_arg_matches(&matches).map(|cli| run_command(&cli)),
+    };
+    done.unwrap_or_else(|error| fail(&error, EXIT_USAGE))
+}
+
+fn run_salvage(salvage: &Salvage) -> ExitCode {
+    match salvage.run(&mut std::io::stdout()) {
+        Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => fail(&error, 1),
+        _ => ExitCode::SUCCESS,
+    }
+}
+
+fn run_command(cli: &Cli) -> ExitCode {
     match &cli.command {
         Some(Subcommand::Demo { source_dir }) => run_demo(source_dir.as_deref()),
         Some(Subcommand::Relay {
@@ -63,7 +79,7 @@ fn main() -> ExitCode {
             Ok(()) => ExitCode::SUCCESS,
             Err(error) => fail(&error, EXIT_CANNOT_CREATE),
         },
-        None => run_daemon(&cli),
+        None => run_daemon(cli),
     }
 }
 

@@ -3,10 +3,9 @@
 use std::io::{self, Write};
 use std::path::Path;
 
-use clap::CommandFactory as _;
 use p2p_sync_manual::{Manual, SettingsPage, Shell, WriteError, write_completions};
 
-use crate::config::Cli;
+use crate::salvage::command_line;
 
 /// Sections of the program's page that its help does not have.
 const MORE: &str = "\
@@ -48,7 +47,7 @@ Files:
 /// [`WriteError`].
 pub fn write(dir: &Path) -> Result<(), WriteError> {
     let manual = Manual {
-        command: Cli::command(),
+        command: command_line(),
         more: MORE,
         see_also: &["syncctl(1)", "p2p-sync-config(5)"],
     };
@@ -62,5 +61,5 @@ pub fn write(dir: &Path) -> Result<(), WriteError> {
 /// # Errors
 /// As the writer's.
 pub fn completions(shell: Shell, out: &mut dyn Write) -> io::Result<()> {
-    write_completions(shell, Cli::command(), out)
+    write_completions(shell, command_line(), out)
 }

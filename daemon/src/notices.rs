@@ -25,6 +25,7 @@ const WORTH: &[&str] = &[
     "JOIN_HELD",
     "DELETIONS_HELD",
     "MASS_CHANGES",
+    "PURGES_HELD",
     "PATH_STUCK",
 ];
 const CONFLICTS: &str = "CONFLICTS";

@@ -17,6 +17,7 @@
 
 mod disk;
 mod fetcher;
+mod local_copy;
 mod part;
 mod places;
 mod pool;
@@ -29,6 +30,7 @@ mod wire;
 mod tests;
 
 use std::fmt;
+use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -89,6 +91,13 @@ pub trait ContentIndex: Send + Sync {
     }
     /// Returns where this content may lie besides, relative to the folder: what was replaced and is kept.
     fn kept(&self, content: &ContentHash) -> Vec<RelPath>;
+    /// Opens one of those places that is not a plain file, and returns it with its length.
+    ///
+    /// # Errors
+    /// If there is no such old version.
+    fn open_packed(&self, _place: &RelPath) -> std::io::Result<(Box<dyn FileExt + Send + Sync>, u64)> {
+        Err(std::io::ErrorKind::NotFound.into())
+    }
     /// Returns the bitmap of a content under way: bit `i % 8` of byte `i / 8` says that chunk `i` was written.
     fn partial(&self, content: &ContentHash) -> Option<Vec<u8>>;
     /// Keeps the bitmap of a content under way; need not be durable at once.

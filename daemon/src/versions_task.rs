@@ -1,105 +1,281 @@
-//! The maintenance thread for old versions: fills in missing content hashes and enforces the age and size
-//! limits, hourly and after many replacements.
+//! The thread that maintains old versions and the cache of merge ancestors, and the requests that remove from both.
+//!
+//! A pass runs hourly, after files were replaced, and when a write was refused for lack of disk space.
 
-use std::collections::BTreeSet;
 use std::io;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant, SystemTime};
 
+use p2p_sync_core::engine::StateView as _;
+use p2p_sync_core::engine::purging::{PurgeJob, PurgeOutcome};
+use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_proto::v1;
+use tokio::sync::mpsc::UnboundedSender;
 use tracing::{info, warn};
 
-use crate::installer::{Installer, Kept, Retention};
+use crate::control::ControlError;
+use crate::control::versions::{PurgeCommand, VersionsBackend};
+use crate::free_space::SharedReserve;
+use crate::history::{Ask, LastTexts};
+use crate::installer::{Installer, Maintenance, Prune, Purged, Retention};
+use crate::store::StoreView;
 
-/// The time between two periodic purges.
-const PURGE_INTERVAL: Duration = Duration::from_secs(3600);
-/// The time between two checks for new old versions.
-const GROWTH_INTERVAL: Duration = Duration::from_secs(10);
+/// The maximum time between two passes.
+const PASS_INTERVAL: Duration = Duration::from_secs(3600);
+/// The time between two checks for work.
+const CHECK_INTERVAL: Duration = Duration::from_secs(3);
+/// A pass lists all versions. Unless disk space is short, the next one waits this many times as long as that took.
+const REST_FACTOR: u32 = 30;
+/// The maximum of that wait.
+const MAX_REST: Duration = Duration::from_secs(300);
+
+/// Everything that holds the bytes of past versions.
+#[derive(Debug)]
+pub(crate) struct OldVersions {
+    installer: Arc<Installer>,
+    view: Mutex<StoreView>,
+    texts: LastTexts,
+    reserve: SharedReserve,
+    asks: UnboundedSender<Ask>,
+    settings: Mutex<Maintenance>,
+    stop: AtomicBool,
+}
 
 /// The thread's handles.
 #[derive(Debug)]
 pub(crate) struct VersionsTask {
+    pub(crate) shared: Arc<OldVersions>,
     retention: Sender<Retention>,
-    stop: Arc<AtomicBool>,
     thread: JoinHandle<()>,
 }
 
 impl VersionsTask {
-    /// Returns the way to change what is old_versions; to be dropped before [`VersionsTask::end`].
+    /// Returns the channel for new limits.
     pub(crate) fn retention(&self) -> Sender<Retention> {
         self.retention.clone()
     }
 
-    /// Ends the thread and waits for it. Blocks for as long as it takes to read a block or remove a file.
+    /// Ends the thread and waits for it.
     pub(crate) fn end(self) {
-        self.stop.store(true, Ordering::Relaxed);
+        self.shared.stop.store(true, Ordering::Relaxed);
         drop(self.retention);
-        // It has nothing to hand over.
+        // The thread has no result.
         let _ = self.thread.join();
     }
 }
 
-/// Starts the thread. With `keep_deleted` the last versions of files that are not in the folder any more stay for good.
-pub(crate) fn spawn(
-    installer: Arc<Installer>,
-    retention: Retention,
-    keep_deleted: bool,
-) -> std::io::Result<VersionsTask> {
-    let (sender, changes) = channel();
-    let stop = Arc::new(AtomicBool::new(false));
-    let stopping = stop.clone();
-    let thread = std::thread::Builder::new()
-        .name("versions".to_owned())
-        .spawn(move || run(&installer, retention, keep_deleted, &changes, &stopping))?;
-    Ok(VersionsTask {
-        retention: sender,
-        stop,
-        thread,
-    })
-}
+impl OldVersions {
+    pub(crate) fn new(
+        installer: Arc<Installer>,
+        view: StoreView,
+        texts: LastTexts,
+        reserve: SharedReserve,
+        asks: UnboundedSender<Ask>,
+    ) -> Self {
+        Self {
+            installer,
+            view: Mutex::new(view),
+            texts,
+            reserve,
+            asks,
+            settings: Mutex::default(),
+            stop: AtomicBool::new(false),
+        }
+    }
 
-fn run(
-    installer: &Installer,
-    mut retention: Retention,
-    keep_deleted: bool,
-    changes: &Receiver<Retention>,
-    stop: &AtomicBool,
-) {
-    let old_versions = &installer.kept();
-    let mut next = Instant::now();
-    loop {
-        if next <= Instant::now() || old_versions.has_grown() {
-            next = Instant::now() + PURGE_INTERVAL;
-            let spared = match keep_deleted {
-                true => old_versions.last_of_deleted(|path| installer.is_taken(path)),
-                false => Ok(BTreeSet::new()),
-            };
-            purge(old_versions, &retention, spared);
-            if let Err(error) = old_versions.complete(&|| stop.load(Ordering::Relaxed)) {
-                warn!(path = %old_versions.path().display(), %error, "Cannot read old versions");
+    /// Starts the thread. It removes nothing until [`Self::set_frozen`] allows it.
+    pub(crate) fn spawn(self, retention: Retention, keep_deleted: bool) -> io::Result<VersionsTask> {
+        let mut settings = self.settings();
+        (settings.retention, settings.keep_deleted, settings.is_frozen) = (retention, keep_deleted, true);
+        drop(settings);
+        let (retention, changes) = channel();
+        let shared = Arc::new(self);
+        let this = Arc::clone(&shared);
+        let thread = std::thread::Builder::new()
+            .name("versions".to_owned())
+            .spawn(move || this.run(&changes))?;
+        Ok(VersionsTask {
+            shared,
+            retention,
+            thread,
+        })
+    }
+
+    /// Suspends or resumes the automatic removal of versions.
+    pub(crate) fn set_frozen(&self, is_frozen: bool) {
+        self.settings().is_frozen = is_frozen;
+    }
+
+    /// Carries out a purge in the background and reports to the engine.
+    pub(crate) fn start_purge(self: &Arc<Self>, job: PurgeJob) {
+        let this = Arc::clone(self);
+        tokio::task::spawn_blocking(move || {
+            let outcome = this.erase(&job).unwrap_or_else(|error| {
+                if error.kind() != io::ErrorKind::WouldBlock {
+                    warn!(%error, "Cannot erase the versions of a purged file; will retry");
+                }
+                PurgeOutcome::Failed
+            });
+            // After a shutdown, the next start repeats the job.
+            let _ = this.asks.send(Ask::Purged(Box::new(job), outcome));
+        });
+    }
+
+    /// Returns whether a file was edited or deleted since it was last published.
+    pub(crate) fn has_changed(&self, path: &RelPath, view: &StoreView) -> bool {
+        view.installed(path)
+            .is_some_and(|file| !file.entry.node.is_dir() && !self.installer.stands(path, &file.fingerprint))
+    }
+
+    fn erase(&self, job: &PurgeJob) -> io::Result<PurgeOutcome> {
+        let outcome = self.installer.erase(job)?;
+        if outcome != PurgeOutcome::OverLimit {
+            self.texts.erase(&job.contents)?;
+            info!(
+                versions = job.contents.len(),
+                "Purged the past versions of a file"
+            );
+        }
+        Ok(outcome)
+    }
+
+    fn run(&self, changes: &Receiver<Retention>) {
+        let (mut due, mut rested) = (Instant::now(), Instant::now());
+        let mut was_frozen = true;
+        while !self.stop.load(Ordering::Relaxed) {
+            let mut job = self.settings().clone();
+            (job.reserve, job.needs) = (self.reserve.get(), self.reserve.take_needs());
+            let now = Instant::now();
+            let has_thawed = std::mem::replace(&mut was_frozen, job.is_frozen) && !job.is_frozen;
+            let is_periodic = has_thawed || due <= now;
+            if is_periodic || !job.needs.is_empty() || (rested <= now && self.installer.kept().has_grown()) {
+                let packing_time = self.maintain(&job);
+                rested =
+                    Instant::now() + (now.elapsed().saturating_sub(packing_time) * REST_FACTOR).min(MAX_REST);
+            }
+            if is_periodic {
+                due = now + PASS_INTERVAL;
+                if !job.is_frozen
+                    && let Err(error) = self.expire_texts(job.retention.keep)
+                {
+                    warn!(%error, "Cannot remove expired merge ancestors");
+                }
+            }
+            match changes.recv_timeout(CHECK_INTERVAL) {
+                Err(RecvTimeoutError::Timeout) => {}
+                Ok(retention) => {
+                    self.settings().retention = retention;
+                    due = now;
+                }
+                Err(RecvTimeoutError::Disconnected) => return,
             }
         }
-        match changes.recv_timeout(GROWTH_INTERVAL) {
-            Err(RecvTimeoutError::Timeout) => {}
-            Ok(changed) => {
-                retention = changed;
-                next = Instant::now();
+    }
+
+    /// Runs a pass and returns the time that it spent on packing.
+    fn maintain(&self, job: &Maintenance) -> Duration {
+        let kept = self.installer.kept();
+        let stop = || self.stop.load(Ordering::Relaxed) || (self.settings().is_frozen && !job.is_frozen);
+        match kept.maintain(job, &|path| self.history(path), SystemTime::now(), &stop) {
+            Ok(done) => {
+                self.reserve.set_old_versions(done.disk_bytes);
+                if done.removed.files > 0 {
+                    info!(
+                        files = done.removed.files,
+                        bytes = done.removed.bytes,
+                        "Removed old versions"
+                    );
+                }
+                done.packing_time
             }
-            Err(RecvTimeoutError::Disconnected) => return,
+            Err(error) => {
+                warn!(path = %kept.path().display(), %error, "Cannot clean up old versions");
+                Duration::ZERO
+            }
+        }
+    }
+
+    fn expire_texts(&self, keep: Duration) -> io::Result<()> {
+        self.texts.expire(keep, |content| {
+            self.read(|view| view.path_with_content(content).is_some())
+        })
+    }
+
+    fn history(&self, path: &RelPath) -> io::Result<Vec<Option<ContentHash>>> {
+        let mut versions = self.read(|view| view.versions_of(path))?;
+        versions.sort_by_key(|version| (version.order(), version.dot));
+        Ok(versions.iter().map(|version| version.node()?.content()).collect())
+    }
+
+    fn read<T>(&self, read: impl FnOnce(&StoreView) -> T) -> io::Result<T> {
+        let view = self.view.lock().unwrap_or_else(PoisonError::into_inner);
+        let result = read(&view);
+        if view.failed() {
+            return Err(io::Error::other("cannot read the database"));
+        }
+        Ok(result)
+    }
+
+    fn settings(&self) -> MutexGuard<'_, Maintenance> {
+        self.settings.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn error(&self, source: io::Error) -> ControlError {
+        ControlError::Io {
+            path: self.installer.kept().path().to_owned(),
+            source,
         }
     }
 }
 
-fn purge(old_versions: &Kept, retention: &Retention, spared: io::Result<BTreeSet<RelPath>>) {
-    // Without knowing what to spare nothing is removed.
-    match spared.and_then(|spared| old_versions.purge_but(retention, &spared, SystemTime::now())) {
-        Ok(purged) if purged.files > 0 => {
-            info!(files = purged.files, bytes = purged.bytes, "Removed old versions");
-        }
-        Ok(_) => {}
-        Err(error) => warn!(path = %old_versions.path().display(), %error, "Cannot remove old versions"),
+impl VersionsBackend for OldVersions {
+    fn usage(&self) -> Result<v1::GetVersionUsageResponse, ControlError> {
+        let retention = self.settings().retention;
+        let usage = self
+            .installer
+            .kept()
+            .usage(retention.max_size, &|path| self.history(path));
+        let usage = usage.map_err(|error| self.error(error))?;
+        let largest = usage.largest.iter().map(|(path, used)| v1::FileVersionUsage {
+            path: path.as_bytes().to_vec(),
+            amount: Some(amount(*used)),
+        });
+        Ok(v1::GetVersionUsageResponse {
+            intermediate: Some(amount(usage.intermediate)),
+            previous: Some(amount(usage.previous)),
+            last_copies: Some(amount(usage.last_copies)),
+            original_bytes: usage.original_bytes,
+            max_bytes: usage.limit,
+            keep_seconds: retention.keep.as_secs(),
+            largest: largest.collect(),
+        })
+    }
+
+    fn prune(
+        &self,
+        path: Option<RelPath>,
+        request: &v1::PruneVersionsRequest,
+    ) -> Result<v1::VersionAmount, ControlError> {
+        let mut prune = Prune::default();
+        (prune.path, prune.all, prune.dry_run) = (path, request.all, request.dry_run);
+        prune.older_than = Duration::from_secs(request.older_than_seconds);
+        let pruned = self.installer.kept().prune(&prune, &|path| self.history(path));
+        pruned.map(amount).map_err(|error| self.error(error))
+    }
+
+    fn send(&self, command: PurgeCommand) {
+        // A command that cannot be sent drops its reply channel.
+        let _ = self.asks.send(Ask::Purge(command));
+    }
+}
+
+const fn amount(used: Purged) -> v1::VersionAmount {
+    v1::VersionAmount {
+        versions: used.files,
+        disk_bytes: used.bytes,
     }
 }

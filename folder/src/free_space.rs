@@ -108,9 +108,9 @@ pub struct SharedReserve(Arc<RwLock<Shared>>);
 
 #[derive(Debug, Default)]
 struct Shared {
-reserve: Reserve,
-needs: BTreeSet<u64>,
-old_versions: u64,
+    reserve: Reserve,
+    needs: BTreeSet<u64>,
+    old_versions: u64,
 }
 
 impl SharedReserve {
@@ -123,42 +123,57 @@ impl SharedReserve {
     /// Replaces the reserve.
     pub fn set(&self, reserve: Reserve) {
         self.write().reserve = reserve;
-}
+    }
 
-/// Like [`Reserve::check`], and records a shortage so that old versions can give way.
-///
-/// # Errors
-/// [`io::ErrorKind::StorageFull`].
-pub fn check(&self, on: impl AsFd, needed: u64) -> io::Result<()> {
-let Some((total, free)) = size_of(on) else { return Ok(()) };
-let mut shared = self.write();
-let reserved = shared.reserve.of(total);
-if needed.saturating_add(reserved) > free && shared.needs.insert(needed) && shared.needs.len() > MAX_NEEDS {
-shared.needs.pop_last();
-}
-shared.reserve.judge(needed, free, reserved).map_err(|no_room| {
-if shared.old_versions == 0 { return io::Error::new(io::ErrorKind::StorageFull, no_room); }
-let used = Size(shared.old_versions);
-let text = format!("{no_room}; old versions use {used}, to free it: syncctl versions prune --all");
-io::Error::new(io::ErrorKind::StorageFull, text)
-})
-}
+    /// Like [`Reserve::check`], and records a shortage so that old versions can give way.
+    ///
+    /// # Errors
+    /// [`io::ErrorKind::StorageFull`].
+    pub fn check(&self, on: impl AsFd, needed: u64) -> io::Result<()> {
+        let Some((total, free)) = size_of(on) else {
+            return Ok(());
+        };
+        let mut shared = self.write();
+        let reserved = shared.reserve.of(total);
+        if needed.saturating_add(reserved) > free
+            && shared.needs.insert(needed)
+            && shared.needs.len() > MAX_NEEDS
+        {
+            shared.needs.pop_last();
+        }
+        shared.reserve.judge(needed, free, reserved).map_err(|no_room| {
+            if shared.old_versions == 0 {
+                return io::Error::new(io::ErrorKind::StorageFull, no_room);
+            }
+            let used = Size(shared.old_versions);
+            let text =
+                format!("{no_room}; old versions use {used}, to free it: syncctl versions prune --all");
+            io::Error::new(io::ErrorKind::StorageFull, text)
+        })
+    }
 
-/// Returns the sizes of the writes that lacked space since the last call.
-#[must_use]
-pub fn take_needs(&self) -> BTreeSet<u64> { std::mem::take(&mut self.write().needs) }
+    /// Returns the sizes of the writes that lacked space since the last call.
+    #[must_use]
+    pub fn take_needs(&self) -> BTreeSet<u64> {
+        std::mem::take(&mut self.write().needs)
+    }
 
-/// Sets the disk space of the old versions, which errors mention.
-pub fn set_old_versions(&self, bytes: u64) { self.write().old_versions = bytes; }
+    /// Sets the disk space of the old versions, which errors mention.
+    pub fn set_old_versions(&self, bytes: u64) {
+        self.write().old_versions = bytes;
+    }
 
-fn write(&self) -> RwLockWriteGuard<'_, Shared> {
-self.0.write().unwrap_or_else(PoisonError::into_inner)
+    fn write(&self) -> RwLockWriteGuard<'_, Shared> {
+        self.0.write().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl From<Reserve> for SharedReserve {
     fn from(reserve: Reserve) -> Self {
-        Self(Arc::new(RwLock::new(Shared { reserve, ..Shared::default() })))
+        Self(Arc::new(RwLock::new(Shared {
+            reserve,
+            ..Shared::default()
+        })))
     }
 }
 
@@ -281,14 +296,17 @@ mod tests {
         assert!(Reserve::Default.check(&sizeless, u64::MAX).is_ok());
     }
 
-#[test]
-fn a_refused_write_is_recorded_and_names_the_old_versions() {
-let dir = std::fs::File::open(std::env::temp_dir()).unwrap();
-let reserve = SharedReserve::from(Reserve::Bytes(u64::MAX));
-reserve.set_old_versions(88 << 20);
-let text = reserve.check(&dir, 5).unwrap_err().to_string();
-assert!(text.contains("88.0 MiB") && text.contains("syncctl versions prune"), "{text}");
-assert_eq!(reserve.take_needs(), BTreeSet::from([5]));
-assert!(reserve.take_needs().is_empty());
-}
+    #[test]
+    fn a_refused_write_is_recorded_and_names_the_old_versions() {
+        let dir = std::fs::File::open(std::env::temp_dir()).unwrap();
+        let reserve = SharedReserve::from(Reserve::Bytes(u64::MAX));
+        reserve.set_old_versions(88 << 20);
+        let text = reserve.check(&dir, 5).unwrap_err().to_string();
+        assert!(
+            text.contains("88.0 MiB") && text.contains("syncctl versions prune"),
+            "{text}"
+        );
+        assert_eq!(reserve.take_needs(), BTreeSet::from([5]));
+        assert!(reserve.take_needs().is_empty());
+    }
 }

@@ -52,7 +52,9 @@ pub use self::restore::{RestoreJob, RestoreOutcome};
 use self::session::Session;
 use self::slots::OwnDirs;
 use self::versions::Keep;
-pub use self::versions::{Kept, KeptFile, Maintained, Maintenance, PathHistory, Prune, Usage, Purged, Retention, SizeLimit};
+pub use self::versions::{
+    Kept, KeptFile, Maintained, Maintenance, PathHistory, Prune, Purged, Retention, SizeLimit, Usage,
+};
 use crate::free_space::{Reserve, SharedReserve};
 use crate::in_use::InUse;
 use crate::journal::{Intent, IntentAction, JournalError, JournalService, OwnLog, Tx};

@@ -34,7 +34,7 @@ mod tests {
 
     /// Methods that change something, ask other devices, or reveal the content of files or a secret. A new method is
     /// either marked with the option `read` or, after some thought, named here.
-    const FOR_THE_GROUP_ONLY: [&str; 38] = [
+    const FOR_THE_GROUP_ONLY: [&str; 41] = [
         "AcceptQuarantined",
         "AcquireLock",
         "ApproveJoin",
@@ -54,6 +54,8 @@ mod tests {
         "MergeConflict",
         "OpenPage",
         "Pause",
+        "PruneVersions",
+        "PurgeFile",
         "ReadVersion",
         "RefuseJoin",
         "ReleaseLock",
@@ -63,6 +65,7 @@ mod tests {
         "Restore",
         "RestoreChanges",
         "Resume",
+        "ReviewPurges",
         "RevokeInvite",
         "SetLimits",
         "SetPerson",

@@ -27,6 +27,7 @@ mod merges;
 mod moving;
 mod new_key;
 mod offline;
+mod old_versions;
 mod open_documents;
 mod page;
 mod pairing;

@@ -17,7 +17,17 @@ fn path(number: u64) -> RelPath {
 }
 
 fn save(group: &mut TestGroup, files: std::ops::Range<u64>, version: u64) {
-    let found: Vec<_> = files.map(|n| (path(n), Some(File { ino: n + 1, content: n * 10 + version }))).collect();
+    let found: Vec<_> = files
+        .map(|n| {
+            (
+                path(n),
+                Some(File {
+                    ino: n + 1,
+                    content: n * 10 + version,
+                }),
+            )
+        })
+        .collect();
     group.report(0, &found);
     group.pass(60_000);
 }
@@ -27,7 +37,10 @@ fn hash(content: u64) -> ContentHash {
 }
 
 fn act(group: &mut TestGroup, index: usize, act: impl FnOnce(&mut SyncEngine, Now, &dyn StateView)) {
-    let now = Now { boot: BootInstant::from_millis(group.now_ms()), wall_ms: EPOCH_MS + group.now_ms() };
+    let now = Now {
+        boot: BootInstant::from_millis(group.now_ms()),
+        wall_ms: EPOCH_MS + group.now_ms(),
+    };
     let device = &mut group.devices[index];
     act(&mut device.engine, now, device.store.durable());
     group.tell(index, Input::Fetched(Vec::new()));
@@ -35,7 +48,9 @@ fn act(group: &mut TestGroup, index: usize, act: impl FnOnce(&mut SyncEngine, No
 }
 
 fn purge(group: &mut TestGroup, index: usize, file: u64) {
-    act(group, index, |engine, now, view| engine.purge(ID, &path(file), now, view));
+    act(group, index, |engine, now, view| {
+        engine.purge(ID, &path(file), now, view)
+    });
 }
 
 /// Carries out a device's jobs as if each covered the old versions of one file; returns the erased contents.
@@ -48,7 +63,9 @@ fn erase(group: &mut TestGroup, index: usize) -> Vec<ContentHash> {
             erased.extend(job.contents.iter().copied());
             outcome = PurgeOutcome::Erased { files: 1 };
         }
-        act(group, index, |engine, now, view| engine.finish_purge(&job, outcome, now, view));
+        act(group, index, |engine, now, view| {
+            engine.finish_purge(&job, outcome, now, view)
+        });
     }
     erased
 }
@@ -72,8 +89,15 @@ fn a_late_viewer_installs_then_erases_then_confirms() {
     assert!(group.devices[1].engine.poll_purge().is_some());
     group.restart(1);
     group.connect(0, 1);
-    assert_eq!(group.devices[0].engine.purges()[0].waiting, [group.devices[1].id()]);
-    assert_eq!(erase(&mut group, 1), [hash(1)], "repeated after the crash; newer versions stay");
+    assert_eq!(
+        group.devices[0].engine.purges()[0].waiting,
+        [group.devices[1].id()]
+    );
+    assert_eq!(
+        erase(&mut group, 1),
+        [hash(1)],
+        "repeated after the crash; newer versions stay"
+    );
     for device in &group.devices {
         assert_eq!(device.engine.purges()[0].confirmed.len(), 2);
     }
@@ -85,7 +109,10 @@ fn an_editor_cannot_purge_and_an_older_release_purges_after_its_upgrade() {
     save(&mut group, 0..1, 1);
     save(&mut group, 0..1, 2);
     purge(&mut group, 1, 0);
-    assert_eq!(group.devices[1].replies.pop(), Some(Err(CommandError::NotAllowed)));
+    assert_eq!(
+        group.devices[1].replies.pop(),
+        Some(Err(CommandError::NotAllowed))
+    );
     group.restart_with(1, vec![], |engine| engine.emulate_release([24]));
     group.connect(0, 1);
     purge(&mut group, 0, 0);
@@ -109,11 +136,17 @@ fn purges_beyond_the_allowance_stay_held_until_the_user_answers() {
     group.pass(8 * DAY_MS);
     group.connect(0, 1);
     purge(&mut group, 0, MAX_FILES + 1);
-    assert_eq!(erase(&mut group, 1), [], "nor does waiting, while a purge is held");
+    assert_eq!(
+        erase(&mut group, 1),
+        [],
+        "nor does waiting, while a purge is held"
+    );
     let held = group.devices[1].engine.purges().split_off(MAX_FILES as usize);
     for (report, approve) in held.iter().zip([true, false]) {
         assert_eq!(report.stage, PurgeStage::Held);
-        act(&mut group, 1, |engine, now, view| engine.review_purges(ID, &[report.id], approve, now, view));
+        act(&mut group, 1, |engine, now, view| {
+            engine.review_purges(ID, &[report.id], approve, now, view)
+        });
     }
     assert_eq!(erase(&mut group, 1), [hash(MAX_FILES * 10 + 1)]);
     assert_eq!(group.devices[1].engine.held_purges(), 0);
@@ -130,5 +163,10 @@ fn a_purge_during_a_mass_change_is_held() {
     assert!(group.devices[1].engine.needs_all_versions());
     purge(&mut group, 0, 0);
     assert_eq!(erase(&mut group, 1), []);
-    assert_eq!(group.devices[1].engine.held_purges(), 1, "{:?}", group.devices[0].replies.last());
+    assert_eq!(
+        group.devices[1].engine.held_purges(),
+        1,
+        "{:?}",
+        group.devices[0].replies.last()
+    );
 }

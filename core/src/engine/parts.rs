@@ -11,8 +11,8 @@ use super::holding::Holding;
 use super::joining::{self, Joining};
 use super::locks::Locks;
 use super::merge::Merge;
-use super::reconcile::MAX_STUCK;
 use super::purging::Purges;
+use super::reconcile::MAX_STUCK;
 use super::replica::Replica;
 use super::replication::{Peers, Place};
 use super::upgrade::Upgrades;
@@ -34,7 +34,7 @@ pub(super) struct Parts {
     pub(super) holding: Holding,
     pub(super) choosing: Choosing,
     pub(super) joining: Joining,
-pub(super) purges: Purges,
+    pub(super) purges: Purges,
 }
 
 impl Parts {
@@ -82,7 +82,7 @@ impl Parts {
             peers: Peers::default(),
             voting,
             holding: Holding::new(me),
-purges: Purges::recover(&recovered.settings),
+            purges: Purges::recover(&recovered.settings),
             choosing: Choosing::recover(&recovered.settings),
             joining,
         }
@@ -162,7 +162,7 @@ purges: Purges::recover(&recovered.settings),
             self.folder.mass.deadline(),
             self.folder.ignoring_deadline(),
             self.folder.merging_deadline(),
-self.purges.deadline(),
+            self.purges.deadline(),
             self.holding.deadline(),
             self.folder
                 .leasing
@@ -245,7 +245,7 @@ self.purges.deadline(),
         self.folder.resume_scan(cx);
         self.evict(cx);
         self.schedule(cx);
-self.settle_purges(cx);
+        self.settle_purges(cx);
         self.folder.finish_refetches(cx);
         self.peers.announce_in_sync(&self.merge, &self.folder, cx);
         self.peers.note_lacking(cx.now, &self.folder);

@@ -64,7 +64,9 @@ impl PurgeJob {
     #[must_use]
     pub fn covers(&self, path: Option<&RelPath>, content: Option<ContentHash>, kept_at_ms: u64) -> bool {
         let is_earlier = path == Some(&self.path) && kept_at_ms <= self.before_ms;
-        content.map_or(is_earlier, |content| self.contents.contains(&content) || is_earlier && !self.exempt.contains(&content))
+        content.map_or(is_earlier, |content| {
+            self.contents.contains(&content) || is_earlier && !self.exempt.contains(&content)
+        })
     }
 }
 
@@ -127,11 +129,17 @@ pub(super) struct Purges {
 impl Purges {
     pub(super) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Self {
         let orders = settings.get(SETTING).and_then(|bytes| state::decode(bytes).ok());
-        Self { orders: orders.unwrap_or_default(), ..Self::default() }
+        Self {
+            orders: orders.unwrap_or_default(),
+            ..Self::default()
+        }
     }
 
     pub(super) fn forget_group(&mut self) {
-        *self = Self { is_dirty: !self.orders.is_empty(), ..Self::default() };
+        *self = Self {
+            is_dirty: !self.orders.is_empty(),
+            ..Self::default()
+        };
     }
 
     pub(super) fn deadline(&self) -> Option<(BootInstant, &'static str)> {
@@ -155,7 +163,11 @@ impl Order {
 
     /// Returns how much of the weekly allowance it uses.
     const fn cost(&self, now: Now) -> u64 {
-        if now.wall_ms.saturating_sub(self.erased_at_ms) < WINDOW_MS { self.files } else { 0 }
+        if now.wall_ms.saturating_sub(self.erased_at_ms) < WINDOW_MS {
+            self.files
+        } else {
+            0
+        }
     }
 }
 
@@ -169,11 +181,22 @@ fn current_contents(path: &RelPath, store: Store<'_>) -> BTreeSet<ContentHash> {
 }
 
 /// Returns the contents of a file that a purge at `hlc` erases, and those that it leaves.
-fn split_contents(purge: &Purge, hlc: Hlc, store: Store<'_>) -> (BTreeSet<ContentHash>, BTreeSet<ContentHash>) {
-    let (mut past, mut exempt) = (BTreeSet::new(), &purge.keep | &current_contents(&purge.path, store));
+fn split_contents(
+    purge: &Purge,
+    hlc: Hlc,
+    store: Store<'_>,
+) -> (BTreeSet<ContentHash>, BTreeSet<ContentHash>) {
+    let (mut past, mut exempt) = (
+        BTreeSet::new(),
+        &purge.keep | &current_contents(&purge.path, store),
+    );
     exempt.insert(ContentHash::of(b""));
     for version in store.versions_of(&purge.path).values() {
-        let contents = if version.hlc <= hlc { &mut past } else { &mut exempt };
+        let contents = if version.hlc <= hlc {
+            &mut past
+        } else {
+            &mut exempt
+        };
         contents.extend(content_of(version));
     }
     (&past - &exempt, exempt)
@@ -183,7 +206,9 @@ impl Parts {
     /// Records an event's purge or confirmations, if `tag` is one of theirs.
     pub(super) fn apply_purges(&mut self, tag: u64, event: &VerifiedEvent, log: ShortId, now: Now) {
         let (purges, header) = (&mut self.purges, &event.header);
-        if tag == PurgeDone::TAG && let Some(PurgeDone(ids)) = event.annotations().pop() {
+        if tag == PurgeDone::TAG
+            && let Some(PurgeDone(ids)) = event.annotations().pop()
+        {
             for order in purges.orders.iter_mut().filter(|order| ids.contains(&order.id)) {
                 purges.is_dirty |= order.confirmed.insert(header.author);
             }
@@ -191,12 +216,20 @@ impl Parts {
         if tag != Purge::TAG || self.merge.replica.role_at(log, header.seq) < Some(Role::Admin) {
             return;
         }
-        let Some(purge) = event.annotations::<Purge>().pop() else { return };
-if purges.orders.iter().any(|order| order.id == event.id) { return; }
+        let Some(purge) = event.annotations::<Purge>().pop() else {
+            return;
+        };
+        if purges.orders.iter().any(|order| order.id == event.id) {
+            return;
+        }
         if purges.orders.len() >= MAX_IDS {
             // A flood of purges must not push out those that count against the allowance.
-            let is_over = |order: &Order| matches!(order.stage, PurgeStage::Erased | PurgeStage::Rejected) && order.cost(now) == 0;
-            let Some(oldest) = purges.orders.iter().position(is_over) else { return };
+            let is_over = |order: &Order| {
+                matches!(order.stage, PurgeStage::Erased | PurgeStage::Rejected) && order.cost(now) == 0
+            };
+            let Some(oldest) = purges.orders.iter().position(is_over) else {
+                return;
+            };
             purges.orders.remove(oldest);
         }
         purges.orders.push(Order {
@@ -236,7 +269,8 @@ if purges.orders.iter().any(|order| order.id == event.id) { return; }
             }
         }
         if std::mem::take(&mut self.purges.is_dirty) {
-            cx.pending.set_setting(SETTING, Some(state::encode(&self.purges.orders)));
+            cx.pending
+                .set_setting(SETTING, Some(state::encode(&self.purges.orders)));
         }
     }
 
@@ -244,7 +278,12 @@ if purges.orders.iter().any(|order| order.id == event.id) { return; }
     fn guard_purges(&mut self) {
         let is_alarmed = self.has_mass_change();
         let replica = &self.merge.replica;
-        for order in self.purges.orders.iter_mut().filter(|order| order.stage == PurgeStage::Pending) {
+        for order in self
+            .purges
+            .orders
+            .iter_mut()
+            .filter(|order| order.stage == PurgeStage::Pending)
+        {
             if is_alarmed || replica.role_at(order.log, order.seq) < Some(Role::Admin) {
                 order.stage = PurgeStage::Held;
                 self.purges.is_dirty = true;
@@ -262,7 +301,9 @@ if purges.orders.iter().any(|order| order.id == event.id) { return; }
         let (contents, exempt) = split_contents(&order.purge, order.hlc, store);
         let installed = store.installed(path).and_then(|file| file.entry.node.content());
         let is_busy = |content: &ContentHash| {
-            let is_outdated = |path: RelPath| self.merge.want(&path, store).and_then(|want| want.content()) != Some(*content);
+            let is_outdated = |path: RelPath| {
+                self.merge.want(&path, store).and_then(|want| want.content()) != Some(*content)
+            };
             installed == Some(*content)
                 || work.is_fetching(content)
                 || work.is_holding(content)
@@ -281,15 +322,29 @@ if purges.orders.iter().any(|order| order.id == event.id) { return; }
         } else {
             MAX_FILES.saturating_sub(orders.iter().map(|other| other.cost(cx.now)).sum())
         };
-        Some(PurgeJob { contents, max_files, id: order.id, path: path.clone(), before_ms: order.hlc.wall_ms(), exempt })
+        Some(PurgeJob {
+            contents,
+            max_files,
+            id: order.id,
+            path: path.clone(),
+            before_ms: order.hlc.wall_ms(),
+            exempt,
+        })
     }
 
     fn confirm_purges(&mut self, cx: &mut Context<'_>) {
         let me = self.merge.replica.me;
-        let erased = self.purges.orders.iter().filter(|order| order.stage == PurgeStage::Erased && !order.confirmed.contains(&me));
+        let erased = self
+            .purges
+            .orders
+            .iter()
+            .filter(|order| order.stage == PurgeStage::Erased && !order.confirmed.contains(&me));
         let ids: BTreeSet<EventId> = erased.map(|order| order.id).collect();
         // A device restored from a backup first gets its own events back; otherwise this would fork its log.
-        if !ids.is_empty() && self.group_to_change().is_ok() && self.peers.connected().any(|(_, peer)| peer.caught_up) {
+        if !ids.is_empty()
+            && self.group_to_change().is_ok()
+            && self.peers.connected().any(|(_, peer)| peer.caught_up)
+        {
             self.publish_annotated(EventKind::Work, Vec::new(), vec![PurgeDone(ids).encode()], cx);
         }
     }
@@ -299,9 +354,14 @@ if purges.orders.iter().any(|order| order.id == event.id) { return; }
             return Err(CommandError::NotAllowed);
         }
         if self.has_mass_change() {
-            return Err(CommandError::Invalid("Cannot purge while a mass change awaits an answer; see syncctl status"));
+            return Err(CommandError::Invalid(
+                "Cannot purge while a mass change awaits an answer; see syncctl status",
+            ));
         }
-        let purge = Purge { path: path.clone(), keep: current_contents(path, store) };
+        let purge = Purge {
+            path: path.clone(),
+            keep: current_contents(path, store),
+        };
         let (past, _) = split_contents(&purge, Hlc::from_bits(u64::MAX), store);
         if past.is_empty() && store.mentions(path).is_empty() {
             return Err(CommandError::Invalid(if purge.keep.is_empty() {
@@ -311,8 +371,16 @@ if purges.orders.iter().any(|order| order.id == event.id) { return; }
             }));
         }
         let contents = past.iter().chain(&purge.keep);
-        let remaining = contents.filter_map(|content| store.view.path_with_content(content)).collect();
-        Ok((purge, PurgePreview { versions: past.len() as u64, remaining }))
+        let remaining = contents
+            .filter_map(|content| store.view.path_with_content(content))
+            .collect();
+        Ok((
+            purge,
+            PurgePreview {
+                versions: past.len() as u64,
+                remaining,
+            },
+        ))
     }
 }
 
@@ -338,12 +406,23 @@ impl SyncEngine {
     }
 
     /// Approves or rejects those of `purges` that are held on this device. The reply to `id` follows once that is durable.
-    pub fn review_purges(&mut self, id: CommandId, purges: &[EventId], approve: bool, now: Now, view: &dyn StateView) {
+    pub fn review_purges(
+        &mut self,
+        id: CommandId,
+        purges: &[EventId],
+        approve: bool,
+        now: Now,
+        view: &dyn StateView,
+    ) {
         self.with(now, view, |parts, cx| {
             let mut reply = Err(CommandError::Invalid("No purge awaits approval on this device"));
             for order in &mut parts.purges.orders {
                 if order.stage == PurgeStage::Held && purges.contains(&order.id) {
-                    order.stage = if approve { PurgeStage::Approved } else { PurgeStage::Rejected };
+                    order.stage = if approve {
+                        PurgeStage::Approved
+                    } else {
+                        PurgeStage::Rejected
+                    };
                     reply = Ok(Reply::Done);
                 }
             }
@@ -362,10 +441,16 @@ impl SyncEngine {
         self.with(now, view, |parts, _| {
             let purges = &mut parts.purges;
             purges.is_running = false;
-            let Some(order) = purges.orders.iter_mut().find(|order| order.id == job.id) else { return };
+            let Some(order) = purges.orders.iter_mut().find(|order| order.id == job.id) else {
+                return;
+            };
             match outcome {
                 PurgeOutcome::Erased { files } => {
-                    order.files = if order.stage == PurgeStage::Approved { 0 } else { files };
+                    order.files = if order.stage == PurgeStage::Approved {
+                        0
+                    } else {
+                        files
+                    };
                     (order.stage, order.erased_at_ms) = (PurgeStage::Erased, now.wall_ms);
                 }
                 PurgeOutcome::OverLimit => order.stage = PurgeStage::Held,
@@ -378,7 +463,12 @@ impl SyncEngine {
     /// Returns the number of purges that wait for this device's user.
     #[must_use]
     pub fn held_purges(&self) -> usize {
-        self.parts.purges.orders.iter().filter(|order| order.stage == PurgeStage::Held).count()
+        self.parts
+            .purges
+            .orders
+            .iter()
+            .filter(|order| order.stage == PurgeStage::Held)
+            .count()
     }
 
     /// Returns whether old versions must not be removed automatically, because the ledger is incomplete or an undo may need them.
@@ -392,9 +482,17 @@ impl SyncEngine {
     pub fn purges(&self) -> Vec<PurgeReport> {
         let replica = &self.parts.merge.replica;
         let report = |order: &Order| {
-            let members = replica.group.iter().flat_map(|group| group.members()).map(|(device, ..)| *device);
+            let members = replica
+                .group
+                .iter()
+                .flat_map(|group| group.members())
+                .map(|(device, ..)| *device);
             let (confirmed, waiting) = members.partition(|device| {
-                if *device == replica.me { order.stage == PurgeStage::Erased } else { order.confirmed.contains(device) }
+                if *device == replica.me {
+                    order.stage == PurgeStage::Erased
+                } else {
+                    order.confirmed.contains(device)
+                }
             });
             PurgeReport {
                 id: order.id,

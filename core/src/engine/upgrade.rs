@@ -127,7 +127,7 @@ impl Parts {
     /// updated here. `log` is the author's log with this event as its last; the handler checks the author's rights.
     /// During a replay, later events are already applied and the folder has not been scanned yet.
     fn apply_annotations(&mut self, tag: u64, event: &VerifiedEvent, log: &LogState, cx: &mut Context<'_>) {
-self.apply_purges(tag, event, log.name, cx.now);
+        self.apply_purges(tag, event, log.name, cx.now);
         if tag == MergeNote::TAG {
             self.folder.merging.note_event(event, log.name, cx);
         }

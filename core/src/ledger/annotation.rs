@@ -5,9 +5,9 @@
 //! [`VerifiedEvent::annotations`] decodes its fields. A malformed annotation is ignored, because earlier releases accept it.
 
 mod capabilities;
-pub(crate) mod purge;
 mod dir_move;
 pub(crate) mod merge_note;
+pub(crate) mod purge;
 mod restore;
 
 pub(crate) use self::capabilities::Capabilities;

@@ -28,6 +28,7 @@ use p2p_sync_proto::v1::page_service_server::PageServiceServer;
 use p2p_sync_proto::v1::progress_service_server::ProgressServiceServer;
 use p2p_sync_proto::v1::quarantine_service_server::QuarantineServiceServer;
 use p2p_sync_proto::v1::recovery_service_server::RecoveryServiceServer;
+use p2p_sync_proto::v1::version_service_server::VersionServiceServer;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::UnixStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch as latest};
@@ -47,6 +48,7 @@ use super::deadline::DeadlineLayer;
 use super::merges::MergeBackend;
 use super::page::Pages;
 use super::service::Rpcs;
+use super::versions::VersionsBackend;
 use super::{Backend, ControlSocket, StatusSnapshot};
 
 /// Connections at a time; further ones wait in the socket's queue. Each holds a few kilobytes and a descriptor.
@@ -83,6 +85,7 @@ pub struct ControlService {
     undo: Option<tokio::sync::mpsc::Sender<super::UndoCommand>>,
     access: Access,
     merges: Option<Weak<dyn MergeBackend>>,
+    versions: Option<Weak<dyn VersionsBackend>>,
 }
 
 impl ControlService {
@@ -92,6 +95,7 @@ impl ControlService {
         Self {
             backend,
             merges: None,
+            versions: None,
             undo: None,
             access,
         }
@@ -103,6 +107,12 @@ impl ControlService {
             undo: Some(undo),
             ..self
         }
+    }
+
+    /// Enables measuring, pruning and purging old versions.
+    pub(crate) fn with_versions(mut self, versions: Weak<dyn VersionsBackend>) -> Self {
+        self.versions = Some(versions);
+        self
     }
 
     /// Enables showing and undoing merges.
@@ -141,6 +151,7 @@ impl ControlService {
         let rpcs = Rpcs {
             backend: self.backend,
             merges: self.merges,
+            versions: self.versions,
             undo: self.undo,
             stopping: stopping.clone(),
         };
@@ -171,6 +182,7 @@ impl ControlService {
             .add_service(PageServiceServer::new(Pages::new(rpcs.clone())))
             .add_service(ProgressServiceServer::new(rpcs.clone()))
             .add_service(QuarantineServiceServer::new(rpcs.clone()))
+            .add_service(VersionServiceServer::new(rpcs.clone()))
             .add_service(RecoveryServiceServer::new(rpcs))
             .add_service(health)
             .add_service(reflection().build_v1().map_err(ServeError::Reflection)?)
@@ -228,6 +240,7 @@ async fn set_health(reporter: &HealthReporter, failed: bool) {
         <ProgressServiceServer<Rpcs> as NamedService>::NAME,
         <QuarantineServiceServer<Rpcs> as NamedService>::NAME,
         <GuardServiceServer<Rpcs> as NamedService>::NAME,
+        <VersionServiceServer<Rpcs> as NamedService>::NAME,
         <RecoveryServiceServer<Rpcs> as NamedService>::NAME,
     ];
     for service in services {

@@ -27,6 +27,7 @@ const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) struct Rpcs {
     pub(super) backend: Backend,
     pub(super) merges: Option<std::sync::Weak<dyn super::merges::MergeBackend>>,
+    pub(super) versions: Option<std::sync::Weak<dyn super::versions::VersionsBackend>>,
     /// Takes restores of mass changes; `None` if the service runs without a daemon.
     pub(super) undo: Option<mpsc::Sender<super::UndoCommand>>,
     /// Becomes true when the daemon stops; ends the watchers.

@@ -8,6 +8,7 @@ use tracing::{error, warn};
 
 use super::{DaemonError, Options};
 use crate::control::merges::MergeBackend;
+use crate::control::versions::VersionsBackend;
 use crate::control::{Access, Backend, ControlService, ControlSocket, UndoCommand, refuse_waiting};
 
 /// Binds the socket, or takes the one that systemd passed; `None` if none is wanted.
@@ -49,6 +50,7 @@ pub(super) fn serve(
     socket: ControlSocket,
     backend: Backend,
     merges: Weak<dyn MergeBackend>,
+    versions: Weak<dyn VersionsBackend>,
     undo: mpsc::Sender<UndoCommand>,
     options: &Options,
     mut stopping: watch::Receiver<bool>,
@@ -58,6 +60,7 @@ pub(super) fn serve(
         let shutdown = async move { drop(stopping.changed().await) };
         if let Err(error) = ControlService::new(backend, access)
             .with_merges(merges)
+            .with_versions(versions)
             .with_undo(undo)
             .serve(socket, shutdown)
             .await

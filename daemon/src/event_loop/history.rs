@@ -31,6 +31,10 @@ impl EventLoop {
                     similar: None,
                 }]);
             }
+            Ask::Purge(command) => return self.purge_command(command),
+            Ask::Purged(job, outcome) => {
+                return self.with_engine(|engine, now, view| engine.finish_purge(&job, outcome, now, view));
+            }
             Ask::Merge(ask) => return self.answer_merge(*ask),
             Ask::Release(content) => {
                 if self.wanted.release(&content) && !self.engine.uses_content(&content) {

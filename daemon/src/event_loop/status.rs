@@ -64,6 +64,9 @@ impl EventLoop {
     pub(super) fn publish_status(&mut self) {
         self.note_locks();
         self.publish_merges();
+        self.services
+            .versions
+            .set_frozen(self.fatal.is_some() || self.engine.needs_all_versions());
         let mut engine = self.engine.status();
         let has_unsent = self.scan_problems.iter().any(|(_, why)| is_unsent_database(why));
         if engine.state == FolderState::InSync && (has_unsent || self.repositories.is_unchecked()) {
@@ -88,6 +91,7 @@ impl EventLoop {
             .chain(self.local_only_warning())
             .chain(self.repositories.warnings())
             .chain(self.displaced_warnings())
+            .chain(self.purge_warning())
             .chain(self.healing_warnings())
             .chain(self.services.is_shared.then(shared))
             .chain(upgrades::warnings(&releases, &engine))

@@ -4,11 +4,13 @@
 //! previously edited text file is kept here, named by its hash. The oldest copies are evicted when the cache
 //! is full. A crash may leave a partial copy, so reads are verified.
 
+use std::collections::BTreeSet;
 use std::fs::DirBuilder;
 use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
-use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, SystemTime};
 use std::{fs, process};
 
 use p2p_sync_core::ids::ContentHash;
@@ -20,16 +22,16 @@ pub(super) const MAX_FILE: u64 = 4 << 20;
 /// Bytes of all copies; when there are more, the older half goes.
 const MAX_BYTES: u64 = 64 << 20;
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct LastTexts {
     dir: PathBuf,
     /// Bytes that the copies have; `None` before they were counted.
-    bytes: Mutex<Option<u64>>,
+    bytes: Arc<Mutex<Option<u64>>>,
 }
 
 impl LastTexts {
-    pub(crate) const fn new(dir: PathBuf) -> Self {
-        let bytes = Mutex::new(None);
+    pub(crate) fn new(dir: PathBuf) -> Self {
+        let bytes = Arc::default();
         Self { dir, bytes }
     }
 
@@ -57,6 +59,48 @@ impl LastTexts {
     pub(super) fn read(&self, content: &ContentHash) -> Option<Vec<u8>> {
         let text = fs::read(self.dir.join(content.to_hex())).ok()?;
         (ContentHash::of(&text) == *content).then_some(text)
+    }
+
+    /// Durably removes these texts, and any partial copy.
+    pub(crate) fn erase(&self, contents: &BTreeSet<ContentHash>) -> io::Result<()> {
+        self.retain(|content, _, _| Ok(!contents.contains(content)))
+    }
+
+    /// Removes the texts that no file has had for `keep`. The time of a copy records when it was last seen in the folder.
+    pub(crate) fn expire(
+        &self,
+        keep: Duration,
+        is_current: impl Fn(&ContentHash) -> io::Result<bool>,
+    ) -> io::Result<()> {
+        self.retain(|content, age, path| {
+            if !is_current(content)? {
+                return Ok(age < keep);
+            }
+            if age > keep / 8 {
+                fs::File::open(path)?.set_modified(SystemTime::now())?;
+            }
+            Ok(true)
+        })
+    }
+
+    fn retain(&self, stays: impl Fn(&ContentHash, Duration, &Path) -> io::Result<bool>) -> io::Result<()> {
+        let mut total = self.bytes.lock().unwrap_or_else(PoisonError::into_inner);
+        if !self.dir.try_exists()? {
+            return Ok(());
+        }
+        let mut has_removed = false;
+        for (time, _, path) in self.list()? {
+            let content = ContentHash::from_hex(&path.file_name().unwrap_or_default().to_string_lossy());
+            let age = time.elapsed().unwrap_or_default();
+            if !content.map_or(Ok(false), |content| stays(&content, age, &path))? {
+                (*total, has_removed) = (None, true);
+                fs::remove_file(path)?;
+            }
+        }
+        if has_removed {
+            fs::File::open(&self.dir)?.sync_all()?;
+        }
+        Ok(())
     }
 
     /// Returns the copies with their sizes, the oldest first.
@@ -123,5 +167,20 @@ mod tests {
             .filter(|number| texts.read(&ContentHash::of(&text(*number))).is_some())
             .collect();
         assert_eq!(left, [3, 4]);
+    }
+
+    #[test]
+    fn retention_removes_only_texts_that_are_no_longer_current() {
+        let dir = tempfile::tempdir().unwrap();
+        let texts = LastTexts::new(dir.path().to_owned());
+        let [old, new] = [b"old", b"new"].map(|text| {
+            texts.keep(text).unwrap();
+            ContentHash::of(text)
+        });
+        for (keep, stays) in [(Duration::from_hours(1), true), (Duration::ZERO, false)] {
+            texts.expire(keep, |content| Ok(*content == new)).unwrap();
+            assert_eq!(texts.read(&old).is_some(), stays);
+            assert!(texts.read(&new).is_some());
+        }
     }
 }

@@ -202,7 +202,7 @@ impl Folder {
             }
             Err(e) => return Err(fail("create", e)),
         };
-        let room = self.reserve.get().check(&self.tmp, bytes.len() as u64);
+        let room = self.reserve.check(&self.tmp, bytes.len() as u64);
         let written = if let Err(no_room) = room {
             Err(no_room)
         } else if is_zero(bytes) {
@@ -227,16 +227,12 @@ impl Folder {
     /// Fails if there is no room for so many bytes, beside what contents under way will still take.
     pub(super) fn check_room(&self, needed: u64) -> Result<(), DiskError> {
         let needed = needed.saturating_add(self.promised.load(Ordering::Relaxed));
-        self.reserve
-            .get()
-            .check(&self.tmp, needed)
-            .map_err(|e| self.full(e))
+        self.reserve.check(&self.tmp, needed).map_err(|e| self.full(e))
     }
 
     /// Fails if the bytes that are written next would not leave enough free.
     pub(super) fn check_write(&self, len: usize) -> Result<(), DiskError> {
         self.reserve
-            .get()
             .check(&self.tmp, len as u64)
             .map_err(|e| self.full(e))
     }
@@ -267,7 +263,7 @@ impl Folder {
 
 /// Reads one chunk into the start of `buffer` and returns its bytes; `None` if they do not match the hash.
 pub(super) fn read_chunk<'a>(
-    file: &File,
+    file: &dyn FileExt,
     size: u64,
     index: u64,
     expected: &ChunkHash,
@@ -279,7 +275,7 @@ pub(super) fn read_chunk<'a>(
 
 /// Reads what stands at the place of a chunk into the start of `buffer`; `None` if the file is shorter.
 pub(super) fn read_unchecked<'a>(
-    file: &File,
+    file: &dyn FileExt,
     size: u64,
     index: u64,
     buffer: &'a mut [u8],

@@ -12,6 +12,7 @@ use rustix::fs::{Advice, FallocateFlags, SeekFrom};
 
 use super::ContentIndex;
 use super::disk::{CHUNK, DiskError, Folder, Promise, TempKind, chunks_of, is_zero, read_chunk, zeros};
+use super::local_copy::LocalCopy;
 
 /// Chunks that are handed to the disk together.
 const WRITE_BEHIND: u64 = 16;
@@ -207,7 +208,7 @@ impl Part {
     /// Takes what is missing from a local file of the same size; returns whether all of that file was as expected.
     pub(super) fn take_from(
         &mut self,
-        source: &File,
+        source: &LocalCopy,
         have: &mut Bitmap,
         buffer: &mut [u8],
         cancelled: &AtomicBool,
@@ -233,13 +234,13 @@ impl Part {
     /// the file's blocks where the file system can.
     pub(super) fn take_chunks(
         &mut self,
-        source: &File,
+        source: &LocalCopy,
         wanted: &Bitmap,
         have: &mut Bitmap,
         buffer: &mut [u8],
         cancelled: &AtomicBool,
     ) -> Result<bool, DiskError> {
-        if have.is_empty() && rustix::fs::ioctl_ficlone(&self.file, source).is_ok() {
+        if have.is_empty() && source.reflink_to(&self.file) {
             self.fresh = false;
             // A source of another length, or one that grew since it was opened, would have given the part its own.
             let size = self.manifest.size();
@@ -255,9 +256,19 @@ impl Part {
             if cancelled.load(Ordering::Relaxed) {
                 break;
             }
-            match read_chunk(source, self.manifest.size(), index as u64, expected, buffer) {
+            match read_chunk(
+                source.reader(),
+                self.manifest.size(),
+                index as u64,
+                expected,
+                buffer,
+            ) {
                 Ok(Some(bytes)) => {
-                    self.write(index as u64, bytes)?;
+                    if let Err(error) = self.write(index as u64, bytes) {
+                        // Report the space that the whole file lacks, so that enough is freed at once.
+                        self.reserve_room(have)?;
+                        return Err(error);
+                    }
                     have.set(index);
                 }
                 Ok(None) | Err(_) => clean = false,

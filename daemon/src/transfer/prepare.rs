@@ -1,7 +1,6 @@
 //! Finds content locally: complete temporary files, identical files in the folder, and partial downloads from
 //! an earlier run. Runs on blocking threads.
 
-use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
@@ -13,6 +12,7 @@ use p2p_sync_core::rel_path::RelPath;
 
 use super::ContentIndex;
 use super::disk::{CHUNK, DiskError, Folder, TempKind};
+use super::local_copy::LocalCopy;
 use super::part::{Bitmap, Part};
 use super::places::Places;
 
@@ -136,12 +136,10 @@ impl<'a> Preparer<'a> {
     /// Looks among what was replaced; what is not there any more, or was written to, is no reason to scan.
     fn small_from_versions(&mut self, content: &ContentHash, size: u64) -> Result<Found, DiskError> {
         for path in self.index.kept(content) {
-            let opened = self
-                .folder
-                .open_user(&path)
+            let opened = LocalCopy::kept(self.folder, self.index, &path)
                 .ok()
                 .filter(|(_, actual)| *actual == size);
-            let bytes = opened.and_then(|(file, _)| read_all(&file, size, &mut self.buffer));
+            let bytes = opened.and_then(|(file, _)| read_all(file.reader(), size, &mut self.buffer));
             if let Some(bytes) = bytes.filter(|bytes| ContentHash::of(bytes) == *content) {
                 self.folder.store_small(content, bytes)?;
                 return Ok(Found::Complete);
@@ -216,12 +214,10 @@ impl<'a> Preparer<'a> {
         cancelled: &AtomicBool,
     ) -> Option<Manifest> {
         for path in self.index.kept(content) {
-            let opened = self
-                .folder
-                .open_user(&path)
+            let opened = LocalCopy::kept(self.folder, self.index, &path)
                 .ok()
                 .filter(|(_, actual)| *actual == size);
-            let hashed = opened.and_then(|(file, _)| self.hash(&file, size, cancelled));
+            let hashed = opened.and_then(|(file, _)| self.hash(file.reader(), size, cancelled));
             if let Some(manifest) = hashed.filter(|m| m.content() == *content && m.size() == size) {
                 self.index.put_manifest(manifest.clone());
                 return Some(manifest);
@@ -230,7 +226,7 @@ impl<'a> Preparer<'a> {
         None
     }
 
-    fn hash(&mut self, file: &File, size: u64, cancelled: &AtomicBool) -> Option<Manifest> {
+    fn hash(&mut self, file: &dyn FileExt, size: u64, cancelled: &AtomicBool) -> Option<Manifest> {
         let mut hasher = ManifestHasher::new();
         let mut offset = 0;
         while offset < size && !cancelled.load(Ordering::Relaxed) {
@@ -260,7 +256,7 @@ impl<'a> Preparer<'a> {
             }
             let clean = match self.folder.open_user(&path) {
                 Ok((file, actual)) if actual == size => {
-                    part.take_from(&file, &mut have, &mut self.buffer, cancelled)?
+                    part.take_from(&LocalCopy::File(file), &mut have, &mut self.buffer, cancelled)?
                 }
                 Ok(_) => false,
                 Err(e) => e.kind() == io::ErrorKind::PermissionDenied,
@@ -275,7 +271,7 @@ impl<'a> Preparer<'a> {
             self.index.kept(&content)
         };
         for path in kept {
-            if let Ok((file, actual)) = self.folder.open_user(&path)
+            if let Ok((file, actual)) = LocalCopy::kept(self.folder, self.index, &path)
                 && actual == size
                 && !have.is_full()
                 && !cancelled.load(Ordering::Relaxed)
@@ -326,15 +322,19 @@ pub(super) fn open_copies(
     folder: &Folder,
     index: &dyn ContentIndex,
     content: &ContentHash,
-) -> impl Iterator<Item = io::Result<(File, u64)>> {
+) -> impl Iterator<Item = io::Result<(LocalCopy, u64)>> {
     let temporary = [TempKind::Complete, TempKind::Part].into_iter();
     let temporary = temporary.map(|kind| folder.open_temp(content, kind));
-    let installed = index.files(content).into_iter().map(|(path, _)| path);
-    let elsewhere = installed.chain(std::iter::once_with(|| index.kept(content)).flatten());
-    temporary.chain(elsewhere.map(|path| folder.open_user(&path)))
+    let installed = index
+        .files(content)
+        .into_iter()
+        .map(|(path, _)| folder.open_user(&path));
+    let files = temporary.chain(installed).map(|opened| opened.map(LocalCopy::of));
+    let kept = std::iter::once_with(|| index.kept(content)).flatten();
+    files.chain(kept.map(move |place| LocalCopy::kept(folder, index, &place)))
 }
 
-fn read_all<'a>(file: &File, size: u64, buffer: &'a mut Vec<u8>) -> Option<&'a [u8]> {
+fn read_all<'a>(file: &dyn FileExt, size: u64, buffer: &'a mut Vec<u8>) -> Option<&'a [u8]> {
     buffer.resize(usize::try_from(size).ok().filter(|len| *len <= CHUNK)?, 0);
     file.read_exact_at(buffer, 0).ok()?;
     Some(buffer)

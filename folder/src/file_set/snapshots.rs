@@ -143,8 +143,7 @@ impl Snapshots {
             Err(error) => return Err(error.into()),
         }
         let dir = open_dir(database.root)?;
-        dir.kernel()
-            .map_or(Ok(()), |fd| self.reserve.check(fd, size))?;
+        dir.kernel().map_or(Ok(()), |fd| self.reserve.check(fd, size))?;
         let _ = dir.remove(UNFINISHED);
         let copy = dir.open(UNFINISHED, OFlags::RDWR | OFlags::CREATE | OFlags::EXCL)?;
         let reading = attempts(database, Some(&copy));

@@ -236,19 +236,21 @@ impl Installer {
         let over = watched.files.len().saturating_sub(WATCHED_MAX);
         let mut due: Vec<_> = watched.files.drain(..over).collect();
         due.iter_mut().for_each(|file| file.check = CHECKS.len());
-if watched.quick_check_at.is_none_or(|at| at <= now) {
-let (began, count) = (self.root.instant(), watched.files.len());
-for at in watched.next_quick_check(count) {
-if watched.files[at].due > now && self.looks_changed(&watched.files[at]) { watched.files[at].due = now; }
-}
+        if watched.quick_check_at.is_none_or(|at| at <= now) {
+            let (began, count) = (self.root.instant(), watched.files.len());
+            for at in watched.next_quick_check(count) {
+                if watched.files[at].due > now && self.looks_changed(&watched.files[at]) {
+                    watched.files[at].due = now;
+                }
+            }
             let pause = (self.root.instant() - began).saturating_mul(QUICK_CHECK_FACTOR);
             watched.quick_check_at = Some(now + pause.max(QUICK_CHECK_EVERY));
         }
-if watched.files.iter().any(|file| file.due <= now) {
-let (more, rest) = watched.files.drain(..).partition(|file| file.due <= now);
-watched.files = rest;
-due.extend::<VecDeque<_>>(more);
-}
+        if watched.files.iter().any(|file| file.due <= now) {
+            let (more, rest) = watched.files.drain(..).partition(|file| file.due <= now);
+            watched.files = rest;
+            due.extend::<VecDeque<_>>(more);
+        }
         due
     }
 
@@ -388,15 +390,15 @@ mod tests {
         }
     }
 
-#[test]
-fn quick_checks_are_bounded_and_reach_every_file() {
-let (mut watched, mut visited) = (Watched::default(), std::collections::BTreeSet::new());
-for _ in 0..WATCHED_MAX / QUICK_CHECK_FILES {
-let positions = watched.next_quick_check(WATCHED_MAX);
-assert!(positions.len() <= 2 * QUICK_CHECK_FILES && positions.contains(&(WATCHED_MAX - 1)));
-visited.extend(positions);
-}
-assert_eq!(visited.len(), WATCHED_MAX);
-assert_eq!(watched.next_quick_check(2), [0, 1]);
-}
+    #[test]
+    fn quick_checks_are_bounded_and_reach_every_file() {
+        let (mut watched, mut visited) = (Watched::default(), std::collections::BTreeSet::new());
+        for _ in 0..WATCHED_MAX / QUICK_CHECK_FILES {
+            let positions = watched.next_quick_check(WATCHED_MAX);
+            assert!(positions.len() <= 2 * QUICK_CHECK_FILES && positions.contains(&(WATCHED_MAX - 1)));
+            visited.extend(positions);
+        }
+        assert_eq!(visited.len(), WATCHED_MAX);
+        assert_eq!(watched.next_quick_check(2), [0, 1]);
+    }
 }

@@ -18,17 +18,17 @@
 //! A background pass (`maintain`) replaces a plain file by a recipe, `<tx>+<name>`, that lists compressed chunks (`chunks`). The
 //! version keeps its record and its place; [`Kept::open_version`] reads both forms.
 
-mod index;
 mod chunks;
+mod index;
 mod inventory;
+mod keep;
 mod maintain;
 mod pack;
 mod policy;
 mod probe;
+mod purge;
 mod read;
 mod requests;
-mod keep;
-mod purge;
 mod seen;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -45,13 +45,13 @@ use rustix::fs::{FileType, OFlags};
 use rustix::io::Errno;
 
 use self::index::{Record, Records};
-pub(super) use self::keep::{Keep, KeepOutcome};
 use self::inventory::Item;
+pub(super) use self::keep::{Keep, KeepOutcome};
 use self::maintain::Maintainer;
 pub use self::maintain::{Maintained, Maintenance};
 pub use self::policy::PathHistory;
-pub use self::requests::{Prune, Usage};
 pub use self::purge::{Purged, Retention, SizeLimit};
+pub use self::requests::{Prune, Usage};
 use super::slots::{SHORT_NAME, cut, day_name};
 use crate::journal::Tx;
 use crate::vfs::{Handle, lstat_at};
@@ -135,16 +135,24 @@ struct OpenIndex {
 }
 
 impl Kept {
-fn new(path: PathBuf, dir: Handle) -> Self {
-Self { path, dir, state: Mutex::default(), noted: Mutex::default(), maintainer: Mutex::default(), waiting: AtomicUsize::new(0), relinking: Mutex::default() }
-}
+    fn new(path: PathBuf, dir: Handle) -> Self {
+        Self {
+            path,
+            dir,
+            state: Mutex::default(),
+            noted: Mutex::default(),
+            maintainer: Mutex::default(),
+            waiting: AtomicUsize::new(0),
+            relinking: Mutex::default(),
+        }
+    }
 
     /// Opens the old versions in the directory `versions` and reads their indexes; torn tails are truncated.
     pub(super) fn open(path: PathBuf, dir: Handle) -> io::Result<Self> {
-let kept = Self::new(path, dir);
-if let Err(error) = kept.recover_probes() {
-tracing::warn!(%error, "Cannot move an old version back to its place");
-}
+        let kept = Self::new(path, dir);
+        if let Err(error) = kept.recover_probes() {
+            tracing::warn!(%error, "Cannot move an old version back to its place");
+        }
         for day in kept.days()? {
             if let Err(error) = kept.load(day) {
                 tracing::warn!(day, %error, "Cannot read the index of old versions");
@@ -295,7 +303,11 @@ tracing::warn!(%error, "Cannot move an old version back to its place");
     fn complete_items(&self, items: &mut [Item], stop: &dyn Fn() -> bool) {
         for item in items.iter_mut().filter(|item| !item.record.is_link()) {
             // The installer deals with a watched file that was written to.
-            let is_due = if item.offset.is_some() { item.record.content.is_none() } else { !self.is_pinned(item) };
+            let is_due = if item.offset.is_some() {
+                item.record.content.is_none()
+            } else {
+                !self.is_pinned(item)
+            };
             if is_due && let Err(error) = self.complete_item(item, stop) {
                 tracing::debug!(%error, "Cannot index an old version");
             }
@@ -311,7 +323,9 @@ tracing::warn!(%error, "Cannot move an old version back to its place");
     }
 
     fn is_pinned(&self, item: &Item) -> bool {
-        self.state().pinned.contains(&(item.day, item.record.name.clone()))
+        self.state()
+            .pinned
+            .contains(&(item.day, item.record.name.clone()))
     }
 
     fn note_content(
@@ -429,7 +443,7 @@ tracing::warn!(%error, "Cannot move an old version back to its place");
     fn exists(&self, day: u32, name: &[u8]) -> bool {
         let dir = self.dir.open_dir(day_text(day));
         let _relinking = lock(&self.relinking);
-dir.is_ok_and(|dir| dir.stat_at(name).is_ok() || dir.stat_at(&recipe_name(name)).is_ok())
+        dir.is_ok_and(|dir| dir.stat_at(name).is_ok() || dir.stat_at(&recipe_name(name)).is_ok())
     }
 
     /// Returns the days that have versions, oldest first.
@@ -440,7 +454,7 @@ dir.is_ok_and(|dir| dir.stat_at(name).is_ok() || dir.stat_at(&recipe_name(name))
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-lock(&self.state)
+        lock(&self.state)
     }
 }
 

@@ -1,11 +1,15 @@
 //! The checks that run once the group is idle.
 
 use std::collections::HashSet;
+use std::ffi::OsStr;
 use std::fs;
+use std::io::ErrorKind;
+use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
+use p2p_sync_folder::installer::Kept;
 
 use super::known::{self, Hash, Known};
 use super::user::hash_at;
@@ -201,11 +205,30 @@ fn nothing_is_lost(group: &Group, known: &Known, counted: &mut Counted) -> Resul
                 .strip_prefix(device.folder())
                 .context("A path below the folder")?;
             let own = below.strip_prefix(".p2p-sync").ok();
-            if own.is_some_and(|own| !own.starts_with("versions") && !own.starts_with("rejected")) {
+            if own.is_some_and(|own| !own.starts_with("rejected")) {
                 continue;
             }
             counted.versions += usize::from(own.is_some());
             there.insert(hash_at(&path)?);
+        }
+        let kept = Kept::inspect(&device.folder())?;
+        for file in kept.list()? {
+            counted.versions += 1;
+            if file.is_link() {
+                there.insert(known::hash_of_link(Path::new(OsStr::from_bytes(
+                    &kept.link_text(&file)?,
+                ))));
+                continue;
+            }
+            let mut bytes = Vec::new();
+            match kept.copy_to(&file, &mut bytes) {
+                Ok(_) => {
+                    there.insert(known::hash_of(&bytes));
+                }
+                // A damaged or removed version holds no content.
+                Err(error) if matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::NotFound) => {}
+                Err(error) => return Err(error.into()),
+            }
         }
     }
     let lost = known

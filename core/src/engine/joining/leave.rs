@@ -73,7 +73,7 @@ impl Parts {
         self.merge.replica.logs.clear();
         self.merge.replica.forks = Forks::default();
         self.merge.replica.upgrades.forget_group();
-self.purges.forget_group();
+        self.purges.forget_group();
         self.folder.halted = false;
         self.merge.locks = Locks::default();
         self.holding.forget_holding(&self.merge, &mut self.folder, cx);

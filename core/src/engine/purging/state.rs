@@ -16,7 +16,13 @@ use crate::time::Hlc;
 
 const VERSION: u64 = 1;
 /// The stages by their stored numbers.
-const STAGES: [PurgeStage; 5] = [PurgeStage::Pending, PurgeStage::Held, PurgeStage::Approved, PurgeStage::Rejected, PurgeStage::Erased];
+const STAGES: [PurgeStage; 5] = [
+    PurgeStage::Pending,
+    PurgeStage::Held,
+    PurgeStage::Approved,
+    PurgeStage::Rejected,
+    PurgeStage::Erased,
+];
 
 /// A purge and its progress.
 #[derive(Debug)]

@@ -8,7 +8,14 @@ use super::{Annotation, DirMove, Restore};
 use crate::encoding::{Decoder, Encoder, ShapeError, array_len, infallible};
 
 /// The tags from 24 on that this release understands. Adding one replays the stored events that contain it.
-const SUPPORTED: [u64; 6] = [Capabilities::TAG, DirMove::TAG, MergeNote::TAG, Restore::TAG, Purge::TAG, PurgeDone::TAG];
+const SUPPORTED: [u64; 6] = [
+    Capabilities::TAG,
+    DirMove::TAG,
+    MergeNote::TAG,
+    Restore::TAG,
+    Purge::TAG,
+    PurgeDone::TAG,
+];
 /// The maximum number of tags in an advertisement; every device keeps them in memory for every member.
 const MAX_TAGS: u64 = 256;
 

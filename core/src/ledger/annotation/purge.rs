@@ -59,7 +59,10 @@ pub(crate) fn write_ids<'a>(e: &mut Encoder<'_>, ids: impl ExactSizeIterator<Ite
     ids.take(MAX_IDS).for_each(|id| infallible(e.bytes(id)));
 }
 
-pub(crate) fn read_ids<T: Ord>(d: &mut Decoder<'_>, new: fn([u8; 32]) -> T) -> Result<BTreeSet<T>, ShapeError> {
+pub(crate) fn read_ids<T: Ord>(
+    d: &mut Decoder<'_>,
+    new: fn([u8; 32]) -> T,
+) -> Result<BTreeSet<T>, ShapeError> {
     let len = array_len(d)?;
     if len > MAX_IDS as u64 {
         return Err(ShapeError::new());
@@ -81,12 +84,18 @@ mod tests {
 
     #[test]
     fn encoding_is_stable() {
-        let purge = Purge { path: RelPath::parse("a").unwrap(), keep: [ContentHash::new([7; 32])].into() };
+        let purge = Purge {
+            path: RelPath::parse("a").unwrap(),
+            keep: [ContentHash::new([7; 32])].into(),
+        };
         let bytes = [&b"\x83\x18\x1d\x41a\x81\x58\x20"[..], &[7; 32]].concat();
         assert_eq!(purge.encode(), bytes);
         assert_eq!(Purge::decode(&bytes), Some(purge));
         assert_eq!(Purge::decode(b"\x83\x18\x1d\x42..\x80"), None);
         let done = PurgeDone([EventId::new([7; 32])].into());
-        assert_eq!(done.encode(), [&b"\x82\x18\x1e\x81\x58\x20"[..], &[7; 32]].concat());
+        assert_eq!(
+            done.encode(),
+            [&b"\x82\x18\x1e\x81\x58\x20"[..], &[7; 32]].concat()
+        );
     }
 }

@@ -20,6 +20,8 @@ const TAG_CAPABILITIES: u64 = 24;
 const TAG_DIR_MOVE: u64 = 25;
 const TAG_MERGE: u64 = 26;
 const TAG_RESTORE: u64 = 27;
+const TAG_PURGE: u64 = 29;
+const TAG_PURGE_DONE: u64 = 30;
 
 /// Returns the items to show, and how many there would be without a limit.
 pub(super) fn of(judged: &JudgedEvent, shown: &Shown, names: &StatusSnapshot) -> (Vec<v1::EventItem>, usize) {
@@ -81,6 +83,10 @@ fn dir_move(moved: DirMove) -> What {
 fn describe(tag: u64, event: &VerifiedEvent, names: &StatusSnapshot) -> What {
     let description = match tag {
         TAG_CAPABILITIES => Some("advertised its capabilities".to_owned()),
+        TAG_PURGE => event
+            .purged_path()
+            .map(|path| format!("ordered a purge of {path}")),
+        TAG_PURGE_DONE => Some("confirmed a purge".to_owned()),
         TAG_RESTORE => event.restore().map(|restore| {
             let device = history::author(restore.device.short(), names)
                 .0

@@ -1,7 +1,6 @@
 //! Reads, checks and frames answers; runs on blocking threads.
 
 use std::collections::VecDeque;
-use std::fs::File;
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -14,6 +13,7 @@ use crate::checksums::Checksums;
 use crate::in_use::{InUse, Purpose, Using};
 use crate::transfer::ContentIndex;
 use crate::transfer::disk::{Folder, TempKind, is_zero, read_unchecked};
+use crate::transfer::local_copy::LocalCopy;
 use crate::transfer::places::Places;
 use crate::transfer::pool::Buffer;
 use crate::transfer::wire::{Answer, HEADER_LEN, Request, Want};
@@ -90,10 +90,11 @@ impl Source {
     }
 
     /// Opens a file that should hold this content; reports it as stale if that fails.
-    fn open(&self, place: &Place, content: &ContentHash, size: u64) -> Option<File> {
+    fn open(&self, place: &Place, content: &ContentHash, size: u64) -> Option<LocalCopy> {
         let opened = match place {
-            Place::User(path) | Place::Kept(path) => self.folder.open_user(path),
-            Place::Temp(kind) => self.folder.open_temp(content, *kind),
+            Place::User(path) => self.folder.open_user(path).map(LocalCopy::of),
+            Place::Kept(path) => LocalCopy::kept(&self.folder, &*self.index, path),
+            Place::Temp(kind) => self.folder.open_temp(content, *kind).map(LocalCopy::of),
         };
         match opened {
             Ok((file, actual)) if actual == size => Some(file),
@@ -134,7 +135,7 @@ pub(super) struct Answerer {
 struct OpenFile {
     content: ContentHash,
     place: Place,
-    file: File,
+    file: LocalCopy,
     /// Whether it was reported to differ from the index.
     is_reported: bool,
     /// Of a file of the user's, for as long as it is open.
@@ -304,7 +305,7 @@ impl Answerer {
         expected: &ChunkHash,
         out: &mut [u8],
     ) -> Option<Answer> {
-        let read = read_unchecked(&open.file, request.size, index, out);
+        let read = read_unchecked(open.file.reader(), request.size, index, out);
         let is_right = |bytes: &&[u8]| self.checksums.matches(request.size, index, bytes, expected);
         let Some(bytes) = read.ok().flatten().filter(is_right) else {
             if !std::mem::replace(&mut open.is_reported, true) {

@@ -51,16 +51,26 @@ impl Recipe {
 
     /// Reads as much of a recipe as is intact. Damage shows when the chunks are read.
     pub(super) fn read(mut file: &Handle) -> io::Result<Self> {
-        let record = Records::from(file, MAGIC.len() as u64).next().map(|(_, record)| record);
+        let record = Records::from(file, MAGIC.len() as u64)
+            .next()
+            .map(|(_, record)| record);
         let mut bytes = Vec::new();
         file.seek(SeekFrom::Start(MAGIC.len() as u64))?;
         file.take(MAX_RECIPE).read_to_end(&mut bytes)?;
-        let record_len = bytes.first_chunk().map_or(0, |len| u32::from_le_bytes(*len) as usize);
+        let record_len = bytes
+            .first_chunk()
+            .map_or(0, |len| u32::from_le_bytes(*len) as usize);
         let entries = bytes.get(record_len.saturating_add(8)..).unwrap_or_default();
         let chunks = entries.chunks_exact(ENTRY).filter_map(|entry| {
-            Some((ContentHash::new(*entry.first_chunk()?), u32::from_le_bytes(*entry.last_chunk()?)))
+            Some((
+                ContentHash::new(*entry.first_chunk()?),
+                u32::from_le_bytes(*entry.last_chunk()?),
+            ))
         });
-        Ok(Self { record, chunks: chunks.collect() })
+        Ok(Self {
+            record,
+            chunks: chunks.collect(),
+        })
     }
 }
 
@@ -79,7 +89,9 @@ impl ChunkStore {
         let mut frame = Vec::with_capacity(MAX_CHUNK);
         io::Read::take(&self.open(hash)?, 2 * MAX_CHUNK as u64).read_to_end(&mut frame)?;
         let bytes = zstd::bulk::decompress(&frame, MAX_CHUNK).ok();
-        bytes.filter(|bytes| ContentHash::of(bytes) == *hash).ok_or_else(damaged)
+        bytes
+            .filter(|bytes| ContentHash::of(bytes) == *hash)
+            .ok_or_else(damaged)
     }
 
     /// Writes a missing or damaged chunk. It is not durable yet.
@@ -91,7 +103,10 @@ impl ChunkStore {
     }
 
     /// Calls `visit` with the directory and hash of every chunk.
-    pub(super) fn for_each(&self, mut visit: impl FnMut(&Handle, ContentHash) -> io::Result<()>) -> io::Result<()> {
+    pub(super) fn for_each(
+        &self,
+        mut visit: impl FnMut(&Handle, ContentHash) -> io::Result<()>,
+    ) -> io::Result<()> {
         for digit in self.0.names()?.iter().filter(|name| name.len() == 1) {
             let dir = self.0.open_dir(digit)?;
             for name in dir.names()? {
@@ -105,7 +120,10 @@ impl ChunkStore {
 }
 
 pub(super) fn damaged() -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, "the old version does not match its hash")
+    io::Error::new(
+        io::ErrorKind::InvalidData,
+        "the old version does not match its hash",
+    )
 }
 
 /// Random access to a packed version.
@@ -126,7 +144,12 @@ impl PackedFile {
             chunks.push((size, hash));
             size += u64::from(len);
         }
-        Self { store, chunks, size, cached: Mutex::default() }
+        Self {
+            store,
+            chunks,
+            size,
+            cached: Mutex::default(),
+        }
     }
 }
 
@@ -141,7 +164,9 @@ impl FileExt for PackedFile {
             *cached = (Some(hash), self.store.read(&hash)?);
         }
         let rest = cached.1.get((at - start) as usize..);
-        rest.filter(|rest| !rest.is_empty()).ok_or_else(damaged)?.read(buffer)
+        rest.filter(|rest| !rest.is_empty())
+            .ok_or_else(damaged)?
+            .read(buffer)
     }
 
     fn write_at(&self, _: &[u8], _: u64) -> io::Result<usize> {

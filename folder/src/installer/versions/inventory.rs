@@ -72,7 +72,9 @@ impl Kept {
     pub(super) fn items(&self) -> io::Result<Vec<Item>> {
         let mut items = Vec::new();
         for day in self.days()? {
-            let Some(dir) = if_present(self.dir.open_dir(day_text(day)))? else { continue };
+            let Some(dir) = if_present(self.dir.open_dir(day_text(day)))? else {
+                continue;
+            };
             // Names are listed first, because a record is written before its file arrives.
             let names: BTreeSet<Vec<u8>> = dir.names()?.into_iter().map(plain_name).collect();
             let mut records = self.records(day)?;
@@ -90,17 +92,28 @@ impl Kept {
             return Ok(BTreeSet::new());
         }
         let dir = self.dir.open_dir(day_text(item.day));
-        let Some(file) = if_present(dir.and_then(|dir| dir.open_file(recipe_name(&item.record.name))))? else {
+        let Some(file) = if_present(dir.and_then(|dir| dir.open_file(recipe_name(&item.record.name))))?
+        else {
             return Ok(BTreeSet::new());
         };
-        Ok(Recipe::read(&file)?.chunks.iter().map(|(hash, _)| prefix(hash)).collect())
+        Ok(Recipe::read(&file)?
+            .chunks
+            .iter()
+            .map(|(hash, _)| prefix(hash))
+            .collect())
     }
 
     /// Counts the references of `items`, and passes every other chunk to `unused`.
-    fn count(&self, items: &[Item], unused: impl Fn(&Handle, &str) -> Result<(), Errno>) -> io::Result<References> {
+    fn count(
+        &self,
+        items: &[Item],
+        unused: impl Fn(&Handle, &str) -> Result<(), Errno>,
+    ) -> io::Result<References> {
         let mut references = References::default();
         for item in items {
-            self.chunks_of(item)?.into_iter().for_each(|key| references.add(key));
+            self.chunks_of(item)?
+                .into_iter()
+                .for_each(|key| references.add(key));
         }
         if let Some(store) = if_present(self.dir.open_dir(CHUNKS))? {
             ChunkStore(store).for_each(|dir, hash| {
@@ -131,8 +144,12 @@ impl Kept {
         let mut result = Ok(());
         for of_day in items.chunk_by(|a, b| a.day == b.day) {
             let dir = self.dir.open_dir(day_text(of_day[0].day))?;
-            for Item { day, record, offset, .. } in of_day.iter().copied() {
-                let removed = if_present(dir.remove(recipe_name(&record.name))).and_then(|_| if_present(dir.remove(&record.name)));
+            for Item {
+                day, record, offset, ..
+            } in of_day.iter().copied()
+            {
+                let removed = if_present(dir.remove(recipe_name(&record.name)))
+                    .and_then(|_| if_present(dir.remove(&record.name)));
                 if let Err(error) = removed {
                     result = Err(error);
                     continue;
@@ -150,12 +167,23 @@ impl Kept {
 }
 
 /// If a crash has left both the plain file and the recipe of a version, the plain file counts.
-fn read_item(dir: &Handle, day: u32, name: Vec<u8>, indexed: Option<(u64, Record)>) -> io::Result<Option<Item>> {
+fn read_item(
+    dir: &Handle,
+    day: u32,
+    name: Vec<u8>,
+    indexed: Option<(u64, Record)>,
+) -> io::Result<Option<Item>> {
     let plain = lstat_at(dir, &name)?;
-    let on_disk = if plain.is_some() { name.clone() } else { recipe_name(&name) };
+    let on_disk = if plain.is_some() {
+        name.clone()
+    } else {
+        recipe_name(&name)
+    };
     let (mut offset, mut record) = indexed.unzip();
     if plain.is_none() {
-        let Some(file) = if_present(dir.open_file(&on_disk))? else { return Ok(None) };
+        let Some(file) = if_present(dir.open_file(&on_disk))? else {
+            return Ok(None);
+        };
         if record.is_none() {
             record = Recipe::read(&file)?.record;
         }
@@ -173,7 +201,13 @@ fn read_item(dir: &Handle, day: u32, name: Vec<u8>, indexed: Option<(u64, Record
     if let Some(stat) = plain.filter(|stat| !record.matches(stat)) {
         (record.size, record.mtime_ns, record.content, offset) = (stat.size, stat.mtime_ns, None, None);
     }
-    Ok(Some(Item { day, record, offset, is_packed: plain.is_none(), disk: dir.allocated_at(&on_disk) }))
+    Ok(Some(Item {
+        day,
+        record,
+        offset,
+        is_packed: plain.is_none(),
+        disk: dir.allocated_at(&on_disk),
+    }))
 }
 
 pub(super) fn if_present<T>(result: Result<T, Errno>) -> io::Result<Option<T>> {

@@ -77,11 +77,24 @@ impl Kept {
     ///
     /// # Errors
     /// If the versions or the history cannot be read, or a version cannot be removed.
-    pub fn maintain(&self, job: &Maintenance, history: PathHistory<'_>, now: SystemTime, stop: &dyn Fn() -> bool) -> io::Result<Maintained> {
+    pub fn maintain(
+        &self,
+        job: &Maintenance,
+        history: PathHistory<'_>,
+        now: SystemTime,
+        stop: &dyn Fn() -> bool,
+    ) -> io::Result<Maintained> {
         let clock = self.see_clock(millis(now));
         let age = |item: &Item| clock.age(item.record.kept_at_ms, millis(now));
         let stop = || stop() || self.waiting.load(Ordering::Relaxed) > 0;
-        let mut pass = Pass { kept: self, job, state: lock(&self.maintainer), age: &age, stop: &stop, tried: BTreeSet::new() };
+        let mut pass = Pass {
+            kept: self,
+            job,
+            state: lock(&self.maintainer),
+            age: &age,
+            stop: &stop,
+            tried: BTreeSet::new(),
+        };
         self.state().grown = 0;
         pass.state.probes.poll(self);
         self.recover_probes()?;
@@ -89,7 +102,10 @@ impl Kept {
         let began = self.dir.instant();
         self.complete_items(&mut items, &stop);
         let has_packed = pass.pack_all(&items, &mut references);
-        let mut done = Maintained { packing_time: self.dir.instant() - began, ..Maintained::default() };
+        let mut done = Maintained {
+            packing_time: self.dir.instant() - began,
+            ..Maintained::default()
+        };
         if has_packed {
             (items, references) = self.collect_garbage()?;
         }
@@ -132,16 +148,24 @@ impl Kept {
         let is_closed = if age_ms > DAY_MS {
             !probes.is_known_open(name)
         } else {
-            probes.is_open(self, item.day, name).map_or(age_ms > quiet_ms, |is_open| !is_open)
+            probes
+                .is_open(self, item.day, name)
+                .map_or(age_ms > quiet_ms, |is_open| !is_open)
         };
-        let stat = self.dir.open_dir(day_text(item.day)).and_then(|dir| dir.stat_at(name));
+        let stat = self
+            .dir
+            .open_dir(day_text(item.day))
+            .and_then(|dir| dir.stat_at(name));
         is_closed && stat.is_ok_and(|stat| item.record.matches(&stat))
     }
 }
 
 impl Pass<'_> {
     fn is_settled(&mut self, item: &Item, quiet_ms: u64) -> bool {
-        !(self.stop)() && self.kept.is_settled(&mut self.state.probes, item, (self.age)(item), quiet_ms)
+        !(self.stop)()
+            && self
+                .kept
+                .is_settled(&mut self.state.probes, item, (self.age)(item), quiet_ms)
     }
 
     /// Packs the versions that are likely to shrink; returns whether the chunk store may have changed.
@@ -162,7 +186,8 @@ impl Pass<'_> {
                 return has_packed;
             }
             let has_relatives = by_path[&path] > 1 || by_size[&item.record.size] > 1;
-            let is_worthwhile = !self.state.failed.contains(name) && (has_relatives || self.is_compressible(item));
+            let is_worthwhile =
+                !self.state.failed.contains(name) && (has_relatives || self.is_compressible(item));
             if is_worthwhile && (has_base.contains(&path) || kept.check_space(reserve, item.disk).is_ok()) {
                 if !self.is_settled(item, DAY_MS) {
                     continue;
@@ -171,8 +196,14 @@ impl Pass<'_> {
                 match kept.pack(item, durable, reserve, self.stop) {
                     Ok(()) => has_base.extend([path]),
                     Err(error) if error.kind() == io::ErrorKind::Interrupted => return true,
-                    Err(error) if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) => {
-                        self.tried.extend(items.iter().map(|item| item.record.name.clone()));
+                    Err(error)
+                        if matches!(
+                            error.kind(),
+                            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
+                        ) =>
+                    {
+                        self.tried
+                            .extend(items.iter().map(|item| item.record.name.clone()));
                         return true;
                     }
                     Err(error) => {
@@ -205,13 +236,19 @@ impl Pass<'_> {
         let (mut doomed, mut candidates, mut freed) = (Vec::new(), Vec::new(), 0);
         for (item, rank) in items.iter().zip(ranks.iter().copied()) {
             let age = (self.age)(item);
-            let is_spared = job.keep_deleted && rank == Rank::LastCopy && !item.record.path.as_ref().is_some_and(|path| path.is_own());
+            let is_spared = job.keep_deleted
+                && rank == Rank::LastCopy
+                && !item.record.path.as_ref().is_some_and(|path| path.is_own());
             let is_expired = u128::from(age) > job.retention.keep.as_millis() && !is_spared;
             if (is_expired || rank.is_thinned_at(age)) && self.is_settled(item, DAY_MS) {
                 freed += references.release(kept, item)?;
                 doomed.push(item);
             } else if rank != Rank::LastCopy {
-                candidates.push((rank, item, !item.can_be_packed() || self.tried.contains(&item.record.name)));
+                candidates.push((
+                    rank,
+                    item,
+                    !item.can_be_packed() || self.tried.contains(&item.record.name),
+                ));
             }
         }
         candidates.sort_by_key(|(rank, ..)| *rank);
@@ -234,18 +271,25 @@ impl Pass<'_> {
             }
         }
         kept.remove_with_chunks(&doomed)?;
-        Ok(Purged { files: doomed.len() as u64, bytes: freed })
+        Ok(Purged {
+            files: doomed.len() as u64,
+            bytes: freed,
+        })
     }
 
     /// Returns the bytes to free for the largest refused write that can be helped, and some headroom. A file that will not fit
     /// anyway costs no version.
     fn shortage(&self, freeable: u64) -> (u64, u64) {
         let disk = self.kept.dir.kernel().and_then(size_of);
-#[cfg(test)]
-let disk = self.job.disk.or(disk);
-let Some((total, free)) = disk else { return (0, 0) };
+        #[cfg(test)]
+        let disk = self.job.disk.or(disk);
+        let Some((total, free)) = disk else { return (0, 0) };
         let reserved = self.job.reserve.of(total);
-        let missing = self.job.needs.iter().map(|need| need.saturating_add(reserved).saturating_sub(free));
+        let missing = self
+            .job
+            .needs
+            .iter()
+            .map(|need| need.saturating_add(reserved).saturating_sub(free));
         let shortage = missing.filter(|missing| (1..=freeable).contains(missing)).max();
         shortage.map_or((0, 0), |bytes| (bytes, (total / 50).min(MAX_HEADROOM)))
     }

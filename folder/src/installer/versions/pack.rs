@@ -34,7 +34,12 @@ impl Item {
     /// Git's objects are compressed already, and git reads them in place during a repair. Reading a mostly sparse file would
     /// cost more than it saves.
     pub(super) fn can_be_packed(&self) -> bool {
-        let member = || self.record.path.as_ref().and_then(|path| GitDir::member(path, |_| true));
+        let member = || {
+            self.record
+                .path
+                .as_ref()
+                .and_then(|path| GitDir::member(path, |_| true))
+        };
         !self.is_packed
             && (MIN_PACKED..=MAX_PACKED).contains(&self.record.size)
             && self.disk >= self.record.size / 64
@@ -47,7 +52,10 @@ impl Item {
 impl Kept {
     /// Returns whether samples of a version shrink by at least an eighth.
     pub(super) fn is_compressible(&self, item: &Item) -> io::Result<bool> {
-        let file = self.dir.open_dir(day_text(item.day))?.open_file(&item.record.name)?;
+        let file = self
+            .dir
+            .open_dir(day_text(item.day))?
+            .open_file(&item.record.name)?;
         let (mut sample, mut compressed) = (vec![0; MIN_PACKED as usize], 0);
         for number in 0..SAMPLES {
             file.read_exact_at(&mut sample, (item.record.size - MIN_PACKED) / SAMPLES * number)?;
@@ -57,7 +65,13 @@ impl Kept {
     }
 
     /// Packs a version that no program has open. `durable` holds the chunks of the existing recipes.
-    pub(super) fn pack(&self, item: &Item, durable: &mut References, reserve: Reserve, stop: &dyn Fn() -> bool) -> io::Result<()> {
+    pub(super) fn pack(
+        &self,
+        item: &Item,
+        durable: &mut References,
+        reserve: Reserve,
+        stop: &dyn Fn() -> bool,
+    ) -> io::Result<()> {
         let (dir, name) = (self.dir.open_dir(day_text(item.day))?, &item.record.name);
         let file = dir.open_file(name)?;
         let store = ChunkStore(make_dir(&self.dir, CHUNKS.as_bytes())?);
@@ -73,7 +87,9 @@ impl Kept {
             match store.read(&hash) {
                 Ok(_) if durable.contains(prefix(&hash)) => return Ok(()),
                 Ok(_) => {}
-                Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::InvalidData) => {
+                Err(error)
+                    if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::InvalidData) =>
+                {
                     let frame = compressor.compress(bytes)?;
                     self.check_space(reserve, frame.len() as u64)?;
                     store.write(&hash, &frame)?;
@@ -87,8 +103,13 @@ impl Kept {
             return Err(damaged());
         }
         self.sync_chunks(&store, &unsynced)?;
-        let recipe = Recipe { record: Some(item.record.clone()), chunks };
-        let new = self.dir.open(NEW_RECIPE, OFlags::WRONLY | OFlags::CREATE | OFlags::TRUNC)?;
+        let recipe = Recipe {
+            record: Some(item.record.clone()),
+            chunks,
+        };
+        let new = self
+            .dir
+            .open(NEW_RECIPE, OFlags::WRONLY | OFlags::CREATE | OFlags::TRUNC)?;
         (&new).write_all(&recipe.to_bytes())?;
         new.sync_if_it_can()?;
         self.dir.rename(NEW_RECIPE, &dir, recipe_name(name))?;

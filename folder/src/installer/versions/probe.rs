@@ -25,7 +25,16 @@ use crate::vfs::{Handle, lstat_at};
 
 const PROBES: &str = "probes";
 /// File systems whose open files are all known to this kernel: ext4, XFS, Btrfs, ZFS, F2FS, bcachefs, tmpfs and overlayfs.
-const LOCAL: [u32; 8] = [0xef53, 0x5846_5342, 0x9123_683e, 0x2fc1_2fc1, 0xf2f5_2010, 0xca45_1a4e, 0x0102_1994, 0x794c_7630];
+const LOCAL: [u32; 8] = [
+    0xef53,
+    0x5846_5342,
+    0x9123_683e,
+    0x2fc1_2fc1,
+    0xf2f5_2010,
+    0xca45_1a4e,
+    0x0102_1994,
+    0x794c_7630,
+];
 
 /// The probes of files that are still open.
 #[derive(Debug, Default)]
@@ -45,7 +54,9 @@ impl Probes {
         if kept.dir.kernel().is_none() || !LOCAL.contains(&kept.dir.kind()) {
             return None;
         }
-        if !self.is_known_open(name) && let Err(error) = self.start(kept, &day_text(day), name) {
+        if !self.is_known_open(name)
+            && let Err(error) = self.start(kept, &day_text(day), name)
+        {
             tracing::debug!(%error, "Cannot check whether an old version is open");
             return None;
         }
@@ -70,7 +81,10 @@ impl Probes {
     fn end(&mut self, kept: &Kept, closed: &[i32]) {
         for name in closed.iter().filter_map(|watch| self.open.remove(watch)) {
             // A marker that stays only delays packing.
-            let _ = kept.dir.open_dir(PROBES).and_then(|probes| probes.remove_dir(name));
+            let _ = kept
+                .dir
+                .open_dir(PROBES)
+                .and_then(|probes| probes.remove_dir(name));
         }
     }
 
@@ -111,7 +125,10 @@ impl Probes {
 
     /// Moves a file into a new watched directory and links it back.
     fn relink(&mut self, kept: &Kept, marker: &Handle, day: &str, name: &[u8]) -> io::Result<i32> {
-        let fd = self.inotify.take().map_or_else(|| inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK), Ok)?;
+        let fd = self
+            .inotify
+            .take()
+            .map_or_else(|| inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK), Ok)?;
         let fd = &*self.inotify.insert(fd);
         let (home, dir) = (kept.dir.open_dir(day)?, make_dir(marker, day.as_bytes())?);
         let path = kept.path.join(PROBES).join(OsStr::from_bytes(name)).join(day);
@@ -144,10 +161,16 @@ fn put_back(kept: &Kept, marker: &Handle, name: &[u8]) -> io::Result<()> {
 impl Kept {
     /// Finishes interrupted probes, and removes the markers of plain files that no longer exist.
     pub(super) fn recover_probes(&self) -> io::Result<()> {
-        let Some(probes) = if_present(self.dir.open_dir(PROBES))? else { return Ok(()) };
+        let Some(probes) = if_present(self.dir.open_dir(PROBES))? else {
+            return Ok(());
+        };
         for name in probes.names()? {
             put_back(self, &probes.open_dir(&name)?, &name)?;
-            let is_in = |day| self.dir.open_dir(day_text(day)).is_ok_and(|dir| dir.stat_at(&name).is_ok());
+            let is_in = |day| {
+                self.dir
+                    .open_dir(day_text(day))
+                    .is_ok_and(|dir| dir.stat_at(&name).is_ok())
+            };
             if !self.days()?.into_iter().any(is_in) {
                 probes.remove_dir(&name)?;
             }

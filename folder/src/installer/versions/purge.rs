@@ -8,8 +8,8 @@ use std::time::{Duration, SystemTime};
 use p2p_sync_core::rel_path::RelPath;
 use rustix::fs::OFlags;
 
-use super::seen::{self, SeenClock};
 use super::pack::MIN_PACKED;
+use super::seen::{self, SeenClock};
 use super::{INDEX, Kept, day_number, day_text, millis, place};
 use crate::free_space::size_of;
 
@@ -62,7 +62,10 @@ impl Kept {
     /// Returns whether [`maintain`](Self::maintain) has new work: files were kept, or a program has closed one.
     #[must_use]
     pub fn has_grown(&self) -> bool {
-        let was_closed = self.maintainer.try_lock().is_ok_and(|mut state| state.probes.poll(self));
+        let was_closed = self
+            .maintainer
+            .try_lock()
+            .is_ok_and(|mut state| state.probes.poll(self));
         was_closed || self.state().grown >= MIN_PACKED
     }
 
@@ -119,7 +122,10 @@ impl Kept {
         }
         self.remove_with_chunks(&doomed)?;
         self.remove_empty_days(now)?;
-        Ok(Purged { files: doomed.len() as u64, bytes })
+        Ok(Purged {
+            files: doomed.len() as u64,
+            bytes,
+        })
     }
 
     /// Records the wall clock if it has jumped since the last observation; called before a version is kept with the current time.
@@ -135,8 +141,10 @@ impl Kept {
         let mut noted = self.noted.lock().unwrap_or_else(PoisonError::into_inner);
         let mut clock = self.read_clock().unwrap_or_default();
         clock.see(now_ms);
-if noted.is_some_and(|noted| noted.abs_diff(now_ms) < LEAP_MS / 4) { return clock; }
-*noted = Some(now_ms);
+        if noted.is_some_and(|noted| noted.abs_diff(now_ms) < LEAP_MS / 4) {
+            return clock;
+        }
+        *noted = Some(now_ms);
         if let Err(error) = self.write_clock(&clock) {
             tracing::warn!(%error, "Cannot record the retention timestamp for old versions");
         }
@@ -171,7 +179,13 @@ if noted.is_some_and(|noted| noted.abs_diff(now_ms) < LEAP_MS / 4) { return cloc
 
     pub(super) fn remove_empty_days(&self, now: SystemTime) -> io::Result<()> {
         for day in self.days()?.into_iter().filter(|day| *day < day_number(now)) {
-            if self.dir.open_dir(day_text(day))?.names()?.iter().all(|name| name == INDEX) {
+            if self
+                .dir
+                .open_dir(day_text(day))?
+                .names()?
+                .iter()
+                .all(|name| name == INDEX)
+            {
                 self.remove_day(day)?;
             }
         }

@@ -29,7 +29,9 @@ impl Kept {
     /// If a directory cannot be read.
     pub fn list(&self) -> io::Result<Vec<KeptFile>> {
         let items = self.items()?.into_iter();
-        Ok(items.filter_map(|item| kept_file(item.day, item.record)).collect())
+        Ok(items
+            .filter_map(|item| kept_file(item.day, item.record))
+            .collect())
     }
 
     /// Opens the version at a [`place`](KeptFile::place) and returns it with its length.

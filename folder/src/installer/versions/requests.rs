@@ -65,7 +65,10 @@ impl Kept {
         let mut references = self.references(&items)?;
         let mut ranked: Vec<(Rank, &Item)> = rank(&items, history)?.into_iter().zip(&items).collect();
         ranked.sort_by_key(|(rank, _)| *rank);
-        let mut usage = Usage { limit: self.limit(max_size), ..Usage::default() };
+        let mut usage = Usage {
+            limit: self.limit(max_size),
+            ..Usage::default()
+        };
         let mut by_path: BTreeMap<RelPath, Purged> = BTreeMap::new();
         for (rank, item) in ranked {
             let bytes = references.release(self, item)?;
@@ -80,7 +83,9 @@ impl Kept {
             }
         }
         usage.largest.extend(by_path);
-        usage.largest.sort_by_key(|(_, used)| std::cmp::Reverse(used.bytes));
+        usage
+            .largest
+            .sort_by_key(|(_, used)| std::cmp::Reverse(used.bytes));
         usage.largest.truncate(LARGEST);
         Ok(usage)
     }
@@ -95,7 +100,12 @@ impl Kept {
         let (mut doomed, mut pruned) = (Vec::new(), Purged::default());
         for (item, rank) in items.iter().zip(rank(&items, history)?) {
             let age = millis(self.dir.wall()).saturating_sub(item.record.kept_at_ms);
-            let is_within = |dir: &RelPath| item.record.path.as_ref().is_some_and(|path| path == dir || path.is_below(dir));
+            let is_within = |dir: &RelPath| {
+                item.record
+                    .path
+                    .as_ref()
+                    .is_some_and(|path| path == dir || path.is_below(dir))
+            };
             if (prune.all || rank < Rank::Previous)
                 && prune.path.as_ref().is_none_or(is_within)
                 && u128::from(age) >= prune.older_than.as_millis()
@@ -118,12 +128,24 @@ impl Kept {
     /// If a version cannot be removed.
     pub fn forget(&self, files: &[KeptFile]) -> io::Result<Purged> {
         let _maintainer = self.interrupt();
-        let listed: BTreeSet<_> = files.iter().map(|file| (Some(file.place.clone()), file.size, file.mtime_ns)).collect();
+        let listed: BTreeSet<_> = files
+            .iter()
+            .map(|file| (Some(file.place.clone()), file.size, file.mtime_ns))
+            .collect();
         let items = self.items()?;
-        let is_listed = |item: &&Item| listed.contains(&(place(item.day, &item.record.name), item.record.size, item.record.mtime_ns));
+        let is_listed = |item: &&Item| {
+            listed.contains(&(
+                place(item.day, &item.record.name),
+                item.record.size,
+                item.record.mtime_ns,
+            ))
+        };
         let doomed: Vec<&Item> = items.iter().filter(is_listed).collect();
         self.remove_with_chunks(&doomed)?;
-        Ok(Purged { files: doomed.len() as u64, bytes: doomed.iter().map(|item| item.record.size).sum() })
+        Ok(Purged {
+            files: doomed.len() as u64,
+            bytes: doomed.iter().map(|item| item.record.size).sum(),
+        })
     }
 
     /// Removes versions and the chunks that only they use. The caller holds the maintenance lock.
@@ -145,13 +167,21 @@ impl Installer {
     pub fn erase(&self, job: &PurgeJob) -> io::Result<PurgeOutcome> {
         let kept = &self.own.kept;
         let _maintainer = kept.interrupt();
-        if kept.state().slots.iter().any(|(content, tx)| job.contents.contains(content) && self.own.tmp.stat_at(tx.slot().as_bytes()).is_ok()) {
+        if kept.state().slots.iter().any(|(content, tx)| {
+            job.contents.contains(content) && self.own.tmp.stat_at(tx.slot().as_bytes()).is_ok()
+        }) {
             return Err(io::ErrorKind::WouldBlock.into());
         }
         kept.recover_probes()?;
         let mut items = kept.items()?;
         kept.complete_items(&mut items, &|| false);
-        let is_covered = |item: &&Item| job.covers(item.record.path.as_ref(), item.record.content, item.record.kept_at_ms);
+        let is_covered = |item: &&Item| {
+            job.covers(
+                item.record.path.as_ref(),
+                item.record.content,
+                item.record.kept_at_ms,
+            )
+        };
         let doomed: Vec<&Item> = items.iter().filter(is_covered).collect();
         let paths: BTreeSet<_> = doomed.iter().map(|item| &item.record.path).collect();
         if paths.len() as u64 > job.max_files {
@@ -168,6 +198,8 @@ impl Installer {
             }
         }
         own.sync_all()?;
-        Ok(PurgeOutcome::Erased { files: paths.len() as u64 })
+        Ok(PurgeOutcome::Erased {
+            files: paths.len() as u64,
+        })
     }
 }

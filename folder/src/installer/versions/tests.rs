@@ -265,9 +265,18 @@ fn the_oldest_go_when_there_is_no_room() {
         .collect();
     places.iter().for_each(|place| rig.kept.unpin(place));
     let block = rig.kept.items().unwrap()[0].disk;
-    assert_eq!(rig.purge(bytes_limit(5 * block), Duration::ZERO), Purged::default());
+    assert_eq!(
+        rig.purge(bytes_limit(5 * block), Duration::ZERO),
+        Purged::default()
+    );
     let purged = rig.purge(bytes_limit(5 * block / 2), Duration::ZERO);
-    assert_eq!(purged, Purged { files: 3, bytes: 3 * block });
+    assert_eq!(
+        purged,
+        Purged {
+            files: 3,
+            bytes: 3 * block
+        }
+    );
     let there = |n: usize| rig.path(&places[n].to_string()).exists();
     assert_eq!(
         [there(0), there(1), there(2), there(3), there(4)],

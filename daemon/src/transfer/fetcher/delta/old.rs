@@ -1,9 +1,7 @@
 //! Reads the older local versions that serve as delta bases. Runs on blocking threads.
 
-use std::fs::File;
 use std::io;
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use p2p_sync_core::content::{CHUNK_SIZE, Manifest};
@@ -12,6 +10,7 @@ use p2p_sync_core::ids::ContentHash;
 
 use super::super::super::ContentIndex;
 use super::super::super::disk::{CHUNK, Folder};
+use super::super::super::local_copy::LocalCopy;
 use super::super::super::prepare::open_copies;
 
 /// Versions that are looked at.
@@ -20,7 +19,7 @@ const MAX_VERSIONS: usize = 4;
 /// Files that are read as if they stood one behind the other.
 #[derive(Debug, Default)]
 pub(super) struct OldVersions {
-    files: Vec<(Range<u64>, File)>,
+    files: Vec<(Range<u64>, LocalCopy)>,
     /// What is of interest in them, in order.
     pub(super) ranges: Vec<Range<u64>>,
 }
@@ -42,7 +41,7 @@ impl OldVersions {
         versions
     }
 
-    fn add(&mut self, file: File, len: u64, manifest: Option<&Manifest>, new: &Manifest) {
+    fn add(&mut self, file: LocalCopy, len: u64, manifest: Option<&Manifest>, new: &Manifest) {
         // One byte lies between two files, so that nothing seems to go on from one to the next.
         let start = self.files.last().map_or(0, |(range, _)| range.end + 1);
         let known = manifest.map_or(&[][..], Manifest::chunks);
@@ -97,7 +96,7 @@ impl OldVersions {
     pub(super) fn read(&self, at: u64, out: &mut [u8]) -> io::Result<()> {
         let file = self.files.partition_point(|(range, _)| range.end <= at);
         match self.files.get(file) {
-            Some((range, file)) if range.start <= at => file.read_exact_at(out, at - range.start),
+            Some((range, file)) if range.start <= at => file.reader().read_exact_at(out, at - range.start),
             _ => Err(io::ErrorKind::UnexpectedEof.into()),
         }
     }

@@ -10,7 +10,10 @@ const KIB: u64 = 1024;
 /// Returns text that compresses to about half its size.
 fn noise(seed: u8, kib: usize) -> String {
     let mut bytes = vec![0; kib * 512];
-    blake3::Hasher::new().update(&[seed]).finalize_xof().fill(&mut bytes);
+    blake3::Hasher::new()
+        .update(&[seed])
+        .finalize_xof()
+        .fill(&mut bytes);
     data_encoding::HEXLOWER.encode(&bytes)
 }
 
@@ -23,12 +26,22 @@ struct Folder {
 
 impl Folder {
     fn new() -> Self {
-        let job = Maintenance { reserve: Reserve::Bytes(0), ..Maintenance::default() };
-        Self { rig: Rig::new(), ledger: BTreeMap::new(), job }
+        let job = Maintenance {
+            reserve: Reserve::Bytes(0),
+            ..Maintenance::default()
+        };
+        Self {
+            rig: Rig::new(),
+            ledger: BTreeMap::new(),
+            job,
+        }
     }
 
     fn replace(&mut self, path: &str, old: &str) -> PathBuf {
-        self.ledger.entry(rel(path)).or_default().push(Some(ContentHash::of(old.as_bytes())));
+        self.ledger
+            .entry(rel(path))
+            .or_default()
+            .push(Some(ContentHash::of(old.as_bytes())));
         let place = self.rig.keep(path, old);
         self.rig.path(&place.to_string())
     }
@@ -44,7 +57,10 @@ impl Folder {
 
     fn pass(&self, later: Duration) -> Maintained {
         let now = SystemTime::now() + later;
-        self.rig.kept.maintain(&self.job, &|path| self.history(path), now, &|| false).unwrap()
+        self.rig
+            .kept
+            .maintain(&self.job, &|path| self.history(path), now, &|| false)
+            .unwrap()
     }
 
     fn contents(&self) -> Vec<String> {
@@ -59,7 +75,9 @@ impl Folder {
 
     fn chunks(&self) -> Vec<PathBuf> {
         let entries = |dir: PathBuf| fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
-        entries(self.rig.path(".p2p-sync/versions/chunks")).flat_map(entries).collect()
+        entries(self.rig.path(".p2p-sync/versions/chunks"))
+            .flat_map(entries)
+            .collect()
     }
 }
 
@@ -74,7 +92,10 @@ fn small_edits_cost_little_and_are_packed_before_the_limit_applies() {
         saves.push(text.clone());
     }
     let done = folder.pass(Duration::ZERO);
-    assert!(done.removed.files == 0 && done.disk_bytes < 2048 * KIB, "{done:?}");
+    assert!(
+        done.removed.files == 0 && done.disk_bytes < 2048 * KIB,
+        "{done:?}"
+    );
     assert!(folder.contents() == saves);
 
     fs::remove_file(folder.rig.index()).unwrap();
@@ -117,14 +138,19 @@ fn an_open_file_is_neither_packed_nor_removed_even_after_a_restart() {
     assert!(!closed.exists() && fs::read(&path).unwrap().ends_with(b"late"));
     drop(file);
     folder.pass(2 * DAY);
-    assert!(folder.contents() == [noise(1, 64) + "late"], "unpublished bytes are a last copy");
+    assert!(
+        folder.contents() == [noise(1, 64) + "late"],
+        "unpublished bytes are a last copy"
+    );
 }
 
 #[test]
 fn closing_a_file_lets_it_be_packed_unless_it_was_written_to() {
     let mut folder = Folder::new();
     let paths = [1, 2].map(|seed| folder.replace("log", &noise(seed, 64)));
-    let mut files = paths.each_ref().map(|path| fs::File::options().append(true).open(path).unwrap());
+    let mut files = paths
+        .each_ref()
+        .map(|path| fs::File::options().append(true).open(path).unwrap());
     folder.pass(Duration::ZERO);
     assert!(!folder.rig.kept.has_grown());
     files[1].write_all(b"late").unwrap();
@@ -138,7 +164,10 @@ fn closing_a_file_lets_it_be_packed_unless_it_was_written_to() {
 fn a_file_in_an_interrupted_probe_is_put_back() {
     let mut folder = Folder::new();
     let path = folder.replace("a", "one");
-    let (name, day) = (path.file_name().unwrap(), path.parent().unwrap().file_name().unwrap());
+    let (name, day) = (
+        path.file_name().unwrap(),
+        path.parent().unwrap().file_name().unwrap(),
+    );
     let probe = folder.rig.path(".p2p-sync/versions/probes").join(name).join(day);
     fs::create_dir_all(&probe).unwrap();
     fs::rename(&path, probe.join(name)).unwrap();
@@ -227,10 +256,23 @@ fn pruning_removes_only_the_selection() {
     folder.delete("d/a", "two");
     folder.delete("da", "other");
     let prune = |all, dry_run, older_than| {
-        let prune = Prune { path: Some(rel("d")), older_than, all, dry_run };
-        folder.rig.kept.prune(&prune, &|path| folder.history(path)).unwrap().files
+        let prune = Prune {
+            path: Some(rel("d")),
+            older_than,
+            all,
+            dry_run,
+        };
+        folder
+            .rig
+            .kept
+            .prune(&prune, &|path| folder.history(path))
+            .unwrap()
+            .files
     };
-    assert_eq!((prune(true, true, Duration::ZERO), prune(true, false, DAY)), (2, 0));
+    assert_eq!(
+        (prune(true, true, Duration::ZERO), prune(true, false, DAY)),
+        (2, 0)
+    );
     prune(false, false, Duration::ZERO);
     assert_eq!(folder.contents(), ["two", "other"]);
     prune(true, false, Duration::ZERO);

@@ -1,0 +1,198 @@
+//! `syncctl purge`: erases a file's past versions on all devices, and shows who has confirmed.
+
+use std::time::Duration;
+
+use p2p_sync_proto::v1::version_service_client::VersionServiceClient;
+use p2p_sync_proto::v1::{self, PurgeState};
+use p2p_sync_proto::words::{counted, device_text, escape};
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use super::confirm::confirm;
+use super::place;
+use crate::args::PurgeArgs;
+use crate::exit::Failure;
+use crate::output::{JsonPath, Stop};
+use crate::{Session, when};
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// How long the command waits for confirmations before it shows the state.
+const CONFIRMATION_WAIT: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+pub(crate) async fn run(session: &mut Session<'_>, args: PurgeArgs) -> Result<(), Stop> {
+    let path = match &args.path {
+        Some(path) => place::of(session, path).await?,
+        None => Vec::new(),
+    };
+    let known = list(session, &path).await?;
+    if args.only_lists() {
+        return show(session, &known);
+    }
+    if args.approve || args.reject {
+        let ids = review(session, known, &args).await?;
+        return follow(session, &path, |purge| ids.contains(&purge.id)).await;
+    }
+    let preview = order(session, &path, true).await?;
+    let versions = format!(
+        "{} of {}",
+        counted(preview.versions, "past version", "past versions"),
+        escape(&path)
+    );
+    for file in &preview.remaining {
+        session.warn(&format!(
+            "The current contents of {} are not purged",
+            escape(file)
+        ));
+    }
+    if args.dry_run {
+        let remaining: Vec<JsonPath> = preview.remaining.iter().map(|path| JsonPath::new(path)).collect();
+        let json = json!({ "schema": "p2psync.purge-preview/1", "versions": preview.versions, "remaining": remaining });
+        return session
+            .out
+            .answer(&json, || format!("Would erase {versions} on all devices"));
+    }
+    confirm(
+        session,
+        args.yes,
+        &format!("Permanently erase {versions} on all devices?"),
+    )?;
+    order(session, &path, false).await?;
+    follow(session, &path, |purge| known.iter().all(|old| old.id != purge.id)).await
+}
+
+async fn order(session: &Session<'_>, path: &[u8], dry_run: bool) -> Result<v1::PurgeFileResponse, Failure> {
+    let request = v1::PurgeFileRequest {
+        path: path.to_vec(),
+        dry_run,
+    };
+    session
+        .call_on(TIMEOUT, async |channel| {
+            VersionServiceClient::new(channel).purge_file(request).await
+        })
+        .await
+}
+
+/// Returns the purges of a file, or all of them if `path` is empty.
+async fn list(session: &Session<'_>, path: &[u8]) -> Result<Vec<v1::Purge>, Failure> {
+    let call = async |channel| {
+        VersionServiceClient::new(channel)
+            .list_purges(v1::ListPurgesRequest {})
+            .await
+    };
+    let mut purges = session.call_on(TIMEOUT, call).await?.purges;
+    purges.retain(|purge| path.is_empty() || purge.path == path);
+    Ok(purges)
+}
+
+/// Answers the held purges by id, so that one that arrives during the question stays held.
+async fn review(
+    session: &mut Session<'_>,
+    mut purges: Vec<v1::Purge>,
+    args: &PurgeArgs,
+) -> Result<Vec<String>, Stop> {
+    purges.retain(|purge| purge.state() == PurgeState::Held);
+    if args.approve && !purges.is_empty() {
+        let files: Vec<String> = purges.iter().map(|purge| escape(&purge.path)).collect();
+        confirm(
+            session,
+            args.yes,
+            &format!("Permanently erase the past versions of {}?", files.join(", ")),
+        )?;
+    }
+    let ids: Vec<String> = purges.into_iter().map(|purge| purge.id).collect();
+    let request = v1::ReviewPurgesRequest {
+        ids: ids.clone(),
+        approve: args.approve,
+    };
+    session
+        .call_on(TIMEOUT, async |channel| {
+            VersionServiceClient::new(channel).review_purges(request).await
+        })
+        .await?;
+    Ok(ids)
+}
+
+/// Waits briefly for confirmations of the selected purges, and shows them.
+async fn follow(
+    session: &mut Session<'_>,
+    path: &[u8],
+    is_selected: impl Fn(&v1::Purge) -> bool,
+) -> Result<(), Stop> {
+    let deadline = Instant::now() + CONFIRMATION_WAIT;
+    loop {
+        let mut purges = list(session, path).await?;
+        purges.retain(&is_selected);
+        let is_final = |purge: &v1::Purge| purge.waiting.is_empty() || purge.state() == PurgeState::Rejected;
+        if purges.iter().all(is_final) || Instant::now() > deadline {
+            return show(session, &purges);
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+fn show(session: &mut Session<'_>, purges: &[v1::Purge]) -> Result<(), Stop> {
+    let items: Vec<Value> = purges.iter().map(to_json).collect();
+    session
+        .out
+        .answer(&json!({ "schema": "p2psync.purges/1", "purges": items }), || {
+            text(purges)
+        })
+}
+
+fn state(purge: &v1::Purge) -> &'static str {
+    match purge.state() {
+        PurgeState::Unspecified | PurgeState::Pending => "pending",
+        PurgeState::Held => "held",
+        PurgeState::Rejected => "rejected",
+        PurgeState::Erased => "erased",
+    }
+}
+
+fn to_json(purge: &v1::Purge) -> Value {
+    let device = |device: &v1::Device| json!({ "id": device.id, "name": device.name });
+    let mut object = json!(JsonPath::new(&purge.path));
+    object["id"] = json!(purge.id);
+    object["author"] = json!(purge.author.as_ref().map(device));
+    object["time"] = json!(purge.time.map(|time| time.to_string()));
+    object["state"] = json!(state(purge));
+    object["confirmed"] = purge.confirmed.iter().map(device).collect();
+    object["waiting"] = purge.waiting.iter().map(device).collect();
+    object
+}
+
+fn text(purges: &[v1::Purge]) -> String {
+    let mut lines = Vec::new();
+    for purge in purges {
+        let author = purge.author.as_ref().map(device_text).unwrap_or_default();
+        lines.push(format!(
+            "{}: {} on this device",
+            escape(&purge.path),
+            state(purge)
+        ));
+        lines.push(format!(
+            "  ordered by  {author}, {}",
+            purge.time.map(when::local).unwrap_or_default()
+        ));
+        lines.extend(
+            purge
+                .confirmed
+                .iter()
+                .map(|device| format!("  confirmed   {}", device_text(device))),
+        );
+        lines.extend(
+            purge
+                .waiting
+                .iter()
+                .map(|device| format!("  waiting for {}", device_text(device))),
+        );
+    }
+    if purges.is_empty() {
+        lines.push("No purges".to_owned());
+    } else if purges.iter().any(|purge| purge.state() == PurgeState::Held) {
+        lines.push("To answer held purges: syncctl purge [PATH] --approve (or --reject)".to_owned());
+    } else if purges.iter().any(|purge| !purge.waiting.is_empty()) {
+        lines.push("A device that has not confirmed may be offline, need an upgrade, or hold the\npurge for approval. To check again: syncctl purge".to_owned());
+    }
+    lines.join("\n")
+}

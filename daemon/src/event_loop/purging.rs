@@ -1,0 +1,62 @@
+//! Passes purges between the control service, the engine and the old versions.
+
+use std::sync::{Arc, Weak};
+
+use p2p_sync_core::engine::CommandId;
+use p2p_sync_proto::words::counted;
+
+use super::{EventLoop, LoopError, Waiting};
+use crate::control::versions::{PurgeCommand, VersionsBackend};
+use crate::control::{ControlError, ReplyTo, Warning};
+use crate::versions_task::OldVersions;
+
+impl EventLoop {
+    pub(crate) fn versions_backend(&self) -> Weak<dyn VersionsBackend> {
+        Arc::<OldVersions>::downgrade(&self.services.versions)
+    }
+
+    /// A caller that has gone needs no reply.
+    pub(super) fn purge_command(&mut self, command: PurgeCommand) -> Result<(), LoopError> {
+        match command {
+            PurgeCommand::Preview(path, reply)
+                if self.services.versions.has_changed(&path, &self.services.view) =>
+            {
+                let _ = reply.send(Ok(None));
+            }
+            PurgeCommand::Preview(path, reply) => {
+                let preview = self.engine.preview_purge(&path, &self.services.view);
+                let _ = reply.send(preview.map(Some).map_err(ControlError::from));
+            }
+            PurgeCommand::List(reply) => {
+                let _ = reply.send(Ok(self.engine.purges()));
+            }
+            PurgeCommand::Order(path, reply) => {
+                let id = self.await_purge_reply(reply);
+                self.with_engine(|engine, now, view| engine.purge(id, &path, now, view))?;
+            }
+            PurgeCommand::Review { ids, approve, reply } => {
+                let id = self.await_purge_reply(reply);
+                self.with_engine(|engine, now, view| engine.review_purges(id, &ids, approve, now, view))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn await_purge_reply(&mut self, reply: ReplyTo<()>) -> CommandId {
+        self.next_command += 1;
+        let id = CommandId(self.next_command);
+        self.waiting.insert(id, Waiting::Done(reply));
+        id
+    }
+
+    pub(super) fn purge_warning(&self) -> Option<Warning> {
+        let held = self.engine.held_purges() as u64;
+        (held > 0).then(|| Warning {
+            code: "PURGES_HELD",
+            message: format!(
+                "{} your approval before old versions are erased here; review with: syncctl purge",
+                counted(held, "purge needs", "purges need")
+            ),
+        })
+    }
+}
