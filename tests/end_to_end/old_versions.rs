@@ -131,3 +131,21 @@ fn a_purge_reaches_caches_and_a_device_that_was_offline() -> Result<()> {
     group.devices[0].ctl_ok(["restore", "other.txt"])?;
     Ok(())
 }
+
+#[test]
+fn one_purge_that_covers_many_files_needs_approval() -> Result<()> {
+    let group = Group::of(2)?;
+    let (admin, nas) = (&group.devices[0], &group.devices[1]);
+    for text in ["shared", "edited"] {
+        (0..11).try_for_each(|number| admin.write(&format!("f{number}"), text))?;
+        group.settle()?;
+    }
+    admin.ctl_ok(["purge", "f0", "--yes"])?;
+    wait_for(nas, "status", |status| status.to_string().contains("PURGES_HELD"))?;
+    let copies = || files_containing(&nas.path(".p2p-sync/versions"), b"shared").len();
+    ensure!(copies() == 11);
+    nas.ctl_ok(["purge", "--approve", "--yes"])?;
+    wait_for(admin, "purge", |answer| answer["purges"][0]["confirmed"][1].is_object())?;
+    ensure!(copies() == 0);
+    Ok(())
+}

@@ -17,7 +17,7 @@ const FORMAT: u64 = 1;
 /// The user's choices on this device, which apply in any group.
 const LOCAL_SETTINGS: &[&str] = &["left", "moved_patterns", "name", "paused", "selection"];
 /// Settings that belong to the group but do not follow from its ledger.
-const GROUP_SETTINGS: &[&str] = &["choosing", "dial", "former", "recovery", "removed"];
+const GROUP_SETTINGS: &[&str] = &["choosing", "dial", "former", "purges", "recovery", "removed"];
 
 /// Returns a setting's name if backups include it.
 fn included(name: &str) -> Option<&'static str> {
