@@ -145,7 +145,9 @@ fn one_purge_that_covers_many_files_needs_approval() -> Result<()> {
     let copies = || files_containing(&nas.path(".p2p-sync/versions"), b"shared").len();
     ensure!(copies() == 11);
     nas.ctl_ok(["purge", "--approve", "--yes"])?;
-    wait_for(admin, "purge", |answer| answer["purges"][0]["confirmed"][1].is_object())?;
+    wait_for(admin, "purge", |answer| {
+        answer["purges"][0]["confirmed"][1].is_object()
+    })?;
     ensure!(copies() == 0);
     Ok(())
 }

@@ -180,7 +180,9 @@ fn a_purge_by_an_admin_who_was_demoted_meanwhile_erases_nothing() {
         group.disconnect(0, 1);
         purge(&mut group, 1, 0);
         assert_eq!(group.devices[1].engine.purges().len(), 1);
-        group.change_role(0, 1, Role::Editor, at_once).expect("the owner may");
+        group
+            .change_role(0, 1, Role::Editor, at_once)
+            .expect("the owner may");
         group.connect(0, 1);
         assert_eq!(erase(&mut group, 0), []);
         assert_eq!(group.devices[0].engine.held_purges(), usize::from(!at_once));
