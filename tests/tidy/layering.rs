@@ -126,7 +126,7 @@ const SERVICES: [&str; 9] = [
 const SERVICE_MAY_USE: (&str, &str) = ("installer", "journal");
 
 /// What wires the services together and may import all of them; no service may import it.
-const WIRING: [&str; 17] = [
+const WIRING: [&str; 18] = [
     "arrivals",
     "configured",
     "content_index",
@@ -142,6 +142,7 @@ const WIRING: [&str; 17] = [
     "merging",
     "notices",
     "open_documents",
+    "salvage",
     "scan_task",
     "versions_task",
 ];
