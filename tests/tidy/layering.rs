@@ -126,7 +126,7 @@ const SERVICES: [&str; 9] = [
 const SERVICE_MAY_USE: (&str, &str) = ("installer", "journal");
 
 /// What wires the services together and may import all of them; no service may import it.
-const WIRING: [&str; 18] = [
+const WIRING: [&str; 19] = [
     "arrivals",
     "configured",
     "content_index",
@@ -139,6 +139,7 @@ const WIRING: [&str; 18] = [
     "ledger",
     "lib",
     "main",
+    "manual",
     "merging",
     "notices",
     "open_documents",
