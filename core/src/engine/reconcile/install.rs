@@ -370,7 +370,7 @@ impl Folder {
         let is_described = merge.want(dir, cx.store()).is_some_and(|want| want.dot.is_some());
         match have {
             Some(have) if have.entry.node.is_dir() && have.fingerprint.ino != fingerprint.ino => {
-                self.note_remade(dir, have, &merge.replica);
+                self.note_remade(dir, have, &merge.replica, cx);
             }
             None if !is_described => {}
             Some(_) | None => return,
