@@ -456,10 +456,11 @@ fn empty_directories_follow() {
 
 #[test]
 fn an_exclusion_follows_a_swap_of_two_directories() {
-    for swap in ["1 mv a t; 1 mv b a; 1 mv t b", "1 mv a t & 1 mv b a & 1 mv t b"] {
+    // In a single step, `b` is never deleted, so it stays as an empty directory.
+for (swap, tree) in [("1 mv a t; 1 mv b a; 1 mv t b", "a/z=3"), ("1 mv a t & 1 mv b a & 1 mv t b", "a/z=3 b/")] {
         each_timing(|group| {
             group.play(&format!("0 write b/z 3; rest; 2 exclude a; rest; {swap}"));
-            group.has(0, "a/z=3 b/s/y=2 b/x=1").has(2, "a/z=3").is_in_sync();
+            group.has(0, "a/z=3 b/s/y=2 b/x=1").has(2, tree).is_in_sync();
             assert_eq!(group.0.excluded(2), [RelPath::parse("b").unwrap()]);
         });
     }
@@ -502,4 +503,19 @@ fn anchored_patterns_follow_the_renames_that_an_upgrade_replays() {
         group.0.devices[2].store.restore(tables);
         group.play("2 start").has(0, "c/s/y=2 c/x=1").is_in_sync();
     });
+}
+
+#[test]
+fn a_file_that_was_ignored_during_a_move_keeps_its_history() {
+    for (script, tree) in [
+        ("1 write a/x 3; 1 rm a/s/y; 1 mv a b", "b/s/ b/x=3"),
+        ("2 write a/x 3; 1 mv a b", "b/s/y=2 b/x=3"),
+    ] {
+        each_timing(|group| {
+            group.0.ignore(2, device::rules(&["x", "s/"])).unwrap();
+            group.play("").play(script);
+            group.0.ignore(2, device::rules(&[])).unwrap();
+            group.play("").all_have(tree);
+        });
+    }
 }

@@ -2,9 +2,9 @@
 
 use super::{Stage, Work};
 use crate::engine::merge::IMPLIED_DIR;
-use crate::engine::{Folder, InstallAction, InstallJob, Merge, Observed, Store, below};
+use crate::engine::{Context, Folder, InstallAction, InstallJob, Merge, Observed, Store, below};
 use crate::rel_path::RelPath;
-use crate::tree::Fingerprint;
+use crate::tree::{Fingerprint, Installed};
 
 impl InstallJob {
     /// Creates a job that renames an untracked entry of any kind. It has the form of a directory's move, which no other job has.
@@ -56,6 +56,20 @@ impl Work {
 }
 
 impl Folder {
+/// Moves the rows of entries that were synced before they were ignored. Without its row, an outdated file would be published
+/// as new once the pattern is gone.
+pub(super) fn move_ignored_rows(&mut self, from: &RelPath, to: &RelPath, cx: &mut Context<'_>) {
+let mut paths = cx.store().installed_below(Some(from));
+let next = |after: Option<&RelPath>| cx.view.next_installed_below(Some(from), after);
+paths.extend(std::iter::successors(next(None), |path| next(Some(path))));
+for old in paths.iter().chain([from]) {
+if let Some(row) = cx.store().installed(old).filter(Installed::is_set_aside) && let Some(new) = old.rebased(from, to) {
+self.record_installed(old, None, cx);
+self.record_installed(&new, Some(Installed { dots: Vec::new(), copy_of: None, ..row }), cx);
+}
+}
+}
+
     /// Queues the moves of the untracked entries that remain in a directory that was moved. An entry stays if it would be
     /// published at its new path.
     pub(super) fn move_untracked(&mut self, entries: &[RelPath], merge: &Merge, store: Store<'_>) {
