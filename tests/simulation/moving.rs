@@ -457,7 +457,10 @@ fn empty_directories_follow() {
 #[test]
 fn an_exclusion_follows_a_swap_of_two_directories() {
     // In a single step, `b` is never deleted, so it stays as an empty directory.
-for (swap, tree) in [("1 mv a t; 1 mv b a; 1 mv t b", "a/z=3"), ("1 mv a t & 1 mv b a & 1 mv t b", "a/z=3 b/")] {
+    for (swap, tree) in [
+        ("1 mv a t; 1 mv b a; 1 mv t b", "a/z=3"),
+        ("1 mv a t & 1 mv b a & 1 mv t b", "a/z=3 b/"),
+    ] {
         each_timing(|group| {
             group.play(&format!("0 write b/z 3; rest; 2 exclude a; rest; {swap}"));
             group.has(0, "a/z=3 b/s/y=2 b/x=1").has(2, tree).is_in_sync();

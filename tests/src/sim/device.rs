@@ -431,6 +431,19 @@ impl Device {
                 InstallOutcome::Done(told) => told == now || now.zip(told).is_some_and(is_it),
                 _ => false,
             };
+            // An install holds its directory open, so the file ends up wherever a user has just moved that.
+            if let InstallOutcome::Done(Some(told)) = result.outcome
+                && !is_still
+                && let (Some(stood), Some(changed)) = (&mut self.stood, &self.changed)
+            {
+                let tree = self.disk.tree();
+                let moved = tree.iter().filter(|(path, inode)| {
+                    inode.ino == told.ino
+                        && **path != result.path
+                        && path.parent().is_some_and(|dir| changed.contains(&dir))
+                });
+                stood.extend(moved.map(|(_, inode)| inode.entry().node));
+            }
             if is_still && let Some(changed) = &mut self.changed {
                 changed.remove(&result.path);
             }

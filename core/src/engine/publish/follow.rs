@@ -98,9 +98,18 @@ impl Merge {
 impl Folder {
     /// Notes that an install had to create a directory again that was recorded as present: its user removed it, and no scan can
     /// find that any more.
-    pub(in crate::engine) fn note_remade(&mut self, dir: &RelPath, have: Installed, replica: &Replica, cx: &mut Context<'_>) { self.local.vanished.insert(dir, &have);
-// The watcher may have missed a rename, which is recognized only while the old inode is remembered.
-if self.local.vanished.start_search() && self.phase == Phase::Running { self.ask_scan(cx); }
+    pub(in crate::engine) fn note_remade(
+        &mut self,
+        dir: &RelPath,
+        have: Installed,
+        replica: &Replica,
+        cx: &mut Context<'_>,
+    ) {
+        self.local.vanished.insert(dir, &have);
+        // The watcher may have missed a rename, which is recognized only while the old inode is remembered.
+        if self.local.vanished.start_search() && self.phase == Phase::Running {
+            self.ask_scan(cx);
+        }
         let versions = have.dots;
         if !versions.is_empty() && !self.local.guard.covers(dir) && replica.may_write(dir) {
             self.local.followers.remade.insert(dir.clone(), versions);

@@ -19,8 +19,8 @@ const MAX_VANISHED: usize = 4_096;
 pub(super) struct Vanished {
     entries: BTreeMap<(u64, Node), (RelPath, Installed)>,
     expires: Option<BootInstant>,
-/// Whether a full scan is looking for the entries. They do not expire before it ends.
-is_searching: bool,
+    /// Whether a full scan is looking for the entries. They do not expire before it ends.
+    is_searching: bool,
 }
 
 impl Vanished {
@@ -57,16 +57,21 @@ impl Vanished {
     }
 
     /// Keeps the entries until the end of a full scan; returns whether one must be requested.
-pub(super) const fn start_search(&mut self) -> bool {
-self.expires = None;
-!std::mem::replace(&mut self.is_searching, true)
-}
+    pub(super) const fn start_search(&mut self) -> bool {
+        self.expires = None;
+        !std::mem::replace(&mut self.is_searching, true)
+    }
 
-pub(super) const fn end_search(&mut self) { self.is_searching = false; }
+    pub(super) const fn end_search(&mut self) {
+        self.is_searching = false;
+    }
 
-/// Drops the entries that have not appeared elsewhere in time; to be called before each event.
+    /// Drops the entries that have not appeared elsewhere in time; to be called before each event.
     pub(super) fn expire(&mut self, now: BootInstant) {
-        if self.is_searching { return; }if self.entries.is_empty() || *self.expires.get_or_insert(now.after(KEEP)) <= now {
+        if self.is_searching {
+            return;
+        }
+        if self.entries.is_empty() || *self.expires.get_or_insert(now.after(KEEP)) <= now {
             *self = Self::default();
         }
     }

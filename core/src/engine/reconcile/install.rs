@@ -310,7 +310,8 @@ impl Folder {
         }
         if is_unrecorded {
             if let (Some(from), InstallOutcome::Done(_)) = (&move_from, outcome) {
-                self.work.untracked_moved(from); self.move_ignored_rows(from, &path, cx);
+                self.work.untracked_moved(from);
+                self.move_ignored_rows(from, &path, cx);
             }
             rescan.extend(std::iter::once(path).chain(move_from));
             return;

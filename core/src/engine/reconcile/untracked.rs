@@ -56,19 +56,29 @@ impl Work {
 }
 
 impl Folder {
-/// Moves the rows of entries that were synced before they were ignored. Without its row, an outdated file would be published
-/// as new once the pattern is gone.
-pub(super) fn move_ignored_rows(&mut self, from: &RelPath, to: &RelPath, cx: &mut Context<'_>) {
-let mut paths = cx.store().installed_below(Some(from));
-let next = |after: Option<&RelPath>| cx.view.next_installed_below(Some(from), after);
-paths.extend(std::iter::successors(next(None), |path| next(Some(path))));
-for old in paths.iter().chain([from]) {
-if let Some(row) = cx.store().installed(old).filter(Installed::is_set_aside) && let Some(new) = old.rebased(from, to) {
-self.record_installed(old, None, cx);
-self.record_installed(&new, Some(Installed { dots: Vec::new(), copy_of: None, ..row }), cx);
-}
-}
-}
+    /// Moves the rows of entries that were synced before they were ignored. Without its row, an outdated file would be published
+    /// as new once the pattern is gone.
+    pub(super) fn move_ignored_rows(&mut self, from: &RelPath, to: &RelPath, cx: &mut Context<'_>) {
+        let mut paths = cx.store().installed_below(Some(from));
+        let next = |after: Option<&RelPath>| cx.view.next_installed_below(Some(from), after);
+        paths.extend(std::iter::successors(next(None), |path| next(Some(path))));
+        for old in paths.iter().chain([from]) {
+            if let Some(row) = cx.store().installed(old).filter(Installed::is_set_aside)
+                && let Some(new) = old.rebased(from, to)
+            {
+                self.record_installed(old, None, cx);
+                self.record_installed(
+                    &new,
+                    Some(Installed {
+                        dots: Vec::new(),
+                        copy_of: None,
+                        ..row
+                    }),
+                    cx,
+                );
+            }
+        }
+    }
 
     /// Queues the moves of the untracked entries that remain in a directory that was moved. An entry stays if it would be
     /// published at its new path.
