@@ -2,7 +2,7 @@
 //!
 //! [`VoterState`] must be durable before an answer is sent. The end times of leases are stored separately, by the boot clock, and
 //! start from the beginning when the daemon restarts. A voter that may have lost part of its state answers only
-//! [`Answer::Forgot`] until the epoch changes.
+//! [`Answer::Forgot`] until the engine has recovered it or the epoch changes.
 
 mod state;
 
@@ -98,7 +98,7 @@ pub enum Answer {
     NotYet,
     /// The voter has no free slots, or too many to hand over.
     Full,
-    /// The voter has lost its state and waits for the next epoch.
+    /// The voter has lost its state and has not recovered it yet.
     Forgot,
     /// The claim is not here: it expired, or never arrived. The next holder of the resources at this voter may lack the last
     /// event of this holder.
