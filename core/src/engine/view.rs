@@ -47,7 +47,7 @@ pub trait StateView {
     /// Returns a path, if any, at which this content is installed.
     fn path_with_content(&self, content: &ContentHash) -> Option<RelPath>;
 
-    /// Returns whether the newest lock on a path, or the newest on a directory above it, was taken by a user.
+    /// Returns whether the newest lock on a file was taken by a user. Directory locks are not in the view.
     fn was_locked_by_hand(&self, path: &RelPath) -> bool {
         let item_at = |dot: Dot| self.event(dot.device, dot.seq)?.item(dot.item);
         was_locked_by_hand(path, |place| self.path_state(place), item_at)
@@ -62,8 +62,7 @@ impl StoredEvent {
     }
 }
 
-/// Returns whether the newest lock on a path, or the newest on a directory above it, was taken by a user, by the states of paths
-/// and the items of the ledger.
+/// Implements [`StateView::was_locked_by_hand`] for any source of states and items.
 pub(super) fn was_locked_by_hand(
     path: &RelPath,
     state_of: impl Fn(&RelPath) -> Option<PathState>,

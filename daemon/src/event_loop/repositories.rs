@@ -11,7 +11,7 @@ use tokio::task::{JoinHandle, spawn_blocking};
 
 use super::EventLoop;
 use crate::control::Warning;
-use crate::history::git::{CheckError, Depth};
+use crate::history::git::{CheckError, Depth, UserLocks};
 
 /// The quiet before a check, since the files of one git command may arrive in several events. Doubles with each failed attempt.
 const QUIET: Duration = Duration::from_millis(200);
@@ -176,13 +176,13 @@ impl EventLoop {
             state
                 .locked
                 .extend(view.together(|view| engine.locked_repositories([&dir], view)));
-            let is_locked = state.locked.contains(&dir);
+            let locks = UserLocks { is_held: state.locked.contains(&dir), dirs: engine.ever_locked_dirs().cloned().collect() };
             let may_write = dir.file("HEAD").is_some_and(|head| self.engine.may_write(&head));
             state.running = Some(spawn_blocking(move || {
                 let result = history.check_repository(
                     &dir,
                     if may_write { check.depth } else { Depth::Report },
-                    is_locked,
+                    &locks,
                 );
                 Finished::Checked(dir, check, result)
             }));

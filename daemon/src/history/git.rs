@@ -53,6 +53,15 @@ pub(crate) enum Depth {
     Objects,
 }
 
+/// The locks that users took, as far as a check needs them.
+#[derive(Debug)]
+pub(crate) struct UserLocks {
+/// Whether one covers any part of the git directory now.
+pub(crate) is_held: bool,
+/// The directories that are or were locked.
+pub(crate) dirs: Vec<RelPath>,
+}
+
 /// Why a check did not end with a sound repository.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CheckError {
@@ -110,20 +119,20 @@ impl History {
         Ok(found)
     }
 
-    /// Checks and repairs a repository; returns its rescue refs. Writes against a user's lock stay while `is_locked`. Blocks.
+    /// Checks and repairs a repository; returns its rescue refs. Writes against a user's lock stay while it is held. Blocks.
     pub(crate) fn check_repository(
         self: &Arc<Self>,
         dir: &GitDir,
         depth: Depth,
-        is_locked: bool,
+        locks: &UserLocks,
     ) -> Result<Vec<String>, CheckError> {
         if register_git_dir(self.installer.folder(), dir.path())? {
             self.ask(Ask::Selection(SelectionAsk::ReloadRules))?;
             return Err(CheckError::Changing);
         }
-        let survey = self.read(|view| Ok(view.together(|view| Survey::of(dir, view, is_locked))))?;
+        let survey = self.read(|view| Ok(view.together(|view| Survey::of(dir, view, locks))))?;
         let mut repository = survey.read(&self.installer)?;
-        if depth > Depth::Report && !is_locked {
+        if depth > Depth::Report && !locks.is_held {
             self.undelete_repository(dir)?;
         }
         if !repository.roots().is_empty()

@@ -4,7 +4,7 @@ use super::Draft;
 use std::sync::Arc;
 
 use crate::engine::view::was_locked_by_hand;
-use crate::engine::{Merge, Replica, Store};
+use crate::engine::{Merge, Store};
 use crate::file_set::git::GitDir;
 use crate::file_set::sqlite::is_database_size;
 use crate::fold::{PathState, Version};
@@ -17,7 +17,7 @@ use crate::tree::{Entry, Installed, Node};
 /// within it, no user has looked at the copy of the first save and begun to merge the two.
 const ONE_SAVE_MS: u64 = 10_000;
 
-impl Replica {
+impl Merge {
     /// Returns the versions that this device wrote at a path a moment ago and that lost to others: of a file that is saved
     /// repeatedly while another device writes it, only the last save becomes a copy. Files that a user locked are exempt, since
     /// there the user knows whose turn it is.
@@ -38,11 +38,11 @@ impl Replica {
                         && after.mtime_ns.abs_diff(entry.mtime_ns) <= ONE_SAVE_MS * 1_000_000
                         && wall_ms.abs_diff(write.hlc.wall_ms()) <= ONE_SAVE_MS
                 });
-            is_new && self.is_own(write.dot.device)
+            is_new && self.replica.is_own(write.dot.device)
         };
         let fenced: Vec<&Version> = state.fenced.iter().filter(is_it).collect();
         let is_by_hand = || {
-            was_locked_by_hand(
+!self.locks.above(path).is_empty() || was_locked_by_hand(
                 path,
                 |place| store.path_state(place).map(Arc::unwrap_or_clone),
                 |dot| store.item_at(dot),
@@ -55,9 +55,7 @@ impl Replica {
             .map(|write| write.dot)
             .collect()
     }
-}
 
-impl Merge {
     /// Returns this device's earlier saves that a new save of the file supersedes, although they are conflict copies: those of
     /// a moment ago, and those under the same lock of another device. A deletion, rename or mode change supersedes none.
     pub(super) fn superseded_saves(
@@ -73,7 +71,7 @@ impl Merge {
         {
             return Vec::new();
         }
-        let mut saves = self.replica.saved_just_now(path, after, wall_ms, state, store);
+        let mut saves = self.saved_just_now(path, after, wall_ms, state, store);
         if matches!(after.node, Node::File { .. }) {
             saves.extend(self.own_fenced_writes(path, state, store).map(|write| write.dot));
         }

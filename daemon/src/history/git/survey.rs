@@ -11,7 +11,7 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Installed;
 use p2p_sync_folder::vfs::Root;
 
-use super::{CheckError, MAX_BYTES};
+use super::{CheckError, MAX_BYTES, UserLocks};
 use crate::installer::Installer;
 use crate::store::StoreView;
 
@@ -34,7 +34,7 @@ pub(super) struct Survey {
 }
 
 impl Survey {
-    pub(super) fn of(dir: &GitDir, view: &StoreView, is_locked: bool) -> Self {
+    pub(super) fn of(dir: &GitDir, view: &StoreView, locks: &UserLocks) -> Self {
         let mut survey = Self::default();
         let mut paths = Vec::new();
         view.for_each_live(dir.path(), |path, _| {
@@ -56,7 +56,7 @@ impl Survey {
             let Some(name) = dir.name_of(path) else { continue };
             survey.files.extend(row(path).map(|row| (name.to_owned(), row)));
         }
-        let may_rescue = !is_locked && survey.files.contains_key("HEAD");
+        let may_rescue = !locks.is_held && survey.files.contains_key("HEAD");
         let mut after = dir.path().cloned();
         while let Some(path) = view.paths_with_copies(after.as_ref(), 1).pop() {
             if dir
@@ -67,7 +67,7 @@ impl Survey {
             }
             let state = view.path_state(&path).unwrap_or_default();
             // A write against a user's lock never takes effect by itself.
-            let is_fenced = !state.fenced.is_empty() && view.was_locked_by_hand(&path);
+            let is_fenced = !state.fenced.is_empty() && (view.was_locked_by_hand(&path) || locks.dirs.iter().any(|dir| path.is_below(dir)));
             // The only copy of an object is never redundant.
             let is_object = dir
                 .name_of(&path)
