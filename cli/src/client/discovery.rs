@@ -149,8 +149,11 @@ impl Sockets {
             folder.display(),
             self.last_failure(Some(folder))
         );
-        let dir = shell(folder.as_os_str().as_encoded_bytes());
-        let hint = format!("{HOW_TO_START} --sync-dir {dir}\nif it uses a custom socket, pass --socket");
+let quoted = |dir: &Path| shell(dir.as_os_str().as_encoded_bytes());
+let hint = match self.enclosing_folder(folder).filter(|top| top != folder) {
+Some(top) => format!("it is inside a synced folder; use --sync-dir {}", quoted(&top)),
+None => format!("{HOW_TO_START} --sync-dir {}\nif it uses a custom socket, pass --socket", quoted(folder)),
+};
         Err(Failure::new(Exit::Unavailable, NOT_RUNNING, text).hint(hint))
     }
 
@@ -204,4 +207,21 @@ impl Sockets {
 fn is_same_dir(a: &Path, b: &Path) -> bool {
     let id = |dir: &Path| dir.metadata().ok().map(|meta| (meta.dev(), meta.ino()));
     a == b || id(a).is_some_and(|a| Some(a) == id(b))
+}
+
+#[cfg(test)]
+mod tests {
+use super::*;
+
+#[tokio::test]
+async fn a_subdirectory_of_a_synced_folder_points_to_that_folder() {
+let dir = tempfile::tempdir().unwrap();
+let top = dir.path();
+std::fs::create_dir(top.join(MARKER)).unwrap();
+let sockets = Sockets { dirs: vec![top.to_owned()], system: top.join("none"), uid: 0 };
+for (folder, is_nested) in [(top.join("sub"), true), (top.to_owned(), false)] {
+let failure = sockets.reach_folder(&folder, CALL_TIMEOUT).await.unwrap_err();
+assert_eq!(format!("{failure:?}").contains("inside a synced folder"), is_nested);
+}
+}
 }
