@@ -149,11 +149,14 @@ impl Sockets {
             folder.display(),
             self.last_failure(Some(folder))
         );
-let quoted = |dir: &Path| shell(dir.as_os_str().as_encoded_bytes());
-let hint = match self.enclosing_folder(folder).filter(|top| top != folder) {
-Some(top) => format!("it is inside a synced folder; use --sync-dir {}", quoted(&top)),
-None => format!("{HOW_TO_START} --sync-dir {}\nif it uses a custom socket, pass --socket", quoted(folder)),
-};
+        let quoted = |dir: &Path| shell(dir.as_os_str().as_encoded_bytes());
+        let hint = match self.enclosing_folder(folder).filter(|top| top != folder) {
+            Some(top) => format!("it is inside a synced folder; use --sync-dir {}", quoted(&top)),
+            None => format!(
+                "{HOW_TO_START} --sync-dir {}\nif it uses a custom socket, pass --socket",
+                quoted(folder)
+            ),
+        };
         Err(Failure::new(Exit::Unavailable, NOT_RUNNING, text).hint(hint))
     }
 
@@ -211,17 +214,24 @@ fn is_same_dir(a: &Path, b: &Path) -> bool {
 
 #[cfg(test)]
 mod tests {
-use super::*;
+    use super::*;
 
-#[tokio::test]
-async fn a_subdirectory_of_a_synced_folder_points_to_that_folder() {
-let dir = tempfile::tempdir().unwrap();
-let top = dir.path();
-std::fs::create_dir(top.join(MARKER)).unwrap();
-let sockets = Sockets { dirs: vec![top.to_owned()], system: top.join("none"), uid: 0 };
-for (folder, is_nested) in [(top.join("sub"), true), (top.to_owned(), false)] {
-let failure = sockets.reach_folder(&folder, CALL_TIMEOUT).await.unwrap_err();
-assert_eq!(format!("{failure:?}").contains("inside a synced folder"), is_nested);
-}
-}
+    #[tokio::test]
+    async fn a_subdirectory_of_a_synced_folder_points_to_that_folder() {
+        let dir = tempfile::tempdir().unwrap();
+        let top = dir.path();
+        std::fs::create_dir(top.join(MARKER)).unwrap();
+        let sockets = Sockets {
+            dirs: vec![top.to_owned()],
+            system: top.join("none"),
+            uid: 0,
+        };
+        for (folder, is_nested) in [(top.join("sub"), true), (top.to_owned(), false)] {
+            let failure = sockets.reach_folder(&folder, CALL_TIMEOUT).await.unwrap_err();
+            assert_eq!(
+                format!("{failure:?}").contains("inside a synced folder"),
+                is_nested
+            );
+        }
+    }
 }

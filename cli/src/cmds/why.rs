@@ -38,8 +38,8 @@ struct Json {
     needs_lock: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     merge: Option<MergeJson>,
-#[serde(skip_serializing_if = "String::is_empty")]
-failure: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    failure: String,
 }
 
 pub(crate) async fn run(session: &mut Session<'_>, path: OsString) -> Result<(), Stop> {
@@ -85,7 +85,7 @@ impl From<v1::WhyResponse> for Json {
             merge: answer.merge.as_ref().map(MergeJson::of),
             locks: answer.locks.into_iter().map(one).collect(),
             reason: answer.reason,
-failure: answer.failure,
+            failure: answer.failure,
             author: answer.author.map(DeviceJson::from),
             from: devices(answer.from),
             behind: devices(answer.behind),
@@ -124,9 +124,9 @@ fn cause_label(cause: v1::PathCause) -> &'static str {
 
 /// Returns what stands in the way, and what to do next.
 fn cause_text(answer: &v1::WhyResponse) -> (String, &'static str) {
-if !answer.failure.is_empty() {
-return (prose(&answer.failure), "");
-}
+    if !answer.failure.is_empty() {
+        return (prose(&answer.failure), "");
+    }
     let bytes = size(answer.bytes_needed);
     let reason = prose(&answer.reason);
     let look = "see: syncctl watch";
@@ -260,11 +260,15 @@ mod tests {
         }
     }
 
-#[test]
-fn a_stopped_folder_is_the_cause_for_every_path() {
-let answer = v1::WhyResponse { cause: v1::PathCause::InSync.into(), failure: "Sync stopped".into(), ..Default::default() };
-assert_eq!(cause_text(&answer).0, "Sync stopped");
-}
+    #[test]
+    fn a_stopped_folder_is_the_cause_for_every_path() {
+        let answer = v1::WhyResponse {
+            cause: v1::PathCause::InSync.into(),
+            failure: "Sync stopped".into(),
+            ..Default::default()
+        };
+        assert_eq!(cause_text(&answer).0, "Sync stopped");
+    }
 
     #[test]
     fn the_cause_comes_first_and_the_next_step_last() {

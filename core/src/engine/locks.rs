@@ -70,8 +70,10 @@ impl Locks {
         dirs.filter_map(|dir| self.trees.get(&dir)).collect()
     }
 
-/// Returns the directories that are or were locked. Only users lock directories.
-pub(super) fn directories(&self) -> impl Iterator<Item = &RelPath> { self.trees.keys() }
+    /// Returns the directories that are or were locked. Only users lock directories.
+    pub(super) fn directories(&self) -> impl Iterator<Item = &RelPath> {
+        self.trees.keys()
+    }
 
     /// Returns whether the lock of this item is valid and has not ended.
     pub(super) fn is_held(&self, place: Dot) -> bool {

@@ -176,7 +176,10 @@ impl EventLoop {
             state
                 .locked
                 .extend(view.together(|view| engine.locked_repositories([&dir], view)));
-            let locks = UserLocks { is_held: state.locked.contains(&dir), dirs: engine.ever_locked_dirs().cloned().collect() };
+            let locks = UserLocks {
+                is_held: state.locked.contains(&dir),
+                dirs: engine.ever_locked_dirs().cloned().collect(),
+            };
             let may_write = dir.file("HEAD").is_some_and(|head| self.engine.may_write(&head));
             state.running = Some(spawn_blocking(move || {
                 let result = history.check_repository(

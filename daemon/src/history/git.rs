@@ -56,10 +56,10 @@ pub(crate) enum Depth {
 /// The locks that users took, as far as a check needs them.
 #[derive(Debug)]
 pub(crate) struct UserLocks {
-/// Whether one covers any part of the git directory now.
-pub(crate) is_held: bool,
-/// The directories that are or were locked.
-pub(crate) dirs: Vec<RelPath>,
+    /// Whether one covers any part of the git directory now.
+    pub(crate) is_held: bool,
+    /// The directories that are or were locked.
+    pub(crate) dirs: Vec<RelPath>,
 }
 
 /// Why a check did not end with a sound repository.

@@ -137,7 +137,8 @@ impl Folder {
             return Err(MergeError::Busy);
         }
         // A write that ignored a user's lock never becomes the file by itself.
-        let ignored_lock = !state.fenced.is_empty() && (cx.view.was_locked_by_hand(path) || !merge.locks.above(path).is_empty());
+        let ignored_lock = !state.fenced.is_empty()
+            && (cx.view.was_locked_by_hand(path) || !merge.locks.above(path).is_empty());
         if ignored_lock || merge.replica.policy(path) == Policy::Required {
             return Err(MergeError::NotAllowed);
         }

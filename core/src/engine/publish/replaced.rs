@@ -42,11 +42,12 @@ impl Merge {
         };
         let fenced: Vec<&Version> = state.fenced.iter().filter(is_it).collect();
         let is_by_hand = || {
-!self.locks.above(path).is_empty() || was_locked_by_hand(
-                path,
-                |place| store.path_state(place).map(Arc::unwrap_or_clone),
-                |dot| store.item_at(dot),
-            )
+            !self.locks.above(path).is_empty()
+                || was_locked_by_hand(
+                    path,
+                    |place| store.path_state(place).map(Arc::unwrap_or_clone),
+                    |dot| store.item_at(dot),
+                )
         };
         let fenced = Some(fenced).filter(|fenced| !fenced.is_empty() && !is_by_hand());
         let writes = state.heads.iter().filter(is_it);

@@ -107,8 +107,10 @@ fn knew(view: &dyn StateView, later: &Version, earlier: &Version) -> bool {
 }
 
 impl SyncEngine {
-/// Returns the directories that are or were locked, which [`StateView::was_locked_by_hand`] does not know.
-pub fn ever_locked_dirs(&self) -> impl Iterator<Item = &RelPath> { self.parts.merge.locks.directories() }
+    /// Returns the directories that are or were locked, which [`StateView::was_locked_by_hand`] does not know.
+    pub fn ever_locked_dirs(&self) -> impl Iterator<Item = &RelPath> {
+        self.parts.merge.locks.directories()
+    }
 
     /// Returns those of these git directories of which a user's lock covers any part.
     #[must_use]

@@ -278,8 +278,8 @@ impl Repository {
         objects: &dyn Objects,
         history: &dyn FileHistory,
     ) -> Result<Option<Vec<u8>>, RepairError> {
-// A lock may have fenced the index of a commit, but not its branch.
-let head_changed = head_changed || !index.fenced.is_empty();
+        // A lock may have fenced the index of a commit, but not its branch.
+        let head_changed = head_changed || !index.fenced.is_empty();
         if index.losers.is_empty() && !head_changed {
             return Ok(None);
         }

@@ -67,7 +67,8 @@ impl Survey {
             }
             let state = view.path_state(&path).unwrap_or_default();
             // A write against a user's lock never takes effect by itself.
-            let is_fenced = !state.fenced.is_empty() && (view.was_locked_by_hand(&path) || locks.dirs.iter().any(|dir| path.is_below(dir)));
+            let is_fenced = !state.fenced.is_empty()
+                && (view.was_locked_by_hand(&path) || locks.dirs.iter().any(|dir| path.is_below(dir)));
             // The only copy of an object is never redundant.
             let is_object = dir
                 .name_of(&path)
