@@ -47,6 +47,8 @@ fn database(device: &Device) -> PathBuf {
 /// Truncates or deletes the database of a stopped device, or zeroes its header or the root page of a table.
 fn damage(device: &Device, what: &str) -> Result<()> {
     let path = database(device);
+    // Pages in the write-ahead log would hide the damage.
+    Connection::open(&path)?.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(()))?;
     let file = File::options().write(true).open(&path)?;
     let _absent = fs::remove_file(path.with_extension("sqlite.damaged"));
     match what {
