@@ -195,8 +195,12 @@ fn a_file_moved_over_another_is_not_an_edit_of_it() {
 
 #[test]
 fn a_write_that_ignored_a_lock_stays_a_conflict_after_the_unlock() {
+    write_against_lock(Resource::file(path(PLAN)).unwrap());
+    write_against_lock(Resource::subtree(path(PLAN)).unwrap());
+}
+
+fn write_against_lock(resource: Resource) {
     let mut script = Script::new(plan(&[(LAPTOP, 1, 1)]));
-    let resource = Resource::file(path(PLAN)).unwrap();
     let acquire = LockCommand::Acquire {
         resource: resource.clone(),
         until_ms: None,
