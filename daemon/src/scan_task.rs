@@ -52,6 +52,8 @@ const ROOT_INTERVAL: Duration = Duration::from_secs(30);
 const RETRY_AFTER: Duration = Duration::from_millis(60);
 /// Longest wait for a file that changes all the time.
 const RETRY_MAX: Duration = Duration::from_secs(60);
+/// Longest remaining wait for such a file when `syncctl wait` starts; its writer may have stopped.
+const RETRY_AWAITED: Duration = Duration::from_secs(1);
 /// Commands taken together.
 const MAX_COMMANDS: usize = 1024;
 /// Paths that one command may name before a full scan is cheaper.
@@ -67,6 +69,8 @@ pub(crate) enum ScanCommand {
     /// Nothing; answered by [`ScanEvent::Rested`] once all that was hinted at or asked for before was looked at, and nothing
     /// is to be looked at again. Of several only the newest is answered.
     Rest(u64),
+    /// Retry postponed files soon, because a user is waiting.
+    Hasten,
     /// Scan these paths and everything below them.
     Paths(Vec<RelPath>),
     /// Read these files, though they look unchanged: other bytes were read from them than the index has.
@@ -217,6 +221,16 @@ impl Again {
         let at = now + wait;
         self.due.insert((at, path.clone()));
         self.waits.insert(path, (wait, at));
+    }
+
+    /// Brings later retries forward to this time, once.
+    fn hasten(&mut self, latest: Instant) {
+        for (path, (_, due)) in &mut self.waits {
+            if *due > latest && self.due.remove(&(*due, path.clone())) {
+                *due = latest;
+                self.due.insert((latest, path.clone()));
+            }
+        }
     }
 
     fn next(&self) -> Option<Instant> {
@@ -391,6 +405,7 @@ impl ScanWorker {
                     self.looks.push((no, more));
                 }
                 ScanCommand::Rest(no) => self.rest = Some(no),
+                ScanCommand::Hasten => self.again.hasten(Instant::now() + RETRY_AWAITED),
             }
         }
         asked
@@ -591,5 +606,7 @@ mod tests {
         again.add(calm.clone(), now);
         assert_eq!(again.next(), Some(now + RETRY_AFTER));
         assert_eq!(again.take_due(now + RETRY_AFTER), BTreeSet::from([calm]));
+        again.hasten(now + RETRY_AWAITED);
+        assert_eq!(again.next(), Some(now + RETRY_AWAITED));
     }
 }

@@ -3,6 +3,7 @@
 
 use super::{EventLoop, LoopError};
 use crate::control::ReplyTo;
+use crate::scan_task::ScanCommand;
 
 /// Callers that wait for a snapshot.
 #[derive(Debug, Default)]
@@ -32,6 +33,7 @@ impl EventLoop {
 
     fn begin_refresh(&mut self) -> Result<(), LoopError> {
         self.refreshing.now = std::mem::take(&mut self.refreshing.next);
+        self.to_scan(ScanCommand::Hasten);
         if (self.services.catch_up)() {
             Ok(())
         } else {
