@@ -1,9 +1,10 @@
 //! The arguments of `syncctl limit`.
 
-use clap::Args;
+use clap::{ArgGroup, Args};
 
 #[derive(Debug, Default, Args)]
 #[group(skip)]
+#[command(group = ArgGroup::new("speeds").multiple(true))]
 pub(crate) struct LimitArgs {
     /// Limit only transfers with this device (name or ID prefix)
     #[arg(requires = "speeds")]
