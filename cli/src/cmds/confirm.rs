@@ -14,7 +14,11 @@ pub(crate) fn confirm(session: &mut Session<'_>, yes: bool, question: &str) -> R
         return Ok(());
     }
     if !session.input.is_terminal {
-        let failure = Failure::new(Exit::Usage, "NOT_CONFIRMED", question.trim_end());
+        let failure = Failure::new(
+            Exit::Usage,
+            "NOT_CONFIRMED",
+            format!("Confirmation required: {}", question.trim_end()),
+        );
         return Err(failure.hint("to confirm, repeat the command with --yes").into());
     }
     let answer = ask(session, &format!("{question} [y/N] "))?;

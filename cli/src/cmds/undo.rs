@@ -86,8 +86,11 @@ pub(crate) async fn run(session: &mut Session<'_>, device: String, dry_run: bool
         return Ok(());
     }
     let message = format!("{} cannot be restored", counted(json.failed, "file", "files"));
-    let hint =
-        "other devices keep their copies\nfix the cause or connect a device that has the files, then retry";
+    let hint = if report.device.is_none() && !dry_run {
+        "they are downloaded automatically once a device that has them connects"
+    } else {
+        "other devices keep their copies\nfix the cause or connect a device that has the files, then retry"
+    };
     Err(Failure::new(Exit::No, "NOT_RESTORED", message).hint(hint).into())
 }
 
@@ -101,6 +104,7 @@ fn describe(file: &v1::RestoredFile) -> (&'static str, &'static str, &str) {
             "keep both",
             "may contain newer work; the previous version becomes a conflict copy",
         ),
+        UndoOutcome::Superseded if !file.reason.is_empty() => ("superseded", "keep", &file.reason),
         UndoOutcome::Superseded => ("superseded", "keep", "changed again since"),
         UndoOutcome::Unrelated => ("unrelated", "keep", "not part of the mass change"),
         UndoOutcome::Failed => ("failed", "failed", &file.reason),
@@ -130,10 +134,9 @@ fn text(report: &v1::RestoreChangesResponse, totals: &ReportJson<'_>) -> String 
     let files = counted(totals.restored, "file", "files");
     let wait = "to wait: syncctl wait --for in-sync";
     if totals.dry_run {
-        lines.push(format!(
-            "Would restore {files}, if a connected device has the contents; nothing was changed"
-        ));
-    } else if report.device.is_none() {
+        lines.push(format!("Would restore {files}; nothing was changed"));
+    } else if report.device.is_none() && report.files.is_empty() {
+        // An older daemon neither waits for the files nor lists them.
         lines.push(format!("Downloading the deleted files; {wait}"));
     } else if totals.restored > 0 || totals.failed == 0 {
         lines.push(format!("Restored {files}; {wait}"));
