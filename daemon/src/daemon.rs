@@ -8,6 +8,7 @@
 //! journal clean. After a store or journal failure, steps 3 and 7 are skipped.
 
 mod binding;
+mod error;
 mod network;
 mod opened;
 mod options;
@@ -16,6 +17,7 @@ mod socket;
 pub mod standby;
 mod unasked;
 
+pub use self::error::DaemonError;
 pub use repair::repair;
 pub use socket::refuse_callers;
 
@@ -38,25 +40,23 @@ pub use self::options::Options;
 use self::unasked::Unasked;
 use crate::checksums::Checksums;
 use crate::content_index::{SharedStore, StreamLimits, SwarmStreams};
-use crate::control::{
-    Backend, COMMAND_QUEUE, ControlCommand, NOTIFICATION_QUEUE, SocketError, StatusSnapshot,
-};
+use crate::control::{Backend, COMMAND_QUEUE, ControlCommand, NOTIFICATION_QUEUE, StatusSnapshot};
 pub use crate::event_loop::changing::{Changeable, Changer};
 use crate::event_loop::changing::{Changes, Changing};
 use crate::event_loop::{Activity, Channels, EventLoop, LoopError, Services};
 use crate::history::{History, LastTexts, Mergers};
-use crate::identity::{self, IdentityError};
-use crate::ignore_rules::{IgnoreError, Rules};
+use crate::identity::{self};
+use crate::ignore_rules::Rules;
 use crate::install_task;
-use crate::installer::{InstallToken, InstallerError};
-use crate::journal::{FolderStamp, JournalError, Renewal, StampError};
+use crate::installer::InstallToken;
+use crate::journal::{FolderStamp, Renewal};
 use crate::ledger::Ledger;
-use crate::network::{NetworkCommand, NetworkError, peer_of};
+use crate::network::{NetworkCommand, peer_of};
 use crate::scan_task::{self, CHANGE_BATCHES, ScanTask};
-use crate::scanner::{ScanError, Scanner};
+use crate::scanner::Scanner;
 use crate::speed_limits::Limiter;
 use crate::store::{Store, StoreError, StoreWriter};
-use crate::transfer::{FetchTiming, Fetcher, OpenFolderError, Provider, TransferStats};
+use crate::transfer::{FetchTiming, Fetcher, Provider, TransferStats};
 use crate::versions_task::{OldVersions, VersionsTask};
 use crate::vfs::Modes;
 use crate::watcher::FileWatcher;
@@ -68,88 +68,6 @@ const FETCH_EVENTS: usize = 64;
 const STORE: &str = "store.sqlite";
 /// Name of the directory with the last texts there.
 const TEXTS: &str = "texts";
-
-/// The error because of which the daemon cannot run.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum DaemonError {
-    /// A directory cannot be made.
-    #[error("Cannot create the directory {}", path.display())]
-    MakeDir {
-        /// The directory.
-        path: PathBuf,
-        /// The system's error.
-        #[source]
-        source: std::io::Error,
-    },
-    /// The key cannot be had.
-    #[error("Cannot use this device's key")]
-    Identity(#[from] IdentityError),
-    /// It is unknown whether the folder is as it was left.
-    #[error("Cannot check whether the folder was restored from a backup")]
-    Stamp(#[from] StampError),
-    /// The journal cannot be used.
-    #[error("Cannot use the journal of the folder")]
-    Journal(#[from] JournalError),
-    /// The folder cannot be used.
-    #[error("Cannot use the folder")]
-    Installer(#[from] InstallerError),
-    /// The store cannot be used.
-    #[error("Cannot use the database")]
-    Store(#[from] StoreError),
-    /// The database has lost events that no member can supply.
-    #[error("The database {} is damaged, and there is no other member to rebuild it from. Your files are unchanged. \
-        To continue with a new group and an empty history, move that file away. To keep the history, stop the daemon \
-        and restore the file's directory from a backup", path.display())]
-    Unrecoverable {
-        /// The database.
-        path: PathBuf,
-        /// The damage.
-        source: StoreError,
-    },
-    /// The folder is not the one that the store belongs to.
-    #[error("{} is not the folder that the state in {} belongs to. Check that its disk is mounted. If it \
-        was moved, replaced or restored from a backup, start once with --rebind, which compares every file \
-        and deletes nothing. To sync it as a separate folder, use another --state-dir", folder.display(), state_dir.display())]
-    OtherFolder {
-        /// The folder.
-        folder: PathBuf,
-        /// The state.
-        state_dir: PathBuf,
-    },
-    /// The ledger in the store is of an earlier format.
-    #[error("The ledger in {} has an unsupported format from an earlier version. Your files are unchanged. \
-        On every device, move that directory away and restart; then pair the devices again: syncctl invite \
-        create", state_dir.display())]
-    OtherFormat {
-        /// The state.
-        state_dir: PathBuf,
-    },
-    /// The network cannot be used.
-    #[error("Cannot use the network")]
-    Network(#[from] NetworkError),
-    /// Content cannot be moved.
-    #[error("Cannot open the folder for transfers")]
-    Transfer(#[from] OpenFolderError),
-    /// The ignore patterns are unreadable.
-    #[error("Cannot use the ignore patterns")]
-    Ignore(#[from] IgnoreError),
-    /// The folder cannot be scanned.
-    #[error("Cannot scan the folder")]
-    Scan(#[from] ScanError),
-    /// The control socket cannot be used.
-    #[error("Cannot use the control socket")]
-    Socket(#[from] SocketError),
-    /// A thread cannot be started.
-    #[error("Cannot start a thread")]
-    Thread(#[source] std::io::Error),
-    /// The device's id is no key.
-    #[error("This device's id is not a valid public key")]
-    DeviceId,
-    /// The loop ended by a failure.
-    #[error("The daemon cannot continue: {0}")]
-    Loop(String),
-}
 
 /// A running daemon.
 #[derive(Debug)]

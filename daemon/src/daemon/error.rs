@@ -1,0 +1,96 @@
+//! Why the daemon cannot start or continue.
+
+use std::path::PathBuf;
+
+use crate::control::SocketError;
+use crate::identity::IdentityError;
+use crate::ignore_rules::IgnoreError;
+use crate::installer::InstallerError;
+use crate::journal::JournalError;
+use crate::journal::StampError;
+use crate::network::NetworkError;
+use crate::scanner::ScanError;
+use crate::store::StoreError;
+use crate::transfer::OpenFolderError;
+
+/// The error because of which the daemon cannot run.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum DaemonError {
+    /// A directory cannot be made.
+    #[error("Cannot create the directory {}", path.display())]
+    MakeDir {
+        /// The directory.
+        path: PathBuf,
+        /// The system's error.
+        #[source]
+        source: std::io::Error,
+    },
+    /// The key cannot be had.
+    #[error("Cannot use this device's key")]
+    Identity(#[from] IdentityError),
+    /// It is unknown whether the folder is as it was left.
+    #[error("Cannot check whether the folder was restored from a backup")]
+    Stamp(#[from] StampError),
+    /// The journal cannot be used.
+    #[error("Cannot use the journal of the folder")]
+    Journal(#[from] JournalError),
+    /// The folder cannot be used.
+    #[error("Cannot use the folder")]
+    Installer(#[from] InstallerError),
+    /// The store cannot be used.
+    #[error("Cannot use the database")]
+    Store(#[from] StoreError),
+    /// The database has lost events that no member can supply.
+    #[error("The database {} is damaged, and there is no other member to rebuild it from. Your files are unchanged. \
+        To continue with a new group and an empty history, move that file away. To keep the history, stop the daemon \
+        and restore the file's directory from a backup", path.display())]
+    Unrecoverable {
+        /// The database.
+        path: PathBuf,
+        /// The damage.
+        source: StoreError,
+    },
+    /// The folder is not the one that the store belongs to.
+    #[error("{} is not the folder that the state in {} belongs to. Check that its disk is mounted. If it \
+        was moved, replaced or restored from a backup, start once with --rebind, which compares every file \
+        and deletes nothing. To sync it as a separate folder, use another --state-dir", folder.display(), state_dir.display())]
+    OtherFolder {
+        /// The folder.
+        folder: PathBuf,
+        /// The state.
+        state_dir: PathBuf,
+    },
+    /// The ledger in the store is of an earlier format.
+    #[error("The ledger in {} has an unsupported format from an earlier version. Your files are unchanged. \
+        On every device, move that directory away and restart; then pair the devices again: syncctl invite \
+        create", state_dir.display())]
+    OtherFormat {
+        /// The state.
+        state_dir: PathBuf,
+    },
+    /// The network cannot be used.
+    #[error("Cannot use the network")]
+    Network(#[from] NetworkError),
+    /// Content cannot be moved.
+    #[error("Cannot open the folder for transfers")]
+    Transfer(#[from] OpenFolderError),
+    /// The ignore patterns are unreadable.
+    #[error("Cannot use the ignore patterns")]
+    Ignore(#[from] IgnoreError),
+    /// The folder cannot be scanned.
+    #[error("Cannot scan the folder")]
+    Scan(#[from] ScanError),
+    /// The control socket cannot be used.
+    #[error("Cannot use the control socket")]
+    Socket(#[from] SocketError),
+    /// A thread cannot be started.
+    #[error("Cannot start a thread")]
+    Thread(#[source] std::io::Error),
+    /// The device's id is no key.
+    #[error("This device's id is not a valid public key")]
+    DeviceId,
+    /// The loop ended by a failure.
+    #[error("The daemon cannot continue: {0}")]
+    Loop(String),
+}
