@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 
-use p2p_sync_proto::v1;
+use p2p_sync_proto::{reason, v1};
 use serde::Serialize;
 
 use crate::cmds::conflict::MergeJson;
@@ -86,7 +86,13 @@ pub(crate) async fn run(
         limit,
     };
     let call = async |mut client: Client| client.get_history(request).await;
-    let page = session.call(CALL_TIMEOUT, call).await?;
+    let page = session
+        .call(CALL_TIMEOUT, call)
+        .await
+        .map_err(|failure| match failure.reason.as_str() {
+            reason::NO_SUCH_VERSION => failure.hint("check the path, or list recent changes: syncctl log"),
+            _ => failure,
+        })?;
     let json = Json {
         schema: "p2psync.history/1",
         path: JsonPath::new(&path),

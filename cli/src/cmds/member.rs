@@ -64,6 +64,16 @@ pub(crate) async fn list(session: &mut Session<'_>) -> Result<(), Stop> {
             .await
     };
     let members = session.call_on(CALL_TIMEOUT, call).await?.members;
+    // A removed device no longer receives the ledger, so it may still list itself.
+    if !session.out.json
+        && let Ok(status) = super::status::fetch(session).await
+        && status
+            .folder
+            .as_ref()
+            .is_some_and(|folder| folder.state() == v1::FolderState::Removed)
+    {
+        session.warn("this device is no longer a member, so this list is out of date");
+    }
     session.out.answer(&json(&members), || render(&members))
 }
 

@@ -23,7 +23,7 @@ async fn a_restore_that_misses_something_names_it_and_fails() {
     assert!(err.contains("syncctl restore secret -o FILE"), "{err}");
     let (exit, _, err) = run("history unknown").await;
     assert_eq!(exit, Exit::No);
-    assert!(err.contains("hint: list versions"), "{err}");
+    assert!(err.contains("hint: check the path"), "{err}");
 }
 
 #[tokio::test]

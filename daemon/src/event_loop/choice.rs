@@ -131,7 +131,7 @@ impl EventLoop {
         Some(Warning {
             code: LOCAL_ONLY_WARNING,
             message: format!(
-                "{subject} only on this device, whose role does not allow publishing there: {}",
+                "{subject} only on this device, which has no write access there: {}",
                 names.join(", ")
             ),
         })

@@ -22,6 +22,9 @@ pub(super) struct Style {
 
 /// Returns one line for each thing that is under way, and how the other devices stand.
 pub(super) fn lines(progress: &v1::Progress, style: Style) -> Vec<String> {
+    if progress.state() == v1::FolderState::Removed {
+        return vec!["Not syncing: this device is no longer a member".to_owned()];
+    }
     let mut lines = Vec::new();
     let folder = progress.folder.unwrap_or_default();
     if folder.files_to_go > 0 {

@@ -9,7 +9,7 @@ use crate::rel_path::RelPath;
 use crate::tree::Fingerprint;
 
 /// The reason in [`Cause::Parked`](crate::engine::Cause::Parked) for a file that this device may not publish.
-pub const LOCAL_ONLY: &str = "it exists only on this device, whose role does not allow publishing it";
+pub const LOCAL_ONLY: &str = "not synced (this device has no write access to it)";
 
 const S_IFMT: u32 = 0o170_000;
 const S_IFDIR: u32 = 0o040_000;
