@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use futures::future::join_all;
 use p2p_sync_core::engine::StateView as _;
+use p2p_sync_core::file_set::IN_USE;
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Node};
@@ -23,6 +24,8 @@ const BATCH_PATHS: usize = 256;
 const BATCH_BYTES: u64 = 256 << 20;
 /// Paths processed between two reports of progress.
 const BATCH_LOOKED_AT: u64 = 10_000;
+/// The pause before a file in use is tried again: the scanner or a transfer may have opened a database for a moment.
+const IN_USE_PAUSE: Duration = Duration::from_millis(600);
 
 type Steps = mpsc::Sender<Result<RestoreStep, ControlError>>;
 
@@ -153,7 +156,10 @@ impl History {
             let held = self.get_all(&mut jobs, total).await?;
             let done = self.put_all(&jobs).await?;
             drop(held);
-            let mut again = Vec::new();
+            if round < TRIES && done.contains(&RestoreOutcome::Failed(IN_USE.to_owned())) {
+tokio::time::sleep(IN_USE_PAUSE).await;
+}
+let mut again = Vec::new();
             for (job, outcome) in jobs.into_iter().zip(done) {
                 match outcome {
                     RestoreOutcome::Done => total.restored += 1,
@@ -161,7 +167,8 @@ impl History {
                     RestoreOutcome::ContentMissing => {
                         fail(total, job.path, false, ControlError::TakenAway.to_string());
                     }
-                    RestoreOutcome::Failed(why) => fail(total, job.path, false, why),
+RestoreOutcome::Failed(why) if why == IN_USE && round < TRIES => again.push(job),
+RestoreOutcome::Failed(why) => fail(total, job.path, false, why),
                 }
             }
             jobs = again;
