@@ -153,10 +153,10 @@ fn two_busy_writers_keep_their_own_database_until_they_pause() {
     peers.connect(0, 1);
     for number in 4..20 {
         let device = number % 2;
-        assert_eq!(
-            database(&peers, device).as_ref(),
-            Some(&states[device]),
-            "{number}"
+        let installs = &peers.devices[device].installs;
+        assert!(
+            installs.iter().all(|job| job.path != path("db")),
+            "{number}: {installs:?}"
         );
         states[device] = commit(&mut peers, device, number as u64);
     }
@@ -167,5 +167,9 @@ fn two_busy_writers_keep_their_own_database_until_they_pause() {
         .durable()
         .path_state(&path("db"))
         .expect("published");
-    assert_eq!(state.standing().count(), 2);
+    let kept: Vec<&Node> = state.standing().filter_map(|version| version.node()).collect();
+    assert!(
+        kept.len() == 2 && states.iter().all(|last| kept.contains(&last)),
+        "{state:?}"
+    );
 }

@@ -86,6 +86,9 @@ class Group:
             return [try_tree(device.folder) or {} for device in self.devices]
 
         def is_settled() -> bool:
+            # Waiting is cheaper than reading the trees.
+            if any(device.ctl("wait", "--for", "in-sync", "--timeout", "5s").returncode for device in self.devices):
+                return False
             before = trees()
             for device in self.devices:
                 if device.ctl("wait", "--for", "others", "--timeout", "2s").returncode or not device.is_in_sync():

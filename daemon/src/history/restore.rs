@@ -157,9 +157,9 @@ impl History {
             let done = self.put_all(&jobs).await?;
             drop(held);
             if round < TRIES && done.contains(&RestoreOutcome::Failed(IN_USE.to_owned())) {
-tokio::time::sleep(IN_USE_PAUSE).await;
-}
-let mut again = Vec::new();
+                tokio::time::sleep(IN_USE_PAUSE).await;
+            }
+            let mut again = Vec::new();
             for (job, outcome) in jobs.into_iter().zip(done) {
                 match outcome {
                     RestoreOutcome::Done => total.restored += 1,
@@ -167,8 +167,8 @@ let mut again = Vec::new();
                     RestoreOutcome::ContentMissing => {
                         fail(total, job.path, false, ControlError::TakenAway.to_string());
                     }
-RestoreOutcome::Failed(why) if why == IN_USE && round < TRIES => again.push(job),
-RestoreOutcome::Failed(why) => fail(total, job.path, false, why),
+                    RestoreOutcome::Failed(why) if why == IN_USE && round < TRIES => again.push(job),
+                    RestoreOutcome::Failed(why) => fail(total, job.path, false, why),
                 }
             }
             jobs = again;
