@@ -122,6 +122,7 @@ fn commit(peers: &mut TestGroup, device: usize, number: u64) -> Node {
     let content = after.entry.node.content().expect("a file");
     after.entry.node = Node::File { content, size: 4096 };
     after.entry.mtime_ns = i64::try_from((EPOCH_MS + peers.now_ms()) * 1_000_000).expect("in range");
+    after.fingerprint.mtime_ns = after.entry.mtime_ns;
     peers.found(device, vec![(path("db"), Some(after.clone()))], FoundBy::Watcher);
     peers.pass(1_000);
     after.entry.node
