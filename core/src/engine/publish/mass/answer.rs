@@ -24,9 +24,12 @@ impl Parts {
         restore: bool,
         cx: &mut Context<'_>,
     ) {
-        // An older member holds more than this release does, and cannot answer if it is a viewer.
-        let is_for_older = !restore && self.merge.replica.members_lacking(Restore::TAG).next().is_some();
-        let asked = if is_for_older {
+        // Other members may hold changes that this device does not: an older release holds more, and near the limit the count
+// depends on the order of concurrent events. A viewer cannot answer for itself.
+let replica = &self.merge.replica;
+let has_viewer = replica.group.iter().any(|group| group.members().any(|(_, role, _)| !role.may_write()));
+let may_be_for_others = has_viewer || replica.members_lacking(Restore::TAG).next().is_some();
+let asked = if !restore && may_be_for_others {
             Ok(())
         } else {
             self.check_pending(device)
