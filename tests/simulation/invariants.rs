@@ -76,7 +76,7 @@ pub(crate) fn observers() -> Vec<Box<dyn Observer>> {
     vec![
         Box::new(durable_first::DurableFirst),
         Box::new(guarded::Guarded),
-        Box::new(not_blamed::NotBlamed),
+        Box::new(not_blamed::NotBlamed::default()),
     ]
 }
 

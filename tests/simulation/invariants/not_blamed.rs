@@ -9,9 +9,14 @@ use p2p_sync_core::fold::Version;
 use p2p_sync_core::ledger::{Item, Put};
 use p2p_sync_core::lock::Resource;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::tree::Node;
 use p2p_sync_tests::sim::world::{Moment, Observer};
 
-pub(super) struct NotBlamed;
+#[derive(Default)]
+pub(super) struct NotBlamed {
+    /// The Puts that each device has received. It may carry one before that is durable.
+    received: BTreeSet<(usize, RelPath, Node)>,
+}
 
 impl Observer for NotBlamed {
     fn see(&mut self, moment: &Moment<'_>) -> Result<(), String> {
@@ -20,10 +25,16 @@ impl Observer for NotBlamed {
         };
         for write in &batch.writes {
             let Write::Event(stored) = write else { continue };
+            let event = stored.event.read_stored().map_err(|error| error.to_string())?;
             if stored.author != moment.device.id || moment.device.twin_has(stored) {
+                for item in event.body.items {
+                    if let Item::Put(put) = item {
+                        self.received
+                            .insert((moment.device.index, put.path, put.entry.node));
+                    }
+                }
                 continue;
             }
-            let event = stored.event.read_stored().map_err(|error| error.to_string())?;
             for item in &event.body.items {
                 if let Item::LockGrant(grant) = item
                     && !grant.durable
@@ -46,7 +57,7 @@ impl Observer for NotBlamed {
                 // What was put beside its path was his, though a power cut may have torn it.
                 let displaced = put.path.to_string().contains("(displaced ");
                 let by_user = displaced || put.entry.node.is_dir() || stood.contains(&put.entry.node);
-                if !by_user && !is_restored() && !is_edit_that_follows(put, &event.body.items, moment) {
+                if !by_user && !is_restored() && !is_edit_that_follows(put, &event.body.items, moment, self) {
                     return Err(format!(
                         "not blamed: {} publishes {:?} at {}, which its user never put there",
                         moment.device.index, put.entry.node, put.path
@@ -59,7 +70,7 @@ impl Observer for NotBlamed {
 }
 
 /// Says whether a file is moved here with what somebody wrote at its old path.
-fn is_edit_that_follows(put: &Put, items: &[Item], moment: &Moment<'_>) -> bool {
+fn is_edit_that_follows(put: &Put, items: &[Item], moment: &Moment<'_>, seen: &NotBlamed) -> bool {
     let Some(from) = &put.moved_from else { return false };
     let is_other_end = |item: &Item| match item {
         Item::Del { path, moved_to, .. } => path == from && moved_to.as_ref() == Some(&put.path),
@@ -68,7 +79,10 @@ fn is_edit_that_follows(put: &Put, items: &[Item], moment: &Moment<'_>) -> bool 
     };
     let there = moment.device.store.durable().versions_of(from);
     let mut there = there.iter().filter_map(Version::node);
-    items.iter().any(is_other_end) && there.any(|node| *node == put.entry.node)
+    let was_received = seen
+        .received
+        .contains(&(moment.device.index, from.clone(), put.entry.node.clone()));
+    items.iter().any(is_other_end) && (was_received || there.any(|node| *node == put.entry.node))
 }
 
 /// Returns whether a file had this content before, under its current name or one that it was renamed from.

@@ -176,6 +176,8 @@ pub struct World {
     merges: merging::Merges,
     /// The ignore patterns that actions have given to each device.
     patterns: BTreeMap<usize, Vec<String>>,
+    /// The names of the files that must stay on their device.
+    secrets: Vec<Vec<u8>>,
     next_command: u64,
     tickets: BTreeMap<usize, String>,
     invite_asked: BTreeMap<CommandId, usize>,
@@ -219,6 +221,7 @@ impl World {
             links: Links::new(&mut rng),
             merges: merging::Merges::default(),
             patterns: BTreeMap::new(),
+            secrets: Vec::new(),
             next_command: 0,
             tickets: BTreeMap::new(),
             invite_asked: BTreeMap::new(),
@@ -376,7 +379,8 @@ impl World {
             // Perhaps only a device had them that was removed since.
             return !self.insiders().iter().any(|device| device.disk.keeps(content));
         }
-        (self.plan.restores() || self.plan.loses() || self.plan.locks())
+        // The deletion of an ignored file is never published, even if it was the only copy.
+        (self.plan.restores() || self.plan.loses() || self.plan.locks() || self.plan.has_action("ignore"))
             && self.users.given_up.contains(content)
             && !self.devices.iter().any(|device| device.disk.keeps(content))
     }

@@ -67,11 +67,22 @@ impl World {
         let Some(change) = status.mass_changes.pop() else {
             return Ok(());
         };
-        if self.healed && status.role == Some(Role::Viewer) && self.devices[0].status().mass_changes.is_empty() {
-// The viewer's user asks the founder, who was not asked about these changes.
-return self.command(0, Command::ReviewChanges { device: change.device, restore: false }).map(drop);
-}
-// Nobody could fetch an old version whose bytes are others by now.
+        if self.healed
+            && status.role == Some(Role::Viewer)
+            && self.devices[0].status().mass_changes.is_empty()
+        {
+            // The viewer's user asks the founder, who was not asked about these changes.
+            return self
+                .command(
+                    0,
+                    Command::ReviewChanges {
+                        device: change.device,
+                        restore: false,
+                    },
+                )
+                .map(drop);
+        }
+        // Nobody could fetch an old version whose bytes are others by now.
         let restore = self.devices[device].dice.percent(50) && !self.users.wrote_on;
         self.trace.line(format_args!(
             "{:>8} {device} user: {} what {} did to {} files",

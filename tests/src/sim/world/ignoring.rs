@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 
 use super::{REST_MS, World};
@@ -49,10 +50,21 @@ impl World {
             return Ok(());
         };
         self.edit_patterns(device, |patterns| patterns.push(format!("/{path}")))?;
+        self.secrets.push(name.into_bytes());
         self.by_hand(device, rng, |hand, rng| {
             let bytes = hand.fresh(rng);
             hand.write_file(&path, bytes, rng)
         })
+    }
+
+    /// Stops checking the secrets in ignored directories: patterns do not follow the rename of those (docs/ignoring.md).
+    pub(super) fn drop_unwatched_secrets(&mut self, device: usize) {
+        let here = &self.devices[device];
+        for path in here.disk.tree().keys() {
+            if path.parent().is_some_and(|dir| here.rules.is_ignored(&dir, true)) {
+                self.secrets.retain(|name| name != path.file_name());
+            }
+        }
     }
 
     fn edit_patterns(&mut self, device: usize, edit: impl FnOnce(&mut Vec<String>)) -> Result<(), String> {
@@ -84,7 +96,8 @@ impl World {
         if !devices.is_empty() {
             self.pass(REST_MS)?;
         }
-        let is_secret = |path: &&RelPath| path.file_name().starts_with(SECRET.as_bytes());
+        let secrets = std::mem::take(&mut self.secrets);
+        let is_secret = |path: &&RelPath| secrets.iter().any(|name| name == path.file_name());
         for device in devices {
             if let Some(path) = self.devices[device]
                 .store

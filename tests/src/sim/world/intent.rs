@@ -57,7 +57,9 @@ impl World {
     pub(super) fn perform_action(&mut self, device: usize, action: &str, seed: u64) -> Result<(), String> {
         let known = ACTIONS.iter().find(|(name, ..)| *name == action);
         let (.., perform) = known.ok_or_else(|| format!("Unknown action {action}"))?;
-        perform(self, device, &mut Rng::new(seed))
+        perform(self, device, &mut Rng::new(seed))?;
+        self.drop_unwatched_secrets(device);
+        Ok(())
     }
 
     /// Lets a user change files, and the watcher report it.

@@ -25,11 +25,14 @@ impl Parts {
         cx: &mut Context<'_>,
     ) {
         // Other members may hold changes that this device does not: an older release holds more, and near the limit the count
-// depends on the order of concurrent events. A viewer cannot answer for itself.
-let replica = &self.merge.replica;
-let has_viewer = replica.group.iter().any(|group| group.members().any(|(_, role, _)| !role.may_write()));
-let may_be_for_others = has_viewer || replica.members_lacking(Restore::TAG).next().is_some();
-let asked = if !restore && may_be_for_others {
+        // depends on the order of concurrent events. A viewer cannot answer for itself.
+        let replica = &self.merge.replica;
+        let has_viewer = replica
+            .group
+            .iter()
+            .any(|group| group.members().any(|(_, role, _)| !role.may_write()));
+        let may_be_for_others = has_viewer || replica.members_lacking(Restore::TAG).next().is_some();
+        let asked = if !restore && may_be_for_others {
             Ok(())
         } else {
             self.check_pending(device)
