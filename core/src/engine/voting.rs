@@ -126,8 +126,9 @@ impl Merge {
     fn log_sizes_for(&self, resources: &[Resource], store: Store<'_>) -> Vec<(ShortId, u64)> {
         let mut has: BTreeMap<ShortId, u64> = BTreeMap::new();
         // Events beyond the cut of a removed device's log cannot be received.
-let up_to_cut = |(log, size): (ShortId, u64)| (log, size.min(self.replica.log_limit(log)));
-if resources.iter().any(Resource::is_subtree) { return self.replica.sizes().into_iter().map(up_to_cut).collect();
+        let up_to_cut = |(log, size): (ShortId, u64)| (log, size.min(self.replica.log_limit(log)));
+        if resources.iter().any(Resource::is_subtree) {
+            return self.replica.sizes().into_iter().map(up_to_cut).collect();
         }
         for resource in resources {
             let state = store.path_state(resource.path()).unwrap_or_default();

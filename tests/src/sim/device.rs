@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use p2p_sync_core::engine::{
-    BatchNo, EngineConfig, FoundBy, Input, InstallOutcome, InstallResult, LocalChange, OwnLogName,
-    OwnLogNotes, OwnLogSize, Status, StoredEvent, SyncEngine,
+    BatchNo, EngineConfig, FoundBy, Input, InstallJob, InstallOutcome, InstallResult, LocalChange,
+    OwnLogName, OwnLogNotes, OwnLogSize, Status, StoredEvent, SyncEngine,
 };
 use p2p_sync_core::ids::{ContentHash, DeviceId, GroupId};
 use p2p_sync_core::rel_path::RelPath;
@@ -417,6 +417,19 @@ impl Device {
             self.noted.insert(log, engine.own_log_size());
         }
         self.store.put_back_alone(self.store.durable().clone());
+    }
+
+    /// Lets a user's changes of ignored files follow the jobs that move them.
+    pub(super) fn note_untracked_moves(&mut self, jobs: &[InstallJob]) {
+        for job in jobs {
+            if let (Some(from), Some(changed)) = (job.untracked_source(), &mut self.changed) {
+                let inside = changed.iter().filter(|path| *path == from || path.is_below(from));
+                let moved = inside
+                    .map(|path| [job.path.as_bytes(), &path.as_bytes()[from.as_bytes().len()..]].concat());
+                let moved: Vec<RelPath> = moved.filter_map(|path| RelPath::parse(path).ok()).collect();
+                changed.extend(moved);
+            }
+        }
     }
 
     /// Notes what installs did; what a user did there since is still his.

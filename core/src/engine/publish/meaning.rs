@@ -62,10 +62,13 @@ impl Folder {
             draft.adopted.push(path);
             return;
         }
-        if let Some(have) = have.as_ref().filter(|_| change.after.is_none() || change.is_dir()) {
-self.delete_carried(&path, have, draft, merge, cx.store());
-}
-match change.after {
+        if let Some(have) = have
+            .as_ref()
+            .filter(|_| change.after.is_none() || change.is_dir())
+        {
+            self.delete_carried(&path, have, draft, merge, cx.store());
+        }
+        match change.after {
             Some(after) if path.is_own() => {
                 self.hidden_copy_changed(&path, have, after, draft, merge, cx);
             }

@@ -146,7 +146,10 @@ impl World {
                 }
             }
             Output::DropContent(contents) => self.queue_install(device, InstallTask::Drop(contents)),
-            Output::Install(jobs) => self.queue_install(device, InstallTask::Install(jobs)),
+            Output::Install(jobs) => {
+                self.devices[device].note_untracked_moves(&jobs);
+                self.queue_install(device, InstallTask::Install(jobs));
+            }
             Output::Scan(no) => {
                 self.feed_moved_patterns(device);
                 self.queue_scan(device, ScanTask::Full(no));

@@ -50,25 +50,58 @@ impl Folder {
     }
 
     /// Deletes the version that this device carried away from a path, if the user removed the file there before it was moved on
-/// disk. No device may have its bytes any more.
-pub(in crate::engine::publish) fn delete_carried(&self, path: &RelPath, have: &Installed, draft: &mut Draft, merge: &Merge, store: Store<'_>) {
-if have.is_set_aside() || draft.moved.contains_key(path) { return; }
-let deletions = store.path_state(path).unwrap_or_default().heads_with(None);
-for carry in deletions.into_iter().filter(|dot| merge.replica.is_own(dot.device)) {
-let Some(Item::Del { moved_to: Some(to), .. }) = store.item_at(carry) else { continue };
-let there = store.path_state(&to).unwrap_or_default();
-let mut base = there.heads_with(Some(&have.entry.node));
-base.retain(|dot| (dot.device, dot.seq) == (carry.device, carry.seq));
-let has_arrived = |name: &RelPath| self.work.is_busy(name) || store.installed(name).is_some_and(|row| row.entry.node == have.entry.node);
-if !base.is_empty()
-&& !there.shown.iter().map(|(name, _)| name).chain([&to]).any(has_arrived)
-&& self.may_repeat_deletion(path, &to, merge, store)
-&& draft.written.insert(to.clone())
-{ draft.add(Item::Del { path: to, base, moved_to: None }); }
-}
-}
+    /// disk. No device may have its bytes any more.
+    pub(in crate::engine::publish) fn delete_carried(
+        &self,
+        path: &RelPath,
+        have: &Installed,
+        draft: &mut Draft,
+        merge: &Merge,
+        store: Store<'_>,
+    ) {
+        if have.is_set_aside() || draft.moved.contains_key(path) {
+            return;
+        }
+        let deletions = store.path_state(path).unwrap_or_default().heads_with(None);
+        for carry in deletions
+            .into_iter()
+            .filter(|dot| merge.replica.is_own(dot.device))
+        {
+            let Some(Item::Del {
+                moved_to: Some(to), ..
+            }) = store.item_at(carry)
+            else {
+                continue;
+            };
+            let there = store.path_state(&to).unwrap_or_default();
+            let mut base = there.heads_with(Some(&have.entry.node));
+            base.retain(|dot| (dot.device, dot.seq) == (carry.device, carry.seq));
+            let has_arrived = |name: &RelPath| {
+                self.work.is_busy(name)
+                    || store
+                        .installed(name)
+                        .is_some_and(|row| row.entry.node == have.entry.node)
+            };
+            if !base.is_empty()
+                && !there
+                    .shown
+                    .iter()
+                    .map(|(name, _)| name)
+                    .chain([&to])
+                    .any(has_arrived)
+                && self.may_repeat_deletion(path, &to, merge, store)
+                && draft.written.insert(to.clone())
+            {
+                draft.add(Item::Del {
+                    path: to,
+                    base,
+                    moved_to: None,
+                });
+            }
+        }
+    }
 
-fn may_repeat_deletion(&self, from: &RelPath, to: &RelPath, merge: &Merge, store: Store<'_>) -> bool {
+    fn may_repeat_deletion(&self, from: &RelPath, to: &RelPath, merge: &Merge, store: Store<'_>) -> bool {
         let is_changing = |path: &RelPath| self.local.is_waiting(path) || self.local.renames.covers(path);
         merge.replica.may_write(to)
             && merge.is_free(to, store)
