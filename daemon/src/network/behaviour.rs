@@ -217,6 +217,9 @@ const MAX_CIRCUITS_PER_PEER: usize = 16;
 /// A forwarded connection ends after so many bytes, both ways together, or after this time, and may be made anew.
 const MAX_CIRCUIT_BYTES: u64 = 16 << 30;
 const MAX_CIRCUIT_TIME: Duration = Duration::from_secs(12 * 3600);
+/// In effect, a reservation lasts as long as its connection. libp2p panics if one expires while it is being renewed. Clients
+/// also reject an expiry that is in the past by their own clock.
+const RESERVATION_TIME: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 /// Connections that one member may ask for in an hour, refused ones included: it looks for each member that is away once a
 /// minute.
 const MAX_CIRCUITS_PER_HOUR: NonZeroU32 = NonZeroU32::new(3_600).expect("3 600 is not 0");
@@ -239,6 +242,8 @@ pub(super) fn relay_server(local: PeerId, config: relay::Config) -> relay::Behav
 /// Returns the limits of forwarding.
 pub(super) fn relay_config() -> relay::Config {
     let mut config = relay::Config {
+        max_reservations: MAX_CONNECTIONS as usize,
+        reservation_duration: RESERVATION_TIME,
         max_circuits: MAX_CIRCUITS,
         max_circuits_per_peer: MAX_CIRCUITS_PER_PEER,
         max_circuit_duration: MAX_CIRCUIT_TIME,

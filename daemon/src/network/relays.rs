@@ -5,6 +5,9 @@
 //! sides choose the helpers whose keys are closest to the destination's key.
 //!
 //! Relays are helpers that are not members. They come from the configuration or a ticket, and all are always used.
+//!
+//! A reservation is kept until its connection ends, even when nearer helpers appear. libp2p panics if a listener is removed
+//! while its request or renewal is in flight, and does not report when one is.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -117,17 +120,9 @@ impl Relays {
         wanted.into_iter().filter(is_new).collect()
     }
 
-    /// Returns the places that are not needed any more, since nearer helpers have given others.
-    pub(super) fn to_give_up(&self, helpers: &[Helper], now: Instant) -> Vec<ListenerId> {
-        let wanted = self.wanted(helpers, now);
-        let is_complete = wanted
-            .iter()
-            .all(|peer| self.places.get(peer).is_some_and(|place| place.is_given));
-        let superfluous = self.places.iter().filter(|(peer, _)| !wanted.contains(peer));
-        superfluous
-            .filter(|_| is_complete)
-            .map(|(_, place)| place.listener)
-            .collect()
+    #[cfg(test)]
+    pub(super) fn is_accepted(&self, peer: &PeerId) -> bool {
+        self.places.get(peer).is_some_and(|place| place.is_given)
     }
 
     pub(super) fn reserving(&mut self, peer: PeerId, listener: ListenerId) {
@@ -278,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn places_are_kept_in_both_networks_and_move_to_nearer_helpers() {
+    fn reservations_are_made_in_both_networks_and_added_at_nearer_helpers() {
         let mut relays = Relays::new(PeerId::random());
         let now = Instant::now();
         let [near, mut far] = [helpers(5, Kind::Near), helpers(1, Kind::Far)];
@@ -286,17 +281,9 @@ mod tests {
         assert_eq!(reserve_all(&mut relays, &few, now).len(), PLACES + 1);
         far.extend(helpers(50, Kind::Far));
         let many = [near, far].concat();
-        let asked = relays.to_reserve(&many, now);
-        assert!(!asked.is_empty());
-        assert!(
-            relays.to_give_up(&many, now).is_empty(),
-            "the others are not given yet"
-        );
-        reserve_all(&mut relays, &many, now);
-        for listener in relays.to_give_up(&many, now) {
-            assert!(relays.closed(listener, now).is_some());
-        }
-        assert_eq!(relays.places.len(), 2 * PLACES);
+        let added = reserve_all(&mut relays, &many, now).len();
+        assert!((1..=PLACES).contains(&added));
+        assert_eq!(relays.places.len(), PLACES + 1 + added);
     }
 
     #[test]

@@ -184,9 +184,6 @@ impl NetworkService {
         let Some(relays) = &self.relays else {
             return;
         };
-        for listener in relays.to_give_up(helpers, now) {
-            self.swarm.remove_listener(listener);
-        }
         for peer in relays.to_reserve(helpers, now) {
             let listener = self
                 .circuit(&peer)
@@ -245,3 +242,6 @@ impl NetworkService {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;
