@@ -219,7 +219,7 @@ impl Daemon {
         self.notifications.subscribe()
     }
 
-    /// Completes when the store or the journal has failed. Only a new start resumes syncing.
+    /// Completes when the store, the journal or a service such as the network has failed. Only a new start resumes syncing.
     pub fn storage_failed(&self) -> impl Future<Output = ()> + use<> {
         let mut has_failed = self.has_failed.clone();
         async move {
@@ -480,16 +480,11 @@ impl Running {
         started: SystemTime,
     ) -> Result<(), DaemonError> {
         crate::service_manager::ready();
-        let mut result = self.run_loop(join).await;
-        if let Err(error) = &mut result
-            && error.is_of_disk()
-        {
+        let result = self.run_loop(join).await;
+        if let Err(error) = &result {
             self.has_failed.send_replace(true);
             self.event_loop.run_failed(&mut self.channels, error).await;
         } else {
-            if let Err(error) = &result {
-                error!(error = %crate::error_chain(error), "The daemon cannot continue");
-            }
             crate::service_manager::stopping();
         }
         self.event_loop.wind_down(&mut self.channels, started).await;

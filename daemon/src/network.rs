@@ -25,6 +25,7 @@ mod book;
 mod codec;
 mod convert;
 mod dialer;
+mod executor;
 mod forwarded;
 mod forwarder;
 mod gate;
@@ -250,6 +251,9 @@ pub enum NetworkError {
     /// Streams could not be set up.
     #[error("Cannot accept content streams")]
     Streams,
+    /// The task of a connection panicked, so the service must be replaced.
+    #[error("A connection crashed")]
+    ConnectionPanicked,
     /// The system gave no randomness.
     #[error("Cannot get random bytes from the operating system")]
     Random(#[source] getrandom::Error),

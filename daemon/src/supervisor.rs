@@ -1,4 +1,5 @@
-//! Runs the daemon, and starts it again in the same process after a storage failure (docs/internals/self-healing.md).
+//! Runs the daemon, and starts it again in the same process after a storage failure or a crash of the network service
+//! (docs/internals/self-healing.md).
 //!
 //! Each run has its own runtime, so no task, connection or engine state of a failed run survives (I17). The next run recovers
 //! from the disk as after a crash.
@@ -80,7 +81,7 @@ impl Supervisor {
             }
             self.has_failed = true;
             self.reloader.apply_to(&mut self.options);
-            let note = io::Error::other("It is recovering from a storage failure; try again shortly");
+            let note = io::Error::other("It is recovering from a failure; try again shortly");
             last_failure::record(Some(&self.options.folder), &note);
             runtime = crate::runtime().map_err(DaemonError::Thread)?;
         }

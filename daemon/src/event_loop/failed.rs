@@ -1,4 +1,4 @@
-//! Operation after a failure of the store or the journal.
+//! Operation after a failure of the store, the journal or a service such as the network.
 //!
 //! Nothing is written, installed, published or acknowledged any more, and no failed write is ever tried again
 //! as if it might succeed: pending outputs of the engine are discarded. The process keeps running, so that
@@ -13,19 +13,20 @@ use super::{Channels, EventLoop, LoopError};
 use crate::control::ControlCommand;
 use crate::network::NetworkEvent;
 
-/// The instruction at the end of every failure's text.
-const NEXT_STEP: &str =
+/// The instructions at the end of a failure's text.
+const AFTER_CRASH: &str =
+    "sync has stopped and resumes automatically. This is a bug; the log has the details";
+const AFTER_STORAGE_FAILURE: &str =
     "sync has stopped and resumes automatically. If this lasts, free disk space or check the disk";
 
 /// The time between two snapshots for `status`: little changes any more.
 const FAILED_STATUS_INTERVAL: Duration = Duration::from_secs(1);
 
 impl LoopError {
-    /// Returns whether the process can keep running to report the failure.
-    pub(crate) const fn is_of_disk(&self) -> bool {
+    const fn next_step(&self) -> &'static str {
         match self {
-            Self::Store(_) | Self::View | Self::Journal(_) => true,
-            Self::ServiceEnded(_) => false,
+            Self::Store(_) | Self::View | Self::Journal(_) => AFTER_STORAGE_FAILURE,
+            Self::ServiceEnded(_) => AFTER_CRASH,
         }
     }
 }
@@ -46,8 +47,8 @@ impl EventLoop {
 
     /// Reports the failure until shutdown is requested.
     pub(crate) async fn run_failed(&mut self, channels: &mut Channels, error: &LoopError) {
-        let why = format!("{}; {NEXT_STEP}", crate::error_chain(error));
-        error!(error = %why, "Sync stopped after a storage error");
+        let why = format!("{}; {}", crate::error_chain(error), error.next_step());
+        error!(error = %why, "Sync stopped");
         self.stand_still(&why);
         let mut status = tokio::time::interval(FAILED_STATUS_INTERVAL);
         let mut alive = crate::service_manager::alive_ticks();

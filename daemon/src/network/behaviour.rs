@@ -20,6 +20,7 @@ use prost::Message;
 
 use super::codec::{AddressesExchange, FrameCodec, JoinExchange, LanExchange, LedgerExchange, SeenExchange};
 use super::convert::gossip_from_wire;
+use super::executor::Executor;
 use super::forwarded::Forwarding;
 use super::gate::Gated;
 use super::line;
@@ -98,13 +99,14 @@ pub(super) fn build_swarm(
     keypair: Keypair,
     sockets: Sockets,
     forwarding: Forwarding,
+    executor: Executor,
 ) -> Result<(Swarm<Behaviour>, relay::client::Behaviour), NetworkError> {
     let behaviour = build_behaviour(config, &keypair)?;
     let (circuits, relay_client) = relay::client::new(keypair.public().to_peer_id());
     let transport = line::transport(&keypair, line::PATIENCE, sockets, circuits, forwarding)
         .map_err(NetworkError::Noise)?;
     // The opener of a stream sends at once: negotiating its protocol first would cost each request another round trip.
-    let swarm_config = swarm::Config::with_tokio_executor()
+    let swarm_config = swarm::Config::with_executor(executor)
         .with_substream_upgrade_protocol_override(Version::V1Lazy)
         .with_idle_connection_timeout(IDLE_TIMEOUT);
     let local = keypair.public().to_peer_id();

@@ -12,6 +12,7 @@ use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
 use libp2p::{Multiaddr, Swarm, connection_limits, ping, relay, swarm};
 
 use super::behaviour::{Seen, ping_config, relay_config, relay_server, seen};
+use super::executor::Executor;
 use super::forwarded::{Around, Forwarding};
 use super::identity::keypair_of;
 use super::sockets::Sockets;
@@ -37,7 +38,7 @@ struct Behaviour {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ForwardError {
-    /// The key or encryption cannot be used.
+    /// The key or encryption cannot be used, or a connection crashed.
     #[error(transparent)]
     Network(#[from] NetworkError),
     /// No connections are accepted at an address.
@@ -87,7 +88,14 @@ pub async fn forward(
         ping: ping::Behaviour::new(ping_config()),
     };
     // Who neither keeps a place nor is connected to anybody is disconnected after 10 s.
-    let mut swarm = Swarm::new(transport, behaviour, local, swarm::Config::with_tokio_executor());
+    let executor = Executor::default();
+    let restart = executor.restart_due();
+    let mut swarm = Swarm::new(
+        transport,
+        behaviour,
+        local,
+        swarm::Config::with_executor(executor),
+    );
     let mut claims = Vec::new();
     for address in listen {
         let failed = |source| ForwardError::Listen {
@@ -98,7 +106,10 @@ pub async fn forward(
         let listening = swarm.listen_on(address.clone());
         listening.map_err(|error| failed(io::Error::other(error)))?;
     }
-    Ok(run(&mut swarm, report).await)
+    tokio::select! {
+        never = run(&mut swarm, report) => Ok(never),
+        () = restart => Err(NetworkError::ConnectionPanicked.into()),
+    }
 }
 
 async fn run(swarm: &mut Swarm<Behaviour>, mut report: impl FnMut(Multiaddr)) -> Infallible {

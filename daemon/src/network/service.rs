@@ -31,6 +31,7 @@ use super::book::Book;
 use super::codec::LanQuestion;
 use super::convert::gossip_to_wire;
 use super::dialer::Dialer;
+use super::executor::Executor;
 use super::forwarded::{Around, Forwarding};
 use super::identity::{keypair_of, peer_of};
 use super::links::{Links, Reported};
@@ -63,6 +64,7 @@ const MAX_DOORS: usize = 3;
 /// The task that owns the swarm.
 pub struct NetworkService {
     swarm: Swarm<Behaviour>,
+    executor: Executor,
     commands: mpsc::Receiver<NetworkCommand>,
     events: mpsc::Sender<NetworkEvent>,
     /// Events that did not fit; the swarm rests until it is empty. A command adds at most one, so this is bounded by
@@ -121,7 +123,14 @@ impl NetworkService {
         let mapping = Mapping::new(&config.secret);
         let sockets = Sockets::default();
         let forwarding = Forwarding::default();
-        let (swarm, relay_client) = build_swarm(&config, keypair, sockets.clone(), forwarding.clone())?;
+        let executor = Executor::default();
+        let (swarm, relay_client) = build_swarm(
+            &config,
+            keypair,
+            sockets.clone(),
+            forwarding.clone(),
+            executor.clone(),
+        )?;
         let seed = getrandom::u64().map_err(NetworkError::Random)?;
         let dialer = Dialer::new(*swarm.local_peer_id(), seed);
         let (command_sender, commands) = mpsc::channel(COMMAND_QUEUE);
@@ -131,6 +140,7 @@ impl NetworkService {
         let (ends, ends_receiver) = watch::channel(Ends::new());
         let mut service = Self {
             swarm,
+            executor,
             commands,
             events,
             backlog: VecDeque::new(),
@@ -205,7 +215,7 @@ impl NetworkService {
     /// closed then.
     ///
     /// # Errors
-    /// [`NetworkError::Streams`] if streams cannot be accepted.
+    /// [`NetworkError::Streams`] if streams cannot be accepted; [`NetworkError::ConnectionPanicked`].
     ///
     /// # Cancel safety
     /// Dropping the future closes all connections without notice to the peers; nothing durable is lost.
@@ -221,13 +231,17 @@ impl NetworkService {
         let incoming = stream::select(accept_all(CONTENT_PROTOCOL)?, accept_all(DELTA_PROTOCOL)?);
         let acceptor = tokio::spawn(accept(incoming, self.stream_queue.clone()));
         self.start_listening();
-        self.run_loop().await;
+        let restart = self.executor.restart_due();
+        let result = tokio::select! {
+            () = self.run_loop() => Ok(()),
+            () = restart => Err(NetworkError::ConnectionPanicked),
+        };
         self.close_book().await;
         self.mapping.close().await;
         acceptor.abort();
         // It was aborted: the only result is that it was cancelled.
         let _cancelled = acceptor.await;
-        Ok(())
+        result
     }
 
     async fn run_loop(&mut self) {
