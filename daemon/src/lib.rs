@@ -11,6 +11,8 @@ pub mod control;
 pub mod daemon;
 pub mod demo;
 mod event_loop;
+#[cfg(test)]
+mod fuzz_corpus;
 mod history;
 pub mod history_query;
 pub mod identity;

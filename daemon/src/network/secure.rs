@@ -4,6 +4,8 @@
 //! as much as ChaCha20, the only cipher in libp2p's Noise.
 
 mod channel;
+#[cfg(test)]
+mod fuzzing;
 mod tls;
 
 use std::io;

@@ -1,5 +1,8 @@
 //! Port mapping messages: PCP (RFC 6887), with NAT-PMP (RFC 6886) as a fallback. All numbers are big-endian.
 
+#[cfg(any(test, fuzzing))]
+pub(in crate::network) mod fuzzing;
+
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddrV4};
 use std::time::Duration;
 
@@ -10,7 +13,10 @@ pub(super) const MAX_MESSAGE: usize = 1100;
 
 const NAT_PMP_VERSION: u8 = 0;
 const PCP_VERSION: u8 = 2;
+const PCP_ANNOUNCE: u8 = 0;
 const PCP_MAP: u8 = 1;
+/// The length of the header of a PCP message.
+const PCP_HEADER: usize = 24;
 const NAT_PMP_ADDRESS: u8 = 0;
 const NAT_PMP_MAP_TCP: u8 = 2;
 /// Added to the number of an operation in its answer.
@@ -92,6 +98,10 @@ impl Wish {
         if operation != PCP_MAP | ANSWER {
             return None;
         }
+        // An error may lack the copy of the request, and with it the nonce.
+        if array(bytes, PCP_HEADER).is_some_and(|nonce| nonce != self.nonce) {
+            return None;
+        }
         match result {
             0 => {}
             1 => return Some(Err(Refusal::Version)),
@@ -99,7 +109,7 @@ impl Wish {
             7 => return Some(Err(Refusal::NoAddress)),
             other => return Some(Err(Refusal::Other(other.into()))),
         }
-        let is_mine = array(bytes, 24) == Some(self.nonce)
+        let is_mine = array(bytes, PCP_HEADER) == Some(self.nonce)
             && bytes.get(36) == Some(&TCP)
             && number(bytes, 40) == Some(self.listening.port());
         if !is_mine {
@@ -134,6 +144,18 @@ impl Wish {
         }
         Some(Ok((number(bytes, 10)?, seconds(bytes, 12)?)))
     }
+}
+
+/// Returns how long the router will repeat the error in a PCP response; zero if it does not say.
+pub(super) fn pcp_error_lifetime(bytes: &[u8]) -> Duration {
+    let lifetime = seconds(bytes, 4).filter(|_| bytes.starts_with(&[PCP_VERSION]));
+    lifetime.unwrap_or_default()
+}
+
+/// Returns whether this is a PCP `ANNOUNCE` response or a NAT-PMP address announcement.
+pub(super) fn is_announcement(bytes: &[u8]) -> bool {
+    let is_pcp = bytes.len() >= PCP_HEADER && bytes.starts_with(&[PCP_VERSION, PCP_ANNOUNCE | ANSWER]);
+    is_pcp || matches!(read_address(bytes), Some(Ok(_)))
 }
 
 /// Asks for the router's address on the Internet.
@@ -227,6 +249,17 @@ mod tests {
         assert_eq!(WISH.read_pcp(&knows_only_nat_pmp), Some(Err(Refusal::Version)));
         let no_address = [0, 0x80, 0, 3, 0, 0, 0, 9, 0, 0, 0, 0];
         assert_eq!(read_address(&no_address), Some(Err(Refusal::NoAddress)));
+    }
+
+    #[test]
+    fn an_error_with_another_nonce_is_ignored() {
+        let mut error = pcp_answer(2);
+        assert_eq!(
+            WISH.read_pcp(&error[..PCP_HEADER]),
+            Some(Err(Refusal::NotAllowed))
+        );
+        error[PCP_HEADER] ^= 1;
+        assert_eq!(WISH.read_pcp(&error), None);
     }
 
     #[test]

@@ -39,6 +39,8 @@ pub(in crate::network) struct Channel<C> {
     is_ended: bool,
     /// This side said so.
     is_closed: bool,
+    /// The first error. rustls's unbuffered API does not remember all errors, and would process a bad record again.
+    failure: Option<Error>,
 }
 
 impl<C> std::fmt::Debug for Channel<C> {
@@ -60,18 +62,12 @@ impl<C: AsyncRead + AsyncWrite + Unpin> Channel<C> {
             is_blocked: false,
             is_ended: false,
             is_closed: false,
+            failure: None,
         };
         loop {
             let next = this.advance(Write::Nothing, &mut []);
             if matches!(next, Ok((Next::Again | Next::Urgent, _))) {
                 continue;
-            }
-            if next.is_err() {
-                // The reason, for the other side.
-                while matches!(
-                    this.advance(Write::Nothing, &mut []),
-                    Ok((Next::Again | Next::Urgent, _))
-                ) {}
             }
             let sent = this.send().await;
             let (next, _) = next?;
@@ -107,6 +103,20 @@ impl<C: AsyncRead + AsyncWrite + Unpin> Channel<C> {
     /// Does the next thing that is to be done, and writes when nothing else is. Returns how many decrypted bytes are in
     /// `read`.
     fn advance(&mut self, write: Write<'_>, read: &mut [u8]) -> io::Result<(Next, usize)> {
+        let result = match &self.failure {
+            Some(error) => Err(error.clone()),
+            None => self.step(write, read).inspect_err(|error| self.fail(error)),
+        };
+        result.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+    }
+
+    /// Ends the session, and queues the alert for the other side. rustls yields pending output before it looks at input.
+    fn fail(&mut self, error: &Error) {
+        self.failure = Some(error.clone());
+        while self.session.state().wants_write() && self.step(Write::Nothing, &mut []).is_ok() {}
+    }
+
+    fn step(&mut self, write: Write<'_>, read: &mut [u8]) -> Result<(Next, usize), Error> {
         let mut step = Step {
             write,
             read,
@@ -117,7 +127,6 @@ impl<C: AsyncRead + AsyncWrite + Unpin> Channel<C> {
         let (taken, next) = self.session.advance(self.incoming.filled(), &mut step);
         let count = step.count;
         self.incoming.take(taken);
-        let next = next.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error));
         Ok((next?, count))
     }
 

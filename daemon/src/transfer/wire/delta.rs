@@ -19,6 +19,9 @@
 //! Answers come in the order of the requests, one each. Contents have more than one chunk. For pieces see
 //! [`p2p_sync_core::delta`].
 
+#[cfg(any(test, fuzzing))]
+pub(in crate::transfer) mod fuzzing;
+
 use p2p_sync_core::content::{CHUNK_SIZE, chunk_count};
 use p2p_sync_core::delta::{Grain, Piece};
 use p2p_sync_core::ids::ContentHash;
