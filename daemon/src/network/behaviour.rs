@@ -10,9 +10,7 @@ use libp2p::identity::Keypair;
 use libp2p::request_response::{self, ProtocolSupport};
 use libp2p::swarm::NetworkBehaviour;
 use libp2p::swarm::behaviour::toggle::Toggle;
-use libp2p::{
-    PeerId, StreamProtocol, Swarm, connection_limits, dcutr, identify, mdns, ping, relay, swarm, upnp,
-};
+use libp2p::{PeerId, StreamProtocol, Swarm, connection_limits, dcutr, identify, mdns, ping, relay, swarm};
 use p2p_sync_core::engine::GossipMessage;
 use p2p_sync_core::merkle;
 use p2p_sync_proto::peer::v1 as wire;
@@ -62,8 +60,6 @@ pub(super) struct Behaviour {
     mdns: Toggle<mdns::tokio::Behaviour>,
     /// As `mdns`, by IPv6: each finds what the other cannot, and both find what has both.
     mdns6: Toggle<mdns::tokio::Behaviour>,
-    /// Has the router let connections in.
-    pub(super) upnp: Toggle<upnp::tokio::Behaviour>,
 }
 
 /// The behaviours for members only.
@@ -175,7 +171,6 @@ fn build_behaviour(config: &NetworkConfig, keypair: &Keypair) -> Result<Behaviou
         ping: ping::Behaviour::new(ping_config()),
         mdns: Toggle::from(build_mdns(config, keypair, false)),
         mdns6: Toggle::from(build_mdns(config, keypair, true)),
-        upnp: Toggle::from(None),
     })
 }
 

@@ -1,11 +1,13 @@
-//! Port mapping with PCP or NAT-PMP.
+//! Port mapping with PCP, NAT-PMP or UPnP, tried in this order.
 //!
-//! A mapping lasts a few minutes and is renewed well before it expires. This detects a new public address or
-//! a new router, and a mapping left by a crash expires by itself. The device uses the same nonce after a
-//! restart, so that the router recognises it.
+//! Only the address that faces the default gateway is mapped. The mapping is requested again every minute, whenever the listen
+//! addresses change, and when the router announces a restart or a new address. Each request recreates a lost mapping, so the
+//! router's epoch need not be tracked. A mapping left by a crash expires by itself.
 
+mod announcements;
 mod messages;
 mod route;
+mod upnp;
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
@@ -16,16 +18,23 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
-use self::messages::{ADDRESS_WISH, Lease, MAX_MESSAGE, ROUTER_PORT, Wish, read_address};
-pub(super) use self::messages::{Nonce, Refusal};
+use self::announcements::Announcements;
+pub(super) use self::messages::Refusal;
+use self::messages::{
+    ADDRESS_WISH, Lease, MAX_MESSAGE, Nonce, ROUTER_PORT, Wish, pcp_error_lifetime, read_address,
+};
+use self::upnp::Gateway;
 
 /// How long the router is to forward the port.
 const LIFETIME: Duration = Duration::from_secs(600);
-/// The router is asked again when half of the time that it granted is over, within these limits.
+/// A mapping is renewed after half its lifetime, within these limits. The upper one bounds the outage after a router restart
+/// that was not announced, and is also the delay after a refusal.
 const SHORTEST_PAUSE: Duration = Duration::from_secs(10);
-const LONGEST_PAUSE: Duration = Duration::from_secs(300);
-/// The same after it has not done as asked.
-const PAUSE_AFTER_REFUSAL: Duration = Duration::from_secs(60);
+const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+/// The interval for checking the routing table while there is no router. A route often appears just after its address.
+const ROUTE_POLL: Duration = Duration::from_secs(3);
+/// The longest time for which a PCP error suppresses PCP requests.
+const MAX_ERROR_LIFETIME: Duration = Duration::from_mins(30);
 /// How long each repetition of a request waits for the answer, as NAT-PMP has it: most answer at once, and some never.
 const PATIENCE: [Duration; 4] = [
     Duration::from_millis(250),
@@ -51,20 +60,27 @@ pub(super) struct Router {
 
 impl Router {
     /// Needs a running tokio runtime. The router is asked when it is known where this device listens.
-    pub(super) fn start(nonce: Nonce) -> Self {
+    pub(super) fn start(key: NonceKey) -> Self {
         let find = || Some(SocketAddrV4::new(route::default_router()?, ROUTER_PORT));
-        Self::start_with(nonce, find)
+        Self::start_with(key, find, upnp::SSDP, Announcements::listen())
     }
 
-    fn start_with(nonce: Nonce, find: impl Fn() -> Option<SocketAddrV4> + Send + 'static) -> Self {
+    fn start_with(
+        key: NonceKey,
+        find: impl Fn() -> Option<SocketAddrV4> + Send + 'static,
+        ssdp: SocketAddrV4,
+        announcements: Announcements,
+    ) -> Self {
         let (listening, addresses) = watch::channel(Addresses::new());
         let (sender, answers) = watch::channel(None);
         let client = Client {
-            nonce,
+            key,
+            ssdp,
             answers: sender,
             held: None,
+            pcp_error: None,
         };
-        let task = tokio::spawn(client.run(find, addresses));
+        let task = tokio::spawn(client.run(find, addresses, announcements));
         Self {
             listening,
             answers,
@@ -99,17 +115,41 @@ impl Router {
     }
 }
 
-/// Returns what is the same in each run, for a router lets only the one who asked for a mapping change it, and what nobody else
-/// knows.
-pub(super) fn nonce_of(secret: &[u8; 32]) -> Nonce {
-    let key = blake3::derive_key("p2p-sync 2026 nonce for port mappings", secret);
-    std::array::from_fn(|at| key[at])
+/// The secret from which PCP nonces are derived.
+#[derive(Clone, Copy)]
+pub(super) struct NonceKey([u8; 32]);
+
+impl NonceKey {
+    pub(super) fn derive(secret: &[u8; 32]) -> Self {
+        Self(blake3::derive_key(
+            "p2p-sync 2026 nonce for port mappings",
+            secret,
+        ))
+    }
+
+    /// A router accepts changes to a mapping only with the nonce that created it, so the nonce must survive a crash. It depends
+    /// on both addresses so that one router does not learn the nonce for another.
+    fn nonce(&self, router: SocketAddrV4, listening: SocketAddrV4) -> Nonce {
+        let addresses = [router.ip().octets(), listening.ip().octets()];
+        let hash = blake3::keyed_hash(&self.0, addresses.as_flattened());
+        std::array::from_fn(|at| hash.as_bytes()[at])
+    }
 }
 
 struct Client {
-    nonce: Nonce,
+    key: NonceKey,
+    /// The destination of UPnP searches.
+    ssdp: SocketAddrV4,
     answers: watch::Sender<Option<Answer>>,
     held: Option<Held>,
+    pcp_error: Option<PcpError>,
+}
+
+/// An error that the router will repeat until the given time.
+struct PcpError {
+    nonce: Nonce,
+    refusal: Refusal,
+    until: Instant,
 }
 
 /// What the router has granted.
@@ -120,10 +160,11 @@ struct Held {
     until: Instant,
 }
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 enum Protocol {
     Pcp,
     NatPmp,
+    Upnp(Box<Gateway>),
 }
 
 impl Client {
@@ -131,15 +172,20 @@ impl Client {
         mut self,
         find: impl Fn() -> Option<SocketAddrV4>,
         mut listening: watch::Receiver<Addresses>,
+        announcements: Announcements,
     ) {
         loop {
             let addresses = listening.borrow_and_update().clone();
             let router = find();
             let round = async {
-                if addresses.is_empty() {
+                if addresses.is_empty() && self.held.is_none() {
                     std::future::pending::<()>().await;
                 }
-                sleep(self.ask(router, &addresses).await).await;
+                let pause = self.ask(router, &addresses).await;
+                tokio::select! {
+                    () = sleep(pause) => {}
+                    () = announcements.next(router) => self.pcp_error = None,
+                }
             };
             tokio::select! {
                 () = round => {}
@@ -153,36 +199,85 @@ impl Client {
 
     /// Asks once, and returns how long to wait before the next time.
     async fn ask(&mut self, router: Option<SocketAddrV4>, listening: &Addresses) -> Duration {
-        let port = self.held.as_ref().map(|held| held.port);
         let line = match router {
-            Some(router) => Line::open(router, listening, self.nonce, port).await,
+            Some(router) => Line::open(router, listening, self.key).await,
             None => None,
         };
-        let Some(line) = line else {
+        let Some(mut line) = line else {
             self.refused(Refusal::NoRouter);
-            return PAUSE_AFTER_REFUSAL;
+            return ROUTE_POLL;
         };
-        // After a move, what another router granted is worth nothing.
-        self.held.take_if(|held| !held.line.is_same(&line));
-        match line.ask().await {
+        match &self.held {
+            Some(held) if held.line.is_same(&line) => line.wish.port = held.port,
+            // The mapping belongs to another router or address.
+            Some(_) => self.refused(Refusal::NoRouter),
+            None => {}
+        }
+        match self.map(&line).await.and_then(with_public_address) {
             Ok((protocol, lease)) => {
                 self.held = Some(Held {
                     line,
                     protocol,
                     port: lease.external.port(),
-                    until: Instant::now() + lease.lifetime,
+                    until: Instant::now() + lease.lifetime.min(LIFETIME),
                 });
                 self.answered(Ok(lease.external));
                 (lease.lifetime / 2).clamp(SHORTEST_PAUSE, LONGEST_PAUSE)
             }
             Err(refusal) => {
                 let is_still_open = self.held.as_ref().is_some_and(|held| Instant::now() < held.until);
-                if refusal != Refusal::Silent || !is_still_open {
-                    self.refused(refusal);
+                if refusal == Refusal::Silent && is_still_open {
+                    // The router may be restarting.
+                    return SHORTEST_PAUSE;
                 }
-                PAUSE_AFTER_REFUSAL
+                self.refused(refusal);
+                LONGEST_PAUSE
             }
         }
+    }
+
+    /// Tries all protocols. Of several errors it returns the last that gives a reason.
+    async fn map(&mut self, line: &Line) -> Result<(Protocol, Lease), Refusal> {
+        // If this fails, the search below finds the new control URL that many routers have after a restart.
+        if let Some(Protocol::Upnp(gateway)) = self.held.as_ref().map(|held| &held.protocol)
+            && let Ok(lease) = gateway.map(&line.wish).await
+        {
+            return Ok((Protocol::Upnp(gateway.clone()), lease));
+        }
+        let pcp = match self.map_by_pcp(line).await {
+            Ok(lease) => return Ok((Protocol::Pcp, lease)),
+            Err(refusal) => refusal,
+        };
+        let nat_pmp = match line.ask_by_nat_pmp().await {
+            Ok(lease) => return Ok((Protocol::NatPmp, lease)),
+            Err(refusal) => refusal,
+        };
+        let upnp = match Gateway::search(*line.wish.listening.ip(), self.ssdp).await {
+            Some(gateway) => match gateway.map(&line.wish).await {
+                Ok(lease) => return Ok((Protocol::Upnp(Box::new(gateway)), lease)),
+                Err(refusal) => refusal,
+            },
+            None => Refusal::Silent,
+        };
+        let has_reason = |refusal: &Refusal| !matches!(refusal, Refusal::Version | Refusal::Silent);
+        Err([upnp, nat_pmp].into_iter().find(has_reason).unwrap_or(pcp))
+    }
+
+    async fn map_by_pcp(&mut self, line: &Line) -> Result<Lease, Refusal> {
+        let nonce = line.wish.nonce;
+        if let Some(error) = &self.pcp_error
+            && error.nonce == nonce
+            && Instant::now() < error.until
+        {
+            return Err(error.refusal);
+        }
+        let (result, error_lifetime) = line.ask_by_pcp().await?;
+        self.pcp_error = result.err().map(|refusal| PcpError {
+            nonce,
+            refusal,
+            until: Instant::now() + error_lifetime.min(MAX_ERROR_LIFETIME),
+        });
+        result
     }
 
     fn refused(&mut self, refusal: Refusal) {
@@ -199,13 +294,22 @@ impl Client {
     }
 }
 
+/// A router without an Internet connection grants mappings at the address 0.0.0.0.
+fn with_public_address((protocol, lease): (Protocol, Lease)) -> Result<(Protocol, Lease), Refusal> {
+    if lease.external.ip().is_unspecified() || lease.external.port() == 0 {
+        return Err(Refusal::NoAddress);
+    }
+    Ok((protocol, lease))
+}
+
 impl Held {
     async fn give_back(mut self) {
         self.line.wish.lifetime = Duration::ZERO;
         self.line.wish.port = 0;
         let ended = timeout(FAREWELL, async {
-            match self.protocol {
-                Protocol::Pcp => self.line.ask_by_pcp().await.map(drop),
+            match &self.protocol {
+                Protocol::Upnp(gateway) => gateway.unmap(self.port).await,
+                Protocol::Pcp => self.line.ask_by_pcp().await?.0.map(drop),
                 Protocol::NatPmp => self.line.map_by_nat_pmp().await.map(drop),
             }
         });
@@ -224,12 +328,7 @@ struct Line {
 
 impl Line {
     /// Returns `None` if this device does not listen where the router could reach it.
-    async fn open(
-        router: SocketAddrV4,
-        listening: &Addresses,
-        nonce: Nonce,
-        port: Option<u16>,
-    ) -> Option<Self> {
+    async fn open(router: SocketAddrV4, listening: &Addresses, key: NonceKey) -> Option<Self> {
         let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).await.ok()?;
         socket.connect(router).await.ok()?;
         let SocketAddr::V4(here) = socket.local_addr().ok()? else {
@@ -237,9 +336,9 @@ impl Line {
         };
         let listening = *listening.iter().find(|address| address.ip() == here.ip())?;
         let wish = Wish {
-            nonce,
+            nonce: key.nonce(router, listening),
             listening,
-            port: port.unwrap_or(listening.port()),
+            port: listening.port(),
             lifetime: LIFETIME,
         };
         Some(Self { socket, router, wish })
@@ -249,25 +348,9 @@ impl Line {
         (self.router, self.wish.listening) == (other.router, other.wish.listening)
     }
 
-    async fn ask(&self) -> Result<(Protocol, Lease), Refusal> {
-        let (protocol, lease) = match self.ask_by_pcp().await {
-            Ok(lease) => (Protocol::Pcp, lease),
-            // Not all that know only the older protocol say so, and some that know both give their reasons in that one.
-            Err(refusal) => match self.ask_by_nat_pmp().await {
-                Ok(lease) => (Protocol::NatPmp, lease),
-                Err(Refusal::Version | Refusal::Silent) => return Err(refusal),
-                Err(reason) => return Err(reason),
-            },
-        };
-        // What a router says that has no connection itself.
-        if lease.external.ip().is_unspecified() || lease.external.port() == 0 {
-            return Err(Refusal::NoAddress);
-        }
-        Ok((protocol, lease))
-    }
-
-    async fn ask_by_pcp(&self) -> Result<Lease, Refusal> {
-        let read = |bytes: &[u8]| self.wish.read_pcp(bytes);
+    /// Returns the router's response and, for an error, how long it stays valid.
+    async fn ask_by_pcp(&self) -> Result<(Result<Lease, Refusal>, Duration), Refusal> {
+        let read = |bytes: &[u8]| Some(Ok((self.wish.read_pcp(bytes)?, pcp_error_lifetime(bytes))));
         self.exchange(&self.wish.to_pcp(), read).await
     }
 

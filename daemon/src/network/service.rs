@@ -470,7 +470,7 @@ impl NetworkService {
             announcer.announce();
         }
         self.relay_tick(now);
-        self.mapping_tick(now);
+        self.mapping_tick();
         self.publish_doors();
         self.share_addresses(now);
         self.keep_book(now);

@@ -99,7 +99,6 @@ impl NetworkService {
             // Its bytes are what counts, see `line`.
             BehaviourEvent::Ping(_) => {}
             BehaviourEvent::Mdns(event) | BehaviourEvent::Mdns6(event) => self.handle_mdns(event),
-            BehaviourEvent::Upnp(event) => self.handle_upnp(event),
             BehaviourEvent::Limits(never) => match never {},
         }
     }
