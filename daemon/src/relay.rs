@@ -5,6 +5,8 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use libp2p::Multiaddr;
+use libp2p::multiaddr::Protocol;
+use socket2::{Domain, Socket, Type};
 
 use crate::config::listen_on;
 use crate::identity::{self, IdentityError};
@@ -65,8 +67,7 @@ pub async fn run(
         source,
     })?;
     let (secret, _) = identity::load_or_create(&state_dir)?;
-    let everywhere = listen_on(PORT);
-    let everywhere: Vec<Multiaddr> = everywhere.iter().filter_map(|text| text.parse().ok()).collect();
+    let everywhere = default_addresses(|domain| Socket::new(domain, Type::STREAM, None).map(drop));
     let listen = if listen.is_empty() { &everywhere } else { listen };
     say("To use this relay, pass an address below to --relay or add it to network.relays.");
     say("Behind NAT, replace the private IP address with the public one:");
@@ -79,10 +80,36 @@ pub async fn run(
     match forwarding.await? {}
 }
 
+/// Returns the wildcard addresses, without IPv6 if the kernel or a sandbox refuses such sockets.
+fn default_addresses(open_socket: impl Fn(Domain) -> io::Result<()>) -> Vec<Multiaddr> {
+    let has_ipv6 = open_socket(Domain::IPV6).is_ok();
+    let mut addresses: Vec<Multiaddr> = listen_on(PORT)
+        .iter()
+        .filter_map(|text| text.parse().ok())
+        .collect();
+    addresses.retain(|address| has_ipv6 || !matches!(address.iter().next(), Some(Protocol::Ip6(_))));
+    addresses
+}
+
 /// Returns what makes all forwarded connections together keep to a limit: each byte is sent on once.
 fn within(limit: Rule, state_dir: &Path) -> Around {
     let mut limits = Limits::default();
     limits.all.upload = Some(limit);
     let limiter = Limiter::new(state_dir, limits);
     Box::new(move |device, stream| Box::new(limiter.limit(device, false, stream)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_relay_without_ipv6_listens_on_ipv4() {
+        let addresses = default_addresses(|_| Err(rustix::io::Errno::AFNOSUPPORT.into()));
+        assert_eq!(
+            addresses,
+            ["/ip4/0.0.0.0/tcp/22011".parse::<Multiaddr>().unwrap()]
+        );
+        assert_eq!(default_addresses(|_| Ok(())).len(), 2);
+    }
 }

@@ -79,3 +79,25 @@ fn all_dependencies_come_from_the_default_registry() -> Result<()> {
         .collect();
     none("Other sources than the default registry", &findings)
 }
+
+#[test]
+fn every_service_is_packaged_and_restarted_by_an_upgrade() -> Result<()> {
+    let lists = ["daemon/Cargo.toml", "packaging/build-deb.sh"];
+    let postinst = source::read(Path::new("packaging/debian/postinst"))?;
+    let mut findings = Vec::new();
+    for unit in source::files("systemd")? {
+        let path = unit.display().to_string();
+        let Some(name) = path.rsplit('/').next().filter(|name| name.ends_with(".service")) else {
+            continue;
+        };
+        for list in lists {
+            if !source::read(Path::new(list))?.contains(&path) {
+                findings.push(format!("{list}: {path}"));
+            }
+        }
+        if !postinst.contains(&name.replace('@', "@*")) {
+            findings.push(format!("postinst: {name}"));
+        }
+    }
+    none("These units are missing", &findings)
+}
