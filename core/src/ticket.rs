@@ -23,7 +23,7 @@ use std::fmt;
 use data_encoding::BASE32_NOPAD;
 use sha2::{Digest as _, Sha256};
 
-use crate::ids::GroupId;
+use crate::ids::{DeviceId, GroupId};
 
 /// The prefix of every ticket.
 pub const PREFIX: &str = "p2ps1";
@@ -110,6 +110,12 @@ impl Ticket {
             return Err(TicketError::Damaged);
         }
         parse_body(body)
+    }
+
+    /// Returns the addresses that name a device, each with that device.
+    pub(crate) fn devices(&self) -> impl Iterator<Item = (DeviceId, &String)> {
+        let addresses = self.addresses.iter();
+        addresses.filter_map(|address| Some((DeviceId::new(short::device_of(address)?), address)))
     }
 
     /// Returns the ticket in the short version, which is suitable for a QR code. Devices that only know version 1 refuse it.

@@ -14,6 +14,7 @@ mod following;
 mod forging;
 mod forking;
 mod guarding;
+mod handshake;
 mod hearing;
 mod ignoring;
 mod in_sync;

@@ -3,6 +3,7 @@
 
 mod events;
 mod file;
+mod installed;
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
@@ -10,18 +11,18 @@ use std::rc::Rc;
 
 use p2p_sync_core::access::{Role, Scopes};
 use p2p_sync_core::engine::{
-    Command, CommandError, CommandId, DELETE_GUARD, EngineConfig, FoundBy, InboundId, Input, InstallAction,
-    InstallJob, InstallOutcome, InstallResult, LocalChange, Notification, Observed, Output, OwnLogSize,
-    Recovered, RecoveredInstall, Reply, Request, RequestFailed, RequestId, Response, ScanNo, SyncEngine,
+    Command, CommandError, CommandId, DELETE_GUARD, EngineConfig, FoundBy, InboundId, Input, InstallJob,
+    InstallOutcome, InstallResult, LocalChange, Notification, Observed, Output, OwnLogSize, Recovered,
+    RecoveredInstall, Reply, Request, RequestFailed, RequestId, Response, ScanNo, SyncEngine,
 };
 use p2p_sync_core::ids::{DeviceId, GroupId};
 use p2p_sync_core::ledger::Person;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::time::{BootInstant, Now};
-use p2p_sync_core::tree::Fingerprint;
 use p2p_sync_tests::sim::store::MemoryStore;
 use p2p_sync_tests::sim::ticket;
 
+use self::installed::fingerprint_after;
 use crate::fake_folder::FakeFolder;
 
 pub(crate) use self::file::{File, directory};
@@ -56,6 +57,7 @@ pub(crate) struct TestDevice {
     pub(crate) next_dirs: Vec<(RelPath, u64)>,
     /// The newest full scan that it asked for.
     pub(crate) scan_asked: ScanNo,
+    pub(crate) dialed: Vec<String>,
     /// What it told its users.
     pub(crate) notified: Vec<Notification>,
     /// Paths that it wants looked at again.
@@ -91,6 +93,8 @@ pub(crate) struct TestGroup {
     pub(crate) is_silent: bool,
     pub(crate) loses_answer: LosesAnswer,
     pub(crate) forges_answer: ForgesAnswer,
+    /// While set, responses wait here until the test delivers them.
+    pub(crate) delayed_responses: Option<Vec<(usize, Input)>>,
     /// Whether devices that are connected are on the same local network.
     pub(crate) near: bool,
     /// Answers to questions that the test itself asked.
@@ -125,6 +129,7 @@ impl TestGroup {
             is_silent: false,
             loses_answer: Box::new(|_, _| false),
             forges_answer: Box::new(|_, _| None),
+            delayed_responses: None,
             near: true,
             answers: BTreeMap::new(),
             holds_fetches: false,
@@ -433,7 +438,10 @@ impl TestGroup {
                     }
                     let result = if lost { Err(RequestFailed) } else { Ok(response) };
                     let answer = Input::Response { id: question, result };
-                    self.inbox.push_back((asker, answer));
+                    match &mut self.delayed_responses {
+                        Some(delayed) => delayed.push((asker, answer)),
+                        None => self.inbox.push_back((asker, answer)),
+                    }
                 } else {
                     self.answers.insert(id, response);
                 }
@@ -509,10 +517,10 @@ impl TestGroup {
             Output::Vouch(vouch) => self.take(index, crate::vouching::answer(&vouch)),
             Output::Look { no, .. } => self.inbox.push_back((index, Input::Looked(no))),
             Output::Announce { group } => device.announced = Some(group),
+            Output::Dial { address } => device.dialed.push(address),
             Output::Gossip(_)
             | Output::Members(_)
             | Output::SeekLan
-            | Output::Dial { .. }
             | Output::Undial { .. }
             | Output::DropContent(_) => {}
             Output::Notify(notification) => self.devices[index].notified.push(notification),
@@ -542,26 +550,6 @@ impl TestGroup {
         self.inbox
             .push_back((asked, Input::Request { from, id, request }));
     }
-}
-
-/// What an install leaves at its path.
-fn fingerprint_after(job: &InstallJob, ino: usize) -> Option<Fingerprint> {
-    let (entry, ino) = match &job.action {
-        InstallAction::Remove => return None,
-        InstallAction::Put { entry, .. } => (entry, ino as u64),
-        InstallAction::SetMeta { entry } => (entry, job.expect.map_or(0, |fingerprint| fingerprint.ino)),
-        InstallAction::Move {
-            entry, from_expect, ..
-        } => (entry, from_expect.ino),
-    };
-    let mtime_ns = entry.mtime_ns;
-    Some(Fingerprint {
-        ino,
-        size: entry.node.size(),
-        mtime_ns,
-        ctime_ns: mtime_ns,
-        mode: entry.mode,
-    })
 }
 
 fn observed(found: &[(RelPath, Option<File>)]) -> Vec<(RelPath, Option<Observed>)> {
@@ -595,6 +583,7 @@ fn device(seed: u8, trust_lan: bool) -> TestDevice {
         next_dirs: Vec::new(),
         scan_asked: ScanNo::default(),
         rescans: Vec::new(),
+        dialed: Vec::new(),
         notified: Vec::new(),
     }
 }

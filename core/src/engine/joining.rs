@@ -7,19 +7,21 @@ mod admit;
 mod byname;
 mod causal_order;
 mod elsewhere;
+mod handshake;
 mod lan;
 mod leave;
 mod membership;
 mod recovering;
 mod removal;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use self::admit::{newest_role, read_chain};
 use self::byname::{Asking, Requests};
 pub use self::byname::{JoinRequest, LanDevice, PairCode, PairCommand, PairError, PairReply};
 use self::elsewhere::Elsewhere;
+use self::handshake::ActiveJoin;
 use self::lan::LAN_QUIET;
 use super::group::{Group, grant_message, nonce_message};
 use super::publish::JOIN_COUNTS;
@@ -53,28 +55,12 @@ pub(super) const RECOVERY: &str = "recovery";
 /// Setting: the group that this device left by command.
 const LEFT: &str = "left";
 
-/// How long a join may take before its command fails.
-const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long a join continues after a device did not know the invite, if the ticket contains only one address.
-const UNKNOWN_INVITE: Duration = Duration::from_secs(10);
-/// The time between two requests to the devices of a ticket.
-const HELLO_AGAIN: Duration = Duration::from_secs(2);
 /// The maximum number of nonces that were sent but not redeemed.
 const MAX_NONCES: usize = 64;
 /// The maximum number of devices that proved their membership but whose Grant has not arrived.
 const MAX_PRESENTED: usize = 64;
 /// The maximum number of addresses that are stored.
 const MAX_DIAL: usize = 64;
-
-/// A ticket being redeemed.
-#[derive(Debug)]
-struct ActiveJoin {
-    ticket: Ticket,
-    reply: CommandId,
-    deadline: BootInstant,
-    again: BootInstant,
-    refusal: Option<RefuseReason>,
-}
 
 /// The state of founding, joining and leaving groups.
 #[derive(Debug, Default)]
@@ -84,7 +70,8 @@ pub(super) struct Joining {
     pub(super) is_renamed: bool,
     pub(super) trust_lan: bool,
     pub(super) lan_pairing: bool,
-    nonces: BTreeMap<DeviceId, [u8; 32]>,
+    /// Nonces that were sent but not redeemed, oldest first.
+    nonces: VecDeque<(DeviceId, [u8; 32])>,
     active: Option<ActiveJoin>,
     must_compare: bool,
     /// Whether the folder can be compared at once, because the ledger is already complete.
@@ -177,31 +164,6 @@ impl Joining {
         self.active.is_some() || self.asking.is_some()
     }
 
-    /// Handles a refusal. An expired or used-up invite ends the join; any other refusal only becomes the reason reported if
-    /// the join times out. A device that does not know the invite may be a member that has not received it yet, so all
-    /// devices are asked again.
-    fn join_refused(&mut self, reason: RefuseReason, cx: &mut Context<'_>) {
-        let Some(join) = &mut self.active else {
-            return;
-        };
-        join.refusal = Some(reason);
-        match reason {
-            RefuseReason::BadInvite if join.ticket.addresses.len() <= 1 => {
-                join.deadline = join.deadline.min(cx.now.boot.after(UNKNOWN_INVITE));
-            }
-            RefuseReason::Expired | RefuseReason::UsedUp => {
-                let error = CommandError::Refused(reason);
-                if let Some(join) = self.active.take() {
-                    cx.emit(Output::Reply {
-                        id: join.reply,
-                        reply: Err(error),
-                    });
-                }
-            }
-            _ => {}
-        }
-    }
-
     fn keep_join_settings(&mut self, pending: &mut Pending, merge: &Merge) {
         let Some(group) = &merge.replica.group else {
             return;
@@ -227,17 +189,6 @@ impl Joining {
     /// Returns whether the folder will be compared when the ledger is complete.
     pub(super) fn is_about_to_compare(&self, folder: &Folder) -> bool {
         folder.phase == Phase::CatchingUp && self.must_compare
-    }
-}
-
-impl Peers {
-    /// Requests a nonce from every connected device; only a member of the ticket's group can verify the redemption that
-    /// follows.
-    fn request_nonces(&mut self, cx: &mut Context<'_>) {
-        let devices: Vec<DeviceId> = self.connected().map(|(device, _)| *device).collect();
-        for device in devices {
-            self.ask(device, Asked::Hello, Request::JoinHello, cx);
-        }
     }
 }
 
@@ -275,13 +226,7 @@ impl Joining {
             });
         }
         self.lan_found_at = None;
-        self.active = Some(ActiveJoin {
-            ticket,
-            reply: id,
-            deadline: cx.now.boot.after(JOIN_TIMEOUT),
-            again: cx.now.boot.after(HELLO_AGAIN),
-            refusal: None,
-        });
+        self.active = Some(ActiveJoin::new(ticket, id, cx.now.boot));
         peers.request_nonces(cx);
         Ok(())
     }
@@ -295,7 +240,7 @@ impl Joining {
         cx: &mut Context<'_>,
     ) {
         if self.active.is_some() {
-            peers.ask(device, Asked::Hello, Request::JoinHello, cx);
+            peers.request_nonce(device, cx);
         } else {
             self.ask_lan(device, merge, peers, cx);
             self.pair_connected(device, merge, peers, cx);
@@ -427,8 +372,7 @@ impl Parts {
         if let Some(join) = &mut self.joining.active
             && join.again <= cx.now.boot
         {
-            join.again = cx.now.boot.after(HELLO_AGAIN);
-            self.peers.request_nonces(cx);
+            join.retry(&mut self.peers, cx);
         }
         self.joining.pair_timeout(&mut self.merge, &mut self.peers, cx);
         if self.joining.lan_found_at.is_some_and(|at| at <= cx.now.boot) {
@@ -450,11 +394,18 @@ impl Parts {
                     .redeem(from, &nonce, &self.merge, &mut self.peers, cx);
             }
             (Asked::Redeem, Ok(Response::Accepted { events })) => {
-                if let Some(join) = self.joining.active.take() {
+                // A device that cannot refuse must not end the join with an invalid proof either.
+                let me = self.merge.replica.me;
+                let is_valid =
+                    |group| read_chain(group, None, &events).is_some_and(|shown| shown.is_member(&me));
+                let ends = |join: &mut ActiveJoin| join.may_refuse(&from) || is_valid(join.ticket.group);
+                if let Some(join) = self.joining.active.take_if(ends) {
                     self.joined(from, &join.ticket, &events, Some(join.reply), cx);
                 }
             }
-            (Asked::Redeem, Ok(Response::Refused(reason))) => self.joining.join_refused(reason, cx),
+            (Asked::Hello | Asked::Redeem, Ok(Response::Refused(reason))) => {
+                self.joining.join_refused(&from, reason, cx)
+            }
             (Asked::TrustLan, result) => self.lan_answered(from, result, cx),
             (Asked::Present, Ok(Response::Refused(RefuseReason::NotMember))) => {
                 self.peers.not_wanted_by(from, cx.now);

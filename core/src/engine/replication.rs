@@ -217,6 +217,12 @@ impl Peers {
         cx.emit(Output::Request { to, id, request });
     }
 
+    /// Returns whether a request of one of these kinds awaits the device's response.
+    pub(super) fn awaits(&self, device: &DeviceId, kinds: &[Asked]) -> bool {
+        let mut requests = self.requests.values();
+        requests.any(|(to, asked)| to == device && kinds.contains(asked))
+    }
+
     pub(super) fn disconnected(&mut self, device: DeviceId, merge: &Merge, cx: &mut Context<'_>) {
         if self.map.remove(&device).is_some() && merge.replica.is_member(&device) {
             cx.notify(Notification::PeerDisconnected { device });

@@ -134,6 +134,16 @@ fn take<const N: usize>(bytes: &[u8]) -> Result<([u8; N], &[u8]), TicketError> {
     Ok((*taken, rest))
 }
 
+/// Returns the device whose `/p2p/` id ends an address.
+pub(super) fn device_of(address: &str) -> Option<[u8; 32]> {
+    key_of(address.rsplit_once("/p2p/")?.1)
+}
+
+fn key_of(peer_id: &str) -> Option<[u8; 32]> {
+    let bytes = bs58::decode(peer_id).into_vec().ok()?;
+    bytes.strip_prefix(&PEER_ID_HEAD)?.try_into().ok()
+}
+
 impl Parts {
     /// Parses `/HOST/…/tcp/PORT/p2p/PEER`; `None` for all other addresses, which stay text.
     fn of(address: &str) -> Option<Self> {
@@ -149,11 +159,10 @@ impl Parts {
                 Host::Name(u8::try_from(kind).ok()?, host.to_owned())
             }
         };
-        let peer = bs58::decode(peer).into_vec().ok()?;
         Some(Self {
             host,
             port: port.parse().ok()?,
-            device: peer.strip_prefix(&PEER_ID_HEAD)?.try_into().ok()?,
+            device: key_of(peer)?,
         })
     }
 

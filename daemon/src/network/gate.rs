@@ -26,7 +26,7 @@ use libp2p::{Multiaddr, PeerId};
 /// Connections that strangers made, at a time. Enough for a room full of devices that join at once; further strangers
 /// are refused after the handshake and may try again. Those that this device made take no place: otherwise no device
 /// could join on a network with many other libp2p programs.
-pub(super) const MAX_STRANGERS: usize = 16;
+pub(super) const MAX_STRANGERS: usize = 48;
 
 /// A stranger was turned away because of [`MAX_STRANGERS`].
 #[derive(Debug, Clone, Copy, thiserror::Error)]

@@ -7,7 +7,7 @@ use libp2p::request_response::{InboundRequestId, OutboundRequestId, ResponseChan
 use p2p_sync_core::engine::{InboundId, RequestId, Response};
 
 /// Joins that wait for the engine at a time; further ones are answered with `Busy`.
-pub(super) const MAX_JOINS: usize = 8;
+pub(super) const MAX_JOINS: usize = 32;
 /// Joins of one device, until their answers are written: as many as may be under way on one connection, however many
 /// connections it has.
 const MAX_JOINS_OF_ONE: usize = 4;

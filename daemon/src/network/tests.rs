@@ -221,18 +221,19 @@ async fn a_dead_address_does_not_hide_another_of_the_same_device() {
 }
 
 #[tokio::test]
-async fn joins_over_the_bound_of_eight_are_answered_with_busy() {
+async fn joins_over_the_bound_are_answered_with_busy() {
     let mut a = Node::start(1);
     let mut busy = 0;
     let mut admitted = Vec::new();
-    for byte in 2..5 {
+    let fitting = super::pending::MAX_JOINS / 4;
+    for byte in (2..).take(fitting + 1) {
         let mut joiner = Node::start(byte);
         joiner.dial(&mut a).await;
         joiner.connected(&a).await;
         for id in 0..4 {
             joiner.ask(&a, id, Request::JoinHello).await;
         }
-        if byte < 4 {
+        if admitted.len() < fitting {
             for _ in 0..4 {
                 a.request().await;
             }
@@ -247,7 +248,7 @@ async fn joins_over_the_bound_of_eight_are_answered_with_busy() {
             busy += 1;
         }
     }
-    assert_eq!((admitted.len(), busy), (2, 4));
+    assert_eq!((admitted.len(), busy), (fitting, 4));
 }
 
 #[tokio::test]

@@ -90,13 +90,20 @@ impl Replica {
 }
 
 impl Joining {
+    /// A repeated hello gets the same nonce, because the redemption for the first may still be in flight.
     pub(in crate::engine) fn join_hello(&mut self, from: DeviceId, id: InboundId, cx: &mut Context<'_>) {
-        let nonce = cx.random.bytes32();
-        while self.nonces.len() >= MAX_NONCES {
-            self.nonces.pop_first();
+        let fresh = cx.random.bytes32();
+        let nonce = self.take_nonce(&from).unwrap_or(fresh);
+        if self.nonces.len() >= MAX_NONCES {
+            self.nonces.pop_front();
         }
-        self.nonces.insert(from, nonce);
+        self.nonces.push_back((from, nonce));
         cx.respond(id, Response::Challenge { nonce });
+    }
+
+    fn take_nonce(&mut self, device: &DeviceId) -> Option<[u8; 32]> {
+        let index = self.nonces.iter().position(|(to, _)| to == device)?;
+        self.nonces.remove(index).map(|(_, nonce)| nonce)
     }
 
     fn check_redeem(
@@ -110,19 +117,22 @@ impl Joining {
         if group.id != redeem.group {
             return Err(RefuseReason::OtherGroup);
         }
-        let nonce = self.nonces.remove(&from).ok_or(RefuseReason::Busy)?;
+        let nonce = self.take_nonce(&from).ok_or(RefuseReason::Busy)?;
         let live = group.invite(&redeem.invite).ok_or(RefuseReason::BadInvite)?;
-        let signed = signature::holds(
-            &redeem.invite,
-            &redeem.nonce_sig,
-            &nonce_message(&nonce, &group.id, &from),
-        ) && signature::holds(
+        if !signature::holds(
             &redeem.invite,
             &redeem.grant_sig,
             &grant_message(&group.id, &from),
-        );
-        if !signed {
+        ) {
             return Err(RefuseReason::BadInvite);
+        }
+        // The ticket is valid, but the device signed an earlier nonce; it will try again.
+        if !signature::holds(
+            &redeem.invite,
+            &redeem.nonce_sig,
+            &nonce_message(&nonce, &group.id, &from),
+        ) {
+            return Err(RefuseReason::Busy);
         }
         if group.is_member(&from) {
             return Ok(live.invite.role);
