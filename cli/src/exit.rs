@@ -138,7 +138,13 @@ fn judge(reason: &str, code: Code) -> (Exit, Option<&'static str>) {
         reason::INVITER_MAY_NOT_ADMIT => (Exit::NoPerm, new_ticket),
         reason::INVITER_UNREACHABLE => (
             Exit::TempFail,
-            Some("check that the inviting device is online; run there: syncctl status"),
+            Some(
+                "check that the inviting device is online; run there: syncctl status\n\
+                 across networks, do one of these there and create a new ticket:\n\
+                 - forward its port, and use: syncctl invite create --address HOST:PORT\n\
+                 - have its router forward the port: [network] map_port = true\n\
+                 - use a relay: [network] relays = [\"ADDRESS\"]",
+            ),
         ),
         reason::NO_SUCH_NAME => (
             Exit::No,

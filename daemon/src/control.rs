@@ -37,6 +37,7 @@ mod server;
 mod service;
 mod socket;
 mod status;
+mod ticket_addresses;
 mod undo;
 pub(crate) mod versions;
 mod watch;

@@ -25,6 +25,7 @@ mod locks;
 mod malicious;
 mod merges;
 mod moving;
+mod network;
 mod new_key;
 mod offline;
 mod old_versions;

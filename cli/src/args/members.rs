@@ -123,6 +123,7 @@ Examples:
   syncctl invite create --role viewer --expires 7d --uses 5
   syncctl invite create --scope docs
   syncctl invite create --person Anna
+  syncctl invite create --address home.example.org:22010
   TICKET=$(syncctl invite create)"
     )]
     Create(InviteWanted),
@@ -164,6 +165,9 @@ pub(crate) struct InviteWanted {
     /// Person who uses the new device
     #[arg(long, value_name = "NAME")]
     pub(crate) person: Option<String>,
+    /// Add a public address of this device to the ticket (repeatable)
+    #[arg(long = "address", value_name = "HOST[:PORT]")]
+    pub(crate) addresses: Vec<String>,
     /// Print a short ticket
     #[arg(long)]
     pub(crate) short: bool,

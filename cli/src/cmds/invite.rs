@@ -25,6 +25,7 @@ struct Json<'a> {
     max_uses: u32,
     expires_at: Option<String>,
     addresses: &'a [String],
+    private_only: bool,
     key: &'a str,
     scopes: Vec<JsonPath>,
     person: Option<&'a str>,
@@ -60,11 +61,15 @@ pub(crate) async fn create(session: &mut Session<'_>, wanted: InviteWanted) -> R
         max_uses: wanted.uses,
         scopes: scopes.clone(),
         person: wanted.person.clone().unwrap_or_default(),
+        extra_addresses: wanted.addresses.clone(),
     };
     let call = async |mut client: Client| client.create_invite(request).await;
     let invite = session.call(CALL_TIMEOUT, call).await?;
     if invite.addresses.is_empty() {
         session.warn("the ticket contains no address, so it works only on the local network");
+    }
+    if !wanted.addresses.is_empty() && invite.extra_address_count == 0 {
+        session.warn("this daemon is too old for --address; the ticket lacks it");
     }
     let is_short = wanted.short || wanted.qr;
     let ticket = match invite.short_ticket.as_str() {
@@ -88,6 +93,7 @@ pub(crate) async fn create(session: &mut Session<'_>, wanted: InviteWanted) -> R
         max_uses: invite.max_uses,
         expires_at: invite.expires_at.map(|t| t.to_string()),
         addresses: &invite.addresses,
+        private_only: invite.private_only,
         key: &invite.key,
         scopes: scopes.iter().map(|path| JsonPath::new(path)).collect(),
         person: wanted.person.as_deref(),
@@ -225,11 +231,18 @@ fn advice(
     } else {
         ""
     };
+    let reach = if invite.private_only {
+        "\n\nThe ticket has only private addresses. For a device on another network, forward\n\
+         this device's port and add --address HOST:PORT, or set map_port or relays under\n\
+         [network] in the configuration."
+    } else {
+        ""
+    };
     format!(
         "Invite{whose}: {role}{writes}, {uses}, {ends}\n\
          Anyone with this ticket can join, so share it privately.\n\n\
          On the other device, run:           syncctl join TICKET\n\
-         Or, if its daemon is not running:   p2p_sync_daemon --join TICKET{versions}",
+         Or, if its daemon is not running:   p2p_sync_daemon --join TICKET{versions}{reach}",
         writes = match (invite.role(), scopes) {
             (v1::Role::Viewer, _) => " (read-only)".to_owned(),
             (_, []) => " (read-write)".to_owned(),

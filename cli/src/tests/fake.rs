@@ -262,6 +262,7 @@ impl ControlService for Fake {
             addresses: vec!["/ip4/192.0.2.7/tcp/1".into()],
             key: "0505".into(),
             short_ticket: "p2ps1ab".into(),
+            ..Default::default()
         }))
     }
 

@@ -3,6 +3,7 @@
 use std::pin::Pin;
 use std::time::{Duration, SystemTime};
 
+use p2p_sync_core::ticket::Ticket;
 use p2p_sync_proto::v1::control_service_server::ControlService;
 use p2p_sync_proto::{reason, v1};
 use tokio::sync::{mpsc, oneshot, watch as latest};
@@ -13,7 +14,7 @@ use super::permission::Requirement;
 use super::status::{from_error, invalid};
 use super::{
     Backend, ControlCommand, ControlError, PairingCommand, ReplyTo, convert, guards, history, naming,
-    pairing, watch,
+    pairing, ticket_addresses, watch,
 };
 use crate::history_query::Pick;
 
@@ -92,7 +93,10 @@ impl ControlService for Rpcs {
         &self,
         request: Request<v1::CreateInviteRequest>,
     ) -> Result<Response<v1::CreateInviteResponse>, Status> {
-        let terms = convert::invite_terms(&request.into_inner(), SystemTime::now())?;
+        let request = request.into_inner();
+        let terms = convert::invite_terms(&request, SystemTime::now())?;
+        let device = self.backend.status.borrow().engine.device;
+        let extra = ticket_addresses::parse_extra(&request.extra_addresses, device)?;
         let (role, expires, max_uses) = (terms.role, terms.expires, terms.max_uses);
         let (scopes, person) = (terms.scopes, terms.person);
         let ticket = self
@@ -105,7 +109,15 @@ impl ControlService for Rpcs {
                 reply,
             })
             .await?;
+        let extra_address_count = u32::try_from(extra.len()).unwrap_or(u32::MAX);
+        let ticket = Ticket::new(
+            ticket.group,
+            ticket.secret,
+            extra.into_iter().chain(ticket.addresses),
+        );
         Ok(Response::new(v1::CreateInviteResponse {
+            extra_address_count,
+            private_only: ticket_addresses::are_private(&ticket.addresses),
             ticket: ticket.to_string(),
             short_ticket: ticket.to_short(),
             role: convert::role_to_proto(role).into(),
@@ -149,7 +161,8 @@ impl ControlService for Rpcs {
                 choice,
                 reply,
             })
-            .await?;
+            .await
+            .map_err(|status| ticket_addresses::explain_unreachable(status, &addresses))?;
         let role = convert::role_to_proto(joined.role).into();
         Ok(Response::new(v1::JoinResponse {
             group_id: joined.group.to_hex(),

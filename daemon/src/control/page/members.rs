@@ -90,6 +90,9 @@ pub(super) async fn invite(site: &Site, form: &Query) -> Result<Markup, Status> 
                 "This ticket grants the role " (role(invite.role()).unwrap_or("none")) " and expires at " (until)
                 ". Share it privately: anyone who has it can join. It is shown only once."
             }
+            @if invite.private_only {
+                p { "It has only private addresses. A device on another network needs a forwarded port or a relay." }
+            }
             (code(&invite.short_ticket)?)
             p { "Or run on the other device:" }
             pre tabindex="0" { "syncctl join " (invite.ticket) }

@@ -45,6 +45,14 @@ impl Dialer {
         }
     }
 
+    /// Records that a non-member answered at an address, which counts once it is a member, as after a join. Devices that mDNS
+    /// lists are left out: it finds them again, and they could fill the table.
+    pub(in crate::network) fn reached_stranger(&mut self, peer: PeerId, address: &Multiaddr) {
+        if !self.is_discovered(&peer) {
+            self.remember(peer, Provenance::Reached, address);
+        }
+    }
+
     /// Takes the addresses that a member announces for itself, the best first. They replace its earlier announcement.
     pub(in crate::network) fn announced(&mut self, peer: PeerId, addresses: Vec<Multiaddr>, now: Instant) {
         let known = self.peers.get(&peer);

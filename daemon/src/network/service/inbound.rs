@@ -124,6 +124,8 @@ impl NetworkService {
         if is_member && endpoint.is_dialer() && !is_relayed {
             self.dialer.reached(peer, &address, now);
             self.publish_doors();
+        } else if endpoint.is_dialer() && !is_relayed {
+            self.dialer.reached_stranger(peer, &address);
         }
         if endpoint.is_listener() {
             self.replace_older(&peer, &address, now);
