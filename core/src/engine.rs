@@ -32,6 +32,7 @@ mod membership;
 mod merge;
 pub mod merging;
 mod message;
+mod mode;
 mod parts;
 mod path_map;
 mod pending;
@@ -66,7 +67,8 @@ pub use membership::{
 };
 pub use merge::version_of;
 pub use message::*;
-pub use publish::LOCAL_ONLY;
+pub use mode::{FolderMode, ParseModeError, RECEIVE_ONLY_LOCAL, SEND_ONLY_DIFFERS};
+pub use publish::{LOCAL_ONLY, OverrideOutcome, OverrideReport};
 pub use publish::{MassCounts, RestoreFailure, RestoreOutcome, RestoreReport};
 pub use rebuild::{Backup, Rebuilder};
 pub use replication::{Holders, Vouch};

@@ -27,6 +27,7 @@ mod leaving;
 mod locking;
 mod mass_changing;
 mod merging;
+mod modes;
 mod moving;
 mod packing;
 mod pairing_by_name;

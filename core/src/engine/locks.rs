@@ -17,6 +17,7 @@ mod removed;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) use self::judge::Fact;
+pub(super) use self::read_only::WRITE_BITS;
 use super::{Context, Merge, Parts, Recovered, Replica, Store};
 use crate::access::Role;
 use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, bytes_of, infallible};

@@ -321,6 +321,7 @@ impl Folder {
         }
         let have = cx.store().installed(path);
         let ignored = self.is_ignored(path, want.as_ref(), have.as_ref());
+        let receives = merge.replica.mode.receives();
         match (want, have) {
             (_, have) if ignored => {
                 if let Some(have) = have {
@@ -354,7 +355,9 @@ impl Folder {
                 self.adopt(path, &want, have, &merge.replica, cx);
                 None
             }
-            (Some(want), Some(have)) if want.is_but_for_date(&have.entry) && self.work.needs_below(path) => {
+            (Some(want), Some(have))
+                if want.is_but_for_date(&have.entry) && (!receives || self.work.needs_below(path)) =>
+            {
                 None
             }
             // An implied directory is created by the installs below it. Created on its own, it would reappear while a user
@@ -362,7 +365,11 @@ impl Folder {
             (Some(want), None) if want.dot.is_none() => None,
             (Some(want), have) => {
                 let same = have.is_some_and(|have| have.entry.node == want.entry.node);
-                let bytes = if same { 0 } else { want.entry.node.size() };
+                let bytes = if same || !receives {
+                    0
+                } else {
+                    want.entry.node.size()
+                };
                 let content = want.content().filter(|_| bytes > 0);
                 Some(Need::Put { bytes, content })
             }

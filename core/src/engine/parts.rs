@@ -71,6 +71,7 @@ impl Parts {
                     forks: Forks::among(&recovered.logs),
                     presented: presented(&recovered.settings),
                     upgrades: Upgrades::recover(&recovered.settings),
+                    mode: super::FolderMode::default(),
                     logs: recovered.logs,
                     expected_log: OwnLogSize::default(),
                     rebuild: super::rebuild::recover(&recovered.settings),

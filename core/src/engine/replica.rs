@@ -29,6 +29,7 @@ pub(super) struct Replica {
     /// Devices that presented a valid admission which the ledger does not contain yet.
     pub(super) presented: BTreeSet<DeviceId>,
     pub(super) upgrades: Upgrades,
+    pub(super) mode: super::FolderMode,
 }
 
 impl Replica {

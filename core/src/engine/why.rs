@@ -120,8 +120,13 @@ impl Folder {
         } else if let Some(cause) = self.work.cause(path, now.boot) {
             cause
         } else if self.local.is_local_only(path) {
+            let reason = if merge.replica.mode.sends() {
+                super::LOCAL_ONLY
+            } else {
+                super::RECEIVE_ONLY_LOCAL
+            };
             Cause::Parked {
-                reason: Some(super::LOCAL_ONLY.to_owned()),
+                reason: Some(reason.to_owned()),
                 retry_in: None,
             }
         } else if store.installed(path).is_some() || merge.want(path, store).is_some() {

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use p2p_sync_core::engine::{
-    BatchNo, EngineConfig, FoundBy, Input, InstallJob, InstallOutcome, InstallResult, LocalChange,
-    OwnLogName, OwnLogNotes, OwnLogSize, Status, StoredEvent, SyncEngine,
+    BatchNo, EngineConfig, FolderMode, FoundBy, Input, InstallJob, InstallOutcome, InstallResult,
+    LocalChange, OwnLogName, OwnLogNotes, OwnLogSize, Status, StoredEvent, SyncEngine,
 };
 use p2p_sync_core::ids::{ContentHash, DeviceId, GroupId};
 use p2p_sync_core::rel_path::RelPath;
@@ -49,6 +49,8 @@ pub struct Device {
     pub disk: Disk,
     /// Which paths it leaves alone.
     pub rules: Arc<Rules>,
+    /// The folder's mode from the next start on.
+    pub mode: FolderMode,
     /// What of the daemon works on the folder; `None` while it is down.
     pub services: Option<Services>,
     /// How many events this device has made, by its logs. A note in the journal that a crash takes counts only if an old
@@ -160,6 +162,7 @@ impl Device {
             store: MemoryStore::default(),
             disk: Disk::new(plan.devices[index].disk, rng.bits()),
             rules: rules(&[]),
+            mode: FolderMode::default(),
             services: None,
             noted: BTreeMap::new(),
             members: BTreeSet::new(),
@@ -236,7 +239,9 @@ impl Device {
         self.durable_batch = BatchNo(0);
         let seed = self.dice.bytes32();
         let config = self.config(seed);
-        self.engine = Some(self.bound(config, &journal));
+        let mut engine = self.bound(config, &journal);
+        engine.set_mode(self.mode);
+        self.engine = Some(engine);
         Ok(recovery)
     }
 

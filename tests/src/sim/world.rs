@@ -9,6 +9,7 @@ pub(super) mod intent;
 mod links;
 mod locks;
 pub(super) mod merging;
+mod modes;
 mod moves;
 mod pairing;
 mod roles;

@@ -97,6 +97,7 @@ impl Layers {
         };
         let key = signature::key_pair(&config.secret);
         let replica = Replica {
+            mode: crate::engine::FolderMode::default(),
             upgrades: crate::engine::upgrade::Upgrades::default(),
             me: DeviceId::new(key.verifying_key().to_bytes()),
             key,

@@ -32,6 +32,7 @@ impl Parts {
         cx: &mut Context<'_>,
     ) -> Result<Option<LockReply>, CommandError> {
         self.may_hold()?;
+        self.merge.replica.mode.check_sends()?;
         let resource = wish.resource.clone();
         if wish.note.len() > MAX_NOTE {
             return Err(CommandError::Invalid("The note is too long (at most 1024 bytes)"));

@@ -31,6 +31,10 @@ impl Folder {
         if self.waits_in(resource) {
             return Some(Some(replica.me));
         }
+        if !replica.mode.receives() {
+            // The other devices' versions will never arrive here.
+            return None;
+        }
         let missing = self.missing_copy(resource.path(), store);
         let winner = || {
             let path = self.work.needed_in(resource)?;

@@ -109,7 +109,8 @@ impl Peers {
         };
         let one = std::slice::from_ref(&resource);
         let mut others = self.connected();
-        merge.replica.may_lock(&merge.replica.me, one)
+        merge.replica.mode.sends()
+            && merge.replica.may_lock(&merge.replica.me, one)
             && others.any(|(device, _)| merge.replica.may_lock(device, one))
     }
 

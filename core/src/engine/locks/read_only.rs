@@ -18,7 +18,7 @@ use crate::tree::{Entry, Installed, Node};
 /// The maximum number of files in a directory that are made read-only when it is locked, or when changes in it begin to
 /// require a lock.
 pub(super) const MAX_FILES: usize = 10_000;
-const WRITE_BITS: u32 = 0o222;
+pub(in crate::engine) const WRITE_BITS: u32 = 0o222;
 
 impl Store<'_> {
     /// Returns the installed paths that resources cover; if there are more than `most`, only slightly more than that.
@@ -87,6 +87,7 @@ impl Merge {
     /// Removes the write bits from a file that another device has locked, or that cannot be changed without a lock.
     pub(in crate::engine) fn take_write_bits(&self, path: &RelPath, state: &PathState, entry: &mut Entry) {
         if matches!(entry.node, Node::File { .. })
+            && self.replica.mode.receives()
             && (self.is_locked_by_other(path, state) || self.keeps_modes && self.lacks_lock(path, state))
         {
             entry.mode &= !WRITE_BITS;

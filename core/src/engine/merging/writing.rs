@@ -139,7 +139,7 @@ impl Folder {
         // A write that ignored a user's lock never becomes the file by itself.
         let ignored_lock = !state.fenced.is_empty()
             && (cx.view.was_locked_by_hand(path) || !merge.locks.above(path).is_empty());
-        if ignored_lock || merge.replica.policy(path) == Policy::Required {
+        if ignored_lock || !merge.replica.mode.receives() || merge.replica.policy(path) == Policy::Required {
             return Err(MergeError::NotAllowed);
         }
         // The lease that fenced one merge would fence the next, too.

@@ -339,7 +339,7 @@ impl Folder {
 
     fn writes_anywhere(&self, replica: &Replica) -> bool {
         let role = replica.my_role().filter(|_| self.phase != Phase::Removed);
-        role.is_some_and(crate::access::Role::may_write)
+        replica.mode.sends() && role.is_some_and(crate::access::Role::may_write)
     }
 
     /// Queues the files that replaced directories, except where deletions of the directory's entries still wait.
@@ -405,6 +405,9 @@ impl Folder {
         merge: &Merge,
         cx: &mut Context<'_>,
     ) -> Result<Reply, CommandError> {
+        if restore {
+            merge.replica.mode.check_receives()?;
+        }
         let held = std::mem::take(&mut self.local.guard.held);
         if held.is_empty() {
             Err(CommandError::Invalid("No deletions await confirmation"))

@@ -176,6 +176,7 @@ impl Parts {
                     );
                 }
                 JoinChoice::PreferGroup => {
+                    cx.keep_manifest(&after);
                     let installed = Installed {
                         entry: after.entry,
                         fingerprint: after.fingerprint,

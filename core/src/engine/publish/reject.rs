@@ -1,6 +1,6 @@
-//! Changes that this device's role does not let it make.
+//! Changes that this device's role, or the receive-only mode, does not let it make.
 //!
-//! They are not published, since every other device would refuse them. The group's version at the path is restored, and the
+//! They are not published. The group's version at the path is restored, and the
 //! edited file is kept as an old version. A file at a path where the group has nothing is left alone, and checked again when the
 //! role changes.
 
@@ -16,7 +16,7 @@ impl Replica {
     /// Returns whether this device may publish changes of a path.
     pub(in crate::engine) fn may_write(&self, path: &RelPath) -> bool {
         let group = self.group.as_ref();
-        group.is_some_and(|group| group.writable(&self.me).covers(path))
+        self.mode.sends() && group.is_some_and(|group| group.writable(&self.me).covers(path))
     }
 }
 
@@ -64,6 +64,8 @@ impl Folder {
     /// Records the entry at a path where another one is wanted. The wanted one is then restored, and this one kept as an old
     /// version.
     pub(super) fn record_refused(&mut self, path: &RelPath, after: &Observed, cx: &mut Context<'_>) {
+        // An override may publish the entry later.
+        cx.keep_manifest(after);
         let refused = Installed {
             entry: after.entry.clone(),
             fingerprint: after.fingerprint,

@@ -134,7 +134,7 @@ impl Merge {
         let heads = store.path_state(path).unwrap_or_default();
         let is_dropped = |dot: &&Dot| heads.head(**dot).is_some() && !retained.contains(dot);
         let drop: Vec<Dot> = have.dots.iter().filter(is_dropped).copied().collect();
-        if !drop.is_empty() {
+        if !drop.is_empty() && self.replica.mode.sends() {
             draft.bytes += path.as_bytes().len() + drop.len() * 16;
             draft.discards.push((path.clone(), drop));
         }

@@ -86,7 +86,8 @@ impl Folder {
     fn install_job(&mut self, queued: Queued, merge: &Merge, cx: &mut Context<'_>) -> Option<InstallJob> {
         let wanted = self.work.stage(&queued.path) == Some(Stage::Queued)
             && !self.local.renames.covers(&queued.path)
-            && !self.ignoring.pins(&queued.path);
+            && !self.ignoring.pins(&queued.path)
+            && merge.may_install(&queued.path, cx.store());
         let have = cx.store().installed(&queued.path);
         let wanted = wanted
             && (queued.fetched.is_none()

@@ -1,7 +1,7 @@
 //! Decides which of the paths with needs are fetched and installed next.
 
 use super::{INSTALL_GROUP, Queued, Stage};
-use crate::engine::{Context, Folder, Merge, Output, Parts, Phase, Store};
+use crate::engine::{Context, Folder, Merge, Output, Parts, Phase, SEND_ONLY_DIFFERS, Store};
 use crate::file_set::IN_USE;
 use crate::time::Now;
 
@@ -38,7 +38,7 @@ impl Folder {
 
     /// Queues removals: after puts, so that the file of a rename is not deleted first, and deepest paths first. At most one group
     /// is queued ahead, since any other file may still turn out to have been moved.
-    fn schedule_removes(&mut self, store: Store<'_>) {
+    fn schedule_removes(&mut self, merge: &Merge, store: Store<'_>) {
         if !self.work.ready_puts.is_empty() {
             return;
         }
@@ -48,6 +48,10 @@ impl Folder {
             };
             if self.local.renames.covers(&path) {
                 self.work.hold_back(&path);
+                continue;
+            }
+            if !merge.may_install(&path, store) {
+                self.work.wait_for_answer(path, SEND_ONLY_DIFFERS);
                 continue;
             }
             let have = store.installed(&path);
@@ -77,7 +81,7 @@ impl Parts {
         self.folder.work.release_sets(cx.store());
         self.folder.work.try_what_appeared(cx.now);
         self.schedule_puts(cx);
-        self.folder.schedule_removes(cx.store());
+        self.folder.schedule_removes(&self.merge, cx.store());
         if self.folder.work.is_empty() && !self.folder.work.failed.is_empty() {
             let failed = std::mem::take(&mut self.folder.work.failed);
             self.folder.work.unused.extend(failed);
@@ -105,6 +109,10 @@ impl Parts {
                 self.folder.update_need(&path, &self.merge, cx);
                 continue;
             };
+            if !self.merge.may_install(&path, cx.store()) {
+                self.folder.work.wait_for_answer(path, SEND_ONLY_DIFFERS);
+                continue;
+            }
             let have = cx.store().installed(&path);
             if self.folder.hold_if_pending(&path, have.as_ref(), cx.store()) {
                 continue;

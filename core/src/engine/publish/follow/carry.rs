@@ -32,7 +32,9 @@ impl Folder {
     /// Returns the next version to carry from a path. The winner goes last, so that no conflict copy takes its place.
     fn next_carry(&self, path: &RelPath, merge: &Merge, store: Store<'_>) -> Option<Carry> {
         let replica = &merge.replica;
-        let state = store.path_state(path).filter(|_| replica.may_write(path))?;
+        // A send-only device could not follow the move that it published.
+        let may_carry = replica.mode.receives() && replica.may_write(path);
+        let state = store.path_state(path).filter(|_| may_carry)?;
         let winner = state.winner().filter(|winner| winner.entry.is_some());
         let is_holder = merge
             .open_fences(path, store)

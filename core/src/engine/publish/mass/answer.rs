@@ -61,7 +61,7 @@ impl Parts {
         ))
     }
 
-    pub(super) fn check_may_answer(&self, restore: bool) -> Result<(), CommandError> {
+    pub(in crate::engine) fn check_may_answer(&self, restore: bool) -> Result<(), CommandError> {
         if !self
             .group_to_change()?
             .role(&self.merge.replica.me)
@@ -70,6 +70,8 @@ impl Parts {
             return Err(CommandError::NotAllowed);
         }
         if restore {
+            self.merge.replica.mode.check_sends()?;
+            self.merge.replica.mode.check_receives()?;
             self.folder.check_may_restore()?;
         }
         Ok(())

@@ -52,6 +52,7 @@ impl SyncEngine {
         if self.held_deletions().is_empty() {
             return Err(CommandError::Invalid("No deletions await confirmation"));
         }
+        self.mode().check_receives()?;
         let files = self.parts.folder.held_files(self.store(view)).into_iter();
         Ok(files.map(|path| (path, RestoreOutcome::Undeleted)).collect())
     }

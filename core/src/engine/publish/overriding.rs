@@ -1,0 +1,226 @@
+//! The override of a send-only folder: publishes the installed entries over everything that differs (docs/internals/modes.md).
+//!
+//! It uses ordinary Puts, Dels and Discards, so every release applies it, and the other devices keep what it replaces as old
+//! versions. A crash may leave it half done; the remaining paths still differ.
+
+use std::collections::BTreeMap;
+
+use super::Draft;
+use crate::engine::{
+    CommandError, CommandId, Context, Folder, Merge, Output, Parts, Phase, Reply, StateView, Store,
+    SyncEngine,
+};
+use crate::ids::Dot;
+use crate::ledger::{Item, MAX_DOTS, Put, PutFlags};
+use crate::rel_path::RelPath;
+use crate::time::Now;
+use crate::tree::Installed;
+
+/// The maximum number of passes over the differing paths. Overriding a path can make a conflict copy the file, or rename a copy,
+/// which the next pass corrects.
+const MAX_PASSES: usize = 4;
+
+/// What an override does to the group's entry at a path.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum OverrideOutcome {
+    /// It is replaced with this device's.
+    Replaced,
+    /// The group had none, and gets this device's.
+    Restored,
+    /// It is deleted, because this device has none.
+    Deleted,
+    /// It stays, for this reason.
+    Skipped(&'static str),
+}
+
+/// The outcomes of an override, by path.
+pub type OverrideReport = BTreeMap<RelPath, OverrideOutcome>;
+
+impl Folder {
+    /// Returns what an override does at a path that differs.
+    fn override_outcome(&self, path: &RelPath, merge: &Merge, store: Store<'_>) -> OverrideOutcome {
+        let (want, have) = (merge.want(path, store), store.installed(path));
+        let origin = want.as_ref().and_then(|want| want.copy_of.as_ref());
+        let is_copy = origin.is_some() && (have.is_none() || path.is_own());
+        let target = origin.filter(|_| is_copy).unwrap_or(path);
+        let local = &self.local;
+        let is_changing = local.is_waiting(path)
+            || local.renames.covers(path)
+            || local.is_unfinished(path, false)
+            || have.as_ref().is_some_and(Installed::is_set_aside);
+        if !merge.replica.may_write(target) {
+            OverrideOutcome::Skipped("this device has no write access to it")
+        } else if local.holds(path) || local.guard.covers(path) {
+            OverrideOutcome::Skipped("it awaits confirmation; see syncctl status")
+        } else if is_changing {
+            OverrideOutcome::Skipped("a local change is not published yet; try again")
+        } else if merge.open_lock_of_other(target, store).is_some() {
+            OverrideOutcome::Skipped("another device has locked it")
+        } else if store.is_live(target) && !merge.is_free(target, store) {
+            OverrideOutcome::Skipped("it requires a lock; run syncctl lock")
+        } else if is_copy || have.is_none() {
+            OverrideOutcome::Deleted
+        } else if want.is_some() {
+            OverrideOutcome::Replaced
+        } else {
+            OverrideOutcome::Restored
+        }
+    }
+
+    /// Returns the paths at which a send-only folder differs from the group, and what an override does there.
+    fn differences(&self, merge: &Merge, store: Store<'_>) -> OverrideReport {
+        let differing = self.work.all_needed();
+        differing
+            .filter(|path| !merge.may_install(path, store))
+            .map(|path| (path.clone(), self.override_outcome(path, merge, store)))
+            .collect()
+    }
+
+    /// Returns the versions that an override of a path replaces: all but the conflict copies that are in this folder.
+    fn override_base(&self, path: &RelPath, store: Store<'_>) -> Vec<Dot> {
+        let state = store.path_state(path).unwrap_or_default();
+        let copies = state.shown.iter().filter(|(name, _)| !self.work.needs(name));
+        let installed = copies.filter_map(|(name, _)| store.installed(name));
+        let kept: Vec<Dot> = installed.flat_map(|copy| copy.dots).collect();
+        let mut base: Vec<Dot> = state.standing().map(|version| version.dot).collect();
+        base.retain(|dot| !kept.contains(dot));
+        base.sort();
+        base.truncate(usize::try_from(MAX_DOTS).unwrap_or(usize::MAX));
+        base
+    }
+
+    /// Adds the item to a draft that gives the group this device's entry at a path, or its absence.
+    fn override_path(&mut self, path: RelPath, draft: &mut Draft, merge: &Merge, cx: &mut Context<'_>) {
+        let have = cx.store().installed(&path).filter(|_| !path.is_own());
+        let copy = merge
+            .want(&path, cx.store())
+            .and_then(|want| Some((want.copy_of?, want.dots)));
+        let base = self.override_base(&path, cx.store());
+        match (have, copy) {
+            (Some(have), _) => {
+                let entry = merge.published_entry(&path, Some(&have), &have.entry, cx.store());
+                let installed = Installed {
+                    dots: vec![draft.next_dot(merge.replica.own_log().name)],
+                    copy_of: None,
+                    ..have
+                };
+                self.record_installed(&path, Some(installed), cx);
+                draft.add(Item::Put(Put {
+                    path,
+                    entry,
+                    base,
+                    flags: PutFlags::default(),
+                    moved_from: None,
+                }));
+            }
+            // The copy may show this device's own version, which the override of its origin brings back.
+            (None, Some((origin, _))) if self.work.needs(&origin) => {}
+            (None, Some((path, mut drop))) => {
+                drop.sort();
+                drop.truncate(usize::try_from(MAX_DOTS).unwrap_or(usize::MAX));
+                draft.add(Item::Discard { path, drop });
+            }
+            (None, None) if base.is_empty() => {}
+            (None, None) => draft.add(Item::Del {
+                path,
+                base,
+                moved_to: None,
+            }),
+        }
+    }
+}
+
+impl Parts {
+    fn check_may_override(&self) -> Result<(), CommandError> {
+        if self.merge.replica.mode.receives() {
+            return Err(CommandError::Invalid(
+                "Only a send-only folder can override the changes of other devices",
+            ));
+        }
+        self.check_may_answer(false)?;
+        if self.folder.rests() {
+            return Err(CommandError::Invalid(
+                "Cannot override while sync is paused or stopping; run syncctl resume",
+            ));
+        }
+        if self.folder.phase != Phase::Running || self.folder.local.is_releasing() {
+            return Err(CommandError::Invalid(
+                "Cannot override until the folder has been scanned; see syncctl status",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Overrides every path that is not skipped; returns `false` if nothing was published.
+    fn override_pass(&mut self, cx: &mut Context<'_>) -> bool {
+        let before = self.merge.replica.own_seq();
+        let mut paths = self.folder.differences(&self.merge, cx.store());
+        paths.retain(|_, outcome| !matches!(outcome, OverrideOutcome::Skipped(_)));
+        while !paths.is_empty() {
+            let mut draft = Draft {
+                seq: self.merge.replica.own_log().size(),
+                ..Draft::default()
+            };
+            while !draft.is_full()
+                && let Some((path, _)) = paths.pop_first()
+            {
+                if self.folder.work.needs(&path) {
+                    self.folder.override_path(path, &mut draft, &self.merge, cx);
+                }
+            }
+            if !draft.items.is_empty() {
+                self.publish_draft(draft, cx);
+            }
+        }
+        self.merge.replica.own_seq() != before
+    }
+
+    fn override_group(&mut self, cx: &mut Context<'_>) -> OverrideReport {
+        let mut report = self.folder.differences(&self.merge, cx.store());
+        for _ in 0..MAX_PASSES {
+            if !self.override_pass(cx) {
+                break;
+            }
+        }
+        for (path, outcome) in self.folder.differences(&self.merge, cx.store()) {
+            let skipped = match outcome {
+                OverrideOutcome::Skipped(_) => outcome,
+                _ => OverrideOutcome::Skipped("it still differs; see syncctl why"),
+            };
+            report.insert(path, skipped);
+        }
+        report
+    }
+}
+
+impl SyncEngine {
+    /// Makes the group's folder equal to this send-only one. An [`Output::Reply`] with `id` follows when that is durable.
+    ///
+    /// # Errors
+    /// [`CommandError`] if the folder is not send-only or cannot publish now; nothing has changed then, and no reply follows.
+    pub fn override_group(
+        &mut self,
+        id: CommandId,
+        now: Now,
+        view: &dyn StateView,
+    ) -> Result<OverrideReport, CommandError> {
+        self.parts.check_may_override()?;
+        let mut report = OverrideReport::new();
+        self.with(now, view, |parts, cx| {
+            report = parts.override_group(cx);
+            let reply = Ok(Reply::Done);
+            cx.emit(Output::Reply { id, reply });
+        });
+        Ok(report)
+    }
+
+    /// Returns the expected result of [`Self::override_group`].
+    ///
+    /// # Errors
+    /// As [`Self::override_group`].
+    pub fn preview_override(&self, view: &dyn StateView) -> Result<OverrideReport, CommandError> {
+        self.parts.check_may_override()?;
+        Ok(self.parts.folder.differences(&self.parts.merge, self.store(view)))
+    }
+}
