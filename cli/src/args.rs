@@ -183,9 +183,9 @@ pub(crate) enum Command {
         /// Reject the request
         #[arg(long, group = "answer", requires = "device")]
         refuse: bool,
-        /// Role of the new device
-        #[arg(long, default_value = "editor")]
-        role: InviteRole,
+        /// Role of the new device (default: editor; viewer in a send-only folder)
+        #[arg(long)]
+        role: Option<InviteRole>,
         /// Person who uses the device
         #[arg(long, value_name = "NAME")]
         person: Option<String>,
@@ -354,6 +354,16 @@ pub(crate) enum Command {
         /// List the files that would be restored, and change nothing
         #[arg(long, requires = "restore")]
         dry_run: bool,
+    },
+    /// Make the group match this send-only folder
+    #[command(after_help = help::OVERRIDE)]
+    Override {
+        /// List the paths that would change, and change nothing
+        #[arg(long)]
+        dry_run: bool,
+        /// Do not ask for confirmation
+        #[arg(long)]
+        yes: bool,
     },
     /// Explain the sync state of a file
     #[command(after_help = "Examples:

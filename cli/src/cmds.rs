@@ -16,6 +16,7 @@ pub(crate) mod locks;
 pub(crate) mod manual;
 pub(crate) mod member;
 pub(crate) mod open;
+pub(crate) mod overriding;
 pub(crate) mod overview;
 pub(crate) mod pairing;
 pub(crate) mod peers;

@@ -372,6 +372,7 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
         Some(Command::ConfirmDeletes { device, restore, .. }) => {
             cmds::guards::confirm_deletes(session, device.unwrap_or_default(), restore).await
         }
+        Some(Command::Override { dry_run, yes }) => cmds::overriding::run(session, dry_run, yes).await,
         Some(Command::Why { path }) => cmds::why::run(session, path).await,
         Some(Command::Pause) => cmds::guards::pause(session).await,
         Some(Command::Resume) => cmds::guards::resume(session).await,

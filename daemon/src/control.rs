@@ -25,6 +25,7 @@ mod locks;
 mod mass_changes;
 mod members;
 pub(crate) mod merges;
+mod modes;
 mod naming;
 mod page;
 mod pairing;
@@ -70,9 +71,15 @@ pub use socket::{ControlSocket, SocketError};
 pub(crate) use status::error_text;
 pub(crate) use undo::UndoCommand;
 
-use crate::history_query::{HistoryPage, Pick, RestoreStep, VersionPart};
+#[doc(hidden)]
+pub use crate::history_query::{
+    Accepted, AtHand, Dropped, HistoryPage, PathVersion, Pick, QuarantinePage, QuarantinePlace, Quarantined,
+    RestoreProblem, RestoreStep, VersionPart,
+};
 use crate::ignore_rules::Rules;
 use crate::in_use::Purpose;
+#[doc(hidden)]
+pub use crate::ledger_query::{EventRef, FollowPart, ProveTarget, Proven, VerifyStep};
 use crate::speed_limits::{Choice, LimitsNow, Report as LimitsReport};
 
 /// Commands that may wait for the event loop. Each belongs to a call that waits, so more would only wait longer.

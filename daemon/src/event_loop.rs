@@ -16,6 +16,7 @@ mod history;
 mod listening;
 mod lock_files;
 mod merging;
+mod modes;
 mod network;
 mod own_log;
 mod pairing;

@@ -34,7 +34,7 @@ mod tests {
 
     /// Methods that change something, ask other devices, or reveal the content of files or a secret. A new method is
     /// either marked with the option `read` or, after some thought, named here.
-    const FOR_THE_GROUP_ONLY: [&str; 41] = [
+    const FOR_THE_GROUP_ONLY: [&str; 42] = [
         "AcceptQuarantined",
         "AcquireLock",
         "ApproveJoin",
@@ -53,6 +53,7 @@ mod tests {
         "ListLan",
         "MergeConflict",
         "OpenPage",
+        "OverrideChanges",
         "Pause",
         "PruneVersions",
         "PurgeFile",

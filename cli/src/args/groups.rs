@@ -13,7 +13,7 @@ const GROUPS: &[(&str, &str)] = &[
     ),
     (
         "Review and undo changes",
-        "log history restore versions purge conflict confirm-deletes quarantine",
+        "log history restore versions purge conflict confirm-deletes override quarantine",
     ),
     (
         "Control syncing",

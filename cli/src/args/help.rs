@@ -196,6 +196,18 @@ Examples:
   syncctl unlock plan.odt
   syncctl unlock drawings/ --force --reason \"on holiday\"";
 
+pub(super) const OVERRIDE: &str = "\
+A send-only folder does not apply the changes of other devices. This command
+undoes them on all devices: edits are reverted, deleted files are restored, and
+files that are not in this folder are deleted. The other devices keep what is
+replaced or deleted as old versions.
+
+Paths that cannot be overridden are listed, and the exit code is 1.
+
+Examples:
+  syncctl override --dry-run
+  syncctl override --yes";
+
 pub(super) const CONFIRM_DELETES: &str = "\
 If many files disappear while the daemon is not watching, the deletions are not
 synced until you confirm them. The folder is scanned again first, so files that

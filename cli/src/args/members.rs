@@ -150,9 +150,9 @@ Examples:
 /// Arguments of `invite create`.
 #[derive(Debug, Args)]
 pub(crate) struct InviteWanted {
-    /// Role of the new device
-    #[arg(long, default_value = "editor")]
-    pub(crate) role: InviteRole,
+    /// Role of the new device (default: editor; viewer in a send-only folder)
+    #[arg(long)]
+    pub(crate) role: Option<InviteRole>,
     /// How long the ticket is valid (30m, 24h, 7d)
     #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = duration)]
     pub(crate) expires: Duration,

@@ -115,8 +115,8 @@ pub(crate) async fn create(session: &mut Session<'_>, wanted: InviteWanted) -> R
     Ok(())
 }
 
-pub(crate) fn to_proto(role: InviteRole) -> v1::Role {
-    member::to_proto(role.into())
+pub(crate) fn to_proto(role: Option<InviteRole>) -> v1::Role {
+    role.map_or(v1::Role::Unspecified, |role| member::to_proto(role.into()))
 }
 
 pub(crate) async fn list(session: &mut Session<'_>) -> Result<(), Stop> {

@@ -152,7 +152,7 @@ pub(crate) async fn approve(
     session: &mut Session<'_>,
     device: String,
     code: String,
-    given: InviteRole,
+    given: Option<InviteRole>,
     person: Option<String>,
 ) -> Result<(), Stop> {
     let request = v1::ApproveJoinRequest {

@@ -216,7 +216,10 @@ fn render(change: &Change) -> String {
             format!("denied     {} may not change {what}", device(&c.device))
         }
         Change::ChangeRejected(c) => {
-            format!("rejected   {}: this device has no write access", escape(&c.path))
+            format!(
+                "rejected   {}: no write access, or the folder is receive-only",
+                escape(&c.path)
+            )
         }
         Change::PathStuck(c) => format!("stuck      {}: {}", escape(&c.path), prose(&c.reason)),
         Change::PeerMisbehaved(c) => {

@@ -123,7 +123,7 @@ fn cause_label(cause: v1::PathCause) -> &'static str {
 }
 
 /// Returns what stands in the way, and what to do next.
-fn cause_text(answer: &v1::WhyResponse) -> (String, &'static str) {
+fn cause_text(answer: &v1::WhyResponse) -> (String, &str) {
     if !answer.failure.is_empty() {
         return (prose(&answer.failure), "");
     }
@@ -158,6 +158,9 @@ fn cause_text(answer: &v1::WhyResponse) -> (String, &'static str) {
         ),
         v1::PathCause::Queued => ("downloaded, waiting to be written".to_owned(), look),
         v1::PathCause::Installing => ("being written".to_owned(), look),
+        v1::PathCause::Parked | v1::PathCause::LocalOnly if !answer.hint.is_empty() => {
+            (reason, answer.hint.as_str())
+        }
         v1::PathCause::Parked if answer.removal && !answer.blockers.is_empty() => (
             "cannot delete the directory: it is not empty".to_owned(),
             "move or delete its contents",

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use p2p_sync_core::engine::{Cause, JoinCounts};
+use p2p_sync_core::engine::{Cause, JoinCounts, LOCAL_ONLY, RECEIVE_ONLY_LOCAL};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::v1;
@@ -103,7 +103,7 @@ pub(super) fn why(answer: WhyAnswer, names: &StatusSnapshot) -> v1::WhyResponse 
             Cause::Parked {
                 reason: Some(reason), ..
             },
-        ) if reason == p2p_sync_core::engine::LOCAL_ONLY => {
+        ) if reason == LOCAL_ONLY || reason == RECEIVE_ONLY_LOCAL => {
             response.reason = reason;
             response.present = true;
             v1::PathCause::LocalOnly
@@ -117,6 +117,7 @@ pub(super) fn why(answer: WhyAnswer, names: &StatusSnapshot) -> v1::WhyResponse 
         (None, Cause::JoinHeld) => v1::PathCause::JoinHeld,
     };
     response.cause = cause.into();
+    response.hint = super::modes::hint(&response.reason).to_owned();
     response
 }
 

@@ -93,7 +93,8 @@ impl ControlService for Rpcs {
         &self,
         request: Request<v1::CreateInviteRequest>,
     ) -> Result<Response<v1::CreateInviteResponse>, Status> {
-        let request = request.into_inner();
+        let mut request = request.into_inner();
+        request.role = self.role_or_default(request.role).await;
         let terms = convert::invite_terms(&request, SystemTime::now())?;
         let device = self.backend.status.borrow().engine.device;
         let extra = ticket_addresses::parse_extra(&request.extra_addresses, device)?;
@@ -211,7 +212,7 @@ impl ControlService for Rpcs {
     ) -> Result<Response<v1::ApproveJoinResponse>, Status> {
         let request = request.into_inner();
         let v1::ApproveJoinRequest { device, code, .. } = request;
-        let role = pairing::newcomers_role(request.role)?;
+        let role = pairing::newcomers_role(self.role_or_default(request.role).await)?;
         let person = convert::person(&request.person)?;
         let approved = self
             .ask(|reply| {

@@ -1,6 +1,6 @@
-//! The rpc that previews or carries out the undo of a mass change.
+//! The RPCs that undo changes: the restore of a mass change, and the override of a send-only folder.
 
-use p2p_sync_core::engine::{RestoreOutcome, RestoreReport};
+use p2p_sync_core::engine::{FolderMode, OverrideReport, RestoreOutcome, RestoreReport};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::v1::guard_service_server::GuardService;
@@ -11,23 +11,34 @@ use tonic::{Request, Response, Status};
 use super::locks::named;
 use super::permission::Requirement;
 use super::service::Rpcs;
-use super::{ReplyTo, history, mass_changes, naming};
+use super::{ReplyTo, history, mass_changes, modes, naming};
 
 /// Files in one message; with the longest paths it stays below gRPC's limit of 4 MiB.
 const FILES_PER_MESSAGE: usize = 256;
 
-/// A request to the event loop to restore files.
+/// A request to the event loop.
 #[derive(Debug)]
-pub(crate) struct UndoCommand {
-    /// The device that made the mass change; `None` for the deletions held by the local guard.
-    pub(crate) device: Option<DeviceId>,
-    pub(crate) dry_run: bool,
-    pub(crate) reply: ReplyTo<RestoreReport>,
+pub(crate) enum UndoCommand {
+    /// Restore files.
+    Restore {
+        /// The device that made the mass change; `None` for the deletions held by the local guard.
+        device: Option<DeviceId>,
+        dry_run: bool,
+        reply: ReplyTo<RestoreReport>,
+    },
+    /// Make the group's folder equal to this send-only one.
+    Override {
+        dry_run: bool,
+        reply: ReplyTo<OverrideReport>,
+    },
+    /// Report the folder's mode.
+    Mode(ReplyTo<FolderMode>),
 }
 
 #[tonic::async_trait]
 impl GuardService for Rpcs {
     type RestoreChangesStream = history::Reply<v1::RestoreChangesResponse>;
+    type OverrideChangesStream = history::Reply<v1::OverrideChangesResponse>;
 
     async fn restore_changes(
         &self,
@@ -42,6 +53,22 @@ impl GuardService for Rpcs {
         let parts = (0..count).map(move |_| v1::RestoreChangesResponse {
             files: files.by_ref().take(FILES_PER_MESSAGE).collect(),
             device: device.clone(),
+        });
+        Ok(Response::new(Box::pin(tokio_stream::iter(parts.map(Ok)))))
+    }
+
+    async fn override_changes(
+        &self,
+        request: Request<v1::OverrideChangesRequest>,
+    ) -> Result<Response<Self::OverrideChangesStream>, Status> {
+        let dry_run = request.into_inner().dry_run;
+        let report = self
+            .ask_undo(|reply| UndoCommand::Override { dry_run, reply })
+            .await?;
+        let count = report.len().div_ceil(FILES_PER_MESSAGE);
+        let mut paths = report.into_iter().map(modes::overridden);
+        let parts = (0..count).map(move |_| v1::OverrideChangesResponse {
+            paths: paths.by_ref().take(FILES_PER_MESSAGE).collect(),
         });
         Ok(Response::new(Box::pin(tokio_stream::iter(parts.map(Ok)))))
     }
@@ -63,20 +90,24 @@ impl Rpcs {
         device: Option<DeviceId>,
         dry_run: bool,
     ) -> Result<RestoreReport, Status> {
+        self.ask_undo(|reply| UndoCommand::Restore {
+            device,
+            dry_run,
+            reply,
+        })
+        .await
+    }
+
+    pub(super) async fn ask_undo<T>(
+        &self,
+        command: impl FnOnce(ReplyTo<T>) -> UndoCommand,
+    ) -> Result<T, Status> {
         let Some(commands) = &self.undo else {
-            return Err(Status::unimplemented(
-                "This control service cannot report on restores",
-            ));
+            return Err(Status::unimplemented("This control service cannot undo changes"));
         };
         let (reply, report) = oneshot::channel();
         // A command that cannot be sent drops its reply channel.
-        let _ = commands
-            .send(UndoCommand {
-                device,
-                dry_run,
-                reply,
-            })
-            .await;
+        let _ = commands.send(command(reply)).await;
         let report = report.await.unwrap_or_else(|_| Err(self.no_answer()));
         report.map_err(|error| Requirement::write().status(&error, self.own_role()))
     }

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use p2p_sync_core::engine::{Command, CommandError, CommandId, SelectionError, StateView as _, Vouch};
+use p2p_sync_core::engine::{
+    Command, CommandError, CommandId, FolderMode, SelectionError, StateView as _, Vouch,
+};
 use p2p_sync_core::rel_path::RelPath;
 use tokio::sync::oneshot;
 
@@ -128,12 +130,13 @@ impl EventLoop {
             .map(ToString::to_string)
             .collect();
         names.extend((count > MAX_LISTED).then(|| format!("and {} more", count - MAX_LISTED)));
+        let why = match self.engine.mode() {
+            FolderMode::ReceiveOnly => "whose folder is receive-only",
+            FolderMode::SendReceive | FolderMode::SendOnly => "which has no write access there",
+        };
         Some(Warning {
             code: LOCAL_ONLY_WARNING,
-            message: format!(
-                "{subject} only on this device, which has no write access there: {}",
-                names.join(", ")
-            ),
+            message: format!("{subject} only on this device, {why}: {}", names.join(", ")),
         })
     }
 

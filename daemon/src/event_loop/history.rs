@@ -73,6 +73,9 @@ impl EventLoop {
 
     /// Returns why versions cannot be restored on this device; `None` if they can.
     pub(super) fn may_not_restore(&self) -> Option<ControlError> {
+        if let Err(error) = self.engine.mode().check_sends() {
+            return Some(error.into());
+        }
         let status = self.engine.status();
         match status.role {
             None => Some(CommandError::NoGroup.into()),
@@ -134,6 +137,9 @@ impl EventLoop {
 
     /// Returns why a change of a path would not be published; `None` if it would.
     pub(super) fn may_not_accept(&self, path: &RelPath) -> Option<ControlError> {
+        if let Err(error) = self.engine.mode().check_sends() {
+            return Some(error.into());
+        }
         let (path, role) = (path.clone(), self.engine.status().role);
         if role.is_some() && !self.engine.may_write(&path) {
             return Some(ControlError::MayNotWrite { path, role });

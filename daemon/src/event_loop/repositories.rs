@@ -180,7 +180,9 @@ impl EventLoop {
                 is_held: state.locked.contains(&dir),
                 dirs: engine.ever_locked_dirs().cloned().collect(),
             };
-            let may_write = dir.file("HEAD").is_some_and(|head| self.engine.may_write(&head));
+            // A repair of a send-only folder would apply what other devices did.
+            let may_write = self.engine.mode() != p2p_sync_core::engine::FolderMode::SendOnly
+                && dir.file("HEAD").is_some_and(|head| self.engine.may_write(&head));
             state.running = Some(spawn_blocking(move || {
                 let result = history.check_repository(
                     &dir,

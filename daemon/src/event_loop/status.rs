@@ -88,6 +88,7 @@ impl EventLoop {
         let warnings = self
             .rule_warnings()
             .chain(self.rule_feed.warnings())
+            .chain(self.mode_warning(&engine))
             .chain(self.local_only_warning())
             .chain(self.repositories.warnings())
             .chain(self.displaced_warnings())

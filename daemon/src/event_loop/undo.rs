@@ -10,11 +10,26 @@ use crate::control::{ControlError, ReplyTo, UndoCommand};
 
 impl EventLoop {
     pub(super) fn undo(&mut self, command: UndoCommand) -> Result<(), LoopError> {
-        let UndoCommand {
-            device,
-            dry_run,
-            reply,
-        } = command;
+        match command {
+            UndoCommand::Restore {
+                device,
+                dry_run,
+                reply,
+            } => self.undo_mass_change(device, dry_run, reply),
+            UndoCommand::Override { dry_run, reply } => self.override_group(dry_run, reply),
+            UndoCommand::Mode(reply) => {
+                let _ = reply.send(Ok(self.engine.mode()));
+                Ok(())
+            }
+        }
+    }
+
+    fn undo_mass_change(
+        &mut self,
+        device: Option<DeviceId>,
+        dry_run: bool,
+        reply: ReplyTo<RestoreReport>,
+    ) -> Result<(), LoopError> {
         if dry_run {
             self.preview_undo(device, reply);
             return Ok(());

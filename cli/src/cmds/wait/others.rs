@@ -23,7 +23,7 @@ pub(super) async fn watch(channel: Channel, missing: &RefCell<String>) -> Result
         let message = tokio::select! {
             message = stream.message() => message?,
             () = tokio::time::sleep(LOCAL_ONLY_GRACE), if !local_only.is_empty() => {
-                let hint = "move the files out of the folder, ask for write access, or: syncctl ignore add PATTERN";
+                let hint = "move the files out of the folder, or ignore them: syncctl ignore add PATTERN";
                 return Err(Failure::new(Exit::No, "LOCAL_ONLY", local_only).hint(hint));
             }
         };

@@ -184,7 +184,9 @@ pub(in crate::control) fn all_warnings(snapshot: &StatusSnapshot) -> Vec<Warning
     if let Some(why) = &snapshot.watcher_degraded {
         warn("WATCHER_DEGRADED", format!("Changes may be detected late: {why}"));
     }
-    list.extend(members::warnings(engine));
+    // The event loop words a warning itself if the folder's mode is the cause.
+    let is_new = |warning: &Warning| snapshot.warnings.iter().all(|known| known.code != warning.code);
+    list.extend(members::warnings(engine).into_iter().filter(is_new));
     list.extend(members::over_quota(snapshot));
     list.extend(snapshot.warnings.iter().cloned());
     list

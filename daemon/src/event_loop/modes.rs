@@ -1,0 +1,67 @@
+//! Send-only and receive-only folders: their warnings, and the override.
+
+use p2p_sync_core::engine::{CommandId, FolderMode, OverrideReport, Status};
+use p2p_sync_proto::words::counted;
+use tokio::sync::oneshot;
+
+use super::{EventLoop, LoopError, Waiting};
+use crate::control::{ControlError, ReplyTo, Warning};
+
+impl EventLoop {
+    /// Previews or runs an override. A caller that has gone needs no answer.
+    pub(super) fn override_group(
+        &mut self,
+        dry_run: bool,
+        reply: ReplyTo<OverrideReport>,
+    ) -> Result<(), LoopError> {
+        if dry_run {
+            let report = self
+                .services
+                .view
+                .together(|view| self.engine.preview_override(view));
+            let _ = reply.send(report.map_err(ControlError::from));
+            return Ok(());
+        }
+        self.next_command += 1;
+        let id = CommandId(self.next_command);
+        let (done, stored) = oneshot::channel();
+        self.waiting.insert(id, Waiting::Done(done));
+        let mut result = Ok(OverrideReport::new());
+        self.with_engine(|engine, now, view| result = engine.override_group(id, now, view))?;
+        match result {
+            Ok(report) => {
+                tokio::spawn(async move {
+                    if let Ok(stored) = stored.await {
+                        let _ = reply.send(stored.map(|()| report));
+                    }
+                });
+            }
+            Err(error) => {
+                self.waiting.remove(&id);
+                let _ = reply.send(Err(error.into()));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn mode_warning(&self, status: &Status) -> Option<Warning> {
+        match self.engine.mode() {
+            FolderMode::SendOnly if status.files_needed > 0 => Some(Warning {
+                code: "SEND_ONLY_DIFFERS",
+                message: format!(
+                    "This folder is send-only, and {} from the group. To undo the other devices' changes: \
+                     syncctl override",
+                    counted(status.files_needed, "path differs", "paths differ")
+                ),
+            }),
+            FolderMode::ReceiveOnly if status.rejected > 0 => Some(Warning {
+                code: "CHANGES_REJECTED",
+                message: format!(
+                    "{} not published: this folder is receive-only",
+                    counted(status.rejected, "change was", "changes were")
+                ),
+            }),
+            _ => None,
+        }
+    }
+}
