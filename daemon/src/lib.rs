@@ -19,6 +19,7 @@ pub mod identity;
 mod install_task;
 mod ledger;
 pub mod ledger_query;
+pub mod lock;
 pub mod logging;
 pub mod manual;
 pub mod memory;
@@ -34,6 +35,7 @@ mod scan_task;
 pub mod service_manager;
 pub mod speed_limits;
 pub mod store;
+pub mod sync;
 pub mod transfer;
 pub mod typed_address;
 pub mod user_program;
@@ -45,3 +47,9 @@ pub use p2p_sync_folder::{
     checksums, error_chain, free_space, ignore_rules, in_use, installer, journal, root_dir, scanner, vfs,
     volume,
 };
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `installer`")]
+pub mod worktree {
+    pub use crate::installer::{Installer as Worktree, InstallerError as WorktreeError, *};
+}

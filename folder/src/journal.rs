@@ -290,6 +290,14 @@ impl JournalService {
         self.found.clean
     }
 
+    /// Returns whether there was no journal.
+    #[doc(hidden)]
+    #[deprecated(note = "use `was_clean`, which is also true without a journal")]
+    #[must_use]
+    pub fn was_missing(&self) -> bool {
+        self.found.missing
+    }
+
     /// Returns whether records in the middle of the journal were damaged.
     #[must_use]
     pub fn was_damaged(&self) -> bool {

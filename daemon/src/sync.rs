@@ -1,0 +1,12 @@
+//! The components that keep a folder in sync.
+//!
+//! [`FileWatcher`] reports which paths may have changed. The [`scanner`](crate::scanner) examines them, and passes the changes to
+//! [`SyncEngine::handle_fs_event`]; announcements from the [`network`](crate::network) go to
+//! [`SyncEngine::handle_network_event`]. The engine does no IO: the caller takes what is to be stored, sent, fetched and
+//! installed from [`SyncEngine::poll_output`].
+//!
+//! [`daemon`](crate::daemon) connects these components. Use them directly only to drive the engine with your own IO.
+
+pub use p2p_sync_core::engine::{FolderMode, SyncEngine};
+
+pub use crate::watcher::{FileWatcher, Hint, Hints};
