@@ -121,10 +121,7 @@ pub(crate) fn to_json(value: &impl Serialize) -> serde_json::Result<String> {
 
 /// Returns bytes as hexadecimal digits.
 pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut hex, byte| {
-        let _ = write!(hex, "{byte:02x}");
-        hex
-    })
+    data_encoding::HEXLOWER.encode(bytes)
 }
 
 /// A path for JSON: readable, and exact beside it where it is not UTF-8.

@@ -49,13 +49,9 @@ impl RuntimeEnv {
 /// and sockets.
 #[must_use]
 pub fn folder_hash(real_path: &Path) -> String {
-    use std::fmt::Write as _;
     use std::os::unix::ffi::OsStrExt as _;
     let digest = Sha256::digest(real_path.as_os_str().as_bytes());
-    digest[..8].iter().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+    data_encoding::HEXLOWER.encode(&digest[..8])
 }
 
 /// Returns the name of the socket of the daemon that keeps this folder.

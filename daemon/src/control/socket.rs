@@ -13,11 +13,12 @@ use std::os::fd::OwnedFd;
 use std::os::unix::fs::{DirBuilderExt as _, FileTypeExt as _, MetadataExt as _, PermissionsExt as _};
 use std::os::unix::net::UnixListener;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
+use listenfd::ListenFd;
 use p2p_sync_proto::socket_path;
 use rustix::fs::{FlockOperation, Mode};
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
-use rustix::process::{PidfdFlags, PidfdGetfdFlags};
 
 use super::caller::{Access, group_id};
 use crate::acl;
@@ -88,24 +89,30 @@ pub struct ControlSocket {
     place: Option<SocketPlace>,
 }
 
+/// Takes ownership of the listener that systemd passed under the name `control`.
+fn take_passed_listener() -> io::Result<Option<UnixListener>> {
+    // `listenfd` ignores the names, and removes the variables that `sd_notify` reads.
+    let index = sd_notify::listen_fds_with_names()?.position(|(_, name)| name == ACTIVATION_NAME);
+    index.map_or(Ok(None), |index| ListenFd::from_env().take_unix_listener(index))
+}
+
 impl ControlSocket {
     /// Takes the socket that systemd passed under the name `control`; `None` if it passed none.
     ///
     /// # Errors
     /// [`SocketError::Activation`].
     pub fn from_systemd() -> Result<Option<Self>, SocketError> {
-        let mut passed = sd_notify::listen_fds_with_names().map_err(SocketError::Activation)?;
-        let Some((fd, _)) = passed.find(|(_, name)| name == ACTIVATION_NAME) else {
-            return Ok(None);
+        // The descriptor can be taken only once, but every run of the folder asks for it.
+        static PASSED: OnceLock<io::Result<Option<UnixListener>>> = OnceLock::new();
+        let socket = match PASSED.get_or_init(take_passed_listener) {
+            Ok(passed) => passed.as_ref().map(Self::duplicate).transpose(),
+            Err(error) => Err(io::Error::new(error.kind(), error.to_string())),
         };
-        Self::duplicate(fd).map(Some).map_err(SocketError::Activation)
+        socket.map_err(SocketError::Activation)
     }
 
-    /// Makes a socket of a bare descriptor number without `unsafe`: by a copy that the kernel hands out.
-    fn duplicate(fd: i32) -> io::Result<Self> {
-        let own = rustix::process::pidfd_open(rustix::process::getpid(), PidfdFlags::empty())?;
-        let copy = rustix::process::pidfd_getfd(&own, fd, PidfdGetfdFlags::empty())?;
-        let listener = UnixListener::from(copy);
+    fn duplicate(passed: &UnixListener) -> io::Result<Self> {
+        let listener = passed.try_clone()?;
         let path = listener
             .local_addr()?
             .as_pathname()
@@ -399,7 +406,6 @@ fn io_error(act: &'static str, path: &Path, source: io::Error) -> SocketError {
 
 #[cfg(test)]
 mod tests {
-    use std::os::fd::AsRawFd as _;
     use std::os::unix::net::UnixStream;
 
     use super::*;
@@ -500,7 +506,7 @@ mod tests {
         let temp = tempfile::tempdir().unwrap();
         let passed = UnixListener::bind(temp.path().join("s")).unwrap();
         set_mode(&temp.path().join("s"), 0o600).unwrap();
-        let socket = ControlSocket::duplicate(passed.as_raw_fd()).unwrap();
+        let socket = ControlSocket::duplicate(&passed).unwrap();
         let access = Access::current(None, Some("nogroup".to_owned()));
         assert!(!socket.admits("nogroup"));
         match socket.open_to(&access) {
@@ -517,7 +523,7 @@ mod tests {
         let temp = tempfile::tempdir().unwrap();
         let path = temp.path().join("s");
         let passed = UnixListener::bind(&path).unwrap();
-        let socket = ControlSocket::duplicate(passed.as_raw_fd()).unwrap();
+        let socket = ControlSocket::duplicate(&passed).unwrap();
         drop(passed);
         assert_eq!(socket.path(), path);
         assert!(UnixStream::connect(&path).is_ok());

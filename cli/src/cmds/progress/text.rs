@@ -96,7 +96,7 @@ fn file_line(file: &v1::FileProgress, style: Style) -> String {
     let tail = format!(" ({}{speed})", size(file.bytes_total));
     let room = style
         .width
-        .saturating_sub(line.chars().count() + tail.chars().count());
+        .saturating_sub(display_width(&line) + display_width(&tail));
     line.push_str(&shortened(&escape(&file.path), room));
     line.push_str(&tail);
     line

@@ -1,8 +1,14 @@
 //! Query strings and form fields. Values are bytes, like paths.
 
-use std::fmt::Write as _;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode, percent_encode};
 
-use percent_encoding::percent_decode;
+/// Everything but the slash and the unreserved characters of a URL.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'-')
+    .remove(b'.')
+    .remove(b'_')
+    .remove(b'~')
+    .remove(b'/');
 
 /// Names and values.
 #[derive(Debug, Default)]
@@ -54,15 +60,7 @@ pub(super) fn link(to: &str, name: &str, value: &[u8]) -> String {
 
 /// Returns bytes as letters, digits and percent signs that stand for themselves in addresses and headers.
 pub(super) fn encoded(value: &[u8]) -> String {
-    let mut text = String::new();
-    for byte in value {
-        if byte.is_ascii_alphanumeric() || b"-._~/".contains(byte) {
-            text.push(char::from(*byte));
-        } else {
-            let _ = write!(text, "%{byte:02X}");
-        }
-    }
-    text
+    percent_encode(value, ESCAPED).to_string()
 }
 
 #[cfg(test)]
