@@ -27,6 +27,8 @@ mod ignoring;
 mod io;
 mod joining;
 mod leasing;
+mod leaving;
+mod lock_status;
 mod locks;
 mod membership;
 mod merge;
@@ -62,6 +64,8 @@ pub use io::*;
 pub use joining::{
     COMPARE, COMPARE_NOW, JoinRequest, LanDevice, PairCode, PairCommand, PairError, PairReply,
 };
+pub use leaving::{LeaveError, LeaveReport};
+pub use lock_status::{BrokenLock, LockStatus, VoterStatus};
 pub use membership::{
     Cut, InviteReport, MemberReport, MembersCommand, MembersReply, Membership, RecoverySecret, Removal,
 };

@@ -1,7 +1,8 @@
 //! The effect of locks in the ledger on other devices' writes.
 //!
-//! The holder can sign arbitrary events. Except in `voters`, the first owner is the only lock voter.
+//! The holder can sign arbitrary events. Except in `voters` and `automatic`, the first owner is the only lock voter.
 
+mod automatic;
 mod documents;
 mod leases;
 mod others;

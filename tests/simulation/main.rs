@@ -6,6 +6,7 @@
 
 mod asking;
 mod dating;
+mod departing;
 mod explaining;
 mod fake_folder;
 mod file_sets;

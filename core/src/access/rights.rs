@@ -196,7 +196,7 @@ impl Rights {
 }
 
 impl Writable {
-    fn of<'a>(grants: impl Iterator<Item = &'a LiveGrant>) -> Self {
+    pub(crate) fn of<'a>(grants: impl Iterator<Item = &'a LiveGrant>) -> Self {
         let mut scopes: Vec<Scopes> = grants
             .filter(|grant| grant.role.may_write())
             .map(|grant| grant.scopes.clone())

@@ -1,17 +1,22 @@
-//! Changes the lock voters on an owner's command: the new voters accept, a majority of the previous ones hand
-//! over, and the result is recorded in the ledger (docs/internals/locks.md).
+//! Changes the lock voters, on an owner's command or automatically: the new voters accept, a majority of the
+//! previous ones hand over, and the result is recorded in the ledger (docs/internals/locks.md).
 //!
 //! A voter that handed over is sealed: it grants nothing until the ledger contains the new voters or the
 //! attempt is aborted. Its seal is valid for this attempt only. Attempts to abort are stored in a setting, so
 //! that one interrupted by a crash is aborted too.
 
 mod asking;
+mod automatic;
+mod presence;
 mod types;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use self::automatic::Automatic;
 pub use self::types::{VoterReport, VotersError, VotersReport};
+use super::group::AUTOMATIC;
+use super::holding::NO_COMMAND;
 use super::{CommandError, CommandId, Context, LockReply, Parts};
 use crate::access::Role;
 use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, bytes_of, infallible};
@@ -45,6 +50,16 @@ pub(super) struct Choosing {
     off: BTreeMap<[u8; 32], CalledOff>,
     asked: BTreeMap<ChoiceNo, (DeviceId, Question)>,
     next: u64,
+    automatic: Automatic,
+}
+
+/// A wanted set of voters.
+#[derive(Debug)]
+struct Choice {
+    voters: Vec<DeviceId>,
+    is_forced: bool,
+    /// Whether owners go on choosing the voters automatically.
+    is_automatic: bool,
 }
 
 /// The kind of a request, and the set that it concerns.
@@ -83,8 +98,14 @@ impl Choosing {
         let bytes = settings.get(CHOOSING);
         Self {
             off: bytes.and_then(|bytes| read_off(bytes).ok()).unwrap_or_default(),
+            automatic: Automatic::recover(settings),
             ..Self::default()
         }
+    }
+
+    /// Returns whether this device is changing the voters.
+    pub(super) const fn is_busy(&self) -> bool {
+        self.trying.is_some()
     }
 
     pub(super) fn deadline(&self) -> Option<(BootInstant, &'static str)> {
@@ -140,7 +161,9 @@ fn read_off(bytes: &[u8]) -> Result<BTreeMap<[u8; 32], CalledOff>, ShapeError> {
 impl Choosing {
     /// Resets the state and fails a waiting command, because the group is left.
     pub(super) fn forget_choosing(&mut self, cx: &mut Context<'_>) {
-        if let Some(trying) = std::mem::take(self).trying {
+        let former = std::mem::take(self);
+        self.automatic = former.automatic.reset();
+        if let Some(trying) = former.trying {
             cx.reply_lock(trying.command, Err(CommandError::NoGroup));
         }
     }
@@ -179,19 +202,44 @@ impl Choosing {
 }
 
 impl Parts {
-    /// Starts an attempt to choose voters.
+    /// Starts an attempt to set the voters that the user chose.
     pub(super) fn set_voters(
         &mut self,
         id: CommandId,
-        mut voters: Vec<DeviceId>,
+        voters: Vec<DeviceId>,
         is_forced: bool,
         cx: &mut Context<'_>,
     ) -> Result<(), CommandError> {
+        let choice = Choice {
+            voters,
+            is_forced,
+            is_automatic: false,
+        };
+        self.start_choice(id, choice, cx)
+    }
+
+    /// Starts an attempt. It replaces one that no user is waiting for.
+    fn start_choice(
+        &mut self,
+        id: CommandId,
+        choice: Choice,
+        cx: &mut Context<'_>,
+    ) -> Result<(), CommandError> {
+        let Choice {
+            mut voters,
+            is_forced,
+            is_automatic,
+        } = choice;
         let group = self.group_to_change()?;
         if group.role(&self.merge.replica.me) != Some(Role::Owner) {
             return Err(CommandError::NotAllowed);
         }
-        if self.choosing.trying.is_some() {
+        if self
+            .choosing
+            .trying
+            .as_ref()
+            .is_some_and(|trying| trying.command != NO_COMMAND)
+        {
             return Err(CommandError::Busy);
         }
         voters.sort();
@@ -200,26 +248,31 @@ impl Parts {
         if !voters.iter().all(|voter| group.is_member(voter)) {
             return Err(CommandError::NoMember);
         }
-        if voters == before && !is_forced {
+        if voters == before && !is_forced && is_automatic == group.has_automatic_voters() {
             return Err(CommandError::Voters(VotersError::Same));
+        }
+        let mut nonce = cx.random.bytes16();
+        if is_automatic {
+            nonce[..AUTOMATIC.len()].copy_from_slice(AUTOMATIC);
         }
         let next = Next {
             epoch: epoch + 1,
             voters,
             owner: self.merge.replica.me,
-            nonce: Nonce(cx.random.bytes16()),
+            nonce: Nonce(nonce),
         };
         if !next.is_well_formed() {
             return Err(CommandError::Voters(VotersError::Count));
         }
-        if let Some(device) = next.voters.iter().find(|voter| !self.is_reached(voter)) {
+        if let Some(device) = next.voters.iter().find(|voter| !self.is_online(voter)) {
             return Err(CommandError::Voters(VotersError::Unreachable(*device)));
         }
-        let reached = before.iter().filter(|voter| self.is_reached(voter)).count();
+        let reached = before.iter().filter(|voter| self.is_online(voter)).count();
         let needed = quorum(before.len());
         if reached < needed && !is_forced {
             return Err(CommandError::Lock(LockError::NoQuorum { reached, needed }));
         }
+        self.choosing.end_choice(CommandError::Busy, cx);
         self.choosing.trying = Some(Try {
             command: id,
             set: next.hash(&group_id),
@@ -245,7 +298,7 @@ impl Parts {
         let item = epoch.place.and_then(|place| group.item(place));
         let report = |voter: &DeviceId| VoterReport {
             device: *voter,
-            is_reached: self.is_reached(voter),
+            is_reached: self.is_online(voter),
             is_member: group.is_member(voter),
         };
         Ok(VotersReport {
@@ -254,10 +307,6 @@ impl Parts {
             chosen_by: epoch.place.and_then(|place| group.device(place.device)),
             is_forced: matches!(item, Some(Item::Voters(voters)) if voters.seals.is_none()),
         })
-    }
-
-    fn is_reached(&self, device: &DeviceId) -> bool {
-        *device == self.merge.replica.me || self.peers.get(device).is_some()
     }
 
     /// Advances the choice of voters as far as possible.

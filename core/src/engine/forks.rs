@@ -314,7 +314,7 @@ impl Replica {
         // determined.
         let had_more = |log: ShortId| {
             let author = self.logs.get(&log).map(|log| log.author);
-            author.is_some_and(|author| !self.is_member(&author) && had(author.short()))
+            author.is_some_and(|author| !self.has_authority(&author) && had(author.short()))
         };
         Ok(logs.find(|log| is_named(log) && (had(*log) || had_more(*log))))
     }

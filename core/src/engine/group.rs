@@ -5,6 +5,7 @@
 //! need not be read again at a start.
 
 mod codec;
+mod departures;
 mod persons;
 mod policies;
 mod role_changes;
@@ -13,9 +14,11 @@ mod voters;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use self::departures::{Departures, current_grants};
+pub(super) use self::departures::{LEFT_THE_GROUP, departure_item};
 pub(super) use self::policies::Rule;
 pub(super) use self::role_changes::{grant_message, heads_in, nonce_message};
-pub(super) use self::voters::Epoch;
+pub(super) use self::voters::{AUTOMATIC, Epoch};
 use crate::access::{
     AdminEvent, Fork, GrantChange, GrantFlags, History, Kept, LiveGrant, LogPoint, Rights, Role, RoleChange,
     Scopes, Writable, evaluate,
@@ -76,6 +79,7 @@ pub(super) struct Group {
     /// `None` until the Genesis has arrived.
     history: Option<History>,
     rights: Rights,
+    departures: Departures,
     /// The names that devices gave themselves.
     names: BTreeMap<DeviceId, (Hlc, String)>,
     /// The persons to whom devices belong.
@@ -102,6 +106,7 @@ impl Group {
             name: String::new(),
             history: None,
             rights: Rights::default(),
+            departures: Departures::new(),
             names: BTreeMap::new(),
             persons: BTreeMap::new(),
             epochs: Vec::new(),
@@ -121,7 +126,7 @@ impl Group {
             .rights
             .devices()
             .filter(move |device| Some(**device) != recovery);
-        devices.filter_map(|device| Some((device, self.rights.role(device)?, self.name_of(device))))
+        devices.filter_map(|device| Some((device, self.role(device)?, self.name_of(device))))
     }
 
     /// Returns the name that a device gave itself as a member.
@@ -143,11 +148,11 @@ impl Group {
     }
 
     pub(super) fn is_member(&self, device: &DeviceId) -> bool {
-        self.rights.role(device).is_some()
+        self.role(device).is_some()
     }
 
     pub(super) fn role(&self, device: &DeviceId) -> Option<Role> {
-        self.rights.role(device)
+        self.current_grants(device).map(|grant| grant.role).max()
     }
 
     /// Returns the maximum number of events accepted from a log: all of a member's, and those of a former member that can
@@ -157,7 +162,7 @@ impl Group {
             // The log of a device whose only grants are invalid is not accepted.
             return if self.is_named(log) { 0 } else { u64::MAX };
         };
-        if self.is_member(&device) || self.recovery() == Some(device) {
+        if self.has_authority(&device) || self.recovery() == Some(device) {
             return u64::MAX;
         }
         // Further events could show whether the log's author had seen a grant before it ended. That is ignored, because
@@ -322,8 +327,7 @@ impl Group {
     /// Returns the widest scopes with which a device may give a role from now on.
     pub(super) fn scopes_to_give(&self, device: &DeviceId, role: Role) -> Option<Scopes> {
         let current = self
-            .rights
-            .current(device)
+            .current_grants(device)
             .filter(|grant| grant.role.may_give(role));
         let mut scopes: Vec<&Scopes> = current.map(|grant| &grant.scopes).collect();
         scopes.sort_by_key(|scopes| (!scopes.paths().is_empty(), scopes.paths().len()));
@@ -332,7 +336,7 @@ impl Group {
 
     /// Returns whether a device may give a role with these scopes from now on.
     pub(super) fn may_give(&self, device: &DeviceId, role: Role, scopes: &Scopes) -> bool {
-        let mut current = self.rights.current(device);
+        let mut current = self.current_grants(device);
         current.any(|grant| grant.role.may_give(role) && scopes.within(&grant.scopes))
     }
 
@@ -357,7 +361,7 @@ impl Group {
 
     /// Returns the paths that a device may write from now on.
     pub(super) fn writable(&self, device: &DeviceId) -> Writable {
-        self.rights.writable(device)
+        Writable::of(self.current_grants(device))
     }
 
     /// Returns the paths that the author of event `seq` of a log may write in it.
@@ -400,8 +404,9 @@ impl Group {
         let limits = self.log_limits();
         let (before, epochs) = (std::mem::take(&mut self.rights), std::mem::take(&mut self.epochs));
         let rules = std::mem::take(&mut self.rules);
+        let departed = std::mem::take(&mut self.departures);
         self.settle();
-        let mut change = self.change_since(&before);
+        let mut change = self.change_since(&before, &departed);
         let moved = limits
             .into_iter()
             .filter(|(log, old)| self.log_limit(*log) != *old);
@@ -426,6 +431,7 @@ impl Group {
     fn settle(&mut self) {
         if let Some(history) = &self.history {
             self.rights = evaluate(history);
+            self.departures = self.find_departures(history);
             self.persons = self.find_persons();
             self.epochs = self.find_epochs();
             self.rules = self.find_rules();
@@ -522,18 +528,19 @@ impl Group {
     }
 
     /// Returns how the rights differ from those before.
-    fn change_since(&self, before: &Rights) -> Change {
+    fn change_since(&self, before: &Rights, departed: &Departures) -> Change {
         let mut change = Change::default();
         let devices: BTreeSet<&DeviceId> = before.devices().chain(self.rights.devices()).collect();
         for device in devices {
-            let (was, is) = (before.role(device).is_some(), self.rights.role(device).is_some());
+            let former = || current_grants(before, departed, device);
+            let (was, is) = (former().next().is_some(), self.is_member(device));
             if is && !was {
                 change.added.push(*device);
             }
             if was && !is {
                 change.removed.push(*device);
             }
-            if before.writable(device) != self.rights.writable(device) {
+            if Writable::of(former()) != self.writable(device) {
                 change.current.push(*device);
             }
             for log in self.history.iter().flat_map(|history| history.logs(device)) {

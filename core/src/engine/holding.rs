@@ -16,6 +16,7 @@ mod types;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+pub(super) use self::following::NO_COMMAND;
 pub use self::types::{LockCommand, LockReply, LockReport};
 use super::locks::Grant;
 use super::replication::Asked;
@@ -132,7 +133,7 @@ impl Holding {
 
 impl Context<'_> {
     pub(super) fn reply_lock(&mut self, id: CommandId, reply: Result<LockReply, CommandError>) {
-        if id == following::NO_COMMAND {
+        if id == NO_COMMAND {
             return;
         }
         let reply = reply.map(|reply| Reply::Lock(Box::new(reply)));

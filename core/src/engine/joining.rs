@@ -414,7 +414,8 @@ impl Parts {
                 self.shown_removal(from, &events, cx);
             }
             (Asked::Present, Ok(Response::Accepted { .. })) => {
-                if self.folder.phase == Phase::Removed {
+                // A member that has not received this device's departure yet still accepts it.
+                if self.folder.phase == Phase::Removed && !self.has_departed() {
                     self.admitted_again(cx);
                 }
                 self.peers
@@ -495,6 +496,7 @@ impl Parts {
 
     /// Starts to compare the folder with the group's ledger, once that is complete.
     pub(super) fn ledger_complete(&mut self, cx: &mut Context<'_>) {
+        self.withdraw_departure(cx);
         let granted = self
             .merge
             .replica

@@ -423,6 +423,7 @@ impl Parts {
                 touched.extend(self.merge.replica.meet_lock(&path, grant.item.token, &before, cx));
             }
         }
+        self.forget_breaks(grant, cx);
         self.lock_begins(grant, cx);
         self.merge.save_locks(cx);
         touched
@@ -444,6 +445,7 @@ impl Parts {
         {
             return;
         }
+        self.note_break(ended, author, item, cx);
         self.merge.locks.held.remove(&ended.place);
         self.drop_ended_lock(ended, cx);
         let waiting = ended.item.resources.iter();

@@ -237,14 +237,17 @@ impl Replica {
         devices
             .map(|device| {
                 let grants = group.grants(device);
-                let current: Vec<&LiveGrant> = grants.iter().filter(|grant| grant.is_current()).collect();
+                let current: Vec<&LiveGrant> = group.current_grants(device).collect();
                 let strongest = current.iter().max_by_key(|grant| grant.role);
                 let by = strongest.and_then(|grant| grant.place).map(|place| place.device);
                 let ended_by = grants
                     .iter()
                     .flat_map(|grant| grant.ended_by.iter().copied())
                     .max();
-                let removed = ended_by.filter(|_| strongest.is_none());
+                let removed = group
+                    .departure(device)
+                    .or(ended_by)
+                    .filter(|_| strongest.is_none());
                 MemberReport {
                     device: *device,
                     name: group.name_of(device).to_owned(),
@@ -334,11 +337,7 @@ impl Parts {
             let flags = GrantFlags::bits(grant.flags) & !wanted.flags.bits() != 0;
             grant.role > wanted.role || flags || !grant.scopes.within(&wanted.scopes)
         };
-        let lowers = group
-            .grants(&device)
-            .iter()
-            .filter(|grant| grant.is_current())
-            .any(exceeds);
+        let lowers = group.current_grants(&device).any(exceeds);
         let mut items = Vec::new();
         if lowers {
             let keep = if at_once {
@@ -362,7 +361,7 @@ impl Parts {
             person: None,
         }));
         let outcome = self.merge.replica.imagine(&items, cx.store());
-        let mut current = outcome.grants(&device).iter().filter(|grant| grant.is_current());
+        let mut current = outcome.current_grants(&device);
         if outcome.role(&device) != Some(wanted.role) || current.any(exceeds) {
             return Err(CommandError::Outranked);
         }
@@ -422,11 +421,11 @@ impl Parts {
             reissued.push(back);
             outcome = self.merge.replica.imagine(&items, cx.store());
         }
-        if removed
-            .iter()
-            .chain(&reissued)
-            .any(|device| outcome.is_member(device))
-        {
+        // Removing a device that has left already is meant to end its key's authority.
+        let remains = |device: &DeviceId| {
+            outcome.is_member(device) || !before.contains(device) && outcome.has_authority(device)
+        };
+        if removed.iter().any(remains) || reissued.iter().any(|device| outcome.is_member(device)) {
             return Err(CommandError::Outranked);
         }
         let broken = self.merge.breaks_of(&removed, &outcome, &how.reason, cx.store());

@@ -9,6 +9,8 @@ use super::forks::Forks;
 use super::group::Group;
 use super::holding::Holding;
 use super::joining::{self, Joining};
+use super::leaving::Leaving;
+use super::lock_status::Breaks;
 use super::locks::Locks;
 use super::merge::Merge;
 use super::purging::Purges;
@@ -34,6 +36,8 @@ pub(super) struct Parts {
     pub(super) holding: Holding,
     pub(super) choosing: Choosing,
     pub(super) joining: Joining,
+    pub(super) leaving: Leaving,
+    pub(super) breaks: Breaks,
     pub(super) purges: Purges,
 }
 
@@ -83,6 +87,8 @@ impl Parts {
             peers: Peers::default(),
             voting,
             holding: Holding::new(me),
+            leaving: Leaving::default(),
+            breaks: Breaks::recover(&recovered.settings),
             purges: Purges::recover(&recovered.settings),
             choosing: Choosing::recover(&recovered.settings),
             joining,
@@ -91,6 +97,9 @@ impl Parts {
 
     /// Handles one input. This cannot fail: an invalid message is an input as well.
     pub(super) fn handle_input(&mut self, input: Input, cx: &mut Context<'_>) {
+        if matches!(input, Input::Connected { .. } | Input::Disconnected { .. }) {
+            self.connections_changing(cx);
+        }
         match input {
             Input::IgnoreRules(rules) => self.folder.set_ignore_rules(rules, cx),
             Input::Start { installs } => {
@@ -100,9 +109,15 @@ impl Parts {
             Input::LocalChanges(changes) => self.folder.local_changes(changes, cx),
             // Only the newest requested scan counts: an older one may have missed what the newest is to find.
             Input::ScanFinished(no) if no < self.folder.scan_no => {}
-            Input::ScanFinished(_) => self.scan_finished(cx),
+            Input::ScanFinished(_) => {
+                self.scan_finished(cx);
+                self.leaving.scan_ended();
+            }
             Input::Looked(no) => self.holding.looked(no),
-            Input::ScanFailed => self.folder.scan_failed(),
+            Input::ScanFailed => {
+                self.folder.scan_failed();
+                self.leaving.scan_ended();
+            }
             Input::Connected {
                 device,
                 address,
@@ -169,6 +184,7 @@ impl Parts {
                 .leasing
                 .deadline(may_publish.then(|| self.folder.local.next_at())),
             self.choosing.deadline(),
+            self.leaving.deadline(),
             self.voting.recovery_deadline(),
             self.folder.followers_deadline(may_publish),
             self.folder.local.deadline(may_publish, |path, is_dir| {
@@ -227,6 +243,7 @@ impl Parts {
     /// Ends leases, for which other devices would wait while this one is off. The next start finds changes made from now on.
     fn stop(&mut self, cx: &mut Context<'_>) {
         self.end_all_leases(cx);
+        self.save_presence(cx);
         self.folder.stopping = true;
     }
 
@@ -235,6 +252,7 @@ impl Parts {
         self.advertise(cx);
         self.publish_local(cx);
         self.recover_voter(cx);
+        self.review_voters(cx);
         self.choose(cx);
         self.hold(cx);
         if self.folder.leasing.is_ready() {
@@ -250,6 +268,7 @@ impl Parts {
         self.folder.finish_refetches(cx);
         self.peers.announce_in_sync(&self.merge, &self.folder, cx);
         self.peers.note_lacking(cx.now, &self.folder);
+        self.settle_leaving(cx);
         if self.folder.work.is_empty() && self.folder.local.is_empty() {
             cx.pending.forget_recent();
         }

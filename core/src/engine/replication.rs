@@ -45,7 +45,7 @@ pub(super) struct Peer {
     received_digest: Option<[u8; 32]>,
     pub(super) in_sync: bool,
     /// Whether it has reported that it leaves out whole directories.
-    leaves_out: bool,
+    pub(super) leaves_out: bool,
     /// How much it last reported to lack.
     lacks: Option<Lacks>,
     ask_at: Option<BootInstant>,
@@ -55,7 +55,7 @@ pub(super) struct Peer {
     /// Until when this device is not in sync because the member's heads have not been compared yet (`state`).
     pub(super) answer_deadline: Option<BootInstant>,
     /// How often it has refused this device as a non-member.
-    refusals: u32,
+    pub(super) refusals: u32,
 }
 
 /// Whether a connected device is on the local network.
@@ -200,6 +200,15 @@ impl Context<'_> {
 impl Replica {
     pub(super) fn is_member(&self, device: &DeviceId) -> bool {
         let known = self.group.as_ref().is_some_and(|group| group.is_member(device));
+        known || self.presented.contains(device)
+    }
+
+    /// Like [`Self::is_member`], but includes devices that left and were not revoked, whose logs older releases still accept.
+    pub(super) fn has_authority(&self, device: &DeviceId) -> bool {
+        let known = self
+            .group
+            .as_ref()
+            .is_some_and(|group| group.has_authority(device));
         known || self.presented.contains(device)
     }
 
@@ -460,6 +469,7 @@ impl Parts {
                 if good && (doubts != self.merge.replica.forks.doubts() || (more && moved)) {
                     self.peers.pull(from, &self.merge, cx);
                 } else if good && !more {
+                    self.revoke_if_departed(from, cx);
                     self.caught_up(from, cx);
                     if self.merge.replica.forks.forked(self.merge.replica.me.short()) {
                         // The peer may request the events that it lacks from another machine with this device's key.

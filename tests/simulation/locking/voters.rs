@@ -19,7 +19,12 @@ impl TestGroup {
     }
 
     #[track_caller]
-    fn set_voters(&mut self, by: usize, voters: &[usize], is_forced: bool) -> Result<u64, CommandError> {
+    pub(crate) fn set_voters(
+        &mut self,
+        by: usize,
+        voters: &[usize],
+        is_forced: bool,
+    ) -> Result<u64, CommandError> {
         let command = self.choose(voters, is_forced);
         match self.lock_command(by, command)? {
             LockReply::Voters(report) => Ok(report.epoch),
@@ -28,7 +33,7 @@ impl TestGroup {
     }
 
     #[track_caller]
-    fn voters(&mut self, by: usize) -> VotersReport {
+    pub(crate) fn voters(&mut self, by: usize) -> VotersReport {
         match self.lock_command(by, LockCommand::ListVoters) {
             Ok(LockReply::Voters(report)) => report,
             other => panic!("{other:?}"),
@@ -154,10 +159,6 @@ fn only_an_owner_chooses_one_three_or_five_members_who_are_there() {
     assert_eq!(
         peers.set_voters(VOTER, &[VOTER, HOLDER, HOLDER], false),
         choose(VotersError::Count)
-    );
-    assert_eq!(
-        peers.set_voters(VOTER, &[VOTER], false),
-        choose(VotersError::Same)
     );
     peers.disconnect(VOTER, OTHER);
     let other = peers.devices[OTHER].id();

@@ -241,6 +241,8 @@ impl Device {
         let config = self.config(seed);
         let mut engine = self.bound(config, &journal);
         engine.set_mode(self.mode);
+        // Shorter than the daemon's, so that the voters change while faults still happen.
+        engine.manage_voters(std::time::Duration::from_secs(20));
         self.engine = Some(engine);
         Ok(recovery)
     }

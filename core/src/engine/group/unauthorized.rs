@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::Group;
+use super::departures::is_departure;
 use crate::access::{LiveGrant, Role};
 use crate::ids::{Dot, ShortId};
 use crate::ledger::{EventKind, Grant, Invite, Item, VerifiedEvent};
@@ -69,6 +70,7 @@ impl Group {
                 let role = self.invite(key).map_or(Role::Viewer, |known| known.invite.role);
                 !acting().any(|by| by.role.may_give(role))
             }
+            Item::Revoke(_) if is_departure(author, item) => false,
             Item::Revoke(revoke) => {
                 let held = self.grants(&revoke.device);
                 let ends = held.iter().any(|grant| grant.ended_by.contains(&place));

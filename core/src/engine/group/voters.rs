@@ -9,6 +9,9 @@ use crate::access::{AdminEvent, History, Rank, Role};
 use crate::ids::{DeviceId, Dot, EventId};
 use crate::ledger::{Item, Voters};
 
+/// The beginning of the nonce of a set that was chosen automatically. Older releases treat the nonce as random.
+pub(in crate::engine) const AUTOMATIC: &[u8] = b"autovote";
+
 /// The voters of one epoch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::engine) struct Epoch {
@@ -45,6 +48,14 @@ impl Group {
     /// Returns the voters of an epoch; `None`: it has not begun.
     pub(in crate::engine) fn voters(&self, epoch: u64) -> Option<Vec<DeviceId>> {
         Some(self.epoch_at(epoch)?.voters.clone())
+    }
+
+    /// Returns whether the present voters are the initial ones or were chosen automatically.
+    pub(in crate::engine) fn has_automatic_voters(&self) -> bool {
+        let place = self.epochs.last().and_then(|epoch| epoch.place);
+        place.is_none_or(
+            |place| matches!(self.item(place), Some(Item::Voters(set)) if set.nonce.0.starts_with(AUTOMATIC)),
+        )
     }
 
     /// Returns whether the item at this place began an epoch.

@@ -6,7 +6,7 @@ use super::{LockReply, LockReport, Wish};
 use crate::engine::holding::Holding;
 use crate::engine::{CommandError, Context, Merge, Parts};
 use crate::ledger::MAX_NOTE;
-use crate::lock::{LockNo, Wanted};
+use crate::lock::{LockError, LockNo, Voter, Wanted};
 
 /// The minimum time for a request while another device has a lease, which that device ends on request.
 const GIVE_WAY: Duration = Duration::from_secs(3);
@@ -57,6 +57,10 @@ impl Parts {
             ));
         }
         let mut overlapping = self.holding.reports(cx.now, &self.merge, cx.store());
+        let held = overlapping
+            .iter()
+            .filter(|lock| lock.is_own && lock.durable)
+            .count();
         overlapping.retain(|lock| lock.resources.iter().any(|other| other.overlaps(&resource)));
         let leases: Vec<LockReport> = overlapping.extract_if(.., |lock| !lock.durable).collect();
         let documents = wish.take_documents(&mut overlapping);
@@ -71,6 +75,11 @@ impl Parts {
         }
         if let Some(other) = overlapping.into_iter().next().filter(|_| wait.is_zero()) {
             return Err(CommandError::Locked(Box::new(other)));
+        }
+        // Voters would grant one more as a lease, and only then refuse to keep it.
+        let requested = self.holding.wishes.values().filter(|wish| wish.place.is_none());
+        if held + requested.count() >= Voter::MAX_DURABLE + documents.len() {
+            return Err(CommandError::Lock(LockError::TooMany));
         }
         // Leases give way to a user's lock, including this device's own.
         for lease in &leases {

@@ -14,7 +14,7 @@ use crate::rel_path::RelPath;
 use crate::time::BootInstant;
 
 /// Stands for the command of a request that no user waits for.
-pub(super) const NO_COMMAND: CommandId = CommandId(u64::MAX);
+pub(in crate::engine) const NO_COMMAND: CommandId = CommandId(u64::MAX);
 /// How long both locks are held. Some editors save by renaming the file and writing a new one at its path.
 const OVERLAP: Duration = Duration::from_secs(2);
 /// The number of requests after which the next one waits for a new event or connection.

@@ -1,12 +1,13 @@
 //! How a device leaves its group: it deletes the group's state and founds a group of its own; its files stay where they are.
 //!
-//! The other members list it until somebody removes it there. They may continue to dial it and to present their grants; it
-//! refuses them, and they ask only rarely.
+//! This is the last step of `leaving`, and all that a forced leave does. Members that have no record of the departure may
+//! continue to dial it and to present their grants; it refuses them, and they ask only rarely.
 
 use super::{Joining, LEFT};
 use crate::engine::Peers;
 use crate::engine::folder::PAUSED;
 use crate::engine::forks::Forks;
+use crate::engine::lock_status::Breaks;
 use crate::engine::locks::Locks;
 use crate::engine::voting::Voting;
 use crate::engine::{CommandError, Context, Output, OwnLogSize, Parts, Reply};
@@ -31,6 +32,7 @@ impl Parts {
             .members()
             .all(|(device, ..)| *device == self.merge.replica.me)
             && !self.joining.must_compare
+            && !self.has_departed()
         {
             let alone =
                 CommandError::Invalid("Nothing to leave: this device is the only member of its group");
@@ -74,6 +76,8 @@ impl Parts {
         self.merge.replica.forks = Forks::default();
         self.merge.replica.upgrades.forget_group();
         self.purges.forget_group();
+        self.leaving.forget_group(cx);
+        self.breaks = Breaks::default();
         self.folder.halted = false;
         self.merge.locks = Locks::default();
         self.holding.forget_holding(&self.merge, &mut self.folder, cx);

@@ -59,7 +59,8 @@ impl Parts {
             return Vec::new();
         };
         let ended = |grant: &LiveGrant| grant.ended_by.clone();
-        let own: BTreeSet<Dot> = group.grants(device).iter().flat_map(ended).collect();
+        let ends = group.grants(device).iter().flat_map(ended);
+        let own: BTreeSet<Dot> = ends.chain(group.departure(device)).collect();
         let all = group.effective_revokes();
         let newest = |end: &Dot| {
             let stored = store.event(end.device, end.seq)?;

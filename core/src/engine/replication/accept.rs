@@ -50,11 +50,11 @@ impl Replica {
         if header.seq > longest {
             return Err(Refused::Gap);
         }
-        let is_member = self
+        let has_authority = self
             .group
             .as_ref()
-            .is_some_and(|group| group.is_member(&header.author));
-        if !is_member {
+            .is_some_and(|group| group.has_authority(&header.author));
+        if !has_authority {
             return Err(Refused::Known);
         }
         let Some(left) = self.find_fork(header, store) else {
@@ -121,7 +121,7 @@ impl Replica {
         let Some(log) = self.find_end(seen.device, seen.next_seq, &seen.id16, store) else {
             let author = self.logs.get(&seen.device).map(|log| log.author);
             // New branches of a removed device's log are not accepted.
-            return match author.filter(|author| !self.is_member(author)) {
+            return match author.filter(|author| !self.has_authority(author)) {
                 Some(_) => Ok(((seen.device, seen.next_seq), None)),
                 None => Err(Refused::Fork(seen.device)),
             };

@@ -46,6 +46,7 @@ impl Parts {
                 cx.respond(id, Response::Ack);
                 self.peers.limit_pushed(from, &mut events, cx);
                 self.take_events(from, events, false, cx);
+                self.revoke_if_departed(from, cx);
             }
             Request::InSync { digest, leaves_out } => {
                 cx.respond(id, Response::Ack);
@@ -95,6 +96,7 @@ impl Parts {
         let Some((from, asked)) = self.peers.requests.remove(&id) else {
             return;
         };
+        self.note_confirmation(from, asked, &result);
         match asked {
             // The outcome of a recall is visible in the ledger; that of a report has no effect.
             Asked::Recall | Asked::Lacking => {}

@@ -61,7 +61,7 @@ impl Replica {
         }
         let known = head.size > limit || self.find_end(head.device, head.size, &head.id16, store).is_some();
         let author = self.logs.get(&head.device).map(|log| log.author);
-        let forks = !known && author.is_some_and(|author| self.is_member(&author));
+        let forks = !known && author.is_some_and(|author| self.has_authority(&author));
         if forks {
             self.forks.suspect(head.device);
         }

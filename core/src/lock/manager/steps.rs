@@ -17,6 +17,8 @@ const TAKE_BACK: Duration = Duration::from_secs(2);
 /// The first delay before requesting a lock again that another device holds; doubled each time up to `BUSY_MAX`.
 const BUSY: Duration = Duration::from_millis(100);
 const BUSY_MAX: Duration = Duration::from_secs(5);
+/// The number of retries of an explicit lock while the voters are being changed, which normally takes two round trips.
+const SEALED_RETRIES: u32 = 4;
 /// The interval between renewals of a lease.
 const RENEW: Duration = Duration::from_secs(20);
 /// The maximum number of retries with a greater token after one was too low.
@@ -424,13 +426,12 @@ impl Entry {
         let pause = BUSY.saturating_mul(1 << self.busy.min(10)).min(BUSY_MAX);
         let share = u32::from(fresh()[0]);
         let at = now.after(pause + pause * share / 256);
-        match self.wanted.wait_until {
-            Some(until) if patient && at < until => {
-                self.busy += 1;
-                Then::Again(at, above)
-            }
-            _ => Then::Fail(error),
+        let is_handover = error == LockError::Sealed && self.wanted.durable && self.busy < SEALED_RETRIES;
+        if is_handover || patient && self.wanted.wait_until.is_some_and(|until| at < until) {
+            self.busy += 1;
+            return Then::Again(at, above);
         }
+        Then::Fail(error)
     }
 }
 

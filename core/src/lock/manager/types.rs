@@ -44,7 +44,7 @@ pub struct Electorate {
 #[non_exhaustive]
 pub enum LockError {
     /// Too few voters were reached.
-    #[error("Only {reached} voters could be reached, {needed} are needed")]
+    #[error("Too few lock voters are online ({reached} of the {needed} needed)")]
     NoQuorum {
         /// The number of voters that answered.
         reached: usize,
@@ -82,6 +82,12 @@ pub enum LockError {
     /// The lock expired or was broken before the voters made it durable.
     #[error("The lock voters did not confirm the lock in time; try again")]
     Lapsed,
+    /// The device holds as many explicit locks as voters keep for one holder.
+    #[error(
+        "This device has reached the limit of {} locks",
+        crate::lock::Voter::MAX_DURABLE
+    )]
+    TooMany,
 }
 
 /// An action for the caller.

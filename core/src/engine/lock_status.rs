@@ -1,0 +1,214 @@
+//! What a user must know about locks: whether any can be granted, and which of this device's were broken.
+//!
+//! The broken locks are a setting, so that the notice survives a restart:
+//!
+//! ```text
+//! [version = 1, [[resource bstr, broken by bstr32, reason tstr, learned at ms] …]]
+//! ```
+
+use std::collections::BTreeMap;
+
+use super::locks::Grant;
+use super::{Context, Parts, Phase, Replica, SyncEngine};
+use crate::access::Role;
+use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, bytes_of, infallible};
+use crate::ids::DeviceId;
+use crate::ledger::Item;
+use crate::lock::{Resource, quorum};
+
+/// Setting: the broken locks.
+const BROKEN: &str = "broken_locks";
+const VERSION: u64 = 1;
+/// How long a broken lock is reported after this device learned of it: over a weekend.
+const REPORT_MS: u64 = 3 * 24 * 3_600_000;
+/// The maximum number of broken locks that are reported; more would bury the rest of the status.
+const MAX_BROKEN: usize = 10;
+
+/// The state of locking, for display.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LockStatus {
+    /// Whether the voters are chosen automatically.
+    pub is_automatic: bool,
+    /// The voters, in order of their ids.
+    pub voters: Vec<VoterStatus>,
+    /// The number of voters that must be online.
+    pub needed: usize,
+    /// Whether this device could take locks, but too few voters are online. It is `false` just after a start.
+    pub lacks_quorum: bool,
+    /// This device's explicit locks that were recently broken and not taken again, oldest first.
+    pub broken: Vec<BrokenLock>,
+}
+
+/// A lock voter, for display.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct VoterStatus {
+    /// The voter.
+    pub device: DeviceId,
+    /// Its name, or the beginning of its id.
+    pub name: String,
+    /// Whether it is still a member.
+    pub is_member: bool,
+    /// Whether it is a member and can be reached.
+    pub is_online: bool,
+}
+
+/// A lock of this device that another device broke.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct BrokenLock {
+    /// The file or directory.
+    pub resource: Resource,
+    /// The name of the device that broke it.
+    pub by: String,
+    /// The reason given; may be empty.
+    pub reason: String,
+}
+
+#[derive(Debug)]
+struct Break {
+    resource: Resource,
+    by: DeviceId,
+    reason: String,
+    learned_ms: u64,
+}
+
+/// The latest breaks of this device's locks.
+#[derive(Debug, Default)]
+pub(super) struct Breaks(Vec<Break>);
+
+impl Breaks {
+    pub(super) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Self {
+        let bytes = settings.get(BROKEN);
+        bytes
+            .and_then(|bytes| Self::decode(bytes).ok())
+            .unwrap_or_default()
+    }
+
+    fn save(&self, cx: &mut Context<'_>) {
+        let bytes = encoding::to_vec(|e| {
+            infallible(e.array(2));
+            infallible(e.u64(VERSION));
+            infallible(e.array(self.0.len() as u64));
+            for broken in &self.0 {
+                infallible(e.array(4));
+                infallible(e.bytes(&broken.resource.to_bytes()));
+                infallible(e.bytes(broken.by.as_bytes()));
+                infallible(e.str(&broken.reason));
+                infallible(e.u64(broken.learned_ms));
+            }
+        });
+        cx.pending.set_setting(BROKEN, Some(bytes));
+    }
+
+    fn decode(bytes: &[u8]) -> Result<Self, ShapeError> {
+        let d = &mut Decoder::new(bytes);
+        array_of(d, 2)?;
+        if d.u64()? != VERSION {
+            return Err(ShapeError::new());
+        }
+        let breaks = (0..array_len(d)?).map(|_| {
+            array_of(d, 4)?;
+            Ok(Break {
+                resource: Resource::parse(d.bytes()?).map_err(|_| ShapeError::new())?,
+                by: DeviceId::new(bytes_of(d)?),
+                reason: d.str()?.to_owned(),
+                learned_ms: d.u64()?,
+            })
+        });
+        breaks.collect::<Result<_, _>>().map(Self)
+    }
+}
+
+impl Replica {
+    /// Returns a device's name, or the beginning of its id if it has none.
+    pub(super) fn display_name(&self, device: &DeviceId) -> String {
+        match self.group.as_ref().map(|group| group.name_of(device)) {
+            None | Some("") => device.short().to_string(),
+            Some(name) => name.to_owned(),
+        }
+    }
+}
+
+impl Parts {
+    /// Returns whether a device is this one, or a connected member that does not refuse this one's requests.
+    pub(super) fn is_online(&self, device: &DeviceId) -> bool {
+        let peer = self.peers.get(device);
+        let answers = peer.is_some_and(|peer| peer.caught_up || peer.refusals == 0);
+        (answers || *device == self.merge.replica.me) && self.merge.replica.is_member(device)
+    }
+
+    /// Returns the other members that are online.
+    pub(super) fn online_members(&self) -> Vec<DeviceId> {
+        let connected = self.peers.connected().map(|(device, _)| *device);
+        connected.filter(|device| self.is_online(device)).collect()
+    }
+
+    /// Records a valid end of a lock if it breaks an explicit lock that this device holds. Call it before the lock is removed.
+    pub(super) fn note_break(&mut self, lock: &Grant, by: &DeviceId, item: &Item, cx: &mut Context<'_>) {
+        let Item::LockBreak(broken) = item else { return };
+        let is_own = lock.holder == self.merge.replica.me && self.merge.locks.is_held(lock.place);
+        // A device that is catching up replays old events.
+        if !is_own || !lock.item.durable || self.folder.phase == Phase::CatchingUp {
+            return;
+        }
+        let breaks = &mut self.breaks.0;
+        breaks.extend(lock.item.resources.iter().map(|resource| Break {
+            resource: resource.clone(),
+            by: *by,
+            reason: broken.reason.clone(),
+            learned_ms: cx.now.wall_ms,
+        }));
+        breaks.drain(..breaks.len().saturating_sub(MAX_BROKEN));
+        self.breaks.save(cx);
+    }
+
+    /// Ends the reports about broken locks that this device has taken again.
+    pub(super) fn forget_breaks(&mut self, lock: &Grant, cx: &mut Context<'_>) {
+        if lock.holder != self.merge.replica.me || !lock.item.durable {
+            return;
+        }
+        let (before, locked) = (self.breaks.0.len(), &lock.item.resources);
+        let is_locked = |broken: &Break| locked.iter().any(|resource| resource.overlaps(&broken.resource));
+        self.breaks.0.retain(|broken| !is_locked(broken));
+        if self.breaks.0.len() < before {
+            self.breaks.save(cx);
+        }
+    }
+}
+
+impl SyncEngine {
+    /// Returns the state of locking at this time, in milliseconds since 1970.
+    #[must_use]
+    pub fn lock_status(&self, wall_ms: u64) -> LockStatus {
+        let (parts, replica) = (&self.parts, &self.parts.merge.replica);
+        let Some(group) = &replica.group else {
+            return LockStatus::default();
+        };
+        let voter = |device: DeviceId| VoterStatus {
+            device,
+            name: replica.display_name(&device),
+            is_member: group.is_member(&device),
+            is_online: parts.is_online(&device),
+        };
+        let voters: Vec<VoterStatus> = parts.merge.electorate().voters.into_iter().map(voter).collect();
+        let needed = quorum(voters.len());
+        let could_lock = parts.may_hold().is_ok()
+            && replica.my_role().is_some_and(Role::may_write)
+            && parts.peers.connect_deadline.is_none();
+        let recent = (parts.breaks.0.iter()).filter(|broken| wall_ms.abs_diff(broken.learned_ms) < REPORT_MS);
+        let report = |broken: &Break| BrokenLock {
+            resource: broken.resource.clone(),
+            by: replica.display_name(&broken.by),
+            reason: broken.reason.clone(),
+        };
+        LockStatus {
+            is_automatic: group.has_automatic_voters(),
+            lacks_quorum: could_lock && voters.iter().filter(|voter| voter.is_online).count() < needed,
+            voters,
+            needed,
+            broken: recent.map(report).collect(),
+        }
+    }
+}
