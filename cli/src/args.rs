@@ -386,6 +386,12 @@ pub(crate) enum Command {
         /// Confirm leaving the group
         #[arg(long)]
         yes: bool,
+        /// Make this member an owner first
+        #[arg(long, value_name = "DEVICE", conflicts_with = "force", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+        to: Option<String>,
+        /// Hand nothing over and do not tell the other devices
+        #[arg(long)]
+        force: bool,
     },
     /// Show the versions of syncctl and the daemon
     #[command(after_help = "Example:

@@ -10,6 +10,7 @@ pub(crate) mod ignore;
 pub(crate) mod invite;
 pub(crate) mod join;
 pub(crate) mod journal;
+pub(crate) mod leave;
 pub(crate) mod ledger;
 pub(crate) mod limit;
 pub(crate) mod locks;

@@ -183,11 +183,21 @@ fn judge(reason: &str, code: Code) -> (Exit, Option<&'static str>) {
         reason::NO_SUCH_LOCK => (Exit::No, Some("list locks: syncctl locks")),
         reason::NO_QUORUM => (
             Exit::TempFail,
-            Some("check which lock voters are online: syncctl voters list"),
+            Some(
+                "check which lock voters are online: syncctl voters list\nto wait for a lock: syncctl lock --wait 1h PATH",
+            ),
         ),
         reason::VOTER_UNREACHABLE => (
             Exit::TempFail,
             Some("check which devices are online: syncctl peers"),
+        ),
+        reason::TOO_MANY_LOCKS => (
+            Exit::No,
+            Some("release some, or lock their directory instead: syncctl locks"),
+        ),
+        reason::CANNOT_LEAVE => (
+            Exit::No,
+            Some("to leave without a handover: syncctl leave --force"),
         ),
         reason::SAME_VOTERS => (Exit::No, Some("list the lock voters: syncctl voters list")),
         reason::VOTER_UNFIT => (

@@ -376,7 +376,7 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
         Some(Command::Why { path }) => cmds::why::run(session, path).await,
         Some(Command::Pause) => cmds::guards::pause(session).await,
         Some(Command::Resume) => cmds::guards::resume(session).await,
-        Some(Command::Leave { yes }) => cmds::guards::leave(session, yes).await,
+        Some(Command::Leave { yes, to, force }) => cmds::leave::run(session, yes, to, force).await,
         Some(Command::Version) => cmds::version::run(session).await,
         Some(Command::Completions { shell }) => cmds::manual::completions(session, shell),
         Some(Command::Manual { dir }) => cmds::manual::write(session, &dir),

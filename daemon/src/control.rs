@@ -15,6 +15,7 @@ mod choosing;
 mod conflicts;
 mod convert;
 mod deadline;
+pub(crate) mod devices;
 mod elsewhere;
 mod guards;
 mod history;

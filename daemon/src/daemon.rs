@@ -100,6 +100,7 @@ impl Daemon {
         let (stop, stopping) = watch::channel(false);
         let (control, control_inbox) = mpsc::channel(COMMAND_QUEUE);
         let (undo, undo_inbox) = mpsc::channel(COMMAND_QUEUE);
+        let (devices, devices_inbox) = mpsc::channel(COMMAND_QUEUE);
         let (changer, changes) = Changer::new();
         let (notifications, _) = broadcast::channel(NOTIFICATION_QUEUE);
         let mut snapshot = StatusSnapshot::starting(options.name.clone(), options.folder.clone(), started);
@@ -129,6 +130,7 @@ impl Daemon {
             binding::engine(&options, &config, &opened.journal, &mut opened.store)
         })?;
         engine.guard_mass_changes(options.delete_guard.then_some(DELETE_GUARD));
+        engine.manage_voters(crate::event_loop::VOTER_PROBATION);
         let device = engine.device();
         let running = Running::start(
             &options,
@@ -139,6 +141,7 @@ impl Daemon {
                 control: control.downgrade(),
                 control_inbox,
                 undo_inbox,
+                devices_inbox,
                 changes,
                 status,
                 notifications: notifications.clone(),
@@ -151,7 +154,7 @@ impl Daemon {
                 backend,
                 running.event_loop.merge_backend(),
                 running.event_loop.versions_backend(),
-                undo,
+                (undo, devices),
                 &options,
                 stopping,
             )
@@ -253,6 +256,7 @@ struct Ends {
     control: mpsc::WeakSender<ControlCommand>,
     control_inbox: mpsc::Receiver<ControlCommand>,
     undo_inbox: mpsc::Receiver<crate::control::UndoCommand>,
+    devices_inbox: mpsc::Receiver<crate::control::devices::DeviceCommand>,
     changes: Changes,
     status: watch::Sender<Arc<StatusSnapshot>>,
     notifications: broadcast::Sender<Notification>,
@@ -445,6 +449,7 @@ impl Running {
             stale,
             control: ends.control_inbox,
             undo: ends.undo_inbox,
+            devices: ends.devices_inbox,
             changes: ends.changes,
             asks,
             judges,

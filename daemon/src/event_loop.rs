@@ -9,6 +9,7 @@ mod at_start;
 pub(crate) mod changing;
 mod choice;
 mod commands;
+mod devices;
 mod echoes;
 mod ending;
 mod failed;
@@ -48,6 +49,7 @@ use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tracing::trace;
 
 pub(crate) use self::activity::Activity;
+pub(crate) use self::devices::VOTER_PROBATION;
 use self::echoes::Echoes;
 use self::listening::Listening;
 use self::refreshing::Refreshing;
@@ -84,6 +86,7 @@ pub(crate) struct Channels {
     pub(crate) stale: mpsc::UnboundedReceiver<RelPath>,
     pub(crate) control: mpsc::Receiver<ControlCommand>,
     pub(crate) undo: mpsc::Receiver<UndoCommand>,
+    pub(crate) devices: mpsc::Receiver<crate::control::devices::DeviceCommand>,
     pub(crate) asks: mpsc::UnboundedReceiver<Ask>,
     pub(crate) judges: mpsc::UnboundedReceiver<Judge>,
     pub(crate) changes: changing::Changes,
@@ -153,6 +156,7 @@ enum Waiting {
     Why(ReplyTo<WhyAnswer>),
     Cause(oneshot::Sender<Cause>),
     Leave(ReplyTo<GroupId>),
+    Departure(crate::control::devices::LeaveReply),
     Pair(pairing::WaitingPair),
     Undo(ReplyTo<RestoreReport>),
     AtStart,
@@ -304,6 +308,7 @@ impl EventLoop {
                 }
                 Some(command) = channels.control.recv() => self.control(command)?,
                 Some(command) = channels.undo.recv() => self.undo(command)?,
+                Some(command) = channels.devices.recv() => self.device_command(command)?,
                 Some(change) = channels.changes.recv() => self.change(change),
                 Some(ask) = channels.asks.recv() => self.ask(ask)?,
                 Some(question) = channels.judges.recv() => self.judge(question),

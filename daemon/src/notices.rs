@@ -24,6 +24,7 @@ const WORTH: &[&str] = &[
     "JOIN_REQUESTED",
     "JOIN_HELD",
     "DELETIONS_HELD",
+    "LOCK_BROKEN",
     "MASS_CHANGES",
     "PURGES_HELD",
     "PATH_STUCK",

@@ -35,6 +35,10 @@ pub const VOTER_UNREACHABLE: &str = "VOTER_UNREACHABLE";
 pub const SAME_VOTERS: &str = "SAME_VOTERS";
 /// A voter has lost its state, or has no room.
 pub const VOTER_UNFIT: &str = "VOTER_UNFIT";
+/// The device holds as many locks as it may.
+pub const TOO_MANY_LOCKS: &str = "TOO_MANY_LOCKS";
+/// The device cannot hand over what the group needs from it.
+pub const CANNOT_LEAVE: &str = "CANNOT_LEAVE";
 /// A newer version is not on this device yet.
 pub const BEHIND: &str = "BEHIND";
 /// What was named is the beginning of several ids, or the name of several devices.

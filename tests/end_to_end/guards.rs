@@ -255,8 +255,8 @@ fn who_leaves_keeps_the_files_and_hears_no_more() -> Result<()> {
     group[1].restart()?;
     group[1].wait_in_sync()?;
     ensure!(group[1].tree()? == tree, "The files did not stay as they were");
-    let listed = group[0].ctl_json(["peers", "--json"])?;
-    ensure!(listed.to_string().contains(&group[1].name), "{listed}");
+    let listed = group[0].ctl_ok(["member", "list"])?;
+    ensure!(listed.contains("left the group"), "{listed}");
     // It may come back.
     let ticket = group[0].invite()?;
     group[1].join(&ticket)?;

@@ -212,7 +212,10 @@ fn three_voters_take_over_what_is_locked_and_grant_without_one_of_them() -> Resu
     ensure!(lock["token"] == "1.1", "{lock}");
     group[1].stop()?;
     let refused = group[2].ctl(["lock", "other.txt"])?;
-    ensure!(refused.stderr.contains("2 are needed"), "{refused:?}");
+    ensure!(
+        refused.stderr.contains("2 of 3 lock voters are needed"),
+        "{refused:?}"
+    );
     ensure!(refused.stderr.contains("syncctl voters list"), "{refused:?}");
     group[0].start()?;
     group[0].connect(&group[2])?;
@@ -240,7 +243,7 @@ fn without_a_voter_there_is_no_new_lock_and_edits_go_on() -> Result<()> {
     group[0].stop()?;
     let refused = group[1].ctl(["lock", "plan.txt"])?;
     ensure!(
-        refused.stderr.contains("0 voters could be reached"),
+        refused.stderr.contains("the lock voter anna is offline"),
         "{refused:?}"
     );
     ensure!(refused.stderr.contains("syncctl voters list"), "{refused:?}");

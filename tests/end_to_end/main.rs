@@ -8,6 +8,7 @@ mod command_line;
 mod configuration;
 mod conflicts;
 mod crash;
+mod departing;
 mod disks;
 mod forged;
 mod guards;

@@ -348,7 +348,7 @@ fn who_joined_at_a_device_that_left_is_let_in_by_those_who_had_not_heard_of_it()
     devices[3].write("new", "of dora")?;
     devices[3].wait_in_sync()?;
     // Nobody else has heard of her when ben goes for good.
-    devices[1].ctl_ok(["leave", "--yes"])?;
+    devices[1].ctl_ok(["leave", "--yes", "--force"])?;
     for index in [0, 2] {
         devices[index].start()?;
     }

@@ -232,11 +232,19 @@ Example:
   syncctl pause";
 
 pub(super) const LEAVE: &str = "\
-This device forgets the group's history and members and starts a new group. The
-other devices keep their files and still list it as a member.
+Waits until another member has this device's changes, releases its locks, hands
+over its lock vote and records the departure. The only owner of a group must
+name the next one, unless there is just one other member. This device then
+forgets the group's history and starts a new group. All devices keep their
+files.
 
-Example:
-  syncctl leave --yes";
+With --force the others still list this device as a member. Use it if they are
+gone for good, or on a cloned machine.
+
+Examples:
+  syncctl leave
+  syncctl leave --to new-laptop
+  syncctl leave --yes --force";
 
 pub(super) const COMPLETIONS: &str = "\
 New shells load the file automatically. For zsh, its directory must be in

@@ -1,10 +1,9 @@
-//! `syncctl confirm-deletes`, `pause`, `resume` and `leave`.
+//! `syncctl confirm-deletes`, `pause` and `resume`.
 
 use p2p_sync_proto::v1;
 use serde::Serialize;
 
-use crate::exit::{Exit, Failure};
-use crate::output::{Stop, escape, short};
+use crate::output::Stop;
 use crate::{CALL_TIMEOUT, Client, Session};
 
 #[derive(Debug, Serialize)]
@@ -44,12 +43,6 @@ struct PausedJson {
     paused: bool,
 }
 
-#[derive(Debug, Serialize)]
-struct LeaveJson<'a> {
-    schema: &'static str,
-    group: &'a str,
-}
-
 pub(crate) async fn pause(session: &mut Session<'_>) -> Result<(), Stop> {
     let call = async |mut client: Client| client.pause(v1::PauseRequest {}).await;
     session.call(CALL_TIMEOUT, call).await?;
@@ -70,23 +63,4 @@ pub(crate) async fn resume(session: &mut Session<'_>) -> Result<(), Stop> {
         paused: false,
     };
     session.out.answer(&json, || "Sync resumed".to_owned())
-}
-
-pub(crate) async fn leave(session: &mut Session<'_>, yes: bool) -> Result<(), Stop> {
-    if !yes {
-        let text =
-            "Leaving needs confirmation: this device will stop syncing with the group, and keep its files";
-        let failure = Failure::new(Exit::Usage, "NOT_CONFIRMED", text);
-        return Err(failure.hint("to confirm: syncctl leave --yes").into());
-    }
-    let call = async |mut client: Client| client.leave(v1::LeaveRequest {}).await;
-    let left = session.call(CALL_TIMEOUT, call).await?;
-    let json = LeaveJson {
-        schema: "p2psync.leave/1",
-        group: &left.group_id,
-    };
-    session.out.answer(&json, || {
-        let group = escape(short(&left.group_id).as_bytes());
-        format!("Stopped sharing the folder; files were kept (new group: {group})")
-    })
 }

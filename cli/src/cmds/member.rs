@@ -343,6 +343,9 @@ fn row(member: &v1::Member) -> Vec<String> {
 
 fn state(member: &v1::Member) -> String {
     if let Some(by) = &member.removed_by {
+        if member.device.as_ref().is_some_and(|device| device.id == by.id) {
+            return "left the group".to_owned();
+        }
         let mut text = format!("removed by {}", called(by));
         if !member.removal_reason.is_empty() {
             text.push_str(&format!(": {}", escape(member.removal_reason.as_bytes())));

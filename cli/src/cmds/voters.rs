@@ -8,7 +8,7 @@ use tonic::transport::Channel;
 
 use crate::args::VotersCommand;
 use crate::client::Locks;
-use crate::exit::Failure;
+use crate::exit::{Exit, Failure, TOO_OLD};
 use crate::output::{Stop, table};
 use crate::view::{DeviceJson, device_text};
 use crate::{CALL_TIMEOUT, Session};
@@ -23,6 +23,7 @@ struct VotersJson {
     voters: Vec<VoterJson>,
     chosen_by: Option<DeviceJson>,
     forced: bool,
+    automatic: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -40,16 +41,59 @@ pub(crate) async fn run(session: &mut Session<'_>, command: VotersCommand) -> Re
             session.out.answer(&json(voters), || text)
         }
         VotersCommand::Set { devices, force } => {
-            let request = v1::SetVotersRequest { devices, force };
-            let call = async |channel: Channel| Locks::new(channel).set_voters(request).await;
-            let done = session.call_on(SET_TIMEOUT, call).await?;
-            let voters = done.voters.unwrap_or_default();
-            let named = voters.voters.iter().filter_map(|voter| voter.device.as_ref());
-            let names: Vec<String> = named.map(device_text).collect();
-            let text = format!("Locks are now granted by {}", names.join(", "));
-            session.out.answer(&json(voters), || text)
+            let automatic = false;
+            set(
+                session,
+                v1::SetVotersRequest {
+                    devices,
+                    force,
+                    automatic,
+                },
+            )
+            .await
+        }
+        VotersCommand::Auto { force } => {
+            require_handover(session).await?;
+            let (devices, automatic) = (Vec::new(), true);
+            set(
+                session,
+                v1::SetVotersRequest {
+                    devices,
+                    force,
+                    automatic,
+                },
+            )
+            .await
         }
     }
+}
+
+async fn set(session: &mut Session<'_>, request: v1::SetVotersRequest) -> Result<(), Stop> {
+    let how = if request.automatic {
+        " (chosen automatically)"
+    } else {
+        ""
+    };
+    let call = async |channel: Channel| Locks::new(channel).set_voters(request).await;
+    let done = session.call_on(SET_TIMEOUT, call).await?;
+    let voters = done.voters.unwrap_or_default();
+    let named = voters.voters.iter().filter_map(|voter| voter.device.as_ref());
+    let names: Vec<String> = named.map(device_text).collect();
+    let text = format!("Locks are now granted by {}{how}", names.join(", "));
+    session.out.answer(&json(voters), || text)
+}
+
+/// Fails if the daemon predates automatic voters and the handover on leaving, because it would ignore their parameters.
+pub(crate) async fn require_handover(session: &Session<'_>) -> Result<(), Failure> {
+    if list(session).await?.automatic.is_some() {
+        return Ok(());
+    }
+    let failure = Failure::new(
+        Exit::Protocol,
+        TOO_OLD,
+        "The running daemon is too old for this command",
+    );
+    Err(failure.hint("upgrade and restart it; compare the versions: syncctl version"))
 }
 
 async fn list(session: &Session<'_>) -> Result<v1::ListVotersResponse, Failure> {
@@ -57,9 +101,16 @@ async fn list(session: &Session<'_>) -> Result<v1::ListVotersResponse, Failure> 
     session.call_on(CALL_TIMEOUT, call).await
 }
 
-/// Returns those of these devices that count as voters; none if that is unknown.
+/// Returns those of these devices that are voters and will not be replaced automatically; none if that is unknown.
 pub(crate) async fn among(session: &Session<'_>, devices: &[v1::Device]) -> Vec<v1::Device> {
     let known = list(session).await.unwrap_or_default();
+    let online = known
+        .voters
+        .iter()
+        .filter(|voter| voter.reachable && !voter.removed);
+    if known.automatic == Some(true) && online.count() > known.voters.len() / 2 {
+        return Vec::new();
+    }
     let voters = known.voters.into_iter().filter_map(|voter| voter.device);
     let is_named = |voter: &v1::Device| devices.iter().any(|device| device.id == voter.id);
     voters.filter(is_named).collect()
@@ -77,6 +128,7 @@ fn json(voters: v1::ListVotersResponse) -> VotersJson {
         voters: voters.voters.into_iter().map(voter).collect(),
         chosen_by: voters.chosen_by.map(DeviceJson::from),
         forced: voters.forced,
+        automatic: voters.automatic == Some(true),
     }
 }
 
@@ -88,6 +140,7 @@ fn render(voters: &v1::ListVotersResponse) -> String {
     }
     let count = voters.voters.len();
     let chosen = match &voters.chosen_by {
+        _ if voters.automatic == Some(true) => "chosen automatically".to_owned(),
         Some(device) if voters.forced => format!("set by {} with --force", device_text(device)),
         Some(device) => format!("set by {}", device_text(device)),
         None => "the default since the group was created".to_owned(),
@@ -165,5 +218,7 @@ mod tests {
         );
         voters.forced = true;
         assert!(render(&voters).ends_with("(set by nas with --force)"));
+        voters.automatic = Some(true);
+        assert!(render(&voters).ends_with("(chosen automatically)"));
     }
 }

@@ -377,6 +377,7 @@ impl ControlService for Fake {
     async fn leave(&self, _: Request<v1::LeaveRequest>) -> Result<Response<v1::LeaveResponse>, Status> {
         Ok(Response::new(v1::LeaveResponse {
             group_id: "0909090909".into(),
+            ..Default::default()
         }))
     }
 }

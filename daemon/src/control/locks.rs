@@ -11,6 +11,7 @@ use p2p_sync_proto::{reason, v1};
 use tokio::sync::oneshot;
 use tonic::{Response, Status};
 
+use super::devices::{blame_voters, name_former_members};
 use super::permission::Requirement;
 use super::request::{self, LockRequest, Policies, Request, own_reply};
 use super::service::{REPLY_TIMEOUT, Rpcs};
@@ -102,7 +103,22 @@ impl LockService for Rpcs {
         &self,
         request: tonic::Request<v1::SetVotersRequest>,
     ) -> Result<Response<v1::SetVotersResponse>, Status> {
-        let v1::SetVotersRequest { devices, force } = request.into_inner();
+        let v1::SetVotersRequest {
+            devices,
+            force,
+            automatic,
+        } = request.into_inner();
+        if automatic {
+            if !devices.is_empty() {
+                return Err(invalid(
+                    reason::INVALID_ARGUMENT,
+                    "Specify devices or automatic voters, not both",
+                ));
+            }
+            self.automate_voters(force).await?;
+            let voters = Some(self.on_voters(request::list_voters(), REPLY_TIMEOUT).await?);
+            return Ok(Response::new(v1::SetVotersResponse { voters }));
+        }
         let known = self.members().await?;
         let voters = devices.iter().map(|text| naming::device(text, &known));
         let command = request::set_voters(voters.collect::<Result<_, _>>()?, force);
@@ -154,7 +170,13 @@ impl Rpcs {
         timeout: Duration,
     ) -> Result<v1::ListVotersResponse, Status> {
         let report = self.on_locks(request, timeout).await?;
-        Ok(voters_to_proto(report, &self.backend.status.borrow()))
+        let locks = self.lock_state().await;
+        let mut response = voters_to_proto(report, &self.backend.status.borrow());
+        if let Some(locks) = locks {
+            response.automatic = Some(locks.is_automatic);
+            name_former_members(&mut response.voters, &locks);
+        }
+        Ok(response)
     }
 
     /// Hands a command about locks over, and waits so long for its answer.
@@ -168,15 +190,26 @@ impl Rpcs {
             sent.map_err(|_| self.no_answer())?;
             received.await.map_err(|_| self.no_answer())?
         };
-        match tokio::time::timeout(timeout, exchange).await {
-            Ok(result) => result
-                .and_then(|reply| own_reply(reply, answer))
-                .map_err(|error| {
-                    let denial = requirement.denial(&error, self.own_role());
-                    denial.unwrap_or_else(|| self.lock_status(&error))
-                }),
-            Err(_) => Err(from_error(&ControlError::TimedOut)),
+        let error = match tokio::time::timeout(timeout, exchange).await {
+            Ok(result) => match result.and_then(|reply| own_reply(reply, answer)) {
+                Ok(answer) => return Ok(answer),
+                Err(error) => error,
+            },
+            Err(_) => return Err(from_error(&ControlError::TimedOut)),
+        };
+        Err(self.explain_lock_error(&error, &requirement).await)
+    }
+
+    /// Returns the status for a failed command about locks, naming the voters or the holder concerned.
+    pub(super) async fn explain_lock_error(&self, error: &ControlError, requirement: &Requirement) -> Status {
+        if let ControlError::Command(CommandError::Lock(cause)) = error
+            && let Some(locks) = self.lock_state().await
+            && let Some(why) = blame_voters(cause, &locks)
+        {
+            return with_message(error, format!("Cannot {}: {why}", requirement.action));
         }
+        let denial = requirement.denial(error, self.own_role());
+        denial.unwrap_or_else(|| self.lock_status(error))
     }
 
     fn lock(&self, lock: LockReport) -> v1::Lock {
@@ -241,6 +274,7 @@ fn voters_to_proto(report: VotersReport, names: &StatusSnapshot) -> v1::ListVote
         epoch: report.epoch,
         chosen_by: report.chosen_by.map(|device| named(device, names)),
         forced: report.is_forced,
+        automatic: None,
     }
 }
 

@@ -271,7 +271,7 @@ fn forked(device: DeviceId, engine: &Engine) -> Warning {
     let id = device.short().to_hex();
     let message = if engine.device == Some(device) {
         "Another machine has this device's key, or its state was restored from a backup. If it was cloned, \
-         leave the group on one machine and join again: syncctl leave"
+         leave the group on one machine and join again: syncctl leave --force"
             .to_owned()
     } else {
         format!(

@@ -17,12 +17,12 @@ use super::{ControlCommand, ControlError, StatusSnapshot, locks};
 #[derive(Debug)]
 pub(super) struct Requirement {
     /// Completes "Cannot ...".
-    action: String,
+    pub(super) action: String,
     role: Role,
 }
 
 impl Requirement {
-    fn new(action: impl Into<String>, role: Role) -> Self {
+    pub(super) fn new(action: impl Into<String>, role: Role) -> Self {
         let action = action.into();
         Self { action, role }
     }

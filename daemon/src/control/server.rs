@@ -83,6 +83,7 @@ pub enum ServeError {
 pub struct ControlService {
     backend: Backend,
     undo: Option<tokio::sync::mpsc::Sender<super::UndoCommand>>,
+    devices: Option<super::devices::DeviceCommands>,
     access: Access,
     merges: Option<Weak<dyn MergeBackend>>,
     versions: Option<Weak<dyn VersionsBackend>>,
@@ -97,8 +98,15 @@ impl ControlService {
             merges: None,
             versions: None,
             undo: None,
+            devices: None,
             access,
         }
+    }
+
+    /// Sets the channel that takes commands about leaving and automatic voters.
+    pub(crate) fn with_devices(mut self, devices: super::devices::DeviceCommands) -> Self {
+        self.devices = Some(devices);
+        self
     }
 
     /// Sets the channel that takes restores of mass changes.
@@ -153,6 +161,7 @@ impl ControlService {
             merges: self.merges,
             versions: self.versions,
             undo: self.undo,
+            devices: self.devices,
             stopping: stopping.clone(),
         };
 

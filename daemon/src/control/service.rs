@@ -31,6 +31,8 @@ pub(super) struct Rpcs {
     pub(super) versions: Option<std::sync::Weak<dyn super::versions::VersionsBackend>>,
     /// Takes restores of mass changes; `None` if the service runs without a daemon.
     pub(super) undo: Option<mpsc::Sender<super::UndoCommand>>,
+    /// Takes commands about leaving and automatic voters; `None` if the service runs without a daemon.
+    pub(super) devices: Option<super::devices::DeviceCommands>,
     /// Becomes true when the daemon stops; ends the watchers.
     pub(super) stopping: latest::Receiver<bool>,
 }
@@ -371,13 +373,8 @@ impl ControlService for Rpcs {
         Ok(Response::new(v1::ResumeResponse {}))
     }
 
-    async fn leave(
-        &self,
-        _request: Request<v1::LeaveRequest>,
-    ) -> Result<Response<v1::LeaveResponse>, Status> {
-        let group = self.ask(|reply| ControlCommand::Leave { reply }).await?;
-        let group_id = group.to_hex();
-        Ok(Response::new(v1::LeaveResponse { group_id }))
+    async fn leave(&self, request: Request<v1::LeaveRequest>) -> Result<Response<v1::LeaveResponse>, Status> {
+        self.leave_group(request.into_inner()).await.map(Response::new)
     }
 }
 

@@ -119,6 +119,7 @@ const fn of_lock(error: &LockError) -> (Code, &'static str) {
         LockError::Busy { .. } => (Code::FailedPrecondition, reason::LOCKED),
         LockError::Denied => (Code::PermissionDenied, reason::ROLE_TOO_LOW),
         LockError::Unfit => (Code::FailedPrecondition, reason::VOTER_UNFIT),
+        LockError::TooMany => (Code::ResourceExhausted, reason::TOO_MANY_LOCKS),
         LockError::Behind { .. } => (Code::FailedPrecondition, reason::BEHIND),
         _ => (Code::Aborted, reason::BUSY),
     }

@@ -7,6 +7,7 @@ use tokio::task::JoinHandle;
 use tracing::{error, warn};
 
 use super::{DaemonError, Options};
+use crate::control::devices::DeviceCommands;
 use crate::control::merges::MergeBackend;
 use crate::control::versions::VersionsBackend;
 use crate::control::{Access, Backend, ControlService, ControlSocket, UndoCommand, refuse_waiting};
@@ -51,7 +52,7 @@ pub(super) fn serve(
     backend: Backend,
     merges: Weak<dyn MergeBackend>,
     versions: Weak<dyn VersionsBackend>,
-    undo: mpsc::Sender<UndoCommand>,
+    (undo, devices): (mpsc::Sender<UndoCommand>, DeviceCommands),
     options: &Options,
     mut stopping: watch::Receiver<bool>,
 ) -> JoinHandle<()> {
@@ -62,6 +63,7 @@ pub(super) fn serve(
             .with_merges(merges)
             .with_versions(versions)
             .with_undo(undo)
+            .with_devices(devices)
             .serve(socket, shutdown)
             .await
         {

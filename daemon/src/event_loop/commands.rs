@@ -235,6 +235,7 @@ impl EventLoop {
                 });
                 let _ = to.send(group);
             }
+            Some(Waiting::Departure(to)) => self.answer_departure(id, to, reply),
             Some(Waiting::Pair(waiting)) => self.answer_pairing(id, waiting, reply),
             Some(Waiting::Undo(to)) => self.answer_undo(id, to, reply),
             Some(Waiting::AtStart) => self.answered_at_start(reply),

@@ -63,6 +63,7 @@ impl EventLoop {
                 Some(event) = channels.network.recv() => self.serve_only(event),
                 Some(_) = channels.fetch.recv() => {}
                 Some(_) = channels.undo.recv() => {}
+                Some(_) = channels.devices.recv() => {}
                 Some(_) = channels.disk.recv() => {}
                 Some(_) = channels.persisted.recv() => {}
                 Some(_) = channels.changes.recv() => {}

@@ -63,6 +63,7 @@ impl EventLoop {
     /// Publishes what `status` and `peers` show.
     pub(super) fn publish_status(&mut self) {
         self.note_locks();
+        self.cancel_abandoned_leave();
         self.publish_merges();
         self.services
             .versions
@@ -94,6 +95,7 @@ impl EventLoop {
             .chain(self.displaced_warnings())
             .chain(self.purge_warning())
             .chain(self.healing_warnings())
+            .chain(self.device_warnings())
             .chain(self.services.is_shared.then(shared))
             .chain(upgrades::warnings(&releases, &engine))
             .collect();

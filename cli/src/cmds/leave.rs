@@ -1,0 +1,112 @@
+//! `syncctl leave`.
+
+use std::time::Duration;
+
+use p2p_sync_proto::v1;
+use p2p_sync_proto::words::counted;
+use serde::Serialize;
+
+use crate::cmds::confirm::confirm;
+use crate::cmds::{status, voters};
+use crate::output::{Stop, escape, or_null, short};
+use crate::{Client, Session};
+
+/// The daemon fails the command when the handover stalls, so this only bounds a transfer that keeps making progress.
+const LEAVE_TIMEOUT: Duration = Duration::from_hours(7 * 24);
+
+#[derive(Debug, Serialize)]
+struct LeaveJson<'a> {
+    schema: &'static str,
+    group: &'a str,
+    #[serde(serialize_with = "or_null")]
+    confirmed_by: &'a str,
+    still_listed: bool,
+    #[serde(serialize_with = "or_null")]
+    new_owner: &'a str,
+    new_voters: &'a [String],
+    released_locks: u64,
+    #[serde(serialize_with = "or_null")]
+    partial_copy_on: &'a str,
+}
+
+pub(crate) async fn run(
+    session: &mut Session<'_>,
+    yes: bool,
+    to: Option<String>,
+    force: bool,
+) -> Result<(), Stop> {
+    let status = status::fetch(session).await.unwrap_or_default();
+    if status
+        .warnings
+        .iter()
+        .any(|warning| warning.code == "RECOVERY_UNREAD")
+    {
+        session.warn(if yes {
+            "the group's recovery phrase was never backed up, and leaving erases it"
+        } else {
+            "the group's recovery phrase is not backed up, and leaving erases it; first run: syncctl recovery show"
+        });
+    }
+    let question = "Leave the group? This device will stop syncing and keep its files.";
+    confirm(session, yes, question)?;
+    if to.is_some() {
+        voters::require_handover(session).await?;
+    }
+    if !force && !session.out.json && session.err_width().is_some() {
+        session.note("Waiting until another member has this device's changes; Ctrl-C cancels");
+    }
+    let request = v1::LeaveRequest {
+        force,
+        successor: to.unwrap_or_default(),
+    };
+    let call = async |mut client: Client| client.leave(request).await;
+    let left = session.call(LEAVE_TIMEOUT, call).await?;
+    if left.still_listed {
+        session.warn("the other devices were not told; on one of them, run: syncctl member remove DEVICE");
+    }
+    if !left.partial_copy_on.is_empty() {
+        let name = escape(left.partial_copy_on.as_bytes());
+        session.warn(&format!(
+            "{name} excludes or ignores some directories; check that another device has them before you delete this copy"
+        ));
+    }
+    let json = LeaveJson {
+        schema: "p2psync.leave/1",
+        group: &left.group_id,
+        confirmed_by: &left.confirmed_by,
+        still_listed: left.still_listed,
+        new_owner: &left.new_owner,
+        new_voters: &left.new_voters,
+        released_locks: left.released_locks,
+        partial_copy_on: &left.partial_copy_on,
+    };
+    session.out.answer(&json, || render(&left))
+}
+
+fn render(left: &v1::LeaveResponse) -> String {
+    let name = |name: &str| escape(name.as_bytes());
+    let mut lines = Vec::new();
+    if left.released_locks > 0 {
+        lines.push(format!(
+            "Released {}",
+            counted(left.released_locks, "lock", "locks")
+        ));
+    }
+    if !left.new_voters.is_empty() {
+        lines.push(format!(
+            "Locks are now granted by {}",
+            name(&left.new_voters.join(", "))
+        ));
+    }
+    if !left.new_owner.is_empty() {
+        lines.push(format!("{} is now an owner", name(&left.new_owner)));
+    }
+    if !left.confirmed_by.is_empty() {
+        lines.push(format!("{} confirmed the departure", name(&left.confirmed_by)));
+    }
+    let group = name(short(&left.group_id));
+    lines.push(format!(
+        "Stopped sharing the folder; files were kept (new group: {group})"
+    ));
+    lines.join("\n")
+}

@@ -1,0 +1,156 @@
+//! Leaving the group, automatic lock voters, and the messages that name voters.
+
+use p2p_sync_core::access::Role;
+use p2p_sync_core::engine::{LeaveError, LeaveReport, LockReply, LockStatus, VoterStatus};
+use p2p_sync_core::ids::DeviceId;
+use p2p_sync_core::lock::LockError;
+use p2p_sync_proto::{reason, v1};
+use tokio::sync::{mpsc, oneshot};
+use tonic::Status;
+
+use super::permission::Requirement;
+use super::service::Rpcs;
+use super::status::{from_error, invalid, refused};
+use super::{ControlCommand, ReplyTo, naming};
+
+pub(crate) type DeviceCommands = mpsc::Sender<DeviceCommand>;
+pub(crate) type LeaveReply = oneshot::Sender<Result<LeaveReport, LeaveError>>;
+
+/// A request to the event loop.
+#[derive(Debug)]
+pub(crate) enum DeviceCommand {
+    /// Hand over and leave. Dropping the receiver cancels it.
+    Leave {
+        successor: Option<DeviceId>,
+        reply: LeaveReply,
+    },
+    AutomateVoters {
+        is_forced: bool,
+        reply: ReplyTo<LockReply>,
+    },
+    LockStatus(oneshot::Sender<LockStatus>),
+}
+
+impl Rpcs {
+    /// Sends a command and waits for its reply, without a time limit: the engine has its own.
+    async fn ask_devices<T>(
+        &self,
+        command: impl FnOnce(oneshot::Sender<T>) -> DeviceCommand,
+    ) -> Result<T, Status> {
+        let Some(commands) = &self.devices else {
+            return Err(Status::unimplemented("This control service has no daemon"));
+        };
+        let (reply, answer) = oneshot::channel();
+        // A command that cannot be sent drops its reply channel.
+        let _ = commands.send(command(reply)).await;
+        answer.await.map_err(|_| from_error(&self.no_answer()))
+    }
+
+    pub(super) async fn lock_state(&self) -> Option<LockStatus> {
+        self.ask_devices(DeviceCommand::LockStatus).await.ok()
+    }
+
+    pub(super) async fn automate_voters(&self, is_forced: bool) -> Result<(), Status> {
+        let command = |reply| DeviceCommand::AutomateVoters { is_forced, reply };
+        let Err(error) = self.ask_devices(command).await? else {
+            return Ok(());
+        };
+        let requirement = Requirement::new("change the lock voters", Role::Owner);
+        Err(self.explain_lock_error(&error, &requirement).await)
+    }
+
+    pub(super) async fn leave_group(&self, request: v1::LeaveRequest) -> Result<v1::LeaveResponse, Status> {
+        let successor = match request.successor.as_str() {
+            "" => None,
+            _ if request.force => {
+                return Err(invalid(
+                    reason::INVALID_ARGUMENT,
+                    "A forced leave cannot appoint an owner",
+                ));
+            }
+            name => Some(naming::device(name, &self.members().await?)?),
+        };
+        if request.force || self.devices.is_none() {
+            let still_listed = {
+                let engine = &self.backend.status.borrow().engine;
+                engine.role.is_some() && engine.peers.iter().filter(|peer| peer.role.is_some()).count() > 1
+            };
+            let group = self.ask(|reply| ControlCommand::Leave { reply }).await?;
+            return Ok(v1::LeaveResponse {
+                group_id: group.to_hex(),
+                still_listed,
+                ..Default::default()
+            });
+        }
+        match self
+            .ask_devices(|reply| DeviceCommand::Leave { successor, reply })
+            .await?
+        {
+            Ok(report) => Ok(v1::LeaveResponse {
+                group_id: report.group.to_hex(),
+                confirmed_by: report.confirmed_by.unwrap_or_default(),
+                still_listed: report.is_still_listed,
+                new_owner: report.new_owner.unwrap_or_default(),
+                new_voters: report.new_voters,
+                released_locks: report.released_locks,
+                partial_copy_on: report.partial_copy_on.unwrap_or_default(),
+            }),
+            Err(LeaveError::Command(error)) => {
+                let requirement = Requirement::new("appoint an owner", Role::Owner);
+                Err(requirement.status(&error.into(), self.own_role()))
+            }
+            Err(error) => Err(refused(reason::CANNOT_LEAVE, error.to_string())),
+        }
+    }
+}
+
+/// Fills in the names of voters that are no longer members, which the status does not list.
+pub(super) fn name_former_members(voters: &mut [v1::Voter], locks: &LockStatus) {
+    let devices = voters.iter_mut().filter_map(|voter| voter.device.as_mut());
+    for device in devices.filter(|device| device.name.is_empty()) {
+        if let Some(known) = locks
+            .voters
+            .iter()
+            .find(|known| known.device.to_hex() == device.id)
+        {
+            device.name.clone_from(&known.name);
+        }
+    }
+}
+
+/// Explains an error that the voters caused; `None` for other errors.
+pub(super) fn blame_voters(error: &LockError, locks: &LockStatus) -> Option<String> {
+    let online: Vec<&str> = (locks.voters.iter().filter(|voter| voter.is_online))
+        .map(|voter| voter.name.as_str())
+        .collect();
+    let who = match online.as_slice() {
+        [only] => format!("the lock voter {only}"),
+        several => format!("one of the lock voters {}", several.join(", ")),
+    };
+    match error {
+        LockError::NoQuorum { .. } if online.len() < locks.needed => Some(missing_voters(locks)),
+        LockError::NoQuorum { .. } => Some(format!("{who} did not vote in time")),
+        LockError::Unfit if !online.is_empty() => {
+            Some(format!("{who} has lost its state or reached its limit of locks"))
+        }
+        _ => None,
+    }
+}
+
+/// Names the voters that are missing for a majority.
+pub(crate) fn missing_voters(locks: &LockStatus) -> String {
+    let describe = |voter: &VoterStatus| {
+        let state = if voter.is_member {
+            "offline"
+        } else {
+            "no longer a member"
+        };
+        format!("{} is {state}", voter.name)
+    };
+    let missing = locks.voters.iter().filter(|voter| !voter.is_online);
+    let missing = missing.map(describe).collect::<Vec<_>>().join(", ");
+    match locks.voters.len() {
+        1 => format!("the lock voter {missing}"),
+        all => format!("{} of {all} lock voters are needed, but {missing}", locks.needed),
+    }
+}

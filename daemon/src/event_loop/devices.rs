@@ -1,0 +1,104 @@
+//! Passes commands about leaving and automatic voters to the engine, and reports problems with locks.
+
+use std::time::Duration;
+
+use p2p_sync_core::engine::{BrokenLock, CommandError, CommandId, Reply};
+use p2p_sync_proto::words::escape;
+
+use super::{EventLoop, LoopError, Waiting};
+use crate::clock;
+use crate::control::Warning;
+use crate::control::devices::{DeviceCommand, LeaveReply, missing_voters};
+
+/// How long a member must have been online to become an automatic lock voter: longer than a brief visit.
+pub(crate) const VOTER_PROBATION: Duration = Duration::from_secs(90);
+
+impl EventLoop {
+    pub(super) fn device_command(&mut self, command: DeviceCommand) -> Result<(), LoopError> {
+        match command {
+            DeviceCommand::Leave { successor, reply } => {
+                self.cancel_abandoned_leave();
+                self.let_users_join()?;
+                // The ticket from the command line must not be tried again before the answer is out.
+                self.ticket = None;
+                let id = self.await_reply(Waiting::Departure(reply));
+                self.with_engine(|engine, now, view| engine.leave_group(id, successor, now, view))
+            }
+            DeviceCommand::AutomateVoters { is_forced, reply } => {
+                let id = self.await_reply(Waiting::Lock(reply));
+                self.with_engine(|engine, now, view| engine.set_automatic_voters(id, is_forced, now, view))
+            }
+            DeviceCommand::LockStatus(reply) => {
+                let _ = reply.send(self.engine.lock_status(clock::now().wall_ms));
+                Ok(())
+            }
+        }
+    }
+
+    fn await_reply(&mut self, waiting: Waiting) -> CommandId {
+        self.next_command += 1;
+        let id = CommandId(self.next_command);
+        self.waiting.insert(id, waiting);
+        id
+    }
+
+    pub(super) fn answer_departure(
+        &mut self,
+        id: CommandId,
+        to: LeaveReply,
+        reply: Result<Reply, CommandError>,
+    ) {
+        if reply.is_ok() {
+            self.join_choice = None;
+        }
+        let outcome = self.engine.take_leave_outcome(id);
+        let _ = to.send(outcome.unwrap_or_else(|| Err(reply.err().unwrap_or(CommandError::NoGroup).into())));
+    }
+
+    /// Cancels a leave whose caller has gone, so that it cannot take effect hours after a Ctrl-C.
+    pub(super) fn cancel_abandoned_leave(&mut self) {
+        let engine = &mut self.engine;
+        self.waiting.retain(|id, waiting| {
+            !(matches!(waiting, Waiting::Departure(to) if to.is_closed()) && engine.cancel_leave(*id))
+        });
+    }
+
+    pub(super) fn device_warnings(&self) -> Vec<Warning> {
+        let locks = self.engine.lock_status(clock::now().wall_ms);
+        let mut list: Vec<Warning> = locks.broken.iter().map(broken_lock).collect();
+        if locks.lacks_quorum {
+            list.push(Warning {
+                code: "LOCKS_UNAVAILABLE",
+                message: format!(
+                    "No lock can be granted: {}. Files still sync. If a voter is gone for good, an owner can run: \
+                     syncctl voters auto --force",
+                    missing_voters(&locks)
+                ),
+            });
+        }
+        if self.engine.is_leave_unfinished() {
+            list.push(Warning {
+                code: "LEAVE_UNFINISHED",
+                message:
+                    "This device has recorded its departure and no longer syncs. To finish: syncctl leave"
+                        .to_owned(),
+            });
+        }
+        list
+    }
+}
+
+fn broken_lock(lock: &BrokenLock) -> Warning {
+    let BrokenLock { resource, by, .. } = lock;
+    let reason = match lock.reason.as_str() {
+        "" => String::new(),
+        reason => format!(" ({})", escape(reason.as_bytes())),
+    };
+    Warning {
+        code: "LOCK_BROKEN",
+        message: format!(
+            "{by} broke your lock on {resource}{reason}. Others can change it now; before you continue, run: \
+             syncctl lock PATH"
+        ),
+    }
+}
