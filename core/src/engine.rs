@@ -10,7 +10,7 @@
 //! | `Holding`, `Choosing`, `Voting` | holding locks, changing voters, voting | `holding`, `choosing`, `voting` |
 //! | `Joining` | admission of devices | `joining`, `membership` |
 //! | `Peers` | connected devices, and the exchanges in progress with them | `replication` |
-//! | `Folder` | changes to publish; contents to fetch, versions to install | `publish`, `reconcile`, `ignoring`, `selection`, `leasing`, `merging` |
+//! | `Folder` | changes to publish; contents to fetch, versions to install | `publish`, `reconcile`, `ignoring`, `selection`, `leasing`, `merging`, `scrub` |
 //! | `Merge` | the wanted tree, and the locks that affect it | `merge`, `locks` |
 //! | `Replica` | the local ledger: logs, forks, members, roles | `forks`, `group`, `replica`, `rollback`, `upgrade`, `verdict` |
 //!
@@ -46,6 +46,7 @@ mod reconcile;
 mod replica;
 mod replication;
 mod rollback;
+pub mod scrub;
 mod selection;
 mod state;
 mod taken;

@@ -83,6 +83,10 @@ pub trait DirWatch: Send + Sync {
     fn scan_ended(&self);
     /// Returns whether the watches cover the whole folder, so that every change causes a hint.
     fn is_complete(&self) -> bool;
+    /// Returns the paths from which entries were just moved; their hints may still be waiting.
+    fn moved_away(&self) -> Vec<RelPath> {
+        Vec::new()
+    }
 }
 
 /// Why a scan failed.
@@ -336,6 +340,7 @@ impl Scanner {
             }
         }
         walk.follow_links();
+        walk.set_named(paths);
         let starts: Vec<(RelPath, Below)> = starts.into_iter().collect();
         let mut rest = &starts[..];
         while !rest.is_empty() {

@@ -41,6 +41,7 @@ mod recovering;
 mod recovering_key;
 mod removing;
 mod restored;
+mod scrubbing;
 mod selecting;
 mod test_group;
 mod upgrading;

@@ -5,6 +5,7 @@ use super::leasing::Leasing;
 use super::merging::Merging;
 use super::publish::{self, Local, MassChanges};
 use super::reconcile::Work;
+use super::scrub::Scrub;
 use super::selection::Selection;
 use super::{Context, EngineConfig, Output, Recovered, ScanNo};
 
@@ -27,6 +28,7 @@ pub(super) struct Folder {
     pub(super) selection: Selection,
     pub(super) leasing: Leasing,
     pub(super) merging: Merging,
+    pub(super) scrub: Scrub,
     pub(super) installed_count: u64,
     pub(super) copies_count: u64,
     /// The newest full scan that was requested.
@@ -71,6 +73,7 @@ impl Folder {
             selection: Selection::recover(recovered),
             leasing: Leasing::new(config.automatic_locks),
             merging: Merging::recover(settings),
+            scrub: Scrub::recover(settings),
             installed_count: recovered.installed_count,
             copies_count: recovered.copies_count,
             scan_no: ScanNo::default(),

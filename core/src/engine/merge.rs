@@ -425,6 +425,7 @@ impl Folder {
         let content = |known: &Option<Installed>| known.as_ref().and_then(|known| known.entry.node.content());
         if content(&old) != content(&installed) {
             self.work.note_replaced(path);
+            self.scrub.findings.installed(path, content(&installed));
         }
         cx.pending.set_installed(path, installed);
     }

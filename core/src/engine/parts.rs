@@ -106,7 +106,7 @@ impl Parts {
                 self.start(installs, cx);
                 self.replay(cx);
             }
-            Input::LocalChanges(changes) => self.folder.local_changes(changes, cx),
+            Input::LocalChanges(changes) => self.folder.screened_changes(changes, &|_| None, cx),
             // Only the newest requested scan counts: an older one may have missed what the newest is to find.
             Input::ScanFinished(no) if no < self.folder.scan_no => {}
             Input::ScanFinished(_) => {
@@ -179,6 +179,7 @@ impl Parts {
             self.folder.ignoring_deadline(),
             self.folder.merging_deadline(),
             self.purges.deadline(),
+            self.folder.scrub.deadline(),
             self.holding.deadline(),
             self.folder
                 .leasing
@@ -259,6 +260,7 @@ impl Parts {
             self.publish_local(cx);
             self.hold(cx);
         }
+        self.folder.settle_suspects(&self.merge, cx);
         self.publish_followers(cx);
         self.settle_mass_changes(cx);
         self.folder.resume_scan(cx);
@@ -266,6 +268,7 @@ impl Parts {
         self.schedule(cx);
         self.settle_purges(cx);
         self.folder.finish_refetches(cx);
+        self.folder.settle_scrubs(cx);
         self.peers.announce_in_sync(&self.merge, &self.folder, cx);
         self.peers.note_lacking(cx.now, &self.folder);
         self.settle_leaving(cx);

@@ -21,6 +21,7 @@ mod overriding;
 mod reject;
 mod renames;
 mod replaced;
+mod screen;
 mod vanished;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,6 +41,7 @@ pub use self::mass::{MassCounts, RestoreFailure, RestoreOutcome, RestoreReport};
 use self::moves::Moves;
 pub use self::overriding::{OverrideOutcome, OverrideReport};
 use self::renames::Renames;
+pub(super) use self::screen::Suspects;
 use self::vanished::Vanished;
 use super::times::Times;
 use super::{

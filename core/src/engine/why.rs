@@ -93,6 +93,9 @@ pub struct WhyReport {
 const MASS_HELD: &str =
     "it is part of a mass deletion or rewrite that awaits confirmation: syncctl confirm-deletes";
 
+/// Why a damaged file is not in sync.
+const DAMAGED: &str = "damaged on this device and not repaired yet; connect a device with an intact copy, or see: syncctl scrub";
+
 impl Folder {
     pub(super) fn cause_of(&self, path: &RelPath, now: Now, merge: &Merge, store: Store<'_>) -> Cause {
         if !self.takes_changes() {
@@ -118,7 +121,15 @@ impl Folder {
         } else if self.local.is_waiting(path) {
             Cause::Publishing
         } else if let Some(cause) = self.work.cause(path, now.boot) {
-            cause
+            match cause {
+                Cause::NoSource { retry_in, .. } if self.scrub.findings.pending(path).is_some() => {
+                    Cause::Parked {
+                        reason: Some(DAMAGED.to_owned()),
+                        retry_in,
+                    }
+                }
+                cause => cause,
+            }
         } else if self.local.is_local_only(path) {
             let reason = if merge.replica.mode.sends() {
                 super::LOCAL_ONLY

@@ -18,6 +18,7 @@ use crate::file_set::locks::{Claimed, Lock, OpenWatch, WHOLE, is_open_elsewhere}
 use crate::file_set::wal::Wal;
 use crate::file_set::{git_role, has_hot_journal, head, head_at, is_companion, is_database, is_locked};
 use crate::journal::{Intent, IntentAction, Tx};
+use crate::scrub::is_media_error;
 use crate::vfs::Handle;
 
 const INTERRUPTED: &str = "the database has an interrupted transaction; open it once with its program";
@@ -203,9 +204,12 @@ impl Installer {
             return Ok(None);
         };
         let stat = file.stat().map_err(failed)?;
-        if stat.file_type() == FileType::RegularFile
-            && is_database(&self.root, path, &file, stat.size).map_err(failed)?
-        {
+        let is_database = || match is_database(&self.root, path, &file, stat.size) {
+            // A bad sector must not prevent the file's repair.
+            Err(error) if is_media_error(&error) => Ok(false),
+            other => other.map_err(failed),
+        };
+        if stat.file_type() == FileType::RegularFile && is_database()? {
             return self.claim_database(path, file).map(Some);
         }
         let _claimed = Claimed::new(file).ok_or_else(in_use)?;

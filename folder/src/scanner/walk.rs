@@ -2,6 +2,7 @@
 
 mod file_sets;
 mod hidden_copies;
+mod moved;
 mod portion;
 mod renumbered;
 mod unwatched;
@@ -66,6 +67,7 @@ pub(super) struct Walk<'a> {
     reads_unchanged: bool,
     /// Files that only their inode numbers distinguish; filled on first use.
     lookalikes: Option<Lookalikes>,
+    sources: moved::Sources,
     unwatched: Option<Unwatched>,
     /// Whether a file changed without a new time. The next full scan checks again, in case the report is lost.
     has_hidden_write: bool,
@@ -95,6 +97,7 @@ impl<'a> Walk<'a> {
             other_names: None,
             reads_unchanged: !scanner.root.volume().notes_changes,
             lookalikes: None,
+            sources: moved::Sources::default(),
             unwatched: (found_by == FoundBy::Scan)
                 .then(|| Unwatched::until_now(&scanner.root))
                 .flatten(),

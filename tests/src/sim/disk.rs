@@ -1,12 +1,13 @@
 //! An in-memory disk with inodes, timestamps and power-loss behaviour (`disk/power.rs`). The daemon accesses
 //! it through its VFS calls (`disk/mount.rs`), and users by path.
 
+mod damage;
 mod files;
 mod habits;
 mod mount;
 mod power;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use p2p_sync_core::ids::ContentHash;
@@ -86,6 +87,8 @@ struct State {
     by_user: bool,
     /// The file that the daemon took out of the folder last, and when: a program may have it open.
     taken: Option<(u64, u64)>,
+    /// Files with a bad sector.
+    unreadable: BTreeSet<u64>,
     rng: Rng,
     /// Whether the daemon's calls are printed.
     is_told: bool,
@@ -105,6 +108,7 @@ impl Default for State {
             now_ms: 0,
             by_user: false,
             taken: None,
+            unreadable: BTreeSet::new(),
             rng: Rng::new(0),
             is_told: false,
             tree: None,
@@ -278,6 +282,7 @@ impl Disk {
         state.files.walk(ROOT, &[], &|_| true, &mut |_, inode| {
             if let Kind::File(bytes) = &inode.kind
                 && found.is_none()
+                && !state.unreadable.contains(&inode.ino)
                 && ContentHash::of(bytes) == *content
             {
                 found = Some(bytes.clone());

@@ -13,6 +13,7 @@ mod modes;
 mod moves;
 mod pairing;
 mod roles;
+mod scrubbing;
 mod selection;
 mod services;
 mod spelling;
@@ -132,6 +133,7 @@ enum Work {
     LanPeer(usize),
     Merge(Box<MergePlan>),
     Merged(RelPath, bool),
+    Scrub(p2p_sync_core::engine::scrub::ScrubJob),
 }
 
 /// What an observer is shown: an output, before it takes effect.
@@ -166,6 +168,8 @@ pub struct World {
     pub stranger: StrangerSaw,
     /// When something was last changed, sent or installed, milliseconds.
     pub last_activity_ms: u64,
+    /// The interval of scheduled scrubs on devices that start from now on.
+    pub scrub_interval: Option<std::time::Duration>,
     rng: Rng,
     trace: Trace,
     time_ms: u64,
@@ -213,6 +217,7 @@ impl World {
             locks: Vec::new(),
             stranger: StrangerSaw::default(),
             last_activity_ms: 0,
+            scrub_interval: None,
             trace: Trace::new(sink),
             time_ms: 0,
             steps: 0,

@@ -86,6 +86,7 @@ impl Parts {
         self.peers.heads_moved();
         self.folder.work.forget();
         self.folder.local.clear();
+        self.folder.scrub.forget_group();
         self.folder.mass.clear(cx);
         self.folder.installed_count = 0;
         self.folder.copies_count = 0;

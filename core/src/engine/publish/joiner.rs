@@ -99,6 +99,7 @@ impl Folder {
             self.record_installed(&path, Some(installed), cx);
             draft.adopted.push(path);
         } else if joining {
+            self.note_lookalike(&path, &after, want.as_ref(), cx.now.wall_ms);
             self.local.held.insert(path, after);
         } else {
             self.changed(path, None, (after, true), draft, merge, cx);

@@ -40,6 +40,13 @@ impl Vanished {
         found.filter(|(from, _)| from != path && !after.entry.node.is_dir())
     }
 
+    /// Returns the previous path and row of a file with this inode, whatever its content was.
+    pub(super) fn with_inode(&self, ino: u64) -> Option<&(RelPath, Installed)> {
+        // Files sort before directories.
+        let ((found, node), file) = self.entries.range(..(ino, Node::Dir)).next_back()?;
+        (*found == ino && node.content().is_some()).then_some(file)
+    }
+
     /// Like [`Self::file`], but removes the entry and returns only its path.
     pub(super) fn take_file(&mut self, path: &RelPath, after: &Observed) -> Option<RelPath> {
         if after.entry.node.is_dir() {

@@ -51,7 +51,12 @@ impl Walk<'_> {
                     if one_by_one.is_some() && matches!(hashed, Hashed::Stable(..)) {
                         synced.add(path.clone());
                     }
-                    changes.extend(self.file_change(path, installed.as_ref(), hashed, hashed_since));
+                    let change = self.file_change(path, installed.as_ref(), hashed, hashed_since);
+                    let ino = installed.map(|row| row.fingerprint.ino);
+                    let after = change.as_ref().and_then(|change| change.after.as_ref());
+                    let arrived = after.filter(|after| Some(after.fingerprint.ino) != ino);
+                    let source = arrived.and_then(|after| self.damaged_source(after));
+                    changes.extend(change.into_iter().chain(source));
                 }
             }
         }

@@ -230,6 +230,9 @@ impl FileSystem for Mount {
         let Kind::File(bytes) = &inode.kind else {
             return Err(Errno::ISDIR);
         };
+        if state.unreadable.contains(&inode.ino) {
+            return Err(Errno::IO);
+        }
         let rest = usize::try_from(at).ok().and_then(|at| bytes.get(at..));
         let rest = rest.unwrap_or_default();
         let count = rest.len().min(buffer.len());

@@ -34,6 +34,7 @@ impl World {
         };
         self.wakes.remove(&device);
         self.enable_merges(device);
+        self.enable_scrubs(device)?;
         self.trace
             .line(format_args!("{:>8} {device} starts: {recovery:?}", self.time_ms));
         self.last_activity_ms = self.time_ms;
@@ -76,6 +77,7 @@ impl World {
             let engine = self.devices[device].engine.as_mut();
             let Some(output) = engine.and_then(|engine| engine.poll_output()) else {
                 self.poll_merges(device);
+                self.poll_scrubs(device);
                 self.set_alarm(device);
                 return Ok(());
             };
@@ -199,6 +201,7 @@ impl World {
             }
             Work::Merge(plan) => self.run_merge(device, &plan),
             Work::Merged(path, is_written) => self.merge_written(device, path, is_written),
+            Work::Scrub(job) => self.run_scrub(device, job),
             Work::LanPeer(other) => self.lan_peer(device, other),
         }
     }
