@@ -11,6 +11,7 @@ mod members;
 mod peers;
 mod policy;
 mod quarantine;
+mod scrub;
 mod value;
 mod versions;
 mod voters;
@@ -36,6 +37,7 @@ pub(crate) use self::members::{
 pub(crate) use self::peers::PeersCommand;
 pub(crate) use self::policy::{PolicyCommand, PolicyName};
 pub(crate) use self::quarantine::QuarantineCommand;
+pub(crate) use self::scrub::ScrubArgs;
 use self::value::{duration, past};
 pub(crate) use self::versions::{PruneArgs, PurgeArgs, VersionsCommand};
 pub(crate) use self::voters::VotersCommand;
@@ -203,6 +205,9 @@ pub(crate) enum Command {
         #[arg(help = PATH, value_hint = ValueHint::AnyPath)]
         path: Option<OsString>,
     },
+    /// Find and repair files damaged on this disk
+    #[command(after_help = scrub::HELP)]
+    Scrub(ScrubArgs),
     /// List the versions of a file
     #[command(after_help = help::HISTORY)]
     History {

@@ -30,6 +30,7 @@ mod reach;
 pub(crate) mod recovery;
 pub(crate) mod rescan;
 pub(crate) mod restore;
+pub(crate) mod scrub;
 pub(crate) mod status;
 pub(crate) mod undo;
 pub(crate) mod version;

@@ -302,6 +302,7 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
             _ => cmds::pairing::list_requests(session).await,
         },
         Some(Command::Rescan { path }) => cmds::rescan::run(session, path).await,
+        Some(Command::Scrub(args)) => cmds::scrub::run(session, args).await,
         Some(Command::Limit(args)) => cmds::limit::run(session, args).await,
         Some(Command::Progress { follow }) => cmds::progress::run(session, follow).await,
         Some(Command::Journal) => cmds::journal::run(session).await,

@@ -13,6 +13,7 @@ mod limit;
 mod merge_with;
 mod notify;
 mod retention;
+mod scrub;
 mod show;
 mod values;
 
@@ -99,6 +100,8 @@ pub struct Settings {
     pub delete_guard: bool,
     /// The shortest time between two scans where the watcher is incomplete.
     pub scan_interval: Duration,
+    /// The time between two scheduled scrubs; `None`: there are none.
+    pub scrub_interval: Option<Duration>,
     /// Whether a file is locked for as long as it is being changed.
     pub automatic_locks: bool,
     /// Whether a document is locked for as long as an office program has it open; only if `automatic_locks` is set, too.
@@ -213,6 +216,7 @@ impl Settings {
             min_free: values.min_free,
             delete_guard: layer.folder.delete_guard.unwrap_or(true),
             scan_interval: values.scan_interval,
+            scrub_interval: values.scrub_interval,
             automatic_locks: layer.lock.automatic.unwrap_or(AUTOMATIC_LOCKS),
             document_locks: layer.lock.documents.unwrap_or(true),
             state_dir: places.state_dir,

@@ -80,6 +80,7 @@ pub fn options(settings: &Settings, rebind: bool) -> Result<Options, libp2p::mul
         merge_with: settings.merge_with.clone(),
         keep_deleted: settings.keep_deleted,
         scan_interval: settings.scan_interval,
+        scrub_interval: settings.scrub_interval,
         automatic_locks: settings.automatic_locks,
         document_locks: settings.automatic_locks && settings.document_locks,
         speed_limits: settings.speed_limits.clone(),

@@ -168,6 +168,10 @@ impl DirWatch for FileWatcher {
     fn is_complete(&self) -> bool {
         Self::is_complete(self)
     }
+
+    fn moved_away(&self) -> Vec<RelPath> {
+        Self::moved_away(self)
+    }
 }
 
 /// Opens content streams over the swarm, and puts the limits around them.

@@ -53,12 +53,13 @@ use crate::journal::{FolderStamp, Renewal};
 use crate::ledger::Ledger;
 use crate::network::{NetworkCommand, peer_of};
 use crate::scan_task::{self, CHANGE_BATCHES, ScanTask};
-use crate::scanner::Scanner;
+use crate::scanner::{ScanError, Scanner};
+use crate::scrub_task::Scrubber;
 use crate::speed_limits::Limiter;
 use crate::store::{Store, StoreError, StoreWriter};
 use crate::transfer::{FetchTiming, Fetcher, Provider, TransferStats};
 use crate::versions_task::{OldVersions, VersionsTask};
-use crate::vfs::Modes;
+use crate::vfs::{Modes, Root};
 use crate::watcher::FileWatcher;
 
 /// Contents reported by the fetcher and not taken yet, in batches.
@@ -101,6 +102,7 @@ impl Daemon {
         let (control, control_inbox) = mpsc::channel(COMMAND_QUEUE);
         let (undo, undo_inbox) = mpsc::channel(COMMAND_QUEUE);
         let (devices, devices_inbox) = mpsc::channel(COMMAND_QUEUE);
+        let (scrub, scrub_inbox) = mpsc::channel(COMMAND_QUEUE);
         let (changer, changes) = Changer::new();
         let (notifications, _) = broadcast::channel(NOTIFICATION_QUEUE);
         let mut snapshot = StatusSnapshot::starting(options.name.clone(), options.folder.clone(), started);
@@ -142,6 +144,7 @@ impl Daemon {
                 control_inbox,
                 undo_inbox,
                 devices_inbox,
+                scrub_inbox,
                 changes,
                 status,
                 notifications: notifications.clone(),
@@ -154,7 +157,7 @@ impl Daemon {
                 backend,
                 running.event_loop.merge_backend(),
                 running.event_loop.versions_backend(),
-                (undo, devices),
+                (undo, devices, scrub),
                 &options,
                 stopping,
             )
@@ -257,6 +260,7 @@ struct Ends {
     control_inbox: mpsc::Receiver<ControlCommand>,
     undo_inbox: mpsc::Receiver<crate::control::UndoCommand>,
     devices_inbox: mpsc::Receiver<crate::control::devices::DeviceCommand>,
+    scrub_inbox: mpsc::Receiver<crate::control::ScrubCommand>,
     changes: Changes,
     status: watch::Sender<Arc<StatusSnapshot>>,
     notifications: broadcast::Sender<Notification>,
@@ -349,6 +353,10 @@ impl Running {
         .with_checksums(checksums)
         .with_reserve(opened.reserve.clone())
         .with_volume(opened.installer.volume());
+        let root = Root::open(&options.folder).map_err(ScanError::Io)?;
+        let root = root.with_volume(opened.installer.volume());
+        engine.configure_scrub(p2p_sync_folder::scrub::timestamps(&root), options.scrub_interval);
+        let (scrubber, scrubbed) = Scrubber::new(root);
         let activity = Activity::new(opened.in_use, opened.journal_recovered);
         let (scan_sender, scan_events) = mpsc::channel(CHANGE_BATCHES);
         let (source, first) = (options.ignore.clone(), activity.first());
@@ -414,6 +422,8 @@ impl Running {
             activity,
             disk,
             scan: scan.commands.clone(),
+            scrubber,
+            watcher: watcher.clone(),
             network: network.clone(),
             peer_id,
             doors: network_service.doors(),
@@ -450,6 +460,8 @@ impl Running {
             control: ends.control_inbox,
             undo: ends.undo_inbox,
             devices: ends.devices_inbox,
+            scrub: ends.scrub_inbox,
+            scrubbed,
             changes: ends.changes,
             asks,
             judges,

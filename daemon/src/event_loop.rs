@@ -25,6 +25,7 @@ mod purging;
 mod refreshing;
 mod repositories;
 mod rules;
+mod scrubbing;
 mod status;
 mod time_zone;
 mod undo;
@@ -36,6 +37,7 @@ use std::sync::Arc;
 use std::sync::mpsc::Sender as StdSender;
 use std::time::Duration;
 
+use p2p_sync_core::engine::scrub::{ScrubId, ScrubReport};
 use p2p_sync_core::engine::{
     BatchNo, Cause, CommandId, FolderState, Input, JoinChoice, LockReply, Notification, Output, OwnLogNotes,
     Reply, RestoreReport, ScanNo, StateView, SyncEngine,
@@ -54,7 +56,9 @@ use self::echoes::Echoes;
 use self::listening::Listening;
 use self::refreshing::Refreshing;
 use crate::content_index::StreamLimits;
-use crate::control::{ControlCommand, Joined, ReplyTo, StatusSnapshot, UndoCommand, WhyAnswer};
+use crate::control::{
+    ControlCommand, Joined, ReplyTo, ScrubCommand, ScrubReply, StatusSnapshot, UndoCommand, WhyAnswer,
+};
 use crate::history::{Ask, History, Wanted};
 use crate::ignore_rules::Rules;
 use crate::install_task::{DiskCommand, DiskEvent};
@@ -63,10 +67,11 @@ use crate::journal::JournalService;
 use crate::ledger::{Judge, Ledger};
 use crate::network::{NetworkCommand, NetworkEvent};
 use crate::scan_task::{ScanCommand, ScanEvent};
+use crate::scrub_task::{Scrubbed, Scrubber};
 use crate::store::{StoreError, StoreView, StoreWriter};
 use crate::transfer::{FetchEvent, FetchHandle, Provider, TransferStats};
 use crate::versions_task::OldVersions;
-use crate::watcher::{Hint, Hints};
+use crate::watcher::{FileWatcher, Hint, Hints};
 use crate::{clock, memory};
 
 /// Local changes that may wait in the engine before the scanner is held back.
@@ -87,6 +92,8 @@ pub(crate) struct Channels {
     pub(crate) control: mpsc::Receiver<ControlCommand>,
     pub(crate) undo: mpsc::Receiver<UndoCommand>,
     pub(crate) devices: mpsc::Receiver<crate::control::devices::DeviceCommand>,
+    pub(crate) scrub: mpsc::Receiver<ScrubCommand>,
+    pub(crate) scrubbed: mpsc::UnboundedReceiver<Scrubbed>,
     pub(crate) asks: mpsc::UnboundedReceiver<Ask>,
     pub(crate) judges: mpsc::UnboundedReceiver<Judge>,
     pub(crate) changes: changing::Changes,
@@ -103,6 +110,8 @@ pub(crate) struct Services {
     pub(crate) activity: Activity,
     pub(crate) disk: StdSender<DiskCommand>,
     pub(crate) scan: StdSender<ScanCommand>,
+    pub(crate) scrubber: Scrubber,
+    pub(crate) watcher: Arc<FileWatcher>,
     pub(crate) network: mpsc::UnboundedSender<NetworkCommand>,
     pub(crate) peer_id: String,
     /// Members that a newcomer can reach.
@@ -167,6 +176,7 @@ pub(crate) struct EventLoop {
     engine: SyncEngine,
     services: Services,
     waiting: BTreeMap<CommandId, Waiting>,
+    scrubs: BTreeMap<ScrubId, ScrubReply<ScrubReport>>,
     refreshing: Refreshing,
     repositories: repositories::Repositories,
     next_command: u64,
@@ -218,6 +228,7 @@ impl EventLoop {
             engine,
             services,
             waiting: BTreeMap::new(),
+            scrubs: BTreeMap::new(),
             refreshing: Refreshing::default(),
             repositories: repositories::Repositories::default(),
             next_command: 0,
@@ -309,6 +320,7 @@ impl EventLoop {
                 Some(command) = channels.control.recv() => self.control(command)?,
                 Some(command) = channels.undo.recv() => self.undo(command)?,
                 Some(command) = channels.devices.recv() => self.device_command(command)?,
+                Some(command) = channels.scrub.recv() => self.scrub_command(command)?,
                 Some(change) = channels.changes.recv() => self.change(change),
                 Some(ask) = channels.asks.recv() => self.ask(ask)?,
                 Some(question) = channels.judges.recv() => self.judge(question),
@@ -323,6 +335,7 @@ impl EventLoop {
                 }
                 hint = channels.hints.next() => self.hint(hint)?,
                 Some(event) = channels.scan.recv(), if may_scan => self.scan(event)?,
+                Some(done) = channels.scrubbed.recv() => self.scrubbed(done)?,
                 _ = rest.tick(), if has_worked => {
                     memory::give_back();
                     has_worked = false;
@@ -373,6 +386,7 @@ impl EventLoop {
             self.output(output)?;
         }
         self.drain_merges();
+        self.drain_scrubs();
         if let Some(job) = self.engine.poll_purge() {
             self.services.versions.start_purge(job);
         }
@@ -565,7 +579,7 @@ impl EventLoop {
                 Ok(())
             }
             FetchEvent::Stale(path) => {
-                self.rescan(vec![path]);
+                self.to_scan(ScanCommand::Doubt(vec![path]));
                 Ok(())
             }
         }

@@ -32,6 +32,7 @@ pub mod progress;
 pub mod relay;
 pub mod salvage;
 mod scan_task;
+mod scrub_task;
 pub mod service_manager;
 pub mod speed_limits;
 pub mod store;

@@ -18,6 +18,9 @@ use crate::user_program;
 
 /// The warnings that are worth a notice.
 const WORTH: &[&str] = &[
+    "DAMAGE_REPAIRED",
+    "DAMAGE_SUSPECTED",
+    "DAMAGE_UNREPAIRED",
     "DATABASE_REBUILDING",
     "DATABASE_REBUILT",
     CONFLICTS,
@@ -110,9 +113,9 @@ impl Told {
         let before = std::mem::take(&mut self.warnings);
         let mut news = Vec::new();
         for warning in worth {
-            // Requests are told one by one; of the others the numbers may change.
+            // Requests and repairs are told one by one; of the others the numbers may change.
             let name = match warning.code {
-                "JOIN_REQUESTED" => warning.message.clone(),
+                "JOIN_REQUESTED" | "DAMAGE_REPAIRED" => warning.message.clone(),
                 code => code.to_owned(),
             };
             let is_news = match warning.code {

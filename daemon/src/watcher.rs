@@ -12,6 +12,7 @@
 mod catching_up;
 mod coalesce;
 mod events;
+mod evidence;
 mod hints;
 mod open_files;
 mod polling;
@@ -86,6 +87,7 @@ struct State {
     drains: u64,
     /// Files that vanished, with the time until which they may be in the middle of a save.
     gaps: Recent<BootInstant>,
+    evidence: evidence::Evidence,
     /// The time of each path's last hint.
     hinted: Recent<SystemTime>,
     /// Watched directories, relative to the folder.

@@ -34,7 +34,8 @@ mod tests {
 
     /// Methods that change something, ask other devices, or reveal the content of files or a secret. A new method is
     /// either marked with the option `read` or, after some thought, named here.
-    const FOR_THE_GROUP_ONLY: [&str; 42] = [
+    const FOR_THE_GROUP_ONLY: &[&str] = &[
+        "AcceptDamage",
         "AcceptQuarantined",
         "AcquireLock",
         "ApproveJoin",
@@ -68,6 +69,7 @@ mod tests {
         "Resume",
         "ReviewPurges",
         "RevokeInvite",
+        "Scrub",
         "SetLimits",
         "SetPerson",
         "SetPolicy",

@@ -47,6 +47,7 @@ mod removing;
 mod restart;
 mod restored;
 mod roles;
+mod scrubbing;
 mod selecting;
 mod speed_limits;
 mod switching_off;

@@ -129,7 +129,7 @@ const SERVICES: [&str; 9] = [
 const SERVICE_MAY_USE: (&str, &str) = ("installer", "journal");
 
 /// What wires the services together and may import all of them; no service may import it.
-const WIRING: [&str; 19] = [
+const WIRING: [&str; 20] = [
     "arrivals",
     "configured",
     "content_index",
@@ -148,6 +148,7 @@ const WIRING: [&str; 19] = [
     "open_documents",
     "salvage",
     "scan_task",
+    "scrub_task",
     "versions_task",
 ];
 

@@ -164,6 +164,7 @@ impl Cli {
                 merge_texts: None,
                 merge_with: None,
                 scan_interval: None,
+                scrub_interval: None,
             },
             lock: Lock::default(),
             control: Control {

@@ -23,6 +23,7 @@ pub(super) const KEYS: [(&str, &[&str]); 9] = [
             "merge_with",
             "delete_guard",
             "scan_interval",
+            "scrub_interval",
         ],
     ),
     ("control", &["socket", "group", "read_only_group"]),
@@ -121,6 +122,8 @@ pub struct Folder {
     pub merge_with: Option<BTreeMap<String, Vec<String>>>,
     /// Between two scans where changes may go unheard.
     pub scan_interval: Option<String>,
+    /// The time between two scheduled scrubs, or `off`.
+    pub scrub_interval: Option<String>,
 }
 
 /// `[lock]`.
@@ -257,6 +260,7 @@ impl Layer {
         fill(&mut self.folder.merge_texts, lower.folder.merge_texts);
         fill(&mut self.folder.merge_with, lower.folder.merge_with);
         fill(&mut self.folder.scan_interval, lower.folder.scan_interval);
+        fill(&mut self.folder.scrub_interval, lower.folder.scrub_interval);
         fill(&mut self.lock.automatic, lower.lock.automatic);
         fill(&mut self.lock.documents, lower.lock.documents);
         fill(&mut self.control.socket, lower.control.socket);
@@ -337,6 +341,7 @@ impl Layer {
             ("folder", "merge_with") => self.folder.merge_with = Some(table(text)?),
             ("folder", "delete_guard") => self.folder.delete_guard = Some(boolean()?),
             ("folder", "scan_interval") => self.folder.scan_interval = Some(text.to_owned()),
+            ("folder", "scrub_interval") => self.folder.scrub_interval = Some(text.to_owned()),
             ("lock", "automatic") => self.lock.automatic = Some(boolean()?),
             ("lock", "documents") => self.lock.documents = Some(boolean()?),
             ("control", "read_only_group") => self.control.read_only_group = Some(text.to_owned()),

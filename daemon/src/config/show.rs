@@ -100,6 +100,10 @@ impl Settings {
                 "folder.scan_interval",
                 text(&format!("{}s", self.scan_interval.as_secs())),
             ),
+            set(
+                "folder.scrub_interval",
+                text(&super::scrub::show(self.scrub_interval)),
+            ),
             set("lock.automatic", self.automatic_locks.into()),
             set("lock.documents", self.document_locks.into()),
             Entry {

@@ -6,7 +6,7 @@ use libp2p::multiaddr::Protocol;
 
 use super::merge_with::{self, Programs};
 use super::retention::{self, MaxSize};
-use super::{ConfigError, Layer, ledger, limit, notify};
+use super::{ConfigError, Layer, ledger, limit, notify, scrub};
 use crate::free_space::Reserve;
 use crate::paths::Environment;
 use crate::speed_limits::Limits;
@@ -47,6 +47,7 @@ pub(super) struct Values {
     pub(super) notify_command: Vec<String>,
     pub(super) min_free: Reserve,
     pub(super) scan_interval: Duration,
+    pub(super) scrub_interval: Option<Duration>,
     /// Empty: the default.
     pub(super) listen: Vec<String>,
     pub(super) peers: Vec<String>,
@@ -68,6 +69,7 @@ impl Values {
         let notify_command = mistakes.take(notify::command(layer.notify.command.as_deref()));
         let min_free = mistakes.take(min_free(folder.min_free.as_deref()));
         let scan_interval = mistakes.take(scan_interval(folder.scan_interval.as_deref()));
+        let scrub_interval = mistakes.take(scrub::interval(folder.scrub_interval.as_deref()));
         let listen = mistakes.take(addresses("network.listen", listen));
         let peers = mistakes.take(peers(network.peers.as_deref().unwrap_or_default()));
         let relays = mistakes.take(relays(network.relays.as_deref().unwrap_or_default()));
@@ -82,6 +84,7 @@ impl Values {
             notify_command: notify_command?,
             min_free: min_free?,
             scan_interval: scan_interval?,
+            scrub_interval: scrub_interval?,
             listen: listen?,
             peers: peers?,
             relays: relays?,

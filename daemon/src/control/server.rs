@@ -28,6 +28,7 @@ use p2p_sync_proto::v1::page_service_server::PageServiceServer;
 use p2p_sync_proto::v1::progress_service_server::ProgressServiceServer;
 use p2p_sync_proto::v1::quarantine_service_server::QuarantineServiceServer;
 use p2p_sync_proto::v1::recovery_service_server::RecoveryServiceServer;
+use p2p_sync_proto::v1::scrub_service_server::ScrubServiceServer;
 use p2p_sync_proto::v1::version_service_server::VersionServiceServer;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::UnixStream;
@@ -84,6 +85,7 @@ pub struct ControlService {
     backend: Backend,
     undo: Option<tokio::sync::mpsc::Sender<super::UndoCommand>>,
     devices: Option<super::devices::DeviceCommands>,
+    scrub: Option<tokio::sync::mpsc::Sender<super::ScrubCommand>>,
     access: Access,
     merges: Option<Weak<dyn MergeBackend>>,
     versions: Option<Weak<dyn VersionsBackend>>,
@@ -99,6 +101,7 @@ impl ControlService {
             versions: None,
             undo: None,
             devices: None,
+            scrub: None,
             access,
         }
     }
@@ -115,6 +118,12 @@ impl ControlService {
             undo: Some(undo),
             ..self
         }
+    }
+
+    /// Sets the channel that takes scrubs.
+    pub(crate) fn with_scrub(mut self, scrub: tokio::sync::mpsc::Sender<super::ScrubCommand>) -> Self {
+        self.scrub = Some(scrub);
+        self
     }
 
     /// Enables measuring, pruning and purging old versions.
@@ -162,6 +171,7 @@ impl ControlService {
             versions: self.versions,
             undo: self.undo,
             devices: self.devices,
+            scrub: self.scrub,
             stopping: stopping.clone(),
         };
 
@@ -191,6 +201,7 @@ impl ControlService {
             .add_service(PageServiceServer::new(Pages::new(rpcs.clone())))
             .add_service(ProgressServiceServer::new(rpcs.clone()))
             .add_service(QuarantineServiceServer::new(rpcs.clone()))
+            .add_service(ScrubServiceServer::new(rpcs.clone()))
             .add_service(VersionServiceServer::new(rpcs.clone()))
             .add_service(RecoveryServiceServer::new(rpcs))
             .add_service(health)
@@ -249,6 +260,7 @@ async fn set_health(reporter: &HealthReporter, failed: bool) {
         <ProgressServiceServer<Rpcs> as NamedService>::NAME,
         <QuarantineServiceServer<Rpcs> as NamedService>::NAME,
         <GuardServiceServer<Rpcs> as NamedService>::NAME,
+        <ScrubServiceServer<Rpcs> as NamedService>::NAME,
         <VersionServiceServer<Rpcs> as NamedService>::NAME,
         <RecoveryServiceServer<Rpcs> as NamedService>::NAME,
     ];

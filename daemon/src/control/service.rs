@@ -33,6 +33,8 @@ pub(super) struct Rpcs {
     pub(super) undo: Option<mpsc::Sender<super::UndoCommand>>,
     /// Takes commands about leaving and automatic voters; `None` if the service runs without a daemon.
     pub(super) devices: Option<super::devices::DeviceCommands>,
+    /// Takes scrubs; `None` if the service runs without a daemon.
+    pub(super) scrub: Option<mpsc::Sender<super::ScrubCommand>>,
     /// Becomes true when the daemon stops; ends the watchers.
     pub(super) stopping: latest::Receiver<bool>,
 }

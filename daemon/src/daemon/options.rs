@@ -70,6 +70,8 @@ pub struct Options {
     pub keep_deleted: bool,
     /// The shortest time between two scans where the watcher is incomplete.
     pub scan_interval: Duration,
+    /// The time between two scheduled scrubs; `None`: there are none.
+    pub scrub_interval: Option<Duration>,
     /// Whether a file is locked for as long as it is being changed.
     pub automatic_locks: bool,
     /// Whether a document is locked for as long as an office program has it open.

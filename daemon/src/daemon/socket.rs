@@ -10,7 +10,9 @@ use super::{DaemonError, Options};
 use crate::control::devices::DeviceCommands;
 use crate::control::merges::MergeBackend;
 use crate::control::versions::VersionsBackend;
-use crate::control::{Access, Backend, ControlService, ControlSocket, UndoCommand, refuse_waiting};
+use crate::control::{
+    Access, Backend, ControlService, ControlSocket, ScrubCommand, UndoCommand, refuse_waiting,
+};
 
 /// Binds the socket, or takes the one that systemd passed; `None` if none is wanted.
 pub(super) fn bind(options: &Options) -> Result<Option<ControlSocket>, DaemonError> {
@@ -52,7 +54,7 @@ pub(super) fn serve(
     backend: Backend,
     merges: Weak<dyn MergeBackend>,
     versions: Weak<dyn VersionsBackend>,
-    (undo, devices): (mpsc::Sender<UndoCommand>, DeviceCommands),
+    (undo, devices, scrub): (mpsc::Sender<UndoCommand>, DeviceCommands, mpsc::Sender<ScrubCommand>),
     options: &Options,
     mut stopping: watch::Receiver<bool>,
 ) -> JoinHandle<()> {
@@ -64,6 +66,7 @@ pub(super) fn serve(
             .with_versions(versions)
             .with_undo(undo)
             .with_devices(devices)
+            .with_scrub(scrub)
             .serve(socket, shutdown)
             .await
         {

@@ -64,6 +64,7 @@ impl EventLoop {
                 Some(_) = channels.fetch.recv() => {}
                 Some(_) = channels.undo.recv() => {}
                 Some(_) = channels.devices.recv() => {}
+                Some(_) = channels.scrub.recv() => {}
                 Some(_) = channels.disk.recv() => {}
                 Some(_) = channels.persisted.recv() => {}
                 Some(_) = channels.changes.recv() => {}
@@ -79,6 +80,7 @@ impl EventLoop {
         self.publish_status();
         // Callers that wait find the reason in the status.
         self.waiting.clear();
+        self.scrubs.clear();
         self.refreshing.clear();
     }
 

@@ -96,6 +96,7 @@ impl EventLoop {
             .chain(self.purge_warning())
             .chain(self.healing_warnings())
             .chain(self.device_warnings())
+            .chain(self.damage_warnings())
             .chain(self.services.is_shared.then(shared))
             .chain(upgrades::warnings(&releases, &engine))
             .collect();

@@ -29,9 +29,10 @@ impl EventLoop {
             }
         }
         self.set_unfinished(now.union(&self.unfinished).cloned().collect())?;
+        let watcher = self.services.watcher.clone();
         self.with_engine(|engine, now, view| {
             engine.set_utc_offset(time_zone::utc_offset());
-            engine.handle_fs_event(changes, now, view);
+            engine.handle_watched_changes(changes, &|path| watcher.written_at(path), now, view);
         })?;
         self.set_unfinished(now)
     }

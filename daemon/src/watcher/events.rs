@@ -85,6 +85,11 @@ impl State {
         };
         let news = !paths.is_empty();
         for path in paths {
+            if kind == Kind::Written {
+                self.evidence.written(&path);
+            } else if event.kind == EventKind::Modify(ModifyKind::Name(RenameMode::From)) {
+                self.evidence.moved(&path, now);
+            }
             self.coalescer.hint(path, kind, now);
         }
         news

@@ -32,6 +32,11 @@ impl<T> Recent<T> {
         self.new.insert(path, value);
     }
 
+    /// Returns the values that the next insertion drops, if it drops any.
+    pub(super) fn next_evicted(&self) -> Option<impl Iterator<Item = &T>> {
+        (self.new.len() >= GENERATION).then(|| self.old.values())
+    }
+
     pub(super) fn get(&self, path: &RelPath) -> Option<&T> {
         self.new.get(path).or_else(|| self.old.get(path))
     }

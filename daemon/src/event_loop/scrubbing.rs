@@ -1,0 +1,104 @@
+//! Passes scrubs between the control service, the engine and the scrubber, and reports damage.
+
+use p2p_sync_core::engine::scrub::{DamageKind, DamageState};
+use p2p_sync_proto::words::counted;
+use tracing::{info, warn};
+
+use super::{EventLoop, LoopError};
+use crate::clock;
+use crate::control::{ScrubCommand, Warning};
+use crate::scrub_task::Scrubbed;
+
+impl EventLoop {
+    /// A caller that has gone needs no reply.
+    pub(super) fn scrub_command(&mut self, command: ScrubCommand) -> Result<(), LoopError> {
+        let (engine, view) = (&mut self.engine, &self.services.view);
+        match command {
+            ScrubCommand::Scrub(paths, reply) => {
+                match view.together(|view| engine.start_scrub(paths, clock::now(), view)) {
+                    Ok(id) => drop(self.scrubs.insert(id, reply)),
+                    Err(error) => drop(reply.send(Err(error))),
+                }
+            }
+            ScrubCommand::Accept(path, reply) => {
+                let _ = reply.send(view.together(|view| engine.accept_damage(&path, clock::now(), view)));
+                self.begin_look();
+            }
+        }
+        self.drain()
+    }
+
+    pub(super) fn scrubbed(&mut self, (job, checks): Scrubbed) -> Result<(), LoopError> {
+        self.with_engine(|engine, now, view| engine.scrubbed(job, checks, now, view))
+    }
+
+    /// Starts the engine's jobs, and delivers its reports.
+    pub(super) fn drain_scrubs(&mut self) {
+        for (id, _) in self.scrubs.extract_if(.., |_, reply| reply.is_closed()) {
+            self.engine.cancel_scrub(id);
+        }
+        while let Some(job) = self.engine.poll_scrub() {
+            self.services.scrubber.start(job);
+        }
+        while let Some(damage) = self.engine.poll_damage() {
+            let path = &damage.path;
+            match (damage.state, damage.kind) {
+                (DamageState::Repaired, _) => info!(%path, "Repaired a damaged file"),
+                (DamageState::KeptBoth, _) => {
+                    warn!(%path, "A file was either damaged or edited without a new time; keeping both versions");
+                }
+                (_, DamageKind::Unreadable) => warn!(%path, "A file is unreadable; fetching an intact copy"),
+                _ => warn!(%path, "A file changed with no sign of a write; fetching an intact copy"),
+            }
+        }
+        while let Some((id, report)) = self.engine.poll_scrub_report() {
+            let (files, bytes, skipped, damaged) =
+                (report.files, report.bytes, report.skipped, report.damage.len());
+            info!(files, bytes, skipped, damaged, "Scrub finished");
+            if let Some((path, error)) = report.failures.first() {
+                warn!(count = report.failed, %path, error, "Cannot scrub some files");
+            }
+            if let Some(reply) = self.scrubs.remove(&id) {
+                let _ = reply.send(Ok(report));
+            }
+        }
+    }
+
+    pub(super) fn damage_warnings(&self) -> Vec<Warning> {
+        if self.fatal.is_some() {
+            return Vec::new();
+        }
+        let damage = self.engine.damage(clock::now(), &self.services.view);
+        let kinds = [
+            (
+                DamageState::AwaitingRepair,
+                "DAMAGE_UNREPAIRED",
+                "Not repaired yet",
+                "Connect a device with an intact copy; for other options run: syncctl scrub",
+            ),
+            (
+                DamageState::KeptBoth,
+                "DAMAGE_SUSPECTED",
+                "Kept both versions, since it may be an edit that preserved the modification time",
+                "Compare them and choose: syncctl conflict list",
+            ),
+            (
+                DamageState::Repaired,
+                "DAMAGE_REPAIRED",
+                "Repaired; the damaged bytes are kept as an old version",
+                "Check the disk; for details run: syncctl scrub",
+            ),
+        ];
+        let warnings = kinds.into_iter().filter_map(|(state, code, outcome, next)| {
+            let mut files = damage.iter().filter(|damage| damage.state == state);
+            let first = &files.next()?.path;
+            let subject = match files.count() as u64 {
+                0 => first.to_string(),
+                more => format!("{first} and {}", counted(more, "other file", "other files")),
+            };
+            let message = format!("Possible disk damage in {subject}. {outcome}. {next}");
+            Some(Warning { code, message })
+        });
+        warnings.collect()
+    }
+}

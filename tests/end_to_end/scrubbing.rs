@@ -1,0 +1,128 @@
+//! Damage on one device's disk is reported and repaired, and never spreads (I34).
+
+use std::fs::{self, File};
+use std::os::unix::fs::{FileExt as _, MetadataExt as _, PermissionsExt as _};
+
+use anyhow::{Context as _, Result, ensure};
+use p2p_sync_tests::harness::{Device, DeviceOptions, Group};
+use rusqlite::Connection;
+use serde_json::Value;
+
+use crate::healing::{IN_SYNC, LOG_NOTICES, wait_for_log, wait_for_status};
+use crate::settle_as_left;
+
+/// Returns a pair that shares a file of several chunks, and its bytes. The system's temporary directory may be a tmpfs,
+/// where corruption cannot be distinguished from an edit.
+fn pair() -> Result<(Group, Vec<u8>)> {
+    let options = DeviceOptions {
+        below: Some(env!("CARGO_TARGET_TMPDIR").into()),
+        ..DeviceOptions::default()
+    };
+    let group = Group::with_options(2, &options)?;
+    let bytes: Vec<u8> = (0..5_000_000_u32).map(|i| (i % 251) as u8).collect();
+    group[0].write("photo", &bytes)?;
+    settle_as_left(&group, 0)?;
+    Ok((group, bytes))
+}
+
+/// Changes a byte of the file on a stopped device. The new change time is written into the database, so nothing shows a write.
+fn rot(device: &Device) -> Result<Vec<u8>> {
+    let file = File::options().write(true).open(device.path("photo"))?;
+    let ctime = |meta: &fs::Metadata| (meta.ctime() * 1_000_000_000 + meta.ctime_nsec()).to_be_bytes();
+    let before = file.metadata()?;
+    file.write_all_at(&[255], 3_000_000)?;
+    file.set_modified(before.modified()?)?;
+    let store = Connection::open(device.state().join("store.sqlite"))?;
+    let mut row: Vec<u8> = store.query_row("SELECT data FROM installed", [], |row| row.get(0))?;
+    let at = row.windows(8).rposition(|bytes| bytes == ctime(&before));
+    row[at.context("The row has another change time")?..][..8].copy_from_slice(&ctime(&file.metadata()?));
+    store.execute("UPDATE installed SET data = ?1", [row])?;
+    Ok(fs::read(device.path("photo"))?)
+}
+
+fn scrub(device: &Device, code: i32) -> Result<Value> {
+    let output = device.ctl(["scrub", "--json"])?;
+    ensure!(output.code == Some(code), "{output:?}");
+    Ok(serde_json::from_str(&output.stdout)?)
+}
+
+#[test]
+fn rot_is_reported_and_repaired_once_a_peer_is_back() -> Result<()> {
+    let (mut group, _) = pair()?;
+    let expected = group[0].tree()?;
+    group[0].stop()?;
+    group[1].stop()?;
+    rot(&group[1])?;
+    group[1].configure(LOG_NOTICES)?;
+    group[1].start()?;
+    let report = scrub(&group[1], 1)?;
+    let damage = &report["damage"][0];
+    ensure!(
+        damage["path"] == "photo" && damage["kind"] == "corrupt",
+        "{report}"
+    );
+    ensure!(
+        damage["state"] == "awaiting_repair" && report["files"] == 1,
+        "{report}"
+    );
+    ensure!(
+        group[1]
+            .ctl_ok(["why", "photo"])?
+            .contains("damaged on this device")
+    );
+    wait_for_log(&mut group[1], "notice=DAMAGE_UNREPAIRED")?;
+    group[1].restart()?;
+    group[0].start()?;
+    group.settle_as(&expected)?;
+    wait_for_status(&mut group[1], &["DAMAGE_REPAIRED", IN_SYNC])?;
+    ensure!(scrub(&group[1], 0)?["damage"][0]["state"] == "repaired");
+    ensure!(group[1].ctl_ok(["scrub", "photo"])?.contains("no damage found"));
+    ensure!(group[1].ctl(["scrub", "missing"])?.code != Some(0));
+    Ok(())
+}
+
+#[test]
+fn a_scheduled_scrub_repairs_rot() -> Result<()> {
+    let (mut group, _) = pair()?;
+    let expected = group[0].tree()?;
+    group[1].stop()?;
+    rot(&group[1])?;
+    group[1].configure("[folder]\nscrub_interval = '1s'\n")?;
+    group[1].start()?;
+    wait_for_status(&mut group[1], &["DAMAGE_REPAIRED"])?;
+    group.settle_as(&expected)
+}
+
+#[test]
+fn rot_does_not_spread_with_a_mode_change_a_move_or_a_rebuild() -> Result<()> {
+    for (case, name) in [("chmod", "photo"), ("move", "new/photo"), ("rebuild", "photo")] {
+        let (mut group, bytes) = pair()?;
+        group[1].stop()?;
+        let rotten = rot(&group[1])?;
+        if case == "rebuild" {
+            fs::remove_file(group[1].state().join("store.sqlite"))?;
+        }
+        group[1].start()?;
+        wait_for_status(&mut group[1], &[IN_SYNC])?;
+        if case == "chmod" {
+            fs::set_permissions(group[1].path(name), fs::Permissions::from_mode(0o600))?;
+        } else if case == "move" {
+            fs::create_dir(group[1].path("new"))?;
+            fs::rename(group[1].path("photo"), group[1].path(name))?;
+        }
+        wait_for_status(&mut group[1], &["DAMAGE_SUSPECTED", "CONFLICTS", IN_SYNC]).context(case)?;
+        group.settle()?;
+        let path = group[0].path(name);
+        ensure!(fs::read(&path)? == bytes, "{case}: the damage spread");
+        let mut beside = fs::read_dir(path.parent().context("No parent")?)?.flatten();
+        ensure!(
+            beside.any(|entry| fs::read(entry.path()).is_ok_and(|copy| copy == rotten)),
+            "{case}"
+        );
+        ensure!(
+            scrub(&group[1], 1)?["damage"][0]["state"] == "kept_both",
+            "{case}"
+        );
+    }
+    Ok(())
+}
