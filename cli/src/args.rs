@@ -380,7 +380,20 @@ pub(crate) enum Command {
     },
     /// Pause syncing
     #[command(after_help = help::PAUSE)]
-    Pause,
+    Pause {
+        /// Resume automatically after this time, e.g. 30m or 2h
+        #[arg(long = "for", value_name = "DURATION", value_parser = value::duration)]
+        duration: Option<Duration>,
+    },
+    /// Download a file or directory before all others
+    #[command(after_help = help::FETCH)]
+    Fetch {
+        #[arg(help = PATH, value_hint = ValueHint::AnyPath)]
+        path: OsString,
+        /// Return without waiting for the download
+        #[arg(long)]
+        no_wait: bool,
+    },
     /// Resume syncing
     #[command(after_help = "Example:
   syncctl resume && syncctl wait --for in-sync")]

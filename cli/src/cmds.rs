@@ -32,6 +32,7 @@ pub(crate) mod rescan;
 pub(crate) mod restore;
 pub(crate) mod scrub;
 pub(crate) mod status;
+pub(crate) mod transfers;
 pub(crate) mod undo;
 pub(crate) mod version;
 pub(crate) mod versions;

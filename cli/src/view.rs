@@ -65,6 +65,8 @@ struct FolderJson {
     rejected: u64,
     mass_changes: Vec<MassChangeJson>,
     left_out: Vec<JsonPath>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    paused_until: Option<String>,
     #[serde(serialize_with = "or_null_owned")]
     failure: String,
 }
@@ -179,6 +181,7 @@ impl From<v1::FolderStatus> for FolderJson {
         Self {
             state: folder_state(folder.state()),
             path: JsonPath::new(&folder.path),
+            paused_until: folder.paused_until.map(|time| time.to_string()),
             files_total: folder.files_total,
             files_needed: folder.files_needed,
             bytes_needed: folder.bytes_needed,

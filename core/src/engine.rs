@@ -37,6 +37,7 @@ mod message;
 mod mode;
 mod parts;
 mod path_map;
+mod pause;
 mod pending;
 mod publish;
 pub mod purging;
@@ -76,6 +77,7 @@ pub use mode::{FolderMode, ParseModeError, RECEIVE_ONLY_LOCAL, SEND_ONLY_DIFFERS
 pub use publish::{LOCAL_ONLY, OverrideOutcome, OverrideReport};
 pub use publish::{MassCounts, RestoreFailure, RestoreOutcome, RestoreReport};
 pub use rebuild::{Backup, Rebuilder};
+pub use reconcile::{FetchChanges, Remaining};
 pub use replication::{Holders, Vouch};
 pub use rollback::{OwnLogName, OwnLogNotes, OwnLogSize};
 pub use selection::{EvictionReport, ExcludeRequest, SelectionError};

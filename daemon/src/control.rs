@@ -41,6 +41,7 @@ mod service;
 mod socket;
 mod status;
 mod ticket_addresses;
+mod transfers;
 mod undo;
 pub(crate) mod versions;
 mod watch;
@@ -72,6 +73,7 @@ pub(crate) use scrub::{ScrubCommand, ScrubReply};
 pub use server::{ControlService, ServeError, refuse_waiting};
 pub use socket::{ControlSocket, SocketError};
 pub(crate) use status::error_text;
+pub(crate) use transfers::{FetchState, LoopRequest};
 pub(crate) use undo::UndoCommand;
 
 #[doc(hidden)]

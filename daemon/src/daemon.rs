@@ -258,7 +258,7 @@ impl Daemon {
 struct Ends {
     control: mpsc::WeakSender<ControlCommand>,
     control_inbox: mpsc::Receiver<ControlCommand>,
-    undo_inbox: mpsc::Receiver<crate::control::UndoCommand>,
+    undo_inbox: mpsc::Receiver<crate::control::LoopRequest>,
     devices_inbox: mpsc::Receiver<crate::control::devices::DeviceCommand>,
     scrub_inbox: mpsc::Receiver<crate::control::ScrubCommand>,
     changes: Changes,

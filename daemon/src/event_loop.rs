@@ -28,6 +28,7 @@ mod rules;
 mod scrubbing;
 mod status;
 mod time_zone;
+mod transfers;
 mod undo;
 mod unfinished;
 mod why;
@@ -57,7 +58,7 @@ use self::listening::Listening;
 use self::refreshing::Refreshing;
 use crate::content_index::StreamLimits;
 use crate::control::{
-    ControlCommand, Joined, ReplyTo, ScrubCommand, ScrubReply, StatusSnapshot, UndoCommand, WhyAnswer,
+    ControlCommand, Joined, LoopRequest, ReplyTo, ScrubCommand, ScrubReply, StatusSnapshot, WhyAnswer,
 };
 use crate::history::{Ask, History, Wanted};
 use crate::ignore_rules::Rules;
@@ -90,7 +91,7 @@ pub(crate) struct Channels {
     pub(crate) fetch: mpsc::Receiver<FetchEvent>,
     pub(crate) stale: mpsc::UnboundedReceiver<RelPath>,
     pub(crate) control: mpsc::Receiver<ControlCommand>,
-    pub(crate) undo: mpsc::Receiver<UndoCommand>,
+    pub(crate) undo: mpsc::Receiver<LoopRequest>,
     pub(crate) devices: mpsc::Receiver<crate::control::devices::DeviceCommand>,
     pub(crate) scrub: mpsc::Receiver<ScrubCommand>,
     pub(crate) scrubbed: mpsc::UnboundedReceiver<Scrubbed>,
@@ -215,6 +216,7 @@ pub(crate) struct EventLoop {
     left: Vec<ContentHash>,
     /// Contents that are wanted to read or restore old versions.
     wanted: Wanted,
+    cancelled: transfers::Cancelled,
     /// The progress.
     progress: status::Measured,
 }
@@ -254,6 +256,7 @@ impl EventLoop {
             last_state: None,
             left,
             wanted: Wanted::default(),
+            cancelled: transfers::Cancelled::new(),
             progress: status::Measured::default(),
         }
     }
@@ -318,7 +321,7 @@ impl EventLoop {
                     continue;
                 }
                 Some(command) = channels.control.recv() => self.control(command)?,
-                Some(command) = channels.undo.recv() => self.undo(command)?,
+                Some(request) = channels.undo.recv() => self.request(request)?,
                 Some(command) = channels.devices.recv() => self.device_command(command)?,
                 Some(command) = channels.scrub.recv() => self.scrub_command(command)?,
                 Some(change) = channels.changes.recv() => self.change(change),
@@ -385,6 +388,7 @@ impl EventLoop {
         while let Some(output) = self.engine.poll_output() {
             self.output(output)?;
         }
+        self.steer_transfers();
         self.drain_merges();
         self.drain_scrubs();
         if let Some(job) = self.engine.poll_purge() {
@@ -570,10 +574,7 @@ impl EventLoop {
                 let contents = self.came(contents);
                 self.input(Input::Fetched(contents))
             }
-            FetchEvent::Failed { content, reason } => {
-                self.came_not(&content, &reason);
-                self.input(Input::FetchFailed { content, reason })
-            }
+            FetchEvent::Failed { content, reason } => self.fetch_failed(content, reason),
             FetchEvent::Misbehaved { device, reason } => {
                 self.notify(Notification::PeerMisbehaved { device, reason });
                 Ok(())

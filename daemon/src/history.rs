@@ -386,6 +386,13 @@ impl Wanted {
         self.contents.contains_key(content)
     }
 
+    /// Returns whether a content is still being fetched for a task.
+    pub(crate) fn is_awaited(&self, content: &ContentHash) -> bool {
+        self.contents
+            .get(content)
+            .is_some_and(|want| !want.waiting.is_empty())
+    }
+
     /// Sends the outcome of a content to the tasks that wait for it.
     pub(crate) fn answer(&mut self, content: &ContentHash, result: &Result<(), FetchFailure>) {
         let want = self.contents.get_mut(content);

@@ -85,7 +85,7 @@ mod tests {
     fn every_method_is_marked_as_reading_or_known_to_do_more() {
         let more = METHODS.iter().filter(|method| !method.reads);
         let more: BTreeSet<&str> = more.map(Method::name).collect();
-        assert_eq!(more, BTreeSet::from(FOR_THE_GROUP_ONLY));
+        assert_eq!(more, FOR_THE_GROUP_ONLY.iter().copied().collect());
         assert!(METHODS.iter().any(|method| method.reads), "the option is read");
     }
 

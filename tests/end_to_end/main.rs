@@ -48,6 +48,7 @@ mod restart;
 mod restored;
 mod roles;
 mod scrubbing;
+mod scheduling;
 mod selecting;
 mod speed_limits;
 mod switching_off;

@@ -42,6 +42,7 @@ mod recovering_key;
 mod removing;
 mod restored;
 mod scrubbing;
+mod scheduling;
 mod selecting;
 mod test_group;
 mod upgrading;

@@ -17,7 +17,7 @@ const GROUPS: &[(&str, &str)] = &[
     ),
     (
         "Control syncing",
-        "pause resume rescan exclude include choose ignore limit",
+        "pause resume fetch rescan exclude include choose ignore limit",
     ),
     ("Configure locking", "policy voters"),
     (

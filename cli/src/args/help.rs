@@ -226,10 +226,20 @@ Examples:
   syncctl confirm-deletes                    # apply it on all devices";
 
 pub(super) const PAUSE: &str = "\
-No changes are sent or applied until you resume, even after a restart.
+Downloads and uploads stop, and no changes are sent or applied. The pause
+survives a restart. Partial downloads continue when you resume.
 
-Example:
-  syncctl pause";
+Examples:
+  syncctl pause            # until: syncctl resume
+  syncctl pause --for 2h";
+
+pub(super) const FETCH: &str = "\
+Other large downloads wait until PATH has arrived. The exit code is 1 if it
+cannot be downloaded now, e.g. because no connected device has it.
+
+Examples:
+  syncctl fetch talk.pdf && xdg-open talk.pdf
+  syncctl fetch photos/2024 --no-wait";
 
 pub(super) const LEAVE: &str = "\
 Waits until another member has this device's changes, releases its locks, hands

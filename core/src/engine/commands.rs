@@ -58,7 +58,7 @@ impl Parts {
             Command::Why { path } => self.explain(id, path, cx),
             Command::WhoHolds(files) => self.ask_holders(id, files, cx),
             Command::SetPaused { paused } => {
-                self.folder.set_paused(paused, cx);
+                self.set_paused(paused, cx);
                 let reply = Ok(Reply::Done);
                 cx.emit(Output::Reply { id, reply });
             }

@@ -3,20 +3,19 @@
 use super::ignoring::Ignoring;
 use super::leasing::Leasing;
 use super::merging::Merging;
+use super::pause::{self, PauseEnd};
 use super::publish::{self, Local, MassChanges};
 use super::reconcile::Work;
 use super::scrub::Scrub;
 use super::selection::Selection;
 use super::{Context, EngineConfig, Output, Recovered, ScanNo};
 
-/// Setting: present while the user has the folder paused.
-pub(super) const PAUSED: &str = "paused";
-
 /// The state of the folder on this device.
 #[derive(Debug)]
 pub(super) struct Folder {
     pub(super) phase: Phase,
     pub(super) paused: bool,
+    pub(super) pause_end: Option<PauseEnd>,
     /// Whether an owner's event needs a newer release (`upgrade`).
     pub(super) halted: bool,
     /// Whether the daemon is about to stop.
@@ -56,9 +55,11 @@ impl Folder {
     /// Takes up the durable state.
     pub(super) fn recover(config: &EngineConfig, recovered: &Recovered) -> Self {
         let settings = &recovered.settings;
+        let (paused, pause_end) = pause::recover(settings);
         Self {
             phase: Phase::NoGroup,
-            paused: settings.contains_key(PAUSED),
+            paused,
+            pause_end,
             halted: false,
             stopping: false,
             local: Local::new(
@@ -78,19 +79,6 @@ impl Folder {
             copies_count: recovered.copies_count,
             scan_no: ScanNo::default(),
             rejected: 0,
-        }
-    }
-
-    /// Pauses or resumes installs, and the publishing of local changes.
-    pub(super) fn set_paused(&mut self, paused: bool, cx: &mut Context<'_>) {
-        if self.paused == paused {
-            return;
-        }
-        self.paused = paused;
-        cx.pending.set_setting(PAUSED, paused.then(Vec::new));
-        // Results of the scan were not compared while the folder was paused.
-        if !paused && self.phase == (Phase::Scanning { joining: true }) {
-            self.ask_scan(cx);
         }
     }
 

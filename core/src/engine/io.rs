@@ -489,7 +489,7 @@ pub enum Command {
     },
     /// Report which of these files this device and the other members hold; at most [`MAX_FILES_ASKED`](super::MAX_FILES_ASKED).
     WhoHolds(Vec<FileAt>),
-    /// Pause or resume: while paused, the engine changes nothing in the folder and publishes nothing.
+    /// Pause or resume: while paused, the engine changes nothing in the folder, and publishes and fetches nothing.
     SetPaused {
         /// Whether to pause.
         paused: bool,

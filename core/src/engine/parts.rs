@@ -143,6 +143,7 @@ impl Parts {
                 }
                 self.folder.fetched(&contents, &self.merge, cx);
             }
+            Input::FetchFailed { content, .. } if self.folder.work.take_stale_failure(&content) => {}
             Input::FetchFailed { content, reason } => {
                 self.folder.restore_fetched(content, Err(&reason));
                 self.folder.fetch_failed(content, reason, &self.merge, cx);
@@ -175,6 +176,7 @@ impl Parts {
             self.peers.waiting_deadline(),
             self.joining.deadline(),
             self.folder.work.deadline(),
+            self.folder.pause_deadline(),
             self.folder.mass.deadline(),
             self.folder.ignoring_deadline(),
             self.folder.merging_deadline(),
@@ -250,6 +252,7 @@ impl Parts {
 
     /// Publishes and schedules everything that the last input made possible.
     pub(super) fn settle(&mut self, cx: &mut Context<'_>) {
+        self.end_timed_pause(cx);
         self.advertise(cx);
         self.publish_local(cx);
         self.recover_voter(cx);

@@ -7,15 +7,18 @@ mod databases;
 mod dates;
 mod explain;
 mod fetch;
+mod fetching;
 mod file_sets;
 mod install;
 mod overtaken;
 mod parts;
 mod prefetch;
+mod ready;
 mod removals;
 mod schedule;
 pub(super) mod similar;
 mod untracked;
+mod urgent;
 mod waiting;
 
 use std::borrow::Cow;
@@ -23,7 +26,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 pub(super) use self::explain::MAX_STUCK;
+pub use self::fetching::FetchChanges;
+use self::fetching::Fetching;
 use self::overtaken::Overtaken;
+use self::ready::ReadyPuts;
+pub use self::urgent::Remaining;
 use super::InstallJob;
 use super::merge::Want;
 use super::times::Times;
@@ -34,10 +41,6 @@ use crate::time::{BootInstant, Now};
 
 /// The number of installs in one group: large enough to spread the cost of making them durable, small enough to show progress.
 const INSTALL_GROUP: usize = 512;
-/// The maximum number of contents that are fetched at once; bounds the fetcher's queue.
-const MAX_FETCHING: usize = 2048;
-/// The maximum bytes that are fetched at once (a single larger content may be fetched alone).
-const MAX_FETCHING_BYTES: u64 = 256 << 20;
 /// The number of paths that wait for an install group from which on nothing more is fetched; bounds the contents in the temporary
 /// directory.
 const MAX_QUEUED: usize = 2 * INSTALL_GROUP;
@@ -95,6 +98,8 @@ struct NeedState {
     attempts: u32,
     /// How often no peer had the content.
     unsourced: u32,
+    /// Whether somebody is waiting for the path.
+    is_urgent: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -119,8 +124,10 @@ struct Installing {
 pub(super) struct Work {
     needs: BTreeMap<RelPath, NeedState>,
     bytes: u64,
-    ready_puts: BTreeSet<RelPath>,
+    ready_puts: ReadyPuts,
     ready_removes: BTreeSet<RelPath>,
+    /// Ready removals that wait until no put is ready, because one needs their content.
+    deferred_removes: BTreeSet<RelPath>,
     removable: BTreeMap<ContentHash, BTreeSet<RelPath>>,
     /// Paths that lack a content, by content.
     wanted: BTreeMap<ContentHash, BTreeSet<RelPath>>,
@@ -133,8 +140,7 @@ pub(super) struct Work {
     ordering: file_sets::Ordering,
     /// Whether anything has changed since `waiting` was last checked.
     moved_on: bool,
-    fetching: BTreeMap<ContentHash, (u64, Vec<RelPath>)>,
-    fetching_bytes: u64,
+    fetching: Fetching,
     /// The bytes already fetched of incomplete contents.
     parts: BTreeMap<ContentHash, u64>,
     /// Contents that may be in the temporary directory, in part or whole, though no fetch is in progress.
@@ -205,7 +211,7 @@ impl Work {
     }
 
     pub(super) fn is_fetching(&self, content: &ContentHash) -> bool {
-        self.fetching.contains_key(content)
+        self.fetching.contains(content)
     }
 
     /// Returns whether a path waits with a fetched content to be installed.
@@ -247,6 +253,16 @@ impl Work {
         let old = self.needs.get(path).map(|state| (state.need, state.stage));
         if old.map(|(was, _)| was) != need {
             self.lingering.remove(path);
+            self.fetching.needs_review |= old.is_some_and(|(was, stage)| match was {
+                Need::Put {
+                    content: Some(content),
+                    ..
+                } if self.is_fetching(&content) => true,
+                _ => stage == Stage::Fetching,
+            });
+            if let Some(need) = need {
+                self.ready_puts.note_new(path, need);
+            }
         }
         if let Some((was, _)) = old {
             self.bytes -= bytes_of(was);
@@ -262,6 +278,7 @@ impl Work {
             }
             self.ready_puts.remove(path);
             self.ready_removes.remove(path);
+            self.deferred_removes.remove(path);
             self.unsourced.remove(path);
         }
         let Some(need) = need else {
@@ -271,6 +288,13 @@ impl Work {
             return old.is_some();
         };
         self.bytes += bytes_of(need);
+        if let Need::Remove {
+            content: Some(content),
+        } = need
+            && !self.removable.contains_key(&content)
+        {
+            self.note_move_source(&content);
+        }
         let (map, content) = match need {
             Need::Remove { content } => (&mut self.removable, content),
             Need::Put { content, .. } => (&mut self.wanted, content),
@@ -283,6 +307,7 @@ impl Work {
             stage: Stage::Ready,
             attempts: 0,
             unsourced: 0,
+            is_urgent: false,
         });
         // A report about the same entry as before changes nothing for a path that was given up.
         let is_given_up = old.is_some_and(|(was, _)| was == need) && self.given_up.contains(path);
@@ -301,9 +326,15 @@ impl Work {
         self.unsourced.remove(path);
         self.given_up.remove(path);
         match state.need {
-            Need::Put { .. } => self.ready_puts.insert(path.clone()),
-            Need::Remove { .. } => self.ready_removes.insert(path.clone()),
-        };
+            Need::Put { bytes, content } => {
+                let class = self.ready_class(path, bytes, content);
+                self.ready_puts.insert(class, path.clone());
+            }
+            Need::Remove { .. } => {
+                self.deferred_removes.remove(path);
+                self.ready_removes.insert(path.clone());
+            }
+        }
     }
 
     fn set_stage(&mut self, path: &RelPath, stage: Stage) {
@@ -387,17 +418,14 @@ impl Work {
         let busy = std::mem::take(&mut self.busy);
         let mut installing = std::mem::take(&mut self.installing);
         installing.iter_mut().for_each(|job| job.is_unrecorded = true);
+        let mut fetching = std::mem::take(&mut self.fetching);
+        fetching.cancel_all();
         *self = Self {
+            fetching,
             busy,
             installing,
             ..Self::default()
         };
-    }
-
-    fn may_fetch(&self, size: u64) -> bool {
-        self.fetching.len() < MAX_FETCHING
-            && self.queue.len() < MAX_QUEUED
-            && (self.fetching.is_empty() || self.fetching_bytes + size <= MAX_FETCHING_BYTES)
     }
 
     fn enqueue(&mut self, queued: Queued) {
@@ -488,8 +516,9 @@ impl Work {
         let candidates = self.removable.get(content)?;
         let path = candidates
             .iter()
-            .find(|path| self.ready_removes.contains(*path))?
+            .find(|path| self.ready_removes.contains(*path) || self.deferred_removes.contains(*path))?
             .clone();
+        self.deferred_removes.remove(&path);
         self.ready_removes.remove(&path);
         self.set_stage(&path, Stage::Queued);
         Some(path)

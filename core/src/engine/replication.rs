@@ -307,7 +307,7 @@ impl Peers {
         }
         let leaves_out = folder.ignoring.leaves_out() || !folder.selection.is_empty();
         if std::mem::replace(&mut self.told_leaves_out, leaves_out) != leaves_out {
-            self.map.values_mut().for_each(|peer| peer.sent_digest = None);
+            self.announce_again();
         }
         let digest = self.digest(merge);
         let outdated: Vec<DeviceId> = self
@@ -325,6 +325,11 @@ impl Peers {
             }
             self.ask(device, Asked::InSync, Request::InSync { digest, leaves_out }, cx);
         }
+    }
+
+    /// Makes the next announcement go to every peer, even if it repeats the last.
+    pub(super) fn announce_again(&mut self) {
+        self.map.values_mut().for_each(|peer| peer.sent_digest = None);
     }
 
     pub(super) fn peer_statuses(&self, merge: &Merge) -> Vec<PeerStatus> {

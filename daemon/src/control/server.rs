@@ -29,6 +29,7 @@ use p2p_sync_proto::v1::progress_service_server::ProgressServiceServer;
 use p2p_sync_proto::v1::quarantine_service_server::QuarantineServiceServer;
 use p2p_sync_proto::v1::recovery_service_server::RecoveryServiceServer;
 use p2p_sync_proto::v1::scrub_service_server::ScrubServiceServer;
+use p2p_sync_proto::v1::transfer_service_server::TransferServiceServer;
 use p2p_sync_proto::v1::version_service_server::VersionServiceServer;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::UnixStream;
@@ -83,7 +84,7 @@ pub enum ServeError {
 #[derive(Debug)]
 pub struct ControlService {
     backend: Backend,
-    undo: Option<tokio::sync::mpsc::Sender<super::UndoCommand>>,
+    requests: Option<tokio::sync::mpsc::Sender<super::LoopRequest>>,
     devices: Option<super::devices::DeviceCommands>,
     scrub: Option<tokio::sync::mpsc::Sender<super::ScrubCommand>>,
     access: Access,
@@ -99,7 +100,7 @@ impl ControlService {
             backend,
             merges: None,
             versions: None,
-            undo: None,
+            requests: None,
             devices: None,
             scrub: None,
             access,
@@ -112,10 +113,10 @@ impl ControlService {
         self
     }
 
-    /// Sets the channel that takes restores of mass changes.
-    pub(crate) fn with_undo(self, undo: tokio::sync::mpsc::Sender<super::UndoCommand>) -> Self {
+    /// Sets the channel that takes requests to the event loop.
+    pub(crate) fn with_requests(self, requests: tokio::sync::mpsc::Sender<super::LoopRequest>) -> Self {
         Self {
-            undo: Some(undo),
+            requests: Some(requests),
             ..self
         }
     }
@@ -169,7 +170,7 @@ impl ControlService {
             backend: self.backend,
             merges: self.merges,
             versions: self.versions,
-            undo: self.undo,
+            requests: self.requests,
             devices: self.devices,
             scrub: self.scrub,
             stopping: stopping.clone(),
@@ -202,6 +203,7 @@ impl ControlService {
             .add_service(ProgressServiceServer::new(rpcs.clone()))
             .add_service(QuarantineServiceServer::new(rpcs.clone()))
             .add_service(ScrubServiceServer::new(rpcs.clone()))
+            .add_service(TransferServiceServer::new(rpcs.clone()))
             .add_service(VersionServiceServer::new(rpcs.clone()))
             .add_service(RecoveryServiceServer::new(rpcs))
             .add_service(health)
@@ -261,6 +263,7 @@ async fn set_health(reporter: &HealthReporter, failed: bool) {
         <QuarantineServiceServer<Rpcs> as NamedService>::NAME,
         <GuardServiceServer<Rpcs> as NamedService>::NAME,
         <ScrubServiceServer<Rpcs> as NamedService>::NAME,
+        <TransferServiceServer<Rpcs> as NamedService>::NAME,
         <VersionServiceServer<Rpcs> as NamedService>::NAME,
         <RecoveryServiceServer<Rpcs> as NamedService>::NAME,
     ];

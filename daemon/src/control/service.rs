@@ -29,8 +29,8 @@ pub(super) struct Rpcs {
     pub(super) backend: Backend,
     pub(super) merges: Option<std::sync::Weak<dyn super::merges::MergeBackend>>,
     pub(super) versions: Option<std::sync::Weak<dyn super::versions::VersionsBackend>>,
-    /// Takes restores of mass changes; `None` if the service runs without a daemon.
-    pub(super) undo: Option<mpsc::Sender<super::UndoCommand>>,
+    /// Takes requests to the event loop; `None` if the service runs without a daemon.
+    pub(super) requests: Option<mpsc::Sender<super::LoopRequest>>,
     /// Takes commands about leaving and automatic voters; `None` if the service runs without a daemon.
     pub(super) devices: Option<super::devices::DeviceCommands>,
     /// Takes scrubs; `None` if the service runs without a daemon.
@@ -55,6 +55,7 @@ impl ControlService for Rpcs {
         self.refresh().await;
         let mut status = convert::status(&self.backend.status.borrow());
         status.merges = self.recent_merges();
+        self.add_pause_end(&mut status).await;
         Ok(Response::new(v1::GetStatusResponse { status: Some(status) }))
     }
 

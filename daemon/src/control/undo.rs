@@ -5,13 +5,12 @@ use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::v1::guard_service_server::GuardService;
 use p2p_sync_proto::v1::{self, UndoOutcome};
-use tokio::sync::oneshot;
 use tonic::{Request, Response, Status};
 
 use super::locks::named;
 use super::permission::Requirement;
 use super::service::Rpcs;
-use super::{ReplyTo, history, mass_changes, modes, naming};
+use super::{LoopRequest, ReplyTo, history, mass_changes, modes, naming};
 
 /// Files in one message; with the longest paths it stays below gRPC's limit of 4 MiB.
 const FILES_PER_MESSAGE: usize = 256;
@@ -102,13 +101,7 @@ impl Rpcs {
         &self,
         command: impl FnOnce(ReplyTo<T>) -> UndoCommand,
     ) -> Result<T, Status> {
-        let Some(commands) = &self.undo else {
-            return Err(Status::unimplemented("This control service cannot undo changes"));
-        };
-        let (reply, report) = oneshot::channel();
-        // A command that cannot be sent drops its reply channel.
-        let _ = commands.send(command(reply)).await;
-        let report = report.await.unwrap_or_else(|_| Err(self.no_answer()));
+        let report = self.request(|reply| LoopRequest::Undo(command(reply))).await?;
         report.map_err(|error| Requirement::write().status(&error, self.own_role()))
     }
 }

@@ -11,7 +11,7 @@ use crate::control::devices::DeviceCommands;
 use crate::control::merges::MergeBackend;
 use crate::control::versions::VersionsBackend;
 use crate::control::{
-    Access, Backend, ControlService, ControlSocket, ScrubCommand, UndoCommand, refuse_waiting,
+    Access, Backend, ControlService, ControlSocket, LoopRequest, ScrubCommand, refuse_waiting,
 };
 
 /// Binds the socket, or takes the one that systemd passed; `None` if none is wanted.
@@ -54,7 +54,7 @@ pub(super) fn serve(
     backend: Backend,
     merges: Weak<dyn MergeBackend>,
     versions: Weak<dyn VersionsBackend>,
-    (undo, devices, scrub): (mpsc::Sender<UndoCommand>, DeviceCommands, mpsc::Sender<ScrubCommand>),
+    (undo, devices, scrub): (mpsc::Sender<LoopRequest>, DeviceCommands, mpsc::Sender<ScrubCommand>),
     options: &Options,
     mut stopping: watch::Receiver<bool>,
 ) -> JoinHandle<()> {
@@ -64,7 +64,7 @@ pub(super) fn serve(
         if let Err(error) = ControlService::new(backend, access)
             .with_merges(merges)
             .with_versions(versions)
-            .with_undo(undo)
+            .with_requests(undo)
             .with_devices(devices)
             .with_scrub(scrub)
             .serve(socket, shutdown)

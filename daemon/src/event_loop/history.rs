@@ -1,8 +1,6 @@
 //! Handles requests from the tasks that read and restore versions.
 
-use p2p_sync_core::engine::{
-    Command, CommandError, CommandId, FetchFailure, FetchJob, FolderState, Input, StateView as _,
-};
+use p2p_sync_core::engine::{Command, CommandError, CommandId, FolderState, Input, StateView as _};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
@@ -17,19 +15,7 @@ impl EventLoop {
         match ask {
             Ask::Get { content, size, reply } => {
                 self.wanted.add(content, reply);
-                let peers = self.engine.status().peers;
-                let members = peers
-                    .into_iter()
-                    .filter(|peer| peer.connected && peer.role.is_some());
-                let from = members.map(|peer| peer.device).collect();
-                self.services.fetcher.fetch(vec![FetchJob {
-                    content,
-                    size,
-                    from,
-                    sure: 0,
-                    bases: Vec::new(),
-                    similar: None,
-                }]);
+                self.fetch_for_task(content, size);
             }
             Ask::Purge(command) => return self.purge_command(command),
             Ask::Purged(job, outcome) => {
@@ -37,8 +23,13 @@ impl EventLoop {
             }
             Ask::Merge(ask) => return self.answer_merge(*ask),
             Ask::Release(content) => {
+                let is_awaited = self.wanted.is_awaited(&content);
                 if self.wanted.release(&content) && !self.engine.uses_content(&content) {
-                    self.drop_content(vec![content]);
+                    if is_awaited {
+                        self.cancel_for_task(content);
+                    } else {
+                        self.drop_content(vec![content]);
+                    }
                 }
             }
             Ask::Drop(content) if self.engine.uses_content(&content) => {}
@@ -161,15 +152,11 @@ impl EventLoop {
     /// Notifies tasks of the contents that arrived; returns those that are for the engine.
     pub(super) fn came(&mut self, mut contents: Vec<ContentHash>) -> Vec<ContentHash> {
         contents.retain(|content| {
+            self.cancelled.remove(content);
             let wanted = self.wanted.contains(content);
             self.wanted.answer(content, &Ok(()));
             !wanted || self.engine.is_fetching(content)
         });
         contents
-    }
-
-    /// Notifies tasks that a content could not be fetched.
-    pub(super) fn came_not(&mut self, content: &ContentHash, reason: &FetchFailure) {
-        self.wanted.answer(content, &Err(reason.clone()));
     }
 }

@@ -1,10 +1,10 @@
 //! Fetches contents into the temporary directory.
 //!
-//! One task owns all jobs and schedules requests; connection tasks (one per member) and blocking threads
+//! One task owns all jobs and schedules requests; connection tasks (one per stream) and blocking threads
 //! report to it through one inbox. A job searches locally (`prepare`), gets the manifest if there are several
 //! chunks, requests the data, and gives the file its final name. Small contents are requested in batches,
-//! spread over the members that have them. Chunks of large ones go to any member with spare capacity, so that
-//! small files never wait for large ones and members share the load.
+//! spread over the members that have them. Chunks of large ones go to any member with spare capacity. Each
+//! member has a stream per [`Lane`](lane::Lane), so that small files never wait for large ones.
 //!
 //! A member that lacks a content is not asked for it again in this job. A failed stream is retried with
 //! back-off, then abandoned for the current jobs. A member that sends corrupt data is never asked again.
@@ -13,6 +13,8 @@ mod chunks;
 mod conn;
 mod delta;
 mod job;
+mod lane;
+mod priority;
 mod probe;
 mod schedule;
 mod store;
@@ -35,6 +37,7 @@ use tokio::time::Instant;
 
 use self::conn::CloseReason;
 use self::job::{Job, Phase};
+use self::lane::Lane;
 use self::probe::{Contents, Probe};
 use self::schedule::Peer;
 use self::store::{Ask, Outcome};
@@ -52,8 +55,6 @@ const MAX_BUFFERS: usize = 64;
 const PREPARE_BATCH: usize = 256;
 /// Threads that look for small contents at once.
 const MAX_PREPARING: usize = 2;
-/// Contents of more than one chunk under way at once; bounds open files and manifests in memory.
-const MAX_LARGE: usize = 8;
 /// How often devices that get the same content tell each other what they have of it, if it is a large one.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Contents reported at once.
@@ -144,6 +145,17 @@ impl FetchHandle {
         self.send(Command::PeerCame(device));
     }
 
+    /// Stops fetching these contents and keeps their parts. Each that was not answered yet is answered by
+    /// [`FetchEvent::Failed`].
+    pub(crate) fn cancel(&self, contents: Vec<ContentHash>) {
+        self.send(Command::Cancel(contents));
+    }
+
+    /// Fetches these contents, which were requested before, ahead of all others.
+    pub(crate) fn prioritize(&self, contents: Vec<ContentHash>) {
+        self.send(Command::Prioritize(contents));
+    }
+
     /// Forgets all jobs without answering them; parts stay for later.
     pub fn cancel_all(&self) {
         self.send(Command::CancelAll);
@@ -161,6 +173,8 @@ enum Command {
     Probe(Probe),
     PeerGone(DeviceId),
     PeerCame(DeviceId),
+    Cancel(Vec<ContentHash>),
+    Prioritize(Vec<ContentHash>),
     CancelAll,
 }
 
@@ -240,8 +254,8 @@ pub struct Fetcher {
     peers: BTreeMap<DeviceId, Peer>,
     banned: HashSet<DeviceId>,
     next_conn: u64,
-    /// Bytes asked and not answered, of all peers.
-    bytes_in_flight: u64,
+    /// Bytes asked and not answered, of all peers, by lane.
+    bytes_in_flight: [u64; Lane::ALL.len()],
     fetched: Vec<ContentHash>,
     pending_events: Vec<FetchEvent>,
 }
@@ -295,7 +309,7 @@ impl Fetcher {
             peers: BTreeMap::new(),
             banned: HashSet::new(),
             next_conn: 0,
-            bytes_in_flight: 0,
+            bytes_in_flight: Default::default(),
             fetched: Vec::new(),
             pending_events: Vec::new(),
         };
@@ -357,6 +371,8 @@ impl Fetcher {
             }
             Command::PeerCame(device) => self.handle_came(device),
             Command::Probe(probe) => drop(tokio::spawn(probe.run(Arc::clone(&self.shared)))),
+            Command::Cancel(contents) => self.cancel(&contents),
+            Command::Prioritize(contents) => self.prioritize(&contents),
             Command::CancelAll => self.cancel_all(),
         }
     }
@@ -420,6 +436,7 @@ impl Fetcher {
             job.save(&shared);
             job.cancelled.store(true, Ordering::Relaxed);
             job.again = None;
+            job.owes_answer = false;
             matches!(job.phase, Phase::OnThread)
         });
         self.to_prepare.clear();
@@ -438,9 +455,7 @@ impl Fetcher {
             self.preparing += 1;
             self.prepare_batch(batch, true);
         }
-        while self.large.len() < MAX_LARGE
-            && let Some(content) = self.waiting.pop_front()
-        {
+        while let Some(content) = self.next_large() {
             self.large.push_back(content);
             self.prepare_batch(vec![content], false);
         }

@@ -36,8 +36,8 @@ const READ_AHEAD: usize = 2;
 /// Requests taken off one stream before they are answered, what a fetcher asks at most at once; after that the stream
 /// is not read, so the peer waits.
 const MAX_QUEUED: usize = 1024 + 16;
-/// Streams of one device: one for contents and three for pieces, and as many that died unnoticed. A further one ends the oldest.
-const MAX_STREAMS: usize = 8;
+/// Streams of one device: three lanes, its delta transfers and polls, and some that died unnoticed. A further one ends the oldest.
+const MAX_STREAMS: usize = 24;
 /// How long the other side may take to say who it is, and to take some bytes of an answer.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a peer may take none of an answer's bytes before its buffers go to others.
@@ -117,6 +117,18 @@ impl Provider {
         Self { checksums, ..self }
     }
 
+    /// Stops or resumes serving. Pausing ends all streams, and later requests are answered as not found, so that members turn
+    /// to other sources at once.
+    pub(crate) fn set_paused(&self, paused: bool) {
+        if self.source.paused.swap(paused, Ordering::Relaxed) != paused && paused {
+            self.streams
+                .open
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .clear();
+        }
+    }
+
     fn answerer(&self) -> Answerer {
         Answerer::new(
             Arc::clone(&self.source),
@@ -140,7 +152,7 @@ impl Provider {
         let (place, replaced) = Streams::enter(&self.streams, from);
         let result = tokio::select! {
             result = self.exchange(from, stream) => result,
-            _ = replaced => Err(ServeError::Replaced),
+            _ = replaced => if self.source.paused.load(Ordering::Relaxed) { Ok(()) } else { Err(ServeError::Replaced) },
         };
         drop(place);
         result

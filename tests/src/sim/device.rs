@@ -68,6 +68,8 @@ pub struct Device {
     pub half_copied: BTreeSet<RelPath>,
     /// Those of them that the engine was told of.
     pub told_unfinished: BTreeSet<RelPath>,
+    /// Fetches that the engine has cancelled and that are not answered yet.
+    pub(super) cancelled: BTreeSet<ContentHash>,
     /// When replaced files are looked at again, milliseconds.
     pub looks_after: BTreeSet<u64>,
     /// What goes wrong between two steps of an install.
@@ -171,6 +173,7 @@ impl Device {
             unfinished: VecDeque::new(),
             half_copied: BTreeSet::new(),
             told_unfinished: BTreeSet::new(),
+            cancelled: BTreeSet::new(),
             looks_after: BTreeSet::new(),
             ambushes: Vec::new(),
             reports: VecDeque::new(),
@@ -328,6 +331,7 @@ impl Device {
         self.looks_after.clear();
         self.half_copied.clear();
         self.told_unfinished.clear();
+        self.cancelled.clear();
         self.reports.clear();
     }
 

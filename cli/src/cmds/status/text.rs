@@ -44,7 +44,10 @@ pub(super) fn render(
 ) -> String {
     let folder = status.folder.clone().unwrap_or_default();
     let mut rows = Rows::default();
-    rows.add("State", &[state(status)]);
+    let until = folder
+        .paused_until
+        .map(|time| format!(" until {}", when::local(time)));
+    rows.add("State", &[state(status) + &until.unwrap_or_default()]);
     rows.add("Download", &to_go(&folder, *progress));
     // A removed device does not sync with the others, even while they are connected.
     let members = progress.filter(|_| folder.state() != FolderState::Removed);

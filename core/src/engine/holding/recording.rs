@@ -46,6 +46,21 @@ impl Folder {
         Some(log.map(|log| log.author))
     }
 
+    /// Fetches the files that a lock waits for before all others.
+    fn prioritize_locked(&mut self, resource: &Resource, store: Store<'_>) {
+        // This runs for every input until the lock is recorded, so a large tree is walked only when it has new needs.
+        if self
+            .work
+            .needed_in(resource)
+            .is_some_and(|first| !self.work.is_urgent(&first))
+        {
+            self.work.prioritize_below(resource.path());
+        }
+        for (copy, _) in &store.path_state(resource.path()).unwrap_or_default().shown {
+            self.work.prioritize(copy);
+        }
+    }
+
     /// Returns the version of a missing conflict copy of a path. The holder of a lock must have the copies too: one that
     /// another device deletes meanwhile is restored.
     pub(in crate::engine) fn missing_copy(&self, path: &RelPath, store: Store<'_>) -> Option<Dot> {
@@ -88,6 +103,7 @@ impl Parts {
                 continue;
             };
             let Some(granted) = &wish.granted else { continue };
+            self.folder.prioritize_locked(&wish.resource, cx.store());
             let behind = match self.merge.replica.missing(&granted.has) {
                 Some(log) => Some(
                     self.merge

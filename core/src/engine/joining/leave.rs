@@ -5,7 +5,6 @@
 
 use super::{Joining, LEFT};
 use crate::engine::Peers;
-use crate::engine::folder::PAUSED;
 use crate::engine::forks::Forks;
 use crate::engine::lock_status::Breaks;
 use crate::engine::locks::Locks;
@@ -92,7 +91,7 @@ impl Parts {
         self.folder.copies_count = 0;
         self.folder.ignoring_left_group(cx);
         if self.folder.paused {
-            cx.pending.set_setting(PAUSED, Some(Vec::new()));
+            self.folder.save_pause(cx);
         }
         self.joining.keep_name(cx);
     }

@@ -1,5 +1,6 @@
 //! Fetches: chooses the members to ask for contents, and handles the results.
 
+use super::ready::Class;
 use super::similar::similar;
 use super::{Queued, Stage};
 use crate::engine::Peers;
@@ -37,13 +38,13 @@ impl Folder {
         cx: &mut Context<'_>,
     ) {
         for content in contents {
-            let Some((size, waiters)) = self.work.fetching.remove(content) else {
+            let Some(fetch) = self.work.fetching.remove(content) else {
                 self.work.unused.insert(*content);
                 continue;
             };
-            self.work.fetching_bytes -= size;
             self.work.failed.remove(content);
-            let takers: Vec<RelPath> = waiters
+            let takers: Vec<RelPath> = fetch
+                .waiters
                 .into_iter()
                 .filter(|path| self.work.stage(path) == Some(Stage::Fetching))
                 .collect();
@@ -81,7 +82,7 @@ impl Folder {
         }
     }
 
-    /// Handles a fetch that failed.
+    /// Handles a fetch that failed or was cancelled.
     pub(in crate::engine) fn fetch_failed(
         &mut self,
         content: ContentHash,
@@ -89,17 +90,23 @@ impl Folder {
         merge: &Merge,
         cx: &mut Context<'_>,
     ) {
-        let Some((size, waiters)) = self.work.fetching.remove(&content) else {
+        let Some(fetch) = self.work.fetching.remove(&content) else {
             return;
         };
-        self.work.fetching_bytes -= size;
-        self.work.failed.insert(content);
-        for path in waiters {
+        let is_cancelled = fetch.is_cancelled();
+        let is_needed = |path| self.work.needs(path) && !self.work.removes(path);
+        if is_cancelled && !self.work.wanted.contains_key(&content) && !fetch.waiters.iter().any(is_needed) {
+            self.work.unused.insert(content);
+        } else {
+            self.work.failed.insert(content);
+        }
+        for path in fetch.waiters {
             if self.work.stage(&path) != Some(Stage::Fetching) {
                 continue;
             }
             self.work.set_stage(&path, Stage::Parked);
-            if merge.want(&path, cx.store()).and_then(|want| want.content()) != Some(content) {
+            if is_cancelled || merge.want(&path, cx.store()).and_then(|want| want.content()) != Some(content)
+            {
                 self.update_need(&path, merge, cx);
                 continue;
             }
@@ -140,9 +147,11 @@ impl Peers {
 }
 
 impl Parts {
+    /// Queues a put that was ready in `class`, or starts its fetch. If the window is full, the path is ready again.
     pub(super) fn schedule_put(
         &mut self,
         path: RelPath,
+        class: Class,
         want: &Want,
         have: Option<&Installed>,
         jobs: &mut Vec<FetchJob>,
@@ -179,17 +188,25 @@ impl Parts {
             });
             return;
         }
+        let work = &mut self.folder.work;
+        let class = match class {
+            Class::Recent => class,
+            _ => work.fetch_class(&path, size),
+        };
+        let is_new = !work.is_fetching(&content);
+        if is_new && !work.fetching.admits(class, size) {
+            work.ready_puts.insert(work.fetch_class(&path, size), path);
+            return;
+        }
         let overtaken = self.folder.work.overtake(&path, content, size);
         let installed = have.and_then(|have| have.entry.node.content());
         let bases: Vec<ContentHash> = overtaken.into_iter().chain(installed).collect();
         let similar = bases.is_empty().then(|| similar(&path, size, store)).flatten();
         self.folder.work.set_stage(&path, Stage::Fetching);
-        if let Some((_, waiters)) = self.folder.work.fetching.get_mut(&content) {
-            waiters.push(path);
+        self.folder.work.fetching.add(content, size, class, Some(path));
+        if !is_new {
             return;
         }
-        self.folder.work.fetching.insert(content, (size, vec![path]));
-        self.folder.work.fetching_bytes += size;
         let (from, sure) = self.peers.sources(want, &self.merge);
         jobs.push(FetchJob {
             content,

@@ -35,6 +35,13 @@ impl Overtaken {
         Some(base)
     }
 
+    /// Returns whether the fetch for a path continues a superseded one.
+    pub(super) fn has_base(&self, path: &RelPath) -> bool {
+        self.fetched
+            .get(path)
+            .is_some_and(|fetched| fetched.base.is_some())
+    }
+
     /// Returns whether the chunks of a content may still be reused.
     pub(super) fn is_base(&self, content: &ContentHash) -> bool {
         self.bases.contains_key(content)

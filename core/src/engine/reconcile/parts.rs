@@ -42,7 +42,7 @@ impl Work {
         complete.saturating_add(parts.sum())
     }
 
-    fn bytes_needed(&self, path: &RelPath) -> u64 {
+    pub(super) fn bytes_needed(&self, path: &RelPath) -> u64 {
         self.need(path).map_or(0, bytes_of)
     }
 

@@ -52,12 +52,7 @@ impl Folder {
 impl Work {
     /// Registers a fetch; returns `false` if the content is already being fetched.
     pub(in crate::engine) fn start_prefetch(&mut self, content: ContentHash, size: u64) -> bool {
-        if self.is_fetching(&content) {
-            return false;
-        }
-        self.fetching.insert(content, (size, Vec::new()));
-        self.fetching_bytes += size;
-        true
+        self.fetching.add_prefetch(content, size)
     }
 
     /// Returns whether an install must leave a temporary file in place.

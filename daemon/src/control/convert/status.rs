@@ -88,6 +88,7 @@ pub(super) fn folder(snapshot: &StatusSnapshot) -> v1::FolderStatus {
         deletions_held: engine.deletions_held,
         stuck,
         stuck_total,
+        paused_until: None,
         join: engine.join.map(guards::join_counts),
         rejected: engine.rejected,
         mass_changes: mass_changes::to_proto(snapshot),

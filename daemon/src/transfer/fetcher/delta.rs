@@ -16,6 +16,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use p2p_sync_core::content::{CHUNK_SIZE, chunk_len};
 use p2p_sync_core::delta::Segment;
 use p2p_sync_core::ids::{ContentHash, DeviceId};
+use tokio::sync::Notify;
 use tokio::task::{JoinError, JoinSet};
 use tracing::debug;
 
@@ -40,6 +41,7 @@ pub(super) struct Completion {
     /// Whether these may as well be something else.
     pub(super) is_guess: bool,
     pub(super) cancelled: Arc<AtomicBool>,
+    pub(super) skip_queue: Arc<Notify>,
 }
 
 /// Why chunks are left to be fetched whole.
@@ -76,7 +78,10 @@ impl Completion {
     /// Completes what can be, then hands the part on to be completed by whole chunks.
     pub(super) async fn run(mut self, shared: Arc<Shared>) {
         let before = self.have.count();
-        let turn = shared.completions.acquire().await;
+        let turn = tokio::select! {
+            turn = shared.completions.acquire() => turn.ok(),
+            () = self.skip_queue.notified() => None,
+        };
         let result = self.complete(&shared).await;
         drop(turn);
         let content = self.part.manifest().content();
@@ -89,6 +94,7 @@ impl Completion {
     }
 
     async fn complete(&mut self, shared: &Arc<Shared>) -> Result<(), Left> {
+        self.go_on()?;
         let (folder, index) = (Arc::clone(&shared.folder), Arc::clone(&shared.index));
         let (bases, part) = (std::mem::take(&mut self.bases), Arc::clone(&self.part));
         let opening =
@@ -97,7 +103,7 @@ impl Completion {
         if old.ranges.is_empty() {
             return Err(Left::NoOldVersion);
         }
-        let mut line = Line::open(shared, self.device).await?;
+        let mut line = Line::open(shared, self.device, Arc::clone(&self.cancelled)).await?;
         if self.is_guess && !self.begins_alike(&mut line, &old).await? {
             return Err(Left::Unlike);
         }

@@ -8,6 +8,7 @@ use std::time::Instant;
 use p2p_sync_core::content::{ChunkHash, Manifest};
 use p2p_sync_core::engine::{FetchFailure, FetchJob};
 use p2p_sync_core::ids::{ContentHash, DeviceId};
+use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 
 use super::super::disk::{DiskError, chunks_of};
@@ -16,6 +17,7 @@ use super::super::prepare::{Found, Prepared, Preparer};
 use super::super::wire::{Request, Want};
 use super::chunks::{Chunks, MAX_WINDOW};
 use super::delta::Completion;
+use super::lane::Lane;
 use super::store::{Ask, Outcome};
 use super::swarm::{Rank, Swarm};
 use super::{FetchEvent, Fetcher, Inbox, Shared};
@@ -48,6 +50,12 @@ pub(super) struct Job {
     pub(super) cancelled: Arc<AtomicBool>,
     /// Wanted again after it was cancelled.
     pub(super) again: Option<FetchJob>,
+    /// Whether its cancellation is to be answered when its thread is done.
+    pub(super) owes_answer: bool,
+    /// Whether somebody is waiting for it.
+    pub(super) is_urgent: bool,
+    /// Tells a delta transfer not to wait for its turn, because the job is urgent or cancelled.
+    pub(super) skip_queue: Arc<Notify>,
 }
 
 /// How far a job is.
@@ -84,6 +92,9 @@ impl Job {
             phase: Phase::Queued,
             cancelled: Arc::default(),
             again: None,
+            owes_answer: false,
+            is_urgent: false,
+            skip_queue: Arc::default(),
         };
         job.keep_sources(|_| true);
         job
@@ -174,7 +185,9 @@ impl Job {
             size: self.size,
             want,
         };
-        Some(Ask { request, part })
+        // A manifest is short, and its job can do nothing without it.
+        let lane = if part.is_some() { Lane::Bulk } else { Lane::Express };
+        Some(Ask { request, lane, part })
     }
 
     /// Keeps the bitmap of chunks in the store.
@@ -236,6 +249,7 @@ impl Fetcher {
                             have,
                             bases: job.bases.clone(),
                             cancelled: Arc::clone(&job.cancelled),
+                            skip_queue: Arc::clone(&job.skip_queue),
                         };
                         job.phase = Phase::OnThread;
                         tokio::spawn(completion.run(Arc::clone(&self.shared)));
@@ -249,6 +263,8 @@ impl Fetcher {
     pub(super) fn handle_completed(&mut self, part: Arc<Part>, have: Bitmap) {
         let content = part.manifest().content();
         if self.jobs.get(&content).is_none_or(Job::is_cancelled) {
+            let shared = Arc::clone(&self.shared);
+            tokio::task::spawn_blocking(move || part.save(&*shared.index, have.as_bytes().to_vec()));
             self.revive(content);
         } else if have.is_full() {
             self.finish(part);
@@ -302,6 +318,9 @@ impl Fetcher {
         let content = ask.request.content;
         match outcome {
             Outcome::Stored => {
+                self.peer(device)
+                    .lane(ask.lane)
+                    .note_received(ask, Instant::now());
                 self.peer(device).worked();
                 self.handle_stored(device, ask);
                 self.drop_useless(content);
@@ -322,6 +341,7 @@ impl Fetcher {
                 self.ban(device, "It sent data that does not match its hash");
                 self.ask_again(ask);
             }
+            Outcome::Disk(_) if self.jobs.get(&content).is_some_and(Job::is_cancelled) => {}
             Outcome::Disk(text) => self.fail(content, FetchFailure::Disk(text)),
         }
     }
@@ -356,6 +376,8 @@ impl Fetcher {
         let shared = Arc::clone(&self.shared);
         shared.stats.add_content(ask.request.payload_len());
         let Some(job) = self.jobs.get_mut(&content) else {
+            // The job was cancelled meanwhile; unless the file is reported, nobody removes it.
+            self.fetched.extend(ask.is_whole().then_some(content));
             return;
         };
         let interval = job.interval(self.interval);
@@ -469,14 +491,22 @@ impl Fetcher {
 
     /// Ends a cancelled job whose thread is done, and starts it again if it is wanted again.
     fn revive(&mut self, content: ContentHash) {
-        if let Some(job) = self.jobs.remove(&content)
-            && let Some(again) = job.again
-        {
+        let Some(job) = self.jobs.remove(&content) else {
+            return;
+        };
+        if job.owes_answer {
+            let reason = FetchFailure::NoSource;
+            self.pending_events.push(FetchEvent::Failed { content, reason });
+        }
+        if let Some(again) = job.again {
             self.add(again);
+            if job.is_urgent {
+                self.prioritize(&[content]);
+            }
         }
     }
 
-    fn leave_large(&mut self, content: ContentHash) {
+    pub(super) fn leave_large(&mut self, content: ContentHash) {
         self.large.retain(|it| *it != content);
     }
 }

@@ -1,10 +1,8 @@
 //! Schedules content requests across members.
 
 use std::cmp::Reverse;
-use std::collections::VecDeque;
 use std::sync::Arc;
 
-use p2p_sync_core::content::CHUNK_SIZE;
 use p2p_sync_core::engine::FetchFailure;
 use p2p_sync_core::ids::{ContentHash, DeviceId};
 use tokio::sync::mpsc;
@@ -15,14 +13,11 @@ use super::super::OpenError;
 use super::super::wire::{Request, Want};
 use super::conn::{CloseReason, Conn};
 use super::job::{Job, Phase};
+use super::lane::{Lane, LaneState};
 use super::store::Ask;
 use super::{FetchEvent, Fetcher};
 
-/// Whole contents asked of one member and not answered.
-const SMALL_WINDOW: usize = 1024;
-/// Their bytes.
-const SMALL_WINDOW_BYTES: u64 = 4 << 20;
-/// Bytes asked of all members and not answered; what has arrived of them is in as many buffers.
+/// Bytes asked of all members on one lane and not answered.
 const MAX_BYTES_IN_FLIGHT: u64 = 64 << 20;
 /// Times that a member's stream may fail, with nothing answered between, before it is given up for the jobs at hand.
 const MAX_FAILURES: u32 = 5;
@@ -35,11 +30,7 @@ const MAX_STEAL: usize = 64;
 /// A member as a source.
 #[derive(Debug, Default)]
 pub(super) struct Peer {
-    conn: Option<(u64, mpsc::UnboundedSender<Ask>)>,
-    /// Small contents to ask of it.
-    queue: VecDeque<ContentHash>,
-    smalls: usize,
-    small_bytes: u64,
+    lanes: [LaneState; Lane::ALL.len()],
     chunks: usize,
     failures: u32,
     retry_at: Option<Instant>,
@@ -60,13 +51,17 @@ impl Peer {
         self.failures = 0;
     }
 
-    /// Ends the connection; what was asked comes back from there.
+    /// Ends its streams; what was asked comes back from there.
     pub(super) fn close(&mut self) {
-        self.conn = None;
+        self.lanes.iter_mut().for_each(LaneState::close);
+    }
+
+    pub(super) const fn lane(&mut self, lane: Lane) -> &mut LaneState {
+        &mut self.lanes[lane as usize]
     }
 
     fn load(&self) -> usize {
-        self.queue.len() + self.smalls + self.chunks
+        self.lanes.iter().map(LaneState::load).sum()
     }
 
     fn is_ready(&self, now: Instant) -> bool {
@@ -90,8 +85,10 @@ impl Fetcher {
         // A member is asked for the contents in its own queue; others take what it is too busy for.
         for takes_over in [false, true] {
             for (_, device) in &devices {
-                while let Some(ask) = self.next_ask(*device, takes_over) {
-                    self.send(*device, ask);
+                for lane in Lane::ALL {
+                    while let Some(ask) = self.next_ask(*device, lane, takes_over) {
+                        self.send(*device, ask);
+                    }
                 }
             }
         }
@@ -108,30 +105,41 @@ impl Fetcher {
         retries.chain(looks).filter(|at| *at > pumped_at).min()
     }
 
-    /// Small contents and chunks take turns, each within a window of its own.
-    fn next_ask(&mut self, device: DeviceId, takes_over: bool) -> Option<Ask> {
-        if self.bytes_in_flight >= MAX_BYTES_IN_FLIGHT {
+    /// Returns the next request on a lane. Whole contents and chunks take turns on the bulk lane, unless the member has an
+    /// urgent large content, which gets that lane to itself.
+    fn next_ask(&mut self, device: DeviceId, lane: Lane, takes_over: bool) -> Option<Ask> {
+        if self.bytes_in_flight[lane as usize] >= MAX_BYTES_IN_FLIGHT
+            || !self
+                .peer(device)
+                .lane(lane)
+                .has_room(lane, std::time::Instant::now())
+        {
             return None;
         }
-        let chunk_first = self.peer(device).chunk_next;
-        let ask = if chunk_first {
-            self.next_chunk(device)
-                .or_else(|| self.next_small(device, takes_over))
+        if lane != Lane::Bulk {
+            return self.next_small(device, lane, takes_over);
+        }
+        if self.is_reserved(&device) {
+            return self.next_chunk(device, true);
+        }
+        let ask = if self.peer(device).chunk_next {
+            self.next_chunk(device, false)
+                .or_else(|| self.next_small(device, lane, takes_over))
         } else {
-            self.next_small(device, takes_over)
-                .or_else(|| self.next_chunk(device))
+            self.next_small(device, lane, takes_over)
+                .or_else(|| self.next_chunk(device, false))
         }?;
         self.peer(device).chunk_next = ask.is_whole();
         Some(ask)
     }
 
-    fn next_chunk(&mut self, device: DeviceId) -> Option<Ask> {
+    fn next_chunk(&mut self, device: DeviceId, only_urgent: bool) -> Option<Ask> {
         let under_way = self.peer(device).chunks;
         for _ in 0..self.large.len() {
             self.large.rotate_left(1);
             let content = self.large.back()?;
             let job = self.jobs.get_mut(content);
-            let job = job.filter(|job| under_way < job.window());
+            let job = job.filter(|job| under_way < job.window() && (job.is_urgent || !only_urgent));
             let ask = job.and_then(|job| job.next_ask(device));
             if ask.is_some() {
                 return ask;
@@ -140,15 +148,11 @@ impl Fetcher {
         None
     }
 
-    fn next_small(&mut self, device: DeviceId, takes_over: bool) -> Option<Ask> {
-        let peer = self.peer(device);
-        if peer.smalls >= SMALL_WINDOW || peer.small_bytes >= SMALL_WINDOW_BYTES {
-            return None;
-        }
+    fn next_small(&mut self, device: DeviceId, lane: Lane, takes_over: bool) -> Option<Ask> {
         loop {
-            let content = match self.peer(device).queue.pop_front() {
+            let content = match self.peer(device).lane(lane).queue.pop_front() {
                 Some(content) => content,
-                None if takes_over => self.steal(device)?,
+                None if takes_over => self.steal(device, lane)?,
                 None => return None,
             };
             let Some(job) = self.jobs.get(&content) else {
@@ -160,20 +164,24 @@ impl Fetcher {
                     size: job.size,
                     want: Want::Whole,
                 };
-                return Some(Ask { request, part: None });
+                return Some(Ask {
+                    request,
+                    lane,
+                    part: None,
+                });
             }
         }
     }
 
-    /// Takes a content from the longest queue of another member.
-    fn steal(&mut self, device: DeviceId) -> Option<ContentHash> {
+    /// Takes a content from the longest queue that another member has on a lane.
+    fn steal(&mut self, device: DeviceId, lane: Lane) -> Option<ContentHash> {
         let others = self.peers.iter_mut().filter(|(other, _)| **other != device);
-        let (_, richest) = others.max_by_key(|(_, peer)| peer.queue.len())?;
+        let queues = others.map(|(_, peer)| &mut peer.lane(lane).queue);
+        let richest = queues.max_by_key(|queue| queue.len())?;
         let jobs = &self.jobs;
         let has = |content: &ContentHash| jobs.get(content).is_some_and(|job| job.sources.contains(&device));
-        let at = richest.queue.iter().rev().take(MAX_STEAL).position(has)?;
-        let at = richest.queue.len() - 1 - at;
-        richest.queue.remove(at)
+        let at = richest.iter().rev().take(MAX_STEAL).position(has)?;
+        richest.remove(richest.len() - 1 - at)
     }
 
     /// Queues a small content at the first member that has it and not much more to do than others; fails it if there is none.
@@ -190,23 +198,21 @@ impl Fetcher {
             let ready = peer.is_some_and(|peer| peer.is_ready(now));
             (Reverse(ready), peer.map_or(0, Peer::load) / SHARED_FROM)
         };
+        let lane = Lane::of_whole(job);
         match job.sources.iter().copied().min_by_key(burden) {
-            Some(device) => self.peer(device).queue.push_back(content),
+            Some(device) => self.peer(device).lane(lane).queue.push_back(content),
             None => self.fail(content, FetchFailure::NoSource),
         }
     }
 
     fn send(&mut self, device: DeviceId, ask: Ask) {
         let bytes = ask.request.payload_len() as u64;
-        self.bytes_in_flight += bytes;
-        let peer = self.peers.entry(device).or_default();
-        if ask.is_whole() {
-            peer.smalls += 1;
-            peer.small_bytes += bytes;
-        } else {
-            peer.chunks += 1;
-        }
-        let unsent = match &peer.conn {
+        self.bytes_in_flight[ask.lane as usize] += bytes;
+        let peer = self.peer(device);
+        peer.chunks += usize::from(ask.part.is_some());
+        let lane = peer.lane(ask.lane);
+        lane.note_asked(&ask);
+        let unsent = match &lane.conn {
             Some((_, asks)) => asks.send(ask).err().map(|unsent| unsent.0),
             None => Some(ask),
         };
@@ -216,12 +222,13 @@ impl Fetcher {
     }
 
     fn connect(&mut self, device: DeviceId, first: Ask) {
+        let lane = first.lane;
         let (asks, receiver) = mpsc::unbounded_channel();
         // The receiver is in scope, so this cannot fail.
         let _ = asks.send(first);
         self.next_conn += 1;
         let id = self.next_conn;
-        self.peer(device).conn = Some((id, asks));
+        self.peer(device).lane(lane).conn = Some((id, asks));
         let conn = Conn {
             shared: Arc::clone(&self.shared),
             device,
@@ -234,27 +241,26 @@ impl Fetcher {
     /// Takes an ask off the counts of what is under way.
     pub(super) fn settle(&mut self, device: DeviceId, ask: &Ask) {
         let bytes = ask.request.payload_len() as u64;
-        self.bytes_in_flight = self.bytes_in_flight.saturating_sub(bytes);
+        let in_flight = &mut self.bytes_in_flight[ask.lane as usize];
+        *in_flight = in_flight.saturating_sub(bytes);
         let peer = self.peer(device);
-        if ask.is_whole() {
-            peer.smalls = peer.smalls.saturating_sub(1);
-            peer.small_bytes = peer.small_bytes.saturating_sub(bytes);
-        } else {
-            peer.chunks = peer.chunks.saturating_sub(1);
-        }
+        peer.chunks = peer.chunks.saturating_sub(usize::from(ask.part.is_some()));
+        peer.lane(ask.lane).note_settled(ask);
     }
 
     pub(super) fn handle_closed(&mut self, device: DeviceId, conn: u64, asks: Vec<Ask>, reason: CloseReason) {
         debug!(device = %device.short(), ?reason, unanswered = asks.len(), "Content stream closed");
         let retry = self.shared.timing.retry;
         let peer = self.peer(device);
-        if peer.conn.as_ref().is_some_and(|(id, _)| *id == conn) {
-            peer.conn = None;
+        for lane in &mut peer.lanes {
+            lane.conn.take_if(|(id, _)| *id == conn);
         }
         match reason {
             CloseReason::Dropped | CloseReason::Lacking => {}
             CloseReason::Wire(_) => self.ban(device, "It violated the content protocol"),
             CloseReason::Open(OpenError::NotConnected) => self.drop_source_everywhere(device),
+            // Lanes that fail together count as one failure.
+            _ if peer.retry_at.is_some_and(|at| at > Instant::now()) => {}
             CloseReason::Open(_) | CloseReason::Stream(_) | CloseReason::Ended | CloseReason::Stalled => {
                 peer.failures += 1;
                 peer.retry_at = Some(Instant::now() + retry * (1 << peer.failures.min(MAX_FAILURES)) / 2);
@@ -284,7 +290,11 @@ impl Fetcher {
     pub(super) fn drop_source_everywhere(&mut self, device: DeviceId) {
         let peer = self.peer(device);
         peer.gone = true;
-        let queue = std::mem::take(&mut peer.queue);
+        let queue = peer
+            .lanes
+            .iter_mut()
+            .flat_map(|lane| std::mem::take(&mut lane.queue));
+        let queue: Vec<ContentHash> = queue.collect();
         let mut having: Vec<ContentHash> = Vec::new();
         for (content, job) in &mut self.jobs {
             job.forget(&device);
@@ -306,8 +316,6 @@ impl Fetcher {
         }
     }
 }
-
-const _: () = assert!(SMALL_WINDOW_BYTES >= CHUNK_SIZE);
 
 #[cfg(test)]
 mod tests {

@@ -10,11 +10,13 @@ use super::super::disk::{Folder, zeros};
 use super::super::part::{ChunkError, Part};
 use super::super::pool::Buffer;
 use super::super::wire::{Request, Want};
+use super::lane::Lane;
 
 /// A request with what is needed to store its answer.
 #[derive(Debug, Clone)]
 pub(super) struct Ask {
     pub(super) request: Request,
+    pub(super) lane: Lane,
     /// Where a chunk goes; `None` for whole contents and pages.
     pub(super) part: Option<Arc<Part>>,
 }

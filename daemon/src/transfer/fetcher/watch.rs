@@ -55,7 +55,7 @@ impl Watch {
             len: 0,
             want: Want::Held,
         };
-        let mut line = Line::open(&self.shared, self.device).await?;
+        let mut line = Line::open(&self.shared, self.device, Arc::default()).await?;
         while self
             .is_wanted
             .upgrade()

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use p2p_sync_core::content::{ChunkHash, Manifest, chunk_count};
@@ -23,7 +24,7 @@ use crate::transfer::wire::{Answer, HEADER_LEN, Request, Want};
 const MAX_CACHED_HASHES: usize = 2 << 20;
 /// Manifests kept in memory.
 const MAX_CACHED_MANIFESTS: usize = 256;
-/// Files of more than one chunk that a stream keeps open between requests; a fetcher has fewer under way.
+/// Files of more than one chunk that a stream keeps open between requests; a fetcher rarely has more under way.
 const MAX_OPEN_FILES: usize = 16;
 
 /// What all streams serve from.
@@ -33,6 +34,7 @@ pub(super) struct Source {
     on_stale: Arc<dyn Fn(RelPath) + Send + Sync>,
     /// Most recently used last.
     manifests: Mutex<Vec<Arc<Manifest>>>,
+    pub(super) paused: AtomicBool,
 }
 
 impl Source {
@@ -46,6 +48,7 @@ impl Source {
             index,
             on_stale,
             manifests: Mutex::new(Vec::new()),
+            paused: AtomicBool::new(false),
         }
     }
 
@@ -203,6 +206,7 @@ impl Answerer {
     /// Puts the payload of the answer to the start of `payload`.
     fn answer(&mut self, request: &Request, payload: &mut [u8]) -> Answer {
         match request.want {
+            _ if self.source.paused.load(Ordering::Relaxed) => Answer::NotFound,
             Want::Whole => {
                 let expected = *request.content.as_bytes();
                 self.read(request, 0, &expected, payload)
@@ -230,6 +234,9 @@ impl Answerer {
     /// Returns a bitmap of the chunks that are there, as of [`ContentIndex::partial`]; `None` if there are none.
     pub(super) fn held(&self, content: &ContentHash, size: u64) -> Option<Vec<u8>> {
         let source = &self.source;
+        if source.paused.load(Ordering::Relaxed) {
+            return None;
+        }
         let len = usize::try_from(chunk_count(size).div_ceil(8)).ok()?;
         let is_complete = source.folder.open_temp(content, TempKind::Complete).is_ok()
             || !source.index.files(content).is_empty()

@@ -76,6 +76,7 @@ impl World {
         for _ in 0..OUTPUTS_MAX {
             let engine = self.devices[device].engine.as_mut();
             let Some(output) = engine.and_then(|engine| engine.poll_output()) else {
+                self.poll_cancellations(device);
                 self.poll_merges(device);
                 self.poll_scrubs(device);
                 self.set_alarm(device);

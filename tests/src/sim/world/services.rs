@@ -150,12 +150,23 @@ impl World {
         self.tell(device, Input::Unfinished(paths))
     }
 
+    pub(super) fn poll_cancellations(&mut self, device: usize) {
+        let here = &mut self.devices[device];
+        if let Some(engine) = &mut here.engine {
+            let cancelled = engine.poll_fetch_changes().cancelled.into_iter();
+            here.cancelled.extend(cancelled.map(|(content, _)| content));
+        }
+    }
+
     /// Gets a content from this device's own files, else from the first named peer that is connected and holds it.
     pub(super) fn fetch(&mut self, device: usize, job: FetchJob) -> Result<(), String> {
         let failed = |reason| Input::FetchFailed {
             content: job.content,
             reason,
         };
+        if self.devices[device].cancelled.remove(&job.content) {
+            return self.tell(device, failed(FetchFailure::NoSource));
+        }
         if self.devices[device].dice.percent(self.plan.bad_fetches) {
             return self.tell(
                 device,

@@ -33,12 +33,15 @@ impl SyncEngine {
                 .check_may_restore()
                 .and_then(|()| folder.confirm_deletes(true, &parts.merge, cx));
             match started {
-                Ok(_) => folder.mass.refetches.push(Refetch {
-                    command: id,
-                    files,
-                    settled: 0,
-                    give_up_at: None,
-                }),
+                Ok(_) => {
+                    files.iter().for_each(|path| folder.work.prioritize(path));
+                    folder.mass.refetches.push(Refetch {
+                        command: id,
+                        files,
+                        settled: 0,
+                        give_up_at: None,
+                    });
+                }
                 reply => cx.emit(Output::Reply { id, reply }),
             }
         });

@@ -2,12 +2,14 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::io::{BufReader, ReadHalf, WriteHalf};
-use futures::{AsyncRead, AsyncReadExt, AsyncWriteExt};
+use futures::{AsyncReadExt, AsyncWriteExt};
 use p2p_sync_core::ids::DeviceId;
 use tokio::sync::mpsc;
+use tokio::task::AbortHandle;
 
 use super::super::super::wire::delta::{PREAMBLE, Request};
 use super::super::super::wire::{HEADER_LEN, HELLO, WireError};
@@ -26,6 +28,8 @@ pub(in crate::transfer::fetcher) enum LineError {
     Stream(#[from] io::Error),
     #[error("The member did not answer in time")]
     Stalled,
+    #[error("The transfer was cancelled")]
+    Cancelled,
     #[error("The member violated the protocol")]
     Wire(#[from] WireError),
 }
@@ -37,7 +41,16 @@ pub(in crate::transfer::fetcher) struct Line<'a> {
     is_greeted: bool,
     /// What a task of its own writes, so that neither side waits for the other to read.
     asked: mpsc::UnboundedSender<Vec<u8>>,
+    writer: AbortHandle,
     payload: Vec<u8>,
+    cancelled: Arc<AtomicBool>,
+}
+
+impl Drop for Line<'_> {
+    /// Resets the stream; after an orderly close the member would go on sending the answers that it owes.
+    fn drop(&mut self) {
+        self.writer.abort();
+    }
 }
 
 impl<'a> Line<'a> {
@@ -45,11 +58,12 @@ impl<'a> Line<'a> {
     pub(in crate::transfer::fetcher) async fn open(
         shared: &'a Arc<Shared>,
         device: DeviceId,
+        cancelled: Arc<AtomicBool>,
     ) -> Result<Self, LineError> {
         let opening = tokio::time::timeout(shared.timing.hello, shared.streams.open_delta(device));
         let (reader, writer) = opening.await.map_err(|_| LineError::Stalled)??.split();
         let (asked, requests) = mpsc::unbounded_channel();
-        tokio::spawn(write(writer, requests));
+        let writer = tokio::spawn(write(writer, requests)).abort_handle();
         // The receiver is in use, so this cannot fail.
         let _ = asked.send(PREAMBLE.to_vec());
         Ok(Self {
@@ -57,7 +71,9 @@ impl<'a> Line<'a> {
             reader: BufReader::with_capacity(READ_BUFFER, reader),
             is_greeted: false,
             asked,
+            writer,
             payload: Vec::new(),
+            cancelled,
         })
     }
 
@@ -76,7 +92,7 @@ impl<'a> Line<'a> {
     ) -> Result<Option<&[u8]>, LineError> {
         if !self.is_greeted {
             let mut hello = [0];
-            read(&mut self.reader, &mut hello, self.shared.timing.hello).await?;
+            self.read(&mut hello, self.shared.timing.hello).await?;
             if hello != [HELLO] {
                 return Err(WireError::Preamble.into());
             }
@@ -84,12 +100,29 @@ impl<'a> Line<'a> {
         }
         let stall = self.shared.timing.stall;
         let mut header = [0; HEADER_LEN];
-        read(&mut self.reader, &mut header, stall).await?;
+        self.read(&mut header, stall).await?;
         let len = request.read_header(&header)?;
-        self.payload.resize(len.unwrap_or(0), 0);
-        read(&mut self.reader, &mut self.payload, stall).await?;
+        let mut payload = std::mem::take(&mut self.payload);
+        payload.resize(len.unwrap_or(0), 0);
+        self.read(&mut payload, stall).await?;
+        self.payload = payload;
         self.shared.stats.add_in(HEADER_LEN + self.payload.len());
         Ok(len.map(|_| &self.payload[..]))
+    }
+
+    /// Fills `out`; fails if no byte comes for as long as `stall`.
+    async fn read(&mut self, mut out: &mut [u8], stall: Duration) -> Result<(), LineError> {
+        while !out.is_empty() {
+            if self.cancelled.load(Ordering::Relaxed) {
+                return Err(LineError::Cancelled);
+            }
+            let reading = tokio::time::timeout(stall, self.reader.read(out));
+            match reading.await.map_err(|_| LineError::Stalled)?? {
+                0 => return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into()),
+                count => out = &mut out[count..],
+            }
+        }
+        Ok(())
     }
 }
 
@@ -103,20 +136,4 @@ async fn write(
         writer.flush().await?;
     }
     writer.close().await
-}
-
-/// Fills `out`; fails if no byte comes for as long as `stall`.
-async fn read(
-    reader: &mut (impl AsyncRead + Unpin),
-    mut out: &mut [u8],
-    stall: Duration,
-) -> Result<(), LineError> {
-    while !out.is_empty() {
-        let reading = tokio::time::timeout(stall, reader.read(out));
-        match reading.await.map_err(|_| LineError::Stalled)?? {
-            0 => return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into()),
-            count => out = &mut out[count..],
-        }
-    }
-    Ok(())
 }

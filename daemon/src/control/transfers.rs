@@ -1,0 +1,118 @@
+//! The RPCs that steer transfers: timed pauses and priority downloads.
+
+use std::time::{Duration, SystemTime};
+
+use p2p_sync_core::engine::Remaining;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_proto::v1::transfer_service_server::TransferService;
+use p2p_sync_proto::{reason, v1};
+use tokio::sync::oneshot;
+use tonic::{Request, Response, Status};
+
+use super::service::Rpcs;
+use super::status::{from_error, invalid};
+use super::{ControlError, ReplyTo, UndoCommand, convert};
+use crate::clock;
+
+/// The longest timed pause.
+const MAX_PAUSE: Duration = Duration::from_hours(365 * 24);
+/// How long the status waits for the event loop to report the end of a pause.
+const STATUS_PATIENCE: Duration = Duration::from_secs(1);
+
+/// A request to the event loop that is not part of the public [`ControlCommand`](super::ControlCommand).
+#[derive(Debug)]
+pub(crate) enum LoopRequest {
+    Undo(UndoCommand),
+    /// Pause until this time, in milliseconds since 1970.
+    PauseUntil(u64, ReplyTo<()>),
+    /// Report the end of a timed pause.
+    PauseEnd(ReplyTo<Option<u64>>),
+    Fetch(RelPath, ReplyTo<FetchState>),
+}
+
+/// The state of a path that a user wants first.
+#[derive(Debug)]
+pub(crate) enum FetchState {
+    Known(Remaining),
+    Excluded,
+    Ignored,
+    Unknown,
+}
+
+#[tonic::async_trait]
+impl TransferService for Rpcs {
+    async fn pause_for(
+        &self,
+        request: Request<v1::PauseForRequest>,
+    ) -> Result<Response<v1::PauseForResponse>, Status> {
+        let duration = request
+            .into_inner()
+            .duration
+            .and_then(|it| Duration::try_from(it).ok());
+        let Some(duration) = duration.filter(|it| !it.is_zero() && *it <= MAX_PAUSE) else {
+            let message = "The duration must be more than 0 and at most 365d";
+            return Err(invalid(reason::INVALID_ARGUMENT, message));
+        };
+        let until = SystemTime::now() + duration;
+        let paused = self.request(|reply| LoopRequest::PauseUntil(clock::wall_ms(until), reply));
+        paused.await?.map_err(|error| from_error(&error))?;
+        let until = Some(until.into());
+        Ok(Response::new(v1::PauseForResponse { until }))
+    }
+
+    async fn fetch(&self, request: Request<v1::FetchRequest>) -> Result<Response<v1::FetchResponse>, Status> {
+        let Some(path) = convert::rel_path(request.into_inner().path)? else {
+            let message =
+                "Name a file or directory inside the folder; to wait for all: syncctl wait --for in-sync";
+            return Err(invalid(reason::INVALID_ARGUMENT, message));
+        };
+        let state = self.request(|reply| LoopRequest::Fetch(path, reply)).await?;
+        let (state, remaining) = match state.map_err(|error| from_error(&error))? {
+            FetchState::Known(remaining) => (v1::FetchState::Synced, remaining),
+            FetchState::Excluded => (v1::FetchState::Excluded, Remaining::default()),
+            FetchState::Ignored => (v1::FetchState::Ignored, Remaining::default()),
+            FetchState::Unknown => (v1::FetchState::Unknown, Remaining::default()),
+        };
+        Ok(Response::new(v1::FetchResponse {
+            state: state.into(),
+            files_needed: remaining.files,
+            bytes_needed: remaining.bytes,
+            stuck: remaining.stuck.map(|(path, reason)| v1::StuckPath {
+                path: path.as_bytes().to_vec(),
+                reason,
+            }),
+        }))
+    }
+}
+
+impl Rpcs {
+    /// Sends a request to the event loop and waits for its reply, without a time limit.
+    pub(super) async fn request<T>(
+        &self,
+        request: impl FnOnce(ReplyTo<T>) -> LoopRequest,
+    ) -> Result<Result<T, ControlError>, Status> {
+        let Some(requests) = &self.requests else {
+            return Err(Status::unimplemented(
+                "This control service has no running folder",
+            ));
+        };
+        let (reply, answer) = oneshot::channel();
+        // A request that cannot be sent drops its reply channel.
+        let _ = requests.send(request(reply)).await;
+        Ok(answer.await.unwrap_or_else(|_| Err(self.no_answer())))
+    }
+
+    pub(super) async fn add_pause_end(&self, status: &mut v1::Status) {
+        let paused = status
+            .folder
+            .as_mut()
+            .filter(|folder| folder.state() == v1::FolderState::Paused);
+        if let Some(folder) = paused
+            && let Ok(Ok(Ok(Some(wall_ms)))) =
+                tokio::time::timeout(STATUS_PATIENCE, self.request(LoopRequest::PauseEnd)).await
+        {
+            let end = SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(wall_ms));
+            folder.paused_until = end.map(Into::into);
+        }
+    }
+}
