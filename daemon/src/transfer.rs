@@ -15,6 +15,7 @@
 //! * **Lost in a crash:** partial downloads resume from `.part` and the bitmap in the store, whose claims are checked by
 //!   hash (so neither needs to be synced); at most a second or 64 MiB is fetched twice.
 
+mod compression;
 mod disk;
 mod fetcher;
 mod local_copy;
@@ -127,13 +128,13 @@ pub struct TransferStats {
 }
 
 impl TransferStats {
-    /// Returns the bytes read from content streams.
+    /// Returns the bytes read from content streams, before decompression.
     #[must_use]
     pub fn bytes_in(&self) -> u64 {
         self.bytes_in.load(Ordering::Relaxed)
     }
 
-    /// Returns the bytes of content answers written to streams.
+    /// Returns the bytes of content answers written to streams, after compression.
     #[must_use]
     pub fn bytes_out(&self) -> u64 {
         self.bytes_out.load(Ordering::Relaxed)

@@ -5,6 +5,7 @@ mod changes;
 mod choosing;
 mod cloned;
 mod command_line;
+mod compression;
 mod configuration;
 mod conflicts;
 mod crash;

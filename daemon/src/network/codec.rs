@@ -3,9 +3,10 @@
 //! converted here, in the connection's task, so that the swarm's task sees only well-formed ones.
 //!
 //! Frames have no overall deadline, since a ledger page can take minutes on a slow link. A frame fails after
-//! [`STALLED`] without progress.
+//! [`STALLED`] without progress. Pages of the ledger may be [compressed](compression).
 
 mod addresses;
+mod compression;
 mod seen;
 
 use std::io;
@@ -23,6 +24,7 @@ use prost::Message;
 pub(super) use self::addresses::{
     AddressesExchange, MAX_SHARED_ADDRESSES, MAX_SHARED_MEMBERS, MemberAddresses,
 };
+use self::compression::{COMPRESSED, Options};
 pub(super) use self::seen::{SeenExchange, SeenQuestion};
 use super::convert::{self, ConvertError};
 
@@ -62,11 +64,20 @@ pub(super) trait Exchange: Send + 'static {
     fn request_from_wire(message: Self::RequestMessage) -> Result<Self::Request, ConvertError>;
     fn response_to_wire(response: Self::Response) -> Result<Self::ResponseMessage, ConvertError>;
     fn response_from_wire(message: Self::ResponseMessage) -> Result<Self::Response, ConvertError>;
+
+    /// Returns whether the response to a request is worth compressing.
+    fn compresses_response(_request: &Self::Request) -> bool {
+        false
+    }
 }
 
-/// The frames of a protocol.
+/// The frames of a protocol. Each request and its response use a clone of their own.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct FrameCodec<E>(PhantomData<E>);
+pub(super) struct FrameCodec<E> {
+    /// Whether the response may be compressed.
+    compresses: bool,
+    exchange: PhantomData<E>,
+}
 
 impl<E: Exchange> Codec for FrameCodec<E> {
     type Protocol = StreamProtocol;
@@ -78,14 +89,25 @@ impl<E: Exchange> Codec for FrameCodec<E> {
         T: AsyncRead + Unpin + Send,
     {
         let bytes = read_frame(io, E::MAX_REQUEST).await?;
-        (convert::decode(&bytes).and_then(E::request_from_wire)).map_err(invalid_data)
+        let request = convert::decode(&bytes)
+            .and_then(E::request_from_wire)
+            .map_err(invalid_data)?;
+        self.compresses = E::compresses_response(&request)
+            && Options::decode(bytes.as_slice()).is_ok_and(|options| options.accepts_zstd);
+        Ok(request)
     }
 
     async fn read_response<T>(&mut self, _: &StreamProtocol, io: &mut T) -> io::Result<E::Response>
     where
         T: AsyncRead + Unpin + Send,
     {
-        let bytes = read_frame(io, E::MAX_RESPONSE).await?;
+        let bytes = match read_prefix(io).await? {
+            prefix if self.compresses && prefix & COMPRESSED != 0 => {
+                let bytes = read_payload(io, prefix & !COMPRESSED, E::MAX_RESPONSE).await?;
+                compression::decompress(&bytes, E::MAX_RESPONSE)?
+            }
+            len => read_payload(io, len, E::MAX_RESPONSE).await?,
+        };
         (convert::decode(&bytes).and_then(E::response_from_wire)).map_err(invalid_data)
     }
 
@@ -98,8 +120,15 @@ impl<E: Exchange> Codec for FrameCodec<E> {
     where
         T: AsyncWrite + Unpin + Send,
     {
-        let message = E::request_to_wire(request).map_err(invalid_data)?;
-        write_frame(io, &message, E::MAX_REQUEST).await
+        self.compresses = E::compresses_response(&request);
+        let mut bytes = E::request_to_wire(request).map_err(invalid_data)?.encode_to_vec();
+        bytes.extend(
+            Options {
+                accepts_zstd: self.compresses,
+            }
+            .encode_to_vec(),
+        );
+        write_frame(io, &bytes, E::MAX_REQUEST, false).await
     }
 
     async fn write_response<T>(
@@ -111,8 +140,10 @@ impl<E: Exchange> Codec for FrameCodec<E> {
     where
         T: AsyncWrite + Unpin + Send,
     {
-        let message = E::response_to_wire(response).map_err(invalid_data)?;
-        write_frame(io, &message, E::MAX_RESPONSE).await
+        let bytes = E::response_to_wire(response)
+            .map_err(invalid_data)?
+            .encode_to_vec();
+        write_frame(io, &bytes, E::MAX_RESPONSE, self.compresses).await
     }
 }
 
@@ -142,6 +173,10 @@ impl Exchange for LedgerExchange {
 
     fn response_from_wire(message: wire::LedgerResponse) -> Result<Response, ConvertError> {
         convert::ledger_response_from_wire(message)
+    }
+
+    fn compresses_response(request: &Request) -> bool {
+        matches!(request, Request::Pull { .. })
     }
 }
 
@@ -211,9 +246,17 @@ async fn read_frame<T>(io: &mut T, max: usize) -> io::Result<Vec<u8>>
 where
     T: AsyncRead + Unpin + Send,
 {
+    let len = read_prefix(io).await?;
+    read_payload(io, len, max).await
+}
+
+async fn read_prefix(io: &mut (impl AsyncRead + Unpin + Send)) -> io::Result<u32> {
     let mut prefix = [0; 4];
     moving(io.read_exact(&mut prefix)).await?;
-    let len = u32::from_le_bytes(prefix);
+    Ok(u32::from_le_bytes(prefix))
+}
+
+async fn read_payload(io: &mut (impl AsyncRead + Unpin + Send), len: u32, max: usize) -> io::Result<Vec<u8>> {
     let Some(len) = usize::try_from(len).ok().filter(|len| *len <= max) else {
         return Err(io::Error::new(
             io::ErrorKind::InvalidData,
@@ -237,26 +280,22 @@ async fn moving<T>(step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     }
 }
 
-async fn write_frame<M, T>(io: &mut T, message: &M, max: usize) -> io::Result<()>
+async fn write_frame<T>(io: &mut T, message: &[u8], max: usize, may_compress: bool) -> io::Result<()>
 where
-    M: Message,
     T: AsyncWrite + Unpin + Send,
 {
-    let len = message.encoded_len();
-    let prefix = match u32::try_from(len) {
-        Ok(prefix) if len <= max => prefix,
-        Ok(_) | Err(_) => {
-            return Err(io::Error::new(
-                io::ErrorKind::InvalidInput,
-                format!("Message too large: {len} bytes (at most {max})"),
-            ));
-        }
-    };
-    let mut bytes = Vec::with_capacity(4 + len);
-    bytes.extend_from_slice(&prefix.to_le_bytes());
-    message
-        .encode(&mut bytes)
-        .map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
+    if message.len() > max {
+        return Err(io::Error::new(
+            io::ErrorKind::InvalidInput,
+            format!("Message too large: {} bytes (at most {max})", message.len()),
+        ));
+    }
+    let compressed = may_compress.then(|| compression::compress(message)).flatten();
+    let (payload, flag) = compressed
+        .as_deref()
+        .map_or((message, 0), |bytes| (bytes, COMPRESSED));
+    let prefix = u32::try_from(payload.len()).map_err(io::Error::other)? | flag;
+    let bytes = [&prefix.to_le_bytes()[..], payload].concat();
     for piece in bytes.chunks(PIECE) {
         moving(io.write_all(piece)).await?;
     }
@@ -274,7 +313,10 @@ mod tests {
     use super::*;
 
     fn codec<E: Exchange>() -> FrameCodec<E> {
-        FrameCodec(PhantomData)
+        FrameCodec {
+            compresses: false,
+            exchange: PhantomData,
+        }
     }
 
     const PROTOCOL: StreamProtocol = StreamProtocol::new("/test");
@@ -308,6 +350,44 @@ mod tests {
             .await
             .unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::InvalidData);
+    }
+
+    #[tokio::test]
+    async fn a_page_is_compressed_only_for_a_requester_that_offers_it() {
+        let pull = || Request::Pull {
+            have: Vec::new(),
+            max_bytes: 1 << 20,
+        };
+        let (mut offered, mut requester) = (Vec::new(), codec::<LedgerExchange>());
+        requester
+            .write_request(&PROTOCOL, &mut offered, pull())
+            .await
+            .unwrap();
+        let (mut plain, old) = (Vec::new(), LedgerExchange::request_to_wire(pull()).unwrap());
+        write_frame(&mut plain, &old.encode_to_vec(), MAX_LEDGER_REQUEST, false)
+            .await
+            .unwrap();
+        // An empty page with a long unknown field.
+        let mut page = wire::LedgerResponse {
+            kind: Some(wire::ledger_response::Kind::Events(
+                wire::EventsResponse::default(),
+            )),
+        }
+        .encode_to_vec();
+        prost::encoding::bytes::encode(99, &vec![7_u8; 5_000], &mut page);
+        for (request, is_offered) in [(offered, true), (plain, false)] {
+            let (mut responder, mut response) = (codec::<LedgerExchange>(), Vec::new());
+            let read = responder.read_request(&PROTOCOL, &mut Cursor::new(request)).await;
+            assert!(matches!(read, Ok(Request::Pull { .. })));
+            write_frame(&mut response, &page, MAX_LEDGER_RESPONSE, responder.compresses)
+                .await
+                .unwrap();
+            assert_eq!(response.len() < 100, is_offered);
+            let read = requester
+                .read_response(&PROTOCOL, &mut Cursor::new(response))
+                .await;
+            assert!(matches!(read, Ok(Response::Events { .. })));
+        }
     }
 
     #[tokio::test]

@@ -1,7 +1,7 @@
 //! Serves this folder's contents to members.
 //!
 //! Each stream is one task of three stages with bounded queues between them: requests are read ahead, a blocking
-//! thread reads, checks and frames the next answers while the former are being sent. Small answers share a buffer, so
+//! thread reads, checks and compresses the next answers while the former are being sent. Small answers share a buffer, so
 //! thousands of small files cost neither a thread hop nor a write each. Nothing here is durable.
 
 mod answer;
@@ -13,7 +13,7 @@ use std::io;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::io::BufReader;
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -22,9 +22,10 @@ use p2p_sync_core::rel_path::RelPath;
 use tokio::sync::{mpsc, oneshot};
 
 use self::answer::{Answerer, Source};
+use super::compression::{ACCEPT, Budget, CONTENT_OFFER, Encoded, Encoder};
 use super::disk::Folder;
 use super::pool::{Buffer, BufferPool};
-use super::wire::{HELLO, PREAMBLE, REQUEST_LEN, Request, Want, WireError, delta};
+use super::wire::{HEADER_LEN, HELLO, PREAMBLE, REQUEST_LEN, Request, Want, WireError, delta};
 use super::{ContentIndex, OpenFolderError, TransferStats};
 use crate::checksums::Checksums;
 use crate::in_use::InUse;
@@ -169,10 +170,11 @@ impl Provider {
         let (reader, writer) = stream.split();
         let (asked, requests) = mpsc::channel(MAX_QUEUED);
         let (filled, answers) = mpsc::channel(READ_AHEAD);
+        let budget = Arc::new(Budget::default());
         let stages = futures::future::try_join3(
             read_requests(reader, asked),
-            self.fill(from, requests, filled),
-            self.send(answers, writer),
+            self.fill(from, requests, filled, &budget),
+            self.send(answers, writer, &budget),
         );
         stages.await.map(|_| ())
     }
@@ -181,10 +183,19 @@ impl Provider {
         &self,
         from: DeviceId,
         mut requests: mpsc::Receiver<Request>,
-        filled: mpsc::Sender<Buffer>,
+        filled: mpsc::Sender<Outgoing>,
+        budget: &Arc<Budget>,
     ) -> Result<(), ServeError> {
         let mut answerer = self.answerer();
-        let mut queue = VecDeque::new();
+        let (mut queue, mut encoder) = (VecDeque::new(), None);
+        match requests.recv().await {
+            Some(request) if request == CONTENT_OFFER => {
+                encoder = Some(Encoder::default());
+                // If the sending stage has ended, it reports why.
+                let _ = filled.send(Outgoing::control(ACCEPT)).await;
+            }
+            request => queue.extend(request),
+        }
         loop {
             if queue.is_empty() {
                 let mut taken = Vec::new();
@@ -194,23 +205,27 @@ impl Provider {
                     Ok(_) => queue.extend(taken),
                     Err(_) => {
                         answerer.close_files();
+                        if let Some(reset) = encoder.as_mut().and_then(Encoder::reset) {
+                            let _ = filled.send(Outgoing::control(reset)).await;
+                        }
                         continue;
                     }
                 }
             }
             let mut buffer = self.pool.take().await;
-            let stats = Arc::clone(&self.stats);
+            let (stats, budget) = (Arc::clone(&self.stats), Arc::clone(budget));
             let work = tokio::task::spawn_blocking(move || {
                 answerer.fill(&mut queue, &mut buffer, |request| {
                     if let Want::Chunk(index) = request.want {
                         stats.note_going(from, request.content, request.size, index);
                     }
                 });
-                (answerer, queue, buffer)
+                let outgoing = Outgoing::answers(buffer, encoder.as_mut(), &budget);
+                (answerer, queue, encoder, outgoing)
             });
             let done = work.await.map_err(|_| ServeError::Thread)?;
-            (answerer, queue) = (done.0, done.1);
-            if filled.send(done.2).await.is_err() {
+            (answerer, queue, encoder) = (done.0, done.1, done.2);
+            if filled.send(done.3.map_err(ServeError::Stream)?).await.is_err() {
                 return Ok(());
             }
         }
@@ -218,11 +233,32 @@ impl Provider {
 
     async fn send(
         &self,
-        mut answers: mpsc::Receiver<Buffer>,
+        mut answers: mpsc::Receiver<Outgoing>,
         mut writer: impl AsyncWrite + Unpin,
+        budget: &Budget,
     ) -> Result<(), ServeError> {
-        while let Some(buffer) = answers.recv().await {
-            let mut rest = buffer.filled();
+        while let Some(Outgoing { encoded, buffer }) = answers.recv().await {
+            let plain = buffer.as_ref().map_or(&[][..], Buffer::filled);
+            self.write(&mut writer, &encoded, plain, budget).await?;
+            drop(buffer);
+            if answers.is_empty() {
+                in_time(writer.flush()).await?;
+            }
+        }
+        in_time(writer.close()).await
+    }
+
+    /// Writes encoded answers, and credits the budget for the time that it took. `plain` is the encoder's input.
+    async fn write(
+        &self,
+        writer: &mut (impl AsyncWrite + Unpin),
+        encoded: &Encoded,
+        plain: &[u8],
+        budget: &Budget,
+    ) -> Result<(), ServeError> {
+        let began = Instant::now();
+        let tail = plain.get(encoded.plain_from..).unwrap_or_default();
+        for mut rest in [&encoded.head[..], tail] {
             while !rest.is_empty() {
                 let count = in_time(writer.write(rest)).await?;
                 if count == 0 {
@@ -231,12 +267,41 @@ impl Provider {
                 self.stats.add_out(count);
                 rest = &rest[count..];
             }
-            drop(buffer);
-            if answers.is_empty() {
-                in_time(writer.flush()).await?;
-            }
         }
-        in_time(writer.close()).await
+        budget.earn(
+            encoded.plain_from + tail.len(),
+            encoded.head.len() + tail.len(),
+            began.elapsed(),
+        );
+        Ok(())
+    }
+}
+
+/// Bytes that wait to be sent.
+struct Outgoing {
+    encoded: Encoded,
+    /// The answers before encoding. Held even if they were compressed, so that the pool bounds the memory of both forms.
+    buffer: Option<Buffer>,
+}
+
+impl Outgoing {
+    fn control(header: [u8; HEADER_LEN]) -> Self {
+        let encoded = Encoded {
+            head: header.to_vec(),
+            plain_from: 0,
+        };
+        Self {
+            encoded,
+            buffer: None,
+        }
+    }
+
+    fn answers(buffer: Buffer, encoder: Option<&mut Encoder>, budget: &Budget) -> io::Result<Self> {
+        let encoded = encoder.map(|encoder| encoder.encode(buffer.filled(), budget));
+        Ok(Self {
+            encoded: encoded.transpose()?.unwrap_or_default(),
+            buffer: Some(buffer),
+        })
     }
 }
 

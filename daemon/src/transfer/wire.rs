@@ -18,6 +18,8 @@
 //! Answers come in the order of the requests, one each, so they carry no name. `size` is the content's length as the
 //! requester knows it from the ledger; a provider that knows another length answers NotFound. Every count is known to
 //! the requester beforehand and anything else is refused before a byte of payload is read or stored.
+//!
+//! Answers may be [compressed](super::compression).
 
 pub(super) mod delta;
 
@@ -55,6 +57,9 @@ pub enum WireError {
     /// The answer is not one to the request.
     #[error("A response does not match its request")]
     Mismatch,
+    /// A compressed block is invalid, or needs too large a window.
+    #[error("A compressed block is invalid")]
+    Compression,
 }
 
 /// What is asked of a content.

@@ -7,18 +7,16 @@ use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use futures::io::BufReader;
-use futures::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, FutureExt};
+use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, FutureExt};
 use p2p_sync_core::ids::DeviceId;
 use tokio::sync::mpsc;
 
+use super::super::compression::{ACCEPT, AnswerReader, CONTENT_OFFER, ReadError};
 use super::super::wire::{Answer, HEADER_LEN, HELLO, PREAMBLE, REQUEST_LEN, WireError};
 use super::super::{BoxStream, OpenError};
 use super::store::{Ask, Batch, Bytes, Outcome};
 use super::{Inbox, Shared};
 
-/// Bytes read from the stream at once; chunks pass by this buffer.
-const READ_BUFFER: usize = 64 << 10;
 /// Requests written at once.
 const MAX_WRITE: usize = 256;
 /// Answers stored by one thread at once; empty or all-zero ones take no room in the buffer.
@@ -42,6 +40,16 @@ pub(super) enum CloseReason {
     /// Another machine may have the peer's key, and the next stream lead there.
     #[error("The peer does not have the requested content")]
     Lacking,
+}
+
+impl From<ReadError> for CloseReason {
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::Stream(error) if error.kind() == io::ErrorKind::UnexpectedEof => Self::Ended,
+            ReadError::Stream(error) => Self::Stream(error),
+            ReadError::Wire(error) => Self::Wire(error),
+        }
+    }
 }
 
 /// A connection before and while it runs.
@@ -81,7 +89,7 @@ impl Conn {
         let reader = Reader {
             shared: &self.shared,
             device: self.device,
-            inner: BufReader::with_capacity(READ_BUFFER, reader),
+            inner: AnswerReader::new(reader, Arc::clone(&self.shared.stats)),
             pending,
         };
         tokio::select! {
@@ -111,14 +119,15 @@ async fn write_asks(
 ) -> Result<(), CloseReason> {
     let mut taken = Vec::with_capacity(MAX_WRITE);
     let mut bytes = Vec::with_capacity(MAX_WRITE * REQUEST_LEN);
+    bytes.extend_from_slice(&CONTENT_OFFER.encode());
     while asks.recv_many(&mut taken, MAX_WRITE).await > 0 {
-        bytes.clear();
         for ask in &taken {
             bytes.extend_from_slice(&ask.request.encode());
         }
         pending.push(taken.drain(..));
         writer.write_all(&bytes).await?;
         writer.flush().await?;
+        bytes.clear();
     }
     Ok(())
 }
@@ -126,18 +135,25 @@ async fn write_asks(
 struct Reader<'a, R> {
     shared: &'a Arc<Shared>,
     device: DeviceId,
-    inner: BufReader<R>,
+    inner: AnswerReader<R>,
     pending: &'a Pending,
 }
 
 impl<R: AsyncRead + Unpin> Reader<'_, R> {
     async fn read_answers(mut self, batch: &mut Batch) -> Result<(), CloseReason> {
+        let mut header = [0; HEADER_LEN];
+        self.exact(&mut header).await?;
+        if header == ACCEPT {
+            self.inner.expect_blocks();
+        } else if CONTENT_OFFER.read_header(&header)? != Answer::NotFound {
+            return Err(WireError::Mismatch.into());
+        }
         loop {
-            if !batch.items.is_empty() && !self.more_is_here() {
+            let filled = self.available(&mut header)?;
+            if filled < HEADER_LEN && !batch.items.is_empty() {
                 self.dispatch(batch).await;
             }
-            let mut header = [0; HEADER_LEN];
-            self.exact(&mut header).await?;
+            self.exact(&mut header[filled..]).await?;
             let ask = self.pending.front().ok_or(WireError::Mismatch)?;
             match ask.request.read_header(&header)? {
                 Answer::NotFound => {
@@ -219,33 +235,28 @@ impl<R: AsyncRead + Unpin> Reader<'_, R> {
         });
     }
 
-    fn more_is_here(&mut self) -> bool {
-        !self.inner.buffer().is_empty() || self.inner.fill_buf().now_or_never().is_some()
-    }
-
-    async fn exact(&mut self, mut out: &mut [u8]) -> Result<(), CloseReason> {
-        while !out.is_empty() {
-            let count = self.some(out).await?;
-            out = &mut out[count..];
+    /// Reads the bytes that have arrived, without waiting; returns their number.
+    fn available(&mut self, out: &mut [u8]) -> Result<usize, CloseReason> {
+        let mut filled = 0;
+        while filled < out.len()
+            && let Some(count) = self.inner.step(&mut out[filled..]).now_or_never()
+        {
+            filled += count?;
         }
-        Ok(())
+        Ok(filled)
     }
 
-    /// Reads at least a byte. Silence is a stall only while the peer owes an answer.
-    async fn some(&mut self, out: &mut [u8]) -> Result<usize, CloseReason> {
+    /// Fills `out`. Silence is a stall only while the peer owes an answer.
+    async fn exact(&mut self, mut out: &mut [u8]) -> Result<(), CloseReason> {
         let limit = self.shared.timing.stall;
-        loop {
-            match tokio::time::timeout(limit, self.inner.read(out)).await {
-                Ok(Ok(0)) => return Err(CloseReason::Ended),
-                Ok(Ok(count)) => {
-                    self.shared.stats.add_in(count);
-                    return Ok(count);
-                }
-                Ok(Err(e)) => return Err(e.into()),
+        while !out.is_empty() {
+            match tokio::time::timeout(limit, self.inner.step(out)).await {
+                Ok(count) => out = &mut out[count?..],
                 Err(_) if self.pending.waiting() < limit => {}
                 Err(_) => return Err(CloseReason::Stalled),
             }
         }
+        Ok(())
     }
 }
 

@@ -1,5 +1,7 @@
 //! Serves delta requests. The format is described in `wire/delta.rs`.
 
+use std::sync::Arc;
+
 use futures::io::BufReader;
 use futures::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use p2p_sync_core::content::{CHUNK_SIZE, chunk_len};
@@ -8,6 +10,7 @@ use p2p_sync_core::ids::ContentHash;
 
 use super::answer::Answerer;
 use super::{IDLE_AFTER, Provider, ServeError, in_time};
+use crate::transfer::compression::{ACCEPT, Budget, DELTA_OFFER, Encoder};
 use crate::transfer::disk::CHUNK;
 use crate::transfer::wire::HEADER_LEN;
 use crate::transfer::wire::delta::{Answer, REQUEST_LEN, Request, Want};
@@ -25,11 +28,15 @@ impl Provider {
         let mut reader = BufReader::with_capacity(READ_BUFFER, reader);
         let mut lister = Lister::new(self.answerer());
         let mut answer = Vec::new();
+        let (mut encoder, budget) = (None::<Encoder>, Arc::new(Budget::default()));
         loop {
             if reader.buffer().is_empty() {
                 in_time(writer.flush()).await?;
                 if tokio::time::timeout(IDLE_AFTER, reader.fill_buf()).await.is_err() {
                     lister.answerer.close_files();
+                    if let Some(reset) = encoder.as_mut().and_then(Encoder::reset) {
+                        in_time(writer.write_all(&reset)).await?;
+                    }
                 }
             }
             let mut frame = [0; REQUEST_LEN];
@@ -39,13 +46,24 @@ impl Provider {
                 Err(e) => return Err(ServeError::Stream(e)),
             }
             let request = Request::decode(&frame)?;
+            if request == DELTA_OFFER && encoder.is_none() {
+                encoder = Some(Encoder::default());
+                in_time(writer.write_all(&ACCEPT)).await?;
+                continue;
+            }
+            let credit = Arc::clone(&budget);
             let work = tokio::task::spawn_blocking(move || {
                 lister.answer(&request, &mut answer);
-                (lister, answer)
+                let encoded = encoder.as_mut().map(|encoder| encoder.encode(&answer, &credit));
+                (lister, answer, encoder, encoded)
             });
-            (lister, answer) = work.await.map_err(|_| ServeError::Thread)?;
-            in_time(writer.write_all(&answer)).await?;
-            self.stats.add_out(answer.len());
+            let encoded;
+            (lister, answer, encoder, encoded) = work.await.map_err(|_| ServeError::Thread)?;
+            let encoded = encoded
+                .transpose()
+                .map_err(ServeError::Stream)?
+                .unwrap_or_default();
+            self.write(&mut writer, &encoded, &answer, &budget).await?;
         }
     }
 }

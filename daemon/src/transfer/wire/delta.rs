@@ -17,7 +17,7 @@
 //! ```
 //!
 //! Answers come in the order of the requests, one each. Contents have more than one chunk. For pieces see
-//! [`p2p_sync_core::delta`].
+//! [`p2p_sync_core::delta`]. Answers may be [compressed](crate::transfer::compression).
 
 #[cfg(any(test, fuzzing))]
 pub(in crate::transfer) mod fuzzing;

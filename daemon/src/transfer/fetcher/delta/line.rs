@@ -5,18 +5,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use futures::io::{BufReader, ReadHalf, WriteHalf};
+use futures::io::{ReadHalf, WriteHalf};
 use futures::{AsyncReadExt, AsyncWriteExt};
 use p2p_sync_core::ids::DeviceId;
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 
+use super::super::super::compression::{ACCEPT, AnswerReader, DELTA_OFFER, ReadError};
 use super::super::super::wire::delta::{PREAMBLE, Request};
 use super::super::super::wire::{HEADER_LEN, HELLO, WireError};
 use super::super::super::{BoxStream, OpenError};
 use super::super::Shared;
-
-const READ_BUFFER: usize = 64 << 10;
 
 /// Why nothing more can be asked.
 #[derive(Debug, thiserror::Error)]
@@ -34,9 +33,18 @@ pub(in crate::transfer::fetcher) enum LineError {
     Wire(#[from] WireError),
 }
 
+impl From<ReadError> for LineError {
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::Stream(error) => Self::Stream(error),
+            ReadError::Wire(error) => Self::Wire(error),
+        }
+    }
+}
+
 pub(in crate::transfer::fetcher) struct Line<'a> {
     shared: &'a Arc<Shared>,
-    reader: BufReader<ReadHalf<BoxStream>>,
+    reader: AnswerReader<ReadHalf<BoxStream>>,
     /// Whether the member said that it speaks this version.
     is_greeted: bool,
     /// What a task of its own writes, so that neither side waits for the other to read.
@@ -65,10 +73,10 @@ impl<'a> Line<'a> {
         let (asked, requests) = mpsc::unbounded_channel();
         let writer = tokio::spawn(write(writer, requests)).abort_handle();
         // The receiver is in use, so this cannot fail.
-        let _ = asked.send(PREAMBLE.to_vec());
+        let _ = asked.send([&PREAMBLE[..], &DELTA_OFFER.encode()[..]].concat());
         Ok(Self {
             shared,
-            reader: BufReader::with_capacity(READ_BUFFER, reader),
+            reader: AnswerReader::new(reader, Arc::clone(&shared.stats)),
             is_greeted: false,
             asked,
             writer,
@@ -96,6 +104,13 @@ impl<'a> Line<'a> {
             if hello != [HELLO] {
                 return Err(WireError::Preamble.into());
             }
+            let mut header = [0; HEADER_LEN];
+            self.read(&mut header, self.shared.timing.stall).await?;
+            if header == ACCEPT {
+                self.reader.expect_blocks();
+            } else if DELTA_OFFER.read_header(&header)?.is_some() {
+                return Err(WireError::Mismatch.into());
+            }
             self.is_greeted = true;
         }
         let stall = self.shared.timing.stall;
@@ -106,7 +121,6 @@ impl<'a> Line<'a> {
         payload.resize(len.unwrap_or(0), 0);
         self.read(&mut payload, stall).await?;
         self.payload = payload;
-        self.shared.stats.add_in(HEADER_LEN + self.payload.len());
         Ok(len.map(|_| &self.payload[..]))
     }
 
@@ -116,11 +130,9 @@ impl<'a> Line<'a> {
             if self.cancelled.load(Ordering::Relaxed) {
                 return Err(LineError::Cancelled);
             }
-            let reading = tokio::time::timeout(stall, self.reader.read(out));
-            match reading.await.map_err(|_| LineError::Stalled)?? {
-                0 => return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into()),
-                count => out = &mut out[count..],
-            }
+            let reading = tokio::time::timeout(stall, self.reader.step(out));
+            let count = reading.await.map_err(|_| LineError::Stalled)??;
+            out = &mut out[count..];
         }
         Ok(())
     }
