@@ -158,6 +158,7 @@ class Host:
         self.peers = [f"/ip4/127.0.0.1/tcp/{peer}" for peer in peer_ports]
         self.folder, self.state = os.path.join(home, "folder"), os.path.join(home, "state")
         self.socket, self.log = home + ".socket", home + ".log"
+        self.address = "127.0.0.1"
         self.process = None
 
     def start(self, wrapper=(), wait=True, settings=()):
@@ -169,7 +170,7 @@ class Host:
         env |= dict(settings)
         command = [*wrapper, f"{self.bin_dir}/p2p_sync_daemon", "--sync-dir", self.folder, "--state-dir", self.state]
         command += ["--socket", self.socket, "--name", f"host{self.number}", "--no-mdns"]
-        command += ["--listen", f"/ip4/127.0.0.1/tcp/{self.port}"]
+        command += ["--listen", f"/ip4/{self.address}/tcp/{self.port}"]
         for peer in self.peers:
             command += ["--peer", peer]
         with open(self.log, "ab") as log:
