@@ -16,7 +16,7 @@ use p2p_sync_folder::file_set::find_snapshot;
 use tokio::sync::watch;
 
 use crate::installer::{Believed, Kept};
-use crate::network::{self, Ends, StreamOpener};
+use crate::network::{self, Ends, Fused, StreamOpener};
 use crate::scanner::{DirWatch, InstalledIndex};
 use crate::speed_limits::{Limited, Limiter, is_near};
 use crate::store::{StoreView, StoreWriter};
@@ -188,7 +188,7 @@ impl SwarmStreams {
         opened: Result<Stream, network::OpenError>,
     ) -> Result<BoxStream, OpenError> {
         match opened {
-            Ok(stream) => Ok(Box::new(self.limits.put_around(device, stream))),
+            Ok(stream) => Ok(Box::new(self.limits.put_around(device, Fused::new(stream)))),
             Err(error) => Err(OpenError::Failed(std::io::Error::other(error))),
         }
     }

@@ -28,6 +28,7 @@ mod dialer;
 mod executor;
 mod forwarded;
 mod forwarder;
+mod fused;
 mod gate;
 mod identity;
 mod line;
@@ -65,6 +66,7 @@ pub use codec::{MAX_JOIN_REQUEST, MAX_JOIN_RESPONSE, MAX_LEDGER_REQUEST, MAX_LED
 pub use convert::ConvertError;
 pub use forwarded::{Around, Duplex};
 pub use forwarder::{ForwardError, forward};
+pub(crate) use fused::Fused;
 pub use identity::{IdentityError, device_of, peer_of};
 pub use service::{NetworkService, REGATE_PATIENCE};
 pub use streams::{OpenError, StreamOpener};

@@ -14,7 +14,7 @@ use p2p_sync_core::engine::{RefuseReason, Request, RequestId, Response};
 use p2p_sync_core::ids::DeviceId;
 
 use self::harness::{Node, announcement, members, within};
-use super::{NetworkCommand, NetworkEvent, OpenError};
+use super::{Fused, NetworkCommand, NetworkEvent, OpenError};
 
 #[tokio::test]
 async fn members_exchange_requests() {
@@ -75,6 +75,20 @@ async fn refuses_streams(to: &Node, opener: &Node) -> bool {
         Ok(mut stream) => within(stream.read(&mut [0])).await.is_err(),
         Err(_) => true,
     }
+}
+
+#[tokio::test]
+async fn a_refused_stream_fails_on_every_further_use() {
+    let (mut a, mut b) = (Node::start(1), Node::start(2));
+    a.tell(members(&[&b])).await;
+    a.dial(&mut b).await;
+    assert!(a.connected(&b).await && !b.connected(&a).await);
+    let mut stream = Fused::new(a.streams.open_delta(b.device).await.unwrap());
+    assert!(within(stream.read(&mut [0])).await.is_err());
+    assert!(stream.close().await.is_err());
+    assert!(stream.write(&[0]).await.is_err());
+    assert!(stream.flush().await.is_err());
+    assert!(stream.read(&mut [0]).await.is_err());
 }
 
 #[tokio::test]
