@@ -30,6 +30,7 @@ pub(crate) async fn folder(command: Option<&Command>, session: &mut Session<'_>)
 fn only_reads(command: &Command) -> bool {
     match command {
         Command::Status
+        | Command::Doctor
         | Command::Open { .. }
         | Command::Progress { .. }
         | Command::Watch

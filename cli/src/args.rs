@@ -97,6 +97,17 @@ pub(crate) enum Command {
   syncctl status
   syncctl status --json | jq -r .folder.state")]
     Status,
+    /// Check for problems and suggest fixes
+    #[command(
+        after_help = "Checks the daemon, disks, inotify watches, port, peers, lock voters, clock and
+recovery phrase, and lists other status warnings. Exits with 1 if there is an
+error, and with 69 if the daemon is not running. Warnings alone exit with 0.
+
+Examples:
+  syncctl doctor
+  syncctl doctor --json | jq -r '.findings[].code // empty'"
+    )]
+    Doctor,
     /// Open the web UI in a browser
     #[command(after_help = help::OPEN)]
     Open {

@@ -4,6 +4,7 @@ pub(crate) mod choose;
 pub(crate) mod confirm;
 pub(crate) mod conflict;
 pub(crate) mod device;
+pub(crate) mod doctor;
 pub(crate) mod guards;
 pub(crate) mod history;
 pub(crate) mod ignore;

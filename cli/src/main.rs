@@ -237,6 +237,7 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
     match command {
         None => cmds::overview::run(session).await,
         Some(Command::Status) => cmds::status::run(session).await,
+        Some(Command::Doctor) => cmds::doctor::run(session).await,
         Some(Command::Open { print }) => cmds::open::run(session, print).await,
         Some(Command::Peers { all, command }) => match command {
             None => cmds::peers::list(session, all).await,

@@ -11,6 +11,7 @@ mod layer;
 mod ledger;
 mod limit;
 mod merge_with;
+mod monitoring;
 mod notify;
 mod retention;
 mod scrub;
@@ -19,6 +20,7 @@ mod values;
 
 use std::collections::BTreeMap;
 use std::io;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -148,6 +150,10 @@ pub struct Settings {
     pub notify_command: Vec<String>,
     /// The program that gets the paths of files that arrived, and its arguments; empty: none.
     pub arrived_command: Vec<String>,
+    /// How long a member may be offline before there is a warning; zero: never.
+    pub absent_after: Duration,
+    /// Where Prometheus metrics are served; `None`: nowhere.
+    pub metrics_listen: Option<SocketAddr>,
     /// Bytes of one author's events in the ledger above which there is a warning; 0: never.
     pub author_quota: u64,
     /// What the log shows: a level, or `target=level,…`.
@@ -236,6 +242,8 @@ impl Settings {
             relays: values.relays,
             notify_command: values.notify_command,
             arrived_command: layer.notify.arrived.unwrap_or_default(),
+            absent_after: values.absent_after,
+            metrics_listen: values.metrics_listen,
             speed_limits: values.speed_limits,
             keep_versions: values.keep_versions,
             merge_texts: layer.folder.merge_texts.unwrap_or(true),

@@ -9,6 +9,7 @@
 
 mod binding;
 mod error;
+mod monitoring;
 mod network;
 mod opened;
 mod options;
@@ -43,7 +44,8 @@ use crate::content_index::{SharedStore, StreamLimits, SwarmStreams};
 use crate::control::{Backend, COMMAND_QUEUE, ControlCommand, NOTIFICATION_QUEUE, StatusSnapshot};
 pub use crate::event_loop::changing::{Changeable, Changer};
 use crate::event_loop::changing::{Changes, Changing};
-use crate::event_loop::{Activity, Channels, EventLoop, LoopError, Services};
+use crate::event_loop::{Activity, Channels, EventLoop, LoopError, Monitor, Services};
+use crate::health::Health;
 use crate::history::{History, LastTexts, Mergers};
 use crate::identity::{self};
 use crate::ignore_rules::Rules;
@@ -77,6 +79,7 @@ pub struct Daemon {
     fresh: bool,
     control: mpsc::Sender<ControlCommand>,
     changer: Changer,
+    health: Health,
     status: watch::Receiver<Arc<StatusSnapshot>>,
     notifications: broadcast::Sender<Notification>,
     socket: Option<PathBuf>,
@@ -151,17 +154,10 @@ impl Daemon {
                 stopping: stopping.clone(),
             },
         )?;
-        let server = socket.map(|socket| {
-            socket::serve(
-                socket,
-                backend,
-                running.event_loop.merge_backend(),
-                running.event_loop.versions_backend(),
-                (undo, devices, scrub),
-                &options,
-                stopping,
-            )
-        });
+        let health = running.event_loop.health();
+        let undo = (undo, devices, scrub);
+        let server = socket
+            .map(|socket| socket::serve(socket, backend, &running.event_loop, undo, &options, stopping));
         info!(device = %device.short(), folder = %options.folder.display(), "Started");
         let join = options.join.clone();
         let has_failed = running.has_failed.subscribe();
@@ -174,6 +170,7 @@ impl Daemon {
             fresh,
             control,
             changer,
+            health,
             status: status_view,
             notifications,
             socket: socket_path,
@@ -427,6 +424,7 @@ impl Running {
             network: network.clone(),
             peer_id,
             doors: network_service.doors(),
+            monitor: Monitor::new(options.health(), network_service.dial_log(), &options.state_dir),
             changing: Changing {
                 now: options.changeable(),
                 reserve: opened.reserve,

@@ -17,6 +17,7 @@ mod history;
 mod listening;
 mod lock_files;
 mod merging;
+mod monitor;
 mod modes;
 mod network;
 mod own_log;
@@ -55,6 +56,7 @@ pub(crate) use self::activity::Activity;
 pub(crate) use self::devices::VOTER_PROBATION;
 use self::echoes::Echoes;
 use self::listening::Listening;
+pub(crate) use self::monitor::Monitor;
 use self::refreshing::Refreshing;
 use crate::content_index::StreamLimits;
 use crate::control::{
@@ -117,6 +119,7 @@ pub(crate) struct Services {
     pub(crate) peer_id: String,
     /// Members that a newcomer can reach.
     pub(crate) doors: watch::Receiver<Vec<libp2p::Multiaddr>>,
+    pub(crate) monitor: Monitor,
     pub(crate) changing: changing::Changing,
     pub(crate) fetcher: FetchHandle,
     pub(crate) provider: Provider,
@@ -294,6 +297,8 @@ impl EventLoop {
         let mut alive = crate::service_manager::alive_ticks();
         let mut rest = tokio::time::interval(memory::REST_AFTER);
         let mut has_worked = false;
+        let mut monitor = tokio::time::interval(monitor::INTERVAL);
+        monitor.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             let deadline = self.sleep_until();
             let may_scan =
@@ -304,6 +309,10 @@ impl EventLoop {
                 _ = channels.shutdown.changed() => return Ok(()),
                 _ = alive.tick() => {
                     crate::service_manager::alive();
+                    continue;
+                }
+                _ = monitor.tick() => {
+                    stale_status = true;
                     continue;
                 }
                 Some(result) = channels.persisted.recv() => self.persisted(result)?,

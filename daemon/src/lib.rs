@@ -13,6 +13,7 @@ pub mod demo;
 mod event_loop;
 #[cfg(test)]
 mod fuzz_corpus;
+mod health;
 mod history;
 pub mod history_query;
 pub mod identity;
@@ -24,6 +25,7 @@ pub mod logging;
 pub mod manual;
 pub mod memory;
 mod merging;
+pub mod metrics;
 pub mod network;
 pub mod notices;
 mod open_documents;

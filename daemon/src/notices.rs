@@ -1,4 +1,4 @@
-//! Runs the notification hook for conflicts, join requests, and stuck or held changes.
+//! Runs the notification hook for conflicts, join requests, stuck or held changes, a failed folder and absent devices.
 //!
 //! Notices are derived from the status after a short delay, so a hundred conflicts produce one notice. Only
 //! one hook runs at a time: the next notice waits, and a hook that hangs is killed.
@@ -14,6 +14,7 @@ use tokio::sync::watch;
 
 use crate::config::NOTICE;
 use crate::control::{StatusSnapshot, Warning};
+use crate::health::DEVICE_ABSENT;
 use crate::user_program;
 
 /// The warnings that are worth a notice.
@@ -28,6 +29,7 @@ const WORTH: &[&str] = &[
     "JOIN_HELD",
     "DELETIONS_HELD",
     "LOCK_BROKEN",
+    DEVICE_ABSENT,
     "MASS_CHANGES",
     "PURGES_HELD",
     "PATH_STUCK",
@@ -113,9 +115,9 @@ impl Told {
         let before = std::mem::take(&mut self.warnings);
         let mut news = Vec::new();
         for warning in worth {
-            // Requests and repairs are told one by one; of the others the numbers may change.
+            // Requests, repairs and absences are tracked one by one; of the others the numbers may change.
             let name = match warning.code {
-                "JOIN_REQUESTED" | "DAMAGE_REPAIRED" => warning.message.clone(),
+                "JOIN_REQUESTED" | "DAMAGE_REPAIRED" | DEVICE_ABSENT => warning.message.clone(),
                 code => code.to_owned(),
             };
             let is_news = match warning.code {
@@ -127,6 +129,14 @@ impl Told {
                 news.push(warning);
             }
         }
+        // When this device is cut off, all others become absent at once.
+        news.dedup_by(|next, first| {
+            let is_merged = first.code == DEVICE_ABSENT && next.code == DEVICE_ABSENT;
+            if is_merged {
+                first.message = format!("{}. {}", first.message, next.message);
+            }
+            is_merged
+        });
         news
     }
 }
@@ -188,6 +198,19 @@ mod tests {
         assert_eq!(news(vec![held("201"), request("anna"), request("ben")]).len(), 2);
         assert_eq!(news(vec![request("ben"), request("carl")]).len(), 1);
         assert_eq!(news(vec![held("3"), request("ben")]).len(), 1);
+    }
+
+    #[test]
+    fn each_absence_is_reported_once_and_simultaneous_ones_together() {
+        let mut told = Told::default();
+        let mut news = |names: &[&str]| {
+            let warnings = names.iter().map(|name| warning(DEVICE_ABSENT, name)).collect();
+            let news = told.news(FolderState::InSync, 0, warnings).into_iter();
+            news.map(|notice| notice.message).collect::<Vec<_>>()
+        };
+        assert_eq!(news(&["anna", "ben"]), ["anna. ben"]);
+        assert!(news(&["ben"]).is_empty());
+        assert_eq!(news(&["ben", "carl"]), ["carl"]);
     }
 
     #[test]

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use p2p_sync_daemon::config::{Settings, print_first_start};
 use p2p_sync_daemon::configured::Reloader;
 use p2p_sync_daemon::daemon::{Daemon, DaemonError, Options, repair, standby};
+use p2p_sync_daemon::metrics::Exporter;
 use p2p_sync_daemon::notices::Notifier;
 use p2p_sync_daemon::{arrivals, error_chain, service_manager};
 use tokio::task::{block_in_place, spawn_blocking};
@@ -40,6 +41,7 @@ pub(crate) struct Supervisor {
     options: Options,
     reloader: Reloader,
     notifier: Notifier,
+    metrics: Option<Exporter>,
     delay: Duration,
     has_failed: bool,
     /// Whether the last failure may be due to a damaged database.
@@ -54,6 +56,7 @@ impl Supervisor {
             options,
             reloader,
             notifier,
+            metrics: None,
             delay: POLL,
             has_failed: false,
             is_suspect: false,
@@ -67,6 +70,9 @@ impl Supervisor {
         let mut signals = runtime
             .block_on(async { Signals::listen() })
             .map_err(DaemonError::Thread)?;
+        if let Some(address) = self.settings.metrics_listen {
+            self.metrics = Some(Exporter::start(address, &self.options).map_err(DaemonError::Thread)?);
+        }
         let mut failure = None;
         loop {
             let next = match failure.take() {
@@ -142,6 +148,10 @@ impl Supervisor {
                 print_first_start(settings, &daemon.device().to_hex(), socket)
             );
         }
+        daemon.set_absent_after(settings.absent_after);
+        if let Some(metrics) = &self.metrics {
+            metrics.attach(&daemon);
+        }
         tokio::spawn(self.notifier.clone().run(daemon.status()));
         if !settings.arrived_command.is_empty() {
             let (folder, command) = (settings.folder.clone(), settings.arrived_command.clone());
@@ -175,6 +185,9 @@ impl Supervisor {
             ),
         };
         let status = standby::report_failure(&self.options, why)?;
+        if let Some(metrics) = &self.metrics {
+            metrics.attach_failed(status.subscribe(), &self.options);
+        }
         tokio::spawn(self.notifier.clone().run(status.subscribe()));
         tokio::spawn(service_manager::keep_alive());
         let fixed = async {

@@ -73,6 +73,16 @@ fn with_umask(command: &Command, mode: Mode) -> Command {
     shell
 }
 
+/// Removes the variables that systemd addresses to the daemon. A hook would take them for its own.
+fn remove_service_variables(command: &mut Command) {
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if text == "NOTIFY_SOCKET" || text.starts_with("WATCHDOG_") || text.starts_with("LISTEN_") {
+            command.env_remove(&name);
+        }
+    }
+}
+
 /// What is known of a program's process.
 #[derive(Debug, Default)]
 enum State {
@@ -147,6 +157,7 @@ fn run_to_end(
     if let Some(folder) = FOLDER.get() {
         untrusted::protect(&mut command, folder)?;
     }
+    remove_service_variables(&mut command);
     let mut command = restore_umask(command);
     if own_group {
         command.process_group(0);

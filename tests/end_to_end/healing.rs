@@ -209,7 +209,7 @@ fn a_missing_folder_reaches_systemd_and_the_hook() -> Result<()> {
     )?;
     device.configure(LOG_NOTICES)?;
     device.launch()?;
-    expect("STATUS=in sync")?;
+    expect("STATUS=not shared yet")?;
     let away = device.folder().with_file_name("away");
     fs::rename(device.folder(), &away)?;
     device.ctl(["rescan"])?;
@@ -218,5 +218,5 @@ fn a_missing_folder_reaches_systemd_and_the_hook() -> Result<()> {
     wait_for_log(&mut device, "notice=FOLDER_FAILED")?;
     fs::rename(&away, device.folder())?;
     device.ctl(["rescan"])?;
-    expect("STATUS=in sync")
+    expect("STATUS=not shared yet")
 }

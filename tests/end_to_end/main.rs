@@ -26,6 +26,7 @@ mod limits;
 mod locks;
 mod malicious;
 mod merges;
+mod monitoring;
 mod moving;
 mod network;
 mod new_key;

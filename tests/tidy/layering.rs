@@ -129,7 +129,7 @@ const SERVICES: [&str; 9] = [
 const SERVICE_MAY_USE: (&str, &str) = ("installer", "journal");
 
 /// What wires the services together and may import all of them; no service may import it.
-const WIRING: [&str; 20] = [
+const WIRING: &[&str] = &[
     "arrivals",
     "configured",
     "content_index",
@@ -144,6 +144,7 @@ const WIRING: [&str; 20] = [
     "main",
     "manual",
     "merging",
+    "metrics",
     "notices",
     "open_documents",
     "salvage",

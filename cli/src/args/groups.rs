@@ -22,7 +22,7 @@ const GROUPS: &[(&str, &str)] = &[
     ("Configure locking", "policy voters"),
     (
         "Monitor and troubleshoot",
-        "progress why watch wait scrub journal ledger",
+        "doctor progress why watch wait scrub journal ledger",
     ),
     ("Other commands", "version completions manual"),
 ];

@@ -1,8 +1,11 @@
 //! `syncctl peers`.
 
+mod health;
+
 use p2p_sync_proto::v1;
 use serde::Serialize;
 
+use self::health::{HealthJson, RelayJson};
 use super::reach::{host_port, is_relayed, relay};
 use crate::exit::Failure;
 use crate::output::{Stop, counted, escape, or_null, short, table};
@@ -13,6 +16,7 @@ use crate::{CALL_TIMEOUT, Client, Session};
 struct PeersJson<'a> {
     schema: &'static str,
     peers: Vec<PeerJson<'a>>,
+    relays: Vec<RelayJson<'a>>,
 }
 
 #[derive(Debug, Serialize)]
@@ -34,18 +38,27 @@ struct PeerJson<'a> {
     /// Whether it is on the local network.
     near: bool,
     in_sync: bool,
+    relayed: bool,
+    #[serde(flatten)]
+    health: HealthJson<'a>,
 }
 
 /// Lists the members, or `all` devices. JSON always lists all.
 pub(crate) async fn list(session: &mut Session<'_>, all: bool) -> Result<(), Stop> {
-    let peers = fetch(session).await?;
-    session.out.answer(&json(&peers), || render(&peers, all))
+    let v1::ListPeersResponse { peers, relays } = fetch_with_relays(session).await?;
+    session
+        .out
+        .answer(&json(&peers, &relays), || render(&peers, &relays, all))
 }
 
 /// Asks for all devices.
 pub(crate) async fn fetch(session: &Session<'_>) -> Result<Vec<v1::Peer>, Failure> {
+    Ok(fetch_with_relays(session).await?.peers)
+}
+
+async fn fetch_with_relays(session: &Session<'_>) -> Result<v1::ListPeersResponse, Failure> {
     let call = async |mut client: Client| client.list_peers(v1::ListPeersRequest {}).await;
-    Ok(session.call(CALL_TIMEOUT, call).await?.peers)
+    session.call(CALL_TIMEOUT, call).await
 }
 
 pub(crate) async fn connect(session: &mut Session<'_>, address: String) -> Result<(), Stop> {
@@ -71,7 +84,7 @@ pub(crate) async fn connect(session: &mut Session<'_>, address: String) -> Resul
     )
 }
 
-fn json(peers: &[v1::Peer]) -> PeersJson<'_> {
+fn json<'a>(peers: &'a [v1::Peer], relays: &'a [v1::Relay]) -> PeersJson<'a> {
     let rows = peers.iter().map(|peer| {
         let device = peer.device.as_ref();
         PeerJson {
@@ -85,15 +98,18 @@ fn json(peers: &[v1::Peer]) -> PeersJson<'_> {
             through: relay(peer, peers).map_or("", |device| &device.id),
             near: peer.near,
             in_sync: peer.in_sync,
+            relayed: is_relayed(peer),
+            health: HealthJson::of(peer.health.as_ref()),
         }
     });
     PeersJson {
         schema: "p2psync.peers/1",
         peers: rows.collect(),
+        relays: relays.iter().map(RelayJson::of).collect(),
     }
 }
 
-fn render(peers: &[v1::Peer], all: bool) -> String {
+fn render(peers: &[v1::Peer], relays: &[v1::Relay], all: bool) -> String {
     let is_removed = peers
         .iter()
         .any(|peer| peer.state() == v1::PeerState::ThisDevice && peer.role() == v1::Role::Unspecified);
@@ -146,6 +162,7 @@ fn render(peers: &[v1::Peer], all: bool) -> String {
         let count = counted(hidden.len() as u64, "non-member", "non-members");
         text.push_str(&format!("{count} not shown; see: syncctl peers --all\n"));
     }
+    text.push_str(&health::render(&shown, relays));
     if shown.into_iter().any(is_relayed) {
         text.push_str(RELAYED);
     }
@@ -165,9 +182,9 @@ mod tests {
     #[test]
     fn a_removed_device_shows_no_connections() {
         let mut peers = sample_peers();
-        assert!(render(&peers, false).contains("connected"));
+        assert!(render(&peers, &[], false).contains("connected"));
         peers[0].set_role(v1::Role::Unspecified);
-        let text = render(&peers, false);
+        let text = render(&peers, &[], false);
         assert!(
             !text.contains("connected") && text.contains("not a member"),
             "{text}"
@@ -180,22 +197,22 @@ mod tests {
         let relay = peers[0].device.as_mut().unwrap();
         relay.peer_id = "12D3KooWRelay".to_owned();
         peers[1].address = "/ip4/192.0.2.7/tcp/1/p2p/12D3KooWRelay/p2p-circuit/p2p/12D3KooWOther".to_owned();
-        assert!(render(&peers, false).contains("  through atlas\n"));
-        assert!(render(&peers, false).ends_with(RELAYED));
+        assert!(render(&peers, &[], false).contains("  through atlas\n"));
+        assert!(render(&peers, &[], false).ends_with(RELAYED));
         assert_eq!(
-            json(&peers).peers[1].through,
+            json(&peers, &[]).peers[1].through,
             peers[0].device.as_ref().unwrap().id
         );
         peers[0].device.as_mut().unwrap().peer_id.clear();
-        assert!(render(&peers, false).contains("  192.0.2.7:1 (relay)\n"));
+        assert!(render(&peers, &[], false).contains("  192.0.2.7:1 (relay)\n"));
     }
 
     #[test]
     fn the_peers_as_json() {
         let peers = sample_peers();
         assert_eq!(
-            serde_json::to_string(&json(&peers[1..])).unwrap(),
-            r#"{"schema":"p2psync.peers/1","peers":[{"id":"0b0b0b0b0b0b","name":"lap\u001b[0mtop","peer_id":null,"person":null,"state":"connected","role":"editor","address":"/ip4/192.0.2.8/tcp/1","through":null,"near":false,"in_sync":false},{"id":"0c0c0c0c0c0c","name":null,"peer_id":null,"person":null,"state":"stranger","role":null,"address":null,"through":null,"near":false,"in_sync":false}]}"#
+            serde_json::to_string(&json(&peers[1..], &[])).unwrap(),
+            r#"{"schema":"p2psync.peers/1","peers":[{"id":"0b0b0b0b0b0b","name":"lap\u001b[0mtop","peer_id":null,"person":null,"state":"connected","role":"editor","address":"/ip4/192.0.2.8/tcp/1","through":null,"near":false,"in_sync":false,"relayed":false,"last_seen":null,"last_error":null,"backlog":null},{"id":"0c0c0c0c0c0c","name":null,"peer_id":null,"person":null,"state":"stranger","role":null,"address":null,"through":null,"near":false,"in_sync":false,"relayed":false,"last_seen":null,"last_error":null,"backlog":null}],"relays":[]}"#
         );
     }
 }

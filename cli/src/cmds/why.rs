@@ -34,6 +34,7 @@ struct Json {
     copy_of: Option<JsonPath>,
     blockers: Vec<JsonPath>,
     behind: Vec<DeviceJson>,
+    offline: Vec<DeviceJson>,
     locks: Vec<OneJson>,
     needs_lock: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -89,6 +90,7 @@ impl From<v1::WhyResponse> for Json {
             author: answer.author.map(DeviceJson::from),
             from: devices(answer.from),
             behind: devices(answer.behind),
+            offline: devices(answer.offline),
         }
     }
 }
@@ -130,10 +132,20 @@ fn cause_text(answer: &v1::WhyResponse) -> (String, &str) {
     let bytes = size(answer.bytes_needed);
     let reason = prose(&answer.reason);
     let look = "see: syncctl watch";
+    let peers = "see: syncctl peers";
+    let is_unconfirmed = !answer.behind.is_empty() || !answer.offline.is_empty();
     match answer.cause() {
         v1::PathCause::Unspecified | v1::PathCause::Unknown => (
             "not found in the sync index".to_owned(),
             "if the file exists: syncctl rescan PATH",
+        ),
+        v1::PathCause::InSync if is_unconfirmed => (
+            "in sync here, but other devices may not have it yet".to_owned(),
+            peers,
+        ),
+        v1::PathCause::Deleted if is_unconfirmed => (
+            "deleted here, but other devices may still have it".to_owned(),
+            peers,
         ),
         v1::PathCause::Deleted => ("deleted".to_owned(), ""),
         v1::PathCause::InSync => ("in sync".to_owned(), ""),
@@ -236,6 +248,9 @@ fn render(answer: &v1::WhyResponse, again: &str) -> String {
     if !answer.behind.is_empty() {
         line("behind", names(&answer.behind));
     }
+    if !answer.offline.is_empty() {
+        line("offline", names(&answer.offline));
+    }
     if !next.is_empty() {
         line("hint", next.replace("PATH", again));
     }
@@ -329,7 +344,7 @@ a b: not available on any connected device (1.5 KiB)
         let json = serde_json::to_string(&Json::from(v1::WhyResponse::default())).unwrap();
         assert_eq!(
             json,
-            r#"{"schema":"p2psync.why/1","path":"","path_hex":null,"cause":"unknown","settled":false,"reason":null,"removal":false,"present":false,"paused":false,"author":null,"from":[],"bytes_needed":0,"retry_in_ms":null,"copies":[],"copy_of":null,"blockers":[],"behind":[],"locks":[],"needs_lock":false}"#
+            r#"{"schema":"p2psync.why/1","path":"","path_hex":null,"cause":"unknown","settled":false,"reason":null,"removal":false,"present":false,"paused":false,"author":null,"from":[],"bytes_needed":0,"retry_in_ms":null,"copies":[],"copy_of":null,"blockers":[],"behind":[],"offline":[],"locks":[],"needs_lock":false}"#
         );
     }
 }

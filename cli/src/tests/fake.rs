@@ -66,6 +66,7 @@ pub(crate) fn sample_peers() -> Vec<v1::Peer> {
         address: address.into(),
         in_sync,
         near: false,
+        health: None,
     };
     vec![
         peer(
@@ -211,6 +212,7 @@ impl ControlService for Fake {
     ) -> Result<Response<v1::ListPeersResponse>, Status> {
         Ok(Response::new(v1::ListPeersResponse {
             peers: sample_peers(),
+            relays: Vec::new(),
         }))
     }
 

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Parser;
 use p2p_sync_manual::Shell;
 
-use super::layer::{Control, Daemon, Folder, Layer, Ledger, Limit, Lock, Network, Notify, Versions};
+use super::layer::{Control, Daemon, Folder, Layer, Ledger, Limit, Lock, Metrics, Network, Notify, Versions};
 use crate::speed_limits::Rule;
 
 /// Sync a folder between devices, peer to peer.
@@ -186,6 +186,7 @@ impl Cli {
             versions: Versions::default(),
             ledger: Ledger::default(),
             notify: Notify::default(),
+            metrics: Metrics::default(),
         }
     }
 }

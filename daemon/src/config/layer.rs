@@ -9,7 +9,7 @@ use super::ConfigError;
 use crate::paths::Environment;
 
 /// The sections and their keys, as the file and the environment spell them.
-pub(super) const KEYS: [(&str, &[&str]); 9] = [
+pub(super) const KEYS: [(&str, &[&str]); 10] = [
     ("daemon", &["name", "state_dir", "log"]),
     (
         "folder",
@@ -53,7 +53,8 @@ pub(super) const KEYS: [(&str, &[&str]); 9] = [
     ),
     ("versions", &["keep", "keep_deleted", "max_size"]),
     ("ledger", &["author_quota"]),
-    ("notify", &["command", "arrived"]),
+    ("notify", &["command", "arrived", "absent_after"]),
+    ("metrics", &["listen"]),
     ("lock", &["automatic", "documents"]),
 ];
 
@@ -84,6 +85,8 @@ pub struct Layer {
     pub ledger: Ledger,
     /// `[notify]`.
     pub notify: Notify,
+    /// `[metrics]`.
+    pub metrics: Metrics,
     /// `[lock]`.
     pub lock: Lock,
 }
@@ -216,6 +219,16 @@ pub struct Notify {
     pub command: Option<Vec<String>>,
     /// The program that gets the paths of files that arrived, and its arguments.
     pub arrived: Option<Vec<String>>,
+    /// How long a member may be offline before there is a warning.
+    pub absent_after: Option<String>,
+}
+
+/// `[metrics]`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(default)]
+pub struct Metrics {
+    /// The address of the Prometheus endpoint.
+    pub listen: Option<String>,
 }
 
 /// The permission bits that are synchronised.
@@ -286,6 +299,8 @@ impl Layer {
         fill(&mut self.ledger.author_quota, lower.ledger.author_quota);
         fill(&mut self.notify.command, lower.notify.command);
         fill(&mut self.notify.arrived, lower.notify.arrived);
+        fill(&mut self.notify.absent_after, lower.notify.absent_after);
+        fill(&mut self.metrics.listen, lower.metrics.listen);
     }
 }
 
@@ -364,6 +379,8 @@ impl Layer {
             ("ledger", "author_quota") => self.ledger.author_quota = Some(text.to_owned()),
             ("notify", "command") => self.notify.command = Some(list()),
             ("notify", "arrived") => self.notify.arrived = Some(list()),
+            ("notify", "absent_after") => self.notify.absent_after = Some(text.to_owned()),
+            ("metrics", "listen") => self.metrics.listen = Some(text.to_owned()),
             ("versions", "keep_deleted") => self.versions.keep_deleted = Some(boolean()?),
             ("versions", "max_size") => self.versions.max_size = Some(text.to_owned()),
             _ => return self.set_path(section, key, PathBuf::from(text)),

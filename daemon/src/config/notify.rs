@@ -14,7 +14,7 @@ pub(super) fn command(given: Option<&[String]>) -> Result<Vec<String>, ConfigErr
         return Err(ConfigError::Value {
             key: "notify.command",
             why: "{} inside a shell script would execute file names chosen by other devices; pass it as a \
-                separate argument: [\"sh\", \"-c\", \"wall \\\"$1\\\"\", \"sh\", \"{}\"]"
+                separate argument: [\"sh\", \"-c\", \"logger \\\"$1\\\"\", \"sh\", \"{}\"]"
                 .to_owned(),
         });
     }

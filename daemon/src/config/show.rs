@@ -6,8 +6,8 @@ use std::path::Path;
 
 use toml::Value;
 
-use super::Settings;
 use super::retention::{self, MaxSize};
+use super::{Settings, monitoring};
 use crate::free_space::Reserve;
 use crate::paths::SocketPlace;
 use crate::speed_limits::Rule;
@@ -132,6 +132,19 @@ impl Settings {
             set("ledger.author_quota", text(&format!("{}B", self.author_quota))),
             set("notify.command", list(&self.notify_command)),
             set("notify.arrived", list(&self.arrived_command)),
+            set(
+                "notify.absent_after",
+                text(&monitoring::duration_text(self.absent_after)),
+            ),
+            set(
+                "metrics.listen",
+                text(
+                    &self
+                        .metrics_listen
+                        .map(|address| address.to_string())
+                        .unwrap_or_default(),
+                ),
+            ),
         ]
     }
 }

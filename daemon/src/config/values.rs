@@ -1,12 +1,13 @@
 //! Parses and validates configuration values given as text.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use libp2p::multiaddr::Protocol;
 
 use super::merge_with::{self, Programs};
 use super::retention::{self, MaxSize};
-use super::{ConfigError, Layer, ledger, limit, notify, scrub};
+use super::{ConfigError, Layer, ledger, limit, monitoring, notify, scrub};
 use crate::free_space::Reserve;
 use crate::paths::Environment;
 use crate::speed_limits::Limits;
@@ -45,6 +46,8 @@ pub(super) struct Values {
     pub(super) name: String,
     pub(super) merge_with: Programs,
     pub(super) notify_command: Vec<String>,
+    pub(super) absent_after: Duration,
+    pub(super) metrics_listen: Option<SocketAddr>,
     pub(super) min_free: Reserve,
     pub(super) scan_interval: Duration,
     pub(super) scrub_interval: Option<Duration>,
@@ -67,6 +70,8 @@ impl Values {
         let ignore = mistakes.take(patterns(folder.ignore.as_deref().unwrap_or_default()));
         let merge_with = mistakes.take(merge_with::programs(folder.merge_with.as_ref(), environment));
         let notify_command = mistakes.take(notify::command(layer.notify.command.as_deref()));
+        let absent_after = mistakes.take(monitoring::absent_after(layer.notify.absent_after.as_deref()));
+        let metrics_listen = mistakes.take(monitoring::listen(layer.metrics.listen.as_deref()));
         let min_free = mistakes.take(min_free(folder.min_free.as_deref()));
         let scan_interval = mistakes.take(scan_interval(folder.scan_interval.as_deref()));
         let scrub_interval = mistakes.take(scrub::interval(folder.scrub_interval.as_deref()));
@@ -82,6 +87,8 @@ impl Values {
             name: name?,
             merge_with: merge_with?,
             notify_command: notify_command?,
+            absent_after: absent_after?,
+            metrics_listen: metrics_listen?,
             min_free: min_free?,
             scan_interval: scan_interval?,
             scrub_interval: scrub_interval?,

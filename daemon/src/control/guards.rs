@@ -45,6 +45,14 @@ pub(super) fn why(answer: WhyAnswer, names: &StatusSnapshot) -> v1::WhyResponse 
     let devices = |ids: Vec<DeviceId>| ids.into_iter().map(named).collect();
     let bytes = |paths: Vec<RelPath>| paths.iter().map(|path| path.as_bytes().to_vec()).collect();
     let locks = report.locks.into_iter().map(|lock| to_proto(lock, names));
+    let is_offline = |device: &DeviceId| {
+        names
+            .engine
+            .peers
+            .iter()
+            .any(|peer| peer.device == *device && !peer.connected)
+    };
+    let (offline, behind) = report.behind.into_iter().partition(is_offline);
     let mut response = v1::WhyResponse {
         locks: locks.collect(),
         needs_lock: report.needs_lock,
@@ -60,7 +68,12 @@ pub(super) fn why(answer: WhyAnswer, names: &StatusSnapshot) -> v1::WhyResponse 
             .map(|path| path.as_bytes().to_vec())
             .unwrap_or_default(),
         blockers: bytes(blockers),
-        behind: devices(report.behind),
+        behind: devices(behind),
+        offline: if obstacle.is_none() {
+            devices(offline)
+        } else {
+            Vec::new()
+        },
         ..Default::default()
     };
     let cause = match (obstacle, report.cause) {

@@ -16,6 +16,7 @@ use p2p_sync_proto::conflict::MAX_CONTENT;
 use p2p_sync_proto::v1::choose_service_server::ChooseServiceServer;
 use p2p_sync_proto::v1::conflict_service_server::ConflictServiceServer;
 use p2p_sync_proto::v1::control_service_server::ControlServiceServer;
+use p2p_sync_proto::v1::doctor_service_server::DoctorServiceServer;
 use p2p_sync_proto::v1::guard_service_server::GuardServiceServer;
 use p2p_sync_proto::v1::ignore_service_server::IgnoreServiceServer;
 use p2p_sync_proto::v1::invite_service_server::InviteServiceServer;
@@ -52,6 +53,7 @@ use super::page::Pages;
 use super::service::Rpcs;
 use super::versions::VersionsBackend;
 use super::{Backend, ControlSocket, StatusSnapshot};
+use crate::health::Health;
 
 /// Connections at a time; further ones wait in the socket's queue. Each holds a few kilobytes and a descriptor.
 const MAX_CONNECTIONS: usize = 64;
@@ -88,6 +90,7 @@ pub struct ControlService {
     devices: Option<super::devices::DeviceCommands>,
     scrub: Option<tokio::sync::mpsc::Sender<super::ScrubCommand>>,
     access: Access,
+    health: Option<Health>,
     merges: Option<Weak<dyn MergeBackend>>,
     versions: Option<Weak<dyn VersionsBackend>>,
 }
@@ -98,6 +101,7 @@ impl ControlService {
     pub fn new(backend: Backend, access: Access) -> Self {
         Self {
             backend,
+            health: None,
             merges: None,
             versions: None,
             requests: None,
@@ -105,6 +109,12 @@ impl ControlService {
             scrub: None,
             access,
         }
+    }
+
+    /// Enables the health of peers, and the checks that need it.
+    pub(crate) fn with_health(mut self, health: Health) -> Self {
+        self.health = Some(health);
+        self
     }
 
     /// Sets the channel that takes commands about leaving and automatic voters.
@@ -168,6 +178,7 @@ impl ControlService {
         let health_of = self.backend.status.clone();
         let rpcs = Rpcs {
             backend: self.backend,
+            health: self.health,
             merges: self.merges,
             versions: self.versions,
             requests: self.requests,
@@ -191,6 +202,7 @@ impl ControlService {
             .add_service(ControlServiceServer::new(rpcs.clone()))
             .add_service(ChooseServiceServer::new(rpcs.clone()))
             .add_service(ConflictServiceServer::new(rpcs.clone()).max_decoding_message_size(MAX_SETTLING))
+            .add_service(DoctorServiceServer::new(rpcs.clone()))
             .add_service(GuardServiceServer::new(rpcs.clone()))
             .add_service(IgnoreServiceServer::new(rpcs.clone()))
             .add_service(LedgerServiceServer::new(rpcs.clone()))
@@ -251,6 +263,7 @@ async fn set_health(reporter: &HealthReporter, failed: bool) {
         <ControlServiceServer<Rpcs> as NamedService>::NAME,
         <ChooseServiceServer<Rpcs> as NamedService>::NAME,
         <ConflictServiceServer<Rpcs> as NamedService>::NAME,
+        <DoctorServiceServer<Rpcs> as NamedService>::NAME,
         <IgnoreServiceServer<Rpcs> as NamedService>::NAME,
         <LedgerServiceServer<Rpcs> as NamedService>::NAME,
         <LimitServiceServer<Rpcs> as NamedService>::NAME,

@@ -29,6 +29,7 @@ pub(super) struct Rpcs {
     pub(super) backend: Backend,
     pub(super) merges: Option<std::sync::Weak<dyn super::merges::MergeBackend>>,
     pub(super) versions: Option<std::sync::Weak<dyn super::versions::VersionsBackend>>,
+    pub(super) health: Option<crate::health::Health>,
     /// Takes requests to the event loop; `None` if the service runs without a daemon.
     pub(super) requests: Option<mpsc::Sender<super::LoopRequest>>,
     /// Takes commands about leaving and automatic voters; `None` if the service runs without a daemon.
@@ -64,8 +65,7 @@ impl ControlService for Rpcs {
         _request: Request<v1::ListPeersRequest>,
     ) -> Result<Response<v1::ListPeersResponse>, Status> {
         self.refresh().await;
-        let peers = convert::peers(&self.backend.status.borrow());
-        Ok(Response::new(v1::ListPeersResponse { peers }))
+        Ok(Response::new(self.peer_list()))
     }
 
     async fn watch(&self, _request: Request<v1::WatchRequest>) -> Result<Response<WatchStream>, Status> {

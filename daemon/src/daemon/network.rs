@@ -7,6 +7,7 @@ use tracing::error;
 
 use super::{DaemonError, Options};
 use crate::content_index::StreamLimits;
+use crate::health::DialLog;
 use crate::network::{
     Duplex, Ends, NetworkCommand, NetworkConfig, NetworkEvent, NetworkHandle, NetworkService, StreamOpener,
 };
@@ -34,6 +35,10 @@ impl Prepared {
     pub(super) fn limit_forwarded(&self, limits: StreamLimits) {
         let around = move |device, stream| Box::new(limits.put_around(device, stream)) as Box<dyn Duplex>;
         self.service.set_around_forwarded(Box::new(around));
+    }
+
+    pub(super) fn dial_log(&self) -> DialLog {
+        self.service.dial_log()
     }
 
     /// As [`NetworkService::doors`].

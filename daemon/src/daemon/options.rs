@@ -7,6 +7,7 @@ use std::time::Duration;
 use p2p_sync_core::ticket::Ticket;
 
 use crate::free_space::Reserve;
+use crate::health::Health;
 use crate::ignore_rules::RuleSource;
 use crate::installer::Retention;
 use crate::paths::SocketPlace;
@@ -78,4 +79,16 @@ pub struct Options {
     pub document_locks: bool,
     /// How fast contents may travel.
     pub speed_limits: Limits,
+}
+
+impl Options {
+    /// Returns empty monitoring data for a daemon with these options.
+    pub(crate) fn health(&self) -> Health {
+        Health::new(
+            self.folder.clone(),
+            self.state_dir.clone(),
+            &self.listen,
+            self.min_free,
+        )
+    }
 }

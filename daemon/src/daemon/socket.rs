@@ -1,18 +1,15 @@
 //! The control socket: bound after crash recovery, and served once all other services have started.
 
-use std::sync::Weak;
-
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tracing::{error, warn};
 
 use super::{DaemonError, Options};
 use crate::control::devices::DeviceCommands;
-use crate::control::merges::MergeBackend;
-use crate::control::versions::VersionsBackend;
 use crate::control::{
     Access, Backend, ControlService, ControlSocket, LoopRequest, ScrubCommand, refuse_waiting,
 };
+use crate::event_loop::EventLoop;
 
 /// Binds the socket, or takes the one that systemd passed; `None` if none is wanted.
 pub(super) fn bind(options: &Options) -> Result<Option<ControlSocket>, DaemonError> {
@@ -52,24 +49,21 @@ pub fn refuse_callers(why: &str) {
 pub(super) fn serve(
     socket: ControlSocket,
     backend: Backend,
-    merges: Weak<dyn MergeBackend>,
-    versions: Weak<dyn VersionsBackend>,
+    event_loop: &EventLoop,
     (undo, devices, scrub): (mpsc::Sender<LoopRequest>, DeviceCommands, mpsc::Sender<ScrubCommand>),
     options: &Options,
     mut stopping: watch::Receiver<bool>,
 ) -> JoinHandle<()> {
-    let access = access(options);
+    let service = ControlService::new(backend, access(options))
+        .with_health(event_loop.health())
+        .with_merges(event_loop.merge_backend())
+        .with_versions(event_loop.versions_backend())
+        .with_requests(undo)
+        .with_devices(devices)
+        .with_scrub(scrub);
     tokio::spawn(async move {
         let shutdown = async move { drop(stopping.changed().await) };
-        if let Err(error) = ControlService::new(backend, access)
-            .with_merges(merges)
-            .with_versions(versions)
-            .with_requests(undo)
-            .with_devices(devices)
-            .with_scrub(scrub)
-            .serve(socket, shutdown)
-            .await
-        {
+        if let Err(error) = service.serve(socket, shutdown).await {
             error!(error = %crate::error_chain(&error), "The control socket failed");
         }
     })

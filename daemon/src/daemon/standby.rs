@@ -65,7 +65,9 @@ pub fn report_failure(
             notifications: broadcast::channel(1).0,
         };
         tokio::spawn(
-            ControlService::new(backend, socket::access(options)).serve(listener, std::future::pending()),
+            ControlService::new(backend, socket::access(options))
+                .with_health(options.health())
+                .serve(listener, std::future::pending()),
         );
     }
     service_manager::ready();

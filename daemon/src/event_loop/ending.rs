@@ -22,6 +22,7 @@ impl EventLoop {
         if tokio::time::timeout(END_LIMIT, self.end(channels)).await.is_err() {
             warn!("Some file updates are unfinished; they will resume at the next start");
         }
+        let _slow_disk = tokio::time::timeout(ANSWER_TIMEOUT, self.save_presence()).await;
         let up = started.elapsed().unwrap_or_default().as_secs();
         info!(up_s = up, "Stopping");
     }

@@ -29,6 +29,10 @@ impl Listening {
         self.addresses.retain(|known| known != address);
     }
 
+    pub(super) fn addresses(&self) -> &[Multiaddr] {
+        &self.addresses
+    }
+
     /// Returns whether this device has an address on the Internet.
     pub(super) fn is_public(&self) -> bool {
         let mut addresses = self.addresses.iter();

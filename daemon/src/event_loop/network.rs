@@ -5,6 +5,7 @@ use p2p_sync_core::ids::DeviceId;
 use tracing::{debug, info, warn};
 
 use super::{EventLoop, LoopError};
+use crate::health::host_port;
 use crate::network::NetworkEvent;
 
 impl EventLoop {
@@ -56,6 +57,7 @@ impl EventLoop {
             }
             NetworkEvent::ListenFailed { address, reason } => {
                 warn!(%address, reason, "Cannot listen");
+                self.services.monitor.listen_error = Some(format!("{}: {reason}", host_port(&address)));
                 self.listening.remove(&address);
                 Ok(())
             }

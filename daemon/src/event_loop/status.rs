@@ -86,6 +86,7 @@ impl EventLoop {
         let releases = self.engine.upgrade_status();
         let failure = self.fatal.as_ref().or(self.failure.as_ref()).cloned();
         let failure = failure.or_else(|| upgrades::failure(&releases, &engine));
+        let connections = self.update_health(&engine);
         let warnings = self
             .rule_warnings()
             .chain(self.rule_feed.warnings())
@@ -97,6 +98,7 @@ impl EventLoop {
             .chain(self.healing_warnings())
             .chain(self.device_warnings())
             .chain(self.damage_warnings())
+            .chain(connections)
             .chain(self.services.is_shared.then(shared))
             .chain(upgrades::warnings(&releases, &engine))
             .collect();

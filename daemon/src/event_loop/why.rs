@@ -23,10 +23,12 @@ impl EventLoop {
             Reply::Why(report) => Some(*report),
             _ => None,
         });
-        let report = match report {
+        let mut report = match report {
             Ok(report) => report,
             Err(error) => return drop(to.send(Err(error))),
         };
+        let offline = self.offline_without(&report);
+        report.behind.extend(offline);
         let unreadable = self.unreadable(&report.path);
         let is_excluded =
             report.cause == Cause::InSync && !report.present && self.engine.is_excluded(&report.path);

@@ -1,6 +1,7 @@
 //! The network task's main loop and command handling. Swarm events are handled in `service/inbound`, and
 //! dialing in `service/dialing`.
 
+mod dial_errors;
 mod dialing;
 mod inbound;
 mod mapping;
@@ -46,6 +47,7 @@ use super::{
     COMMAND_QUEUE, EVENT_QUEUE, Ends, NetworkCommand, NetworkConfig, NetworkError, NetworkEvent,
     NetworkHandle,
 };
+use crate::health::DialLog;
 use crate::typed_address::parse_address;
 
 /// How long an exchange that is under way may keep a connection open whose rights have changed.
@@ -82,6 +84,7 @@ pub struct NetworkService {
     /// `None` without mDNS.
     announcer: Option<Announcer>,
     dialer: Dialer,
+    dial_log: DialLog,
     sharing: Sharing,
     book: Option<Book>,
     lookups: JoinSet<Lookup>,
@@ -155,6 +158,7 @@ impl NetworkService {
             own: OwnAddresses::default(),
             announcer: config.mdns.then(Announcer::default),
             dialer,
+            dial_log: DialLog::default(),
             sharing: Sharing::default(),
             book: None,
             lookups: JoinSet::new(),

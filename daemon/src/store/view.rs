@@ -1,5 +1,7 @@
 //! Read access: the engine's [`StateView`] and the daemon's other queries.
 
+mod log_ends;
+
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -27,6 +27,7 @@ pub(in crate::control) fn peers(snapshot: &StatusSnapshot) -> Vec<v1::Peer> {
         address: snapshot.listen.first().cloned().unwrap_or_default(),
         in_sync: snapshot.engine.state == FolderState::InSync,
         near: false,
+        health: None,
     });
     this.into_iter().chain(listed).collect()
 }
@@ -44,6 +45,7 @@ fn peer(peer: &PeerStatus) -> v1::Peer {
         address: peer.address.clone().unwrap_or_default(),
         in_sync: peer.in_sync,
         near: peer.near,
+        health: None,
     }
 }
 

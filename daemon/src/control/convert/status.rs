@@ -16,12 +16,6 @@ const RESET_WARNING: Duration = Duration::from_secs(24 * 3600);
 /// Returns a snapshot as a message.
 pub(in crate::control) fn status(snapshot: &StatusSnapshot) -> v1::Status {
     let engine = &snapshot.engine;
-    let others = || {
-        engine
-            .peers
-            .iter()
-            .filter(|p| p.role.is_some() && Some(p.device) != engine.device)
-    };
     v1::Status {
         merges: Vec::new(),
         version: snapshot.version.to_owned(),
@@ -36,16 +30,27 @@ pub(in crate::control) fn status(snapshot: &StatusSnapshot) -> v1::Status {
         role: optional_role(engine.role).into(),
         started_at: Some(snapshot.started_at.into()),
         folder: Some(folder(snapshot)),
-        peers: Some(v1::PeerCounts {
-            total: count(others().count()),
-            connected: count(others().filter(|p| p.connected).count()),
-        }),
+        peers: Some(peer_counts(snapshot)),
         warnings: warnings(snapshot),
         listen_addresses: snapshot.listen.clone(),
         events: engine.events,
         bytes_in: snapshot.bytes_in,
         bytes_out: snapshot.bytes_out,
         limits: limits::now(snapshot.limits),
+    }
+}
+
+fn peer_counts(snapshot: &StatusSnapshot) -> v1::PeerCounts {
+    let engine = &snapshot.engine;
+    let others = || {
+        engine
+            .peers
+            .iter()
+            .filter(|p| p.role.is_some() && Some(p.device) != engine.device)
+    };
+    v1::PeerCounts {
+        total: count(others().count()),
+        connected: count(others().filter(|p| p.connected).count()),
     }
 }
 
@@ -65,11 +70,15 @@ pub(in crate::control) fn folder_state(snapshot: &StatusSnapshot) -> v1::FolderS
 impl StatusSnapshot {
     /// Returns the state that `syncctl status` shows, as one line for the service manager.
     pub(crate) fn summary(&self) -> String {
-        let state = p2p_sync_proto::words::folder_state(folder_state(self)).replace('_', " ");
-        match &self.failure {
-            Some(why) => format!("{state}: {why}"),
-            None => state,
-        }
+        p2p_sync_proto::words::state(&v1::Status {
+            folder: Some(v1::FolderStatus {
+                state: folder_state(self).into(),
+                failure: self.failure.clone().unwrap_or_default(),
+                ..v1::FolderStatus::default()
+            }),
+            peers: Some(peer_counts(self)),
+            ..v1::Status::default()
+        })
     }
 }
 

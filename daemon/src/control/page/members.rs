@@ -7,13 +7,14 @@ use maud::{Markup, html};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::control_service_server::ControlService as _;
 use p2p_sync_proto::v1::member_service_server::MemberService as _;
-use p2p_sync_proto::words::{counted, device_text, escape, role, short};
+use p2p_sync_proto::words::{counted, device_text, escape, role, short, way};
 use qrcode::{Color, EcLevel, QrCode};
 use tonic::{Request, Status};
 
 use super::query::Query;
 use super::sessions::Visitor;
 use super::{Site, questions, time};
+use crate::health::host_port;
 
 /// How long an invite of this page is good.
 const INVITE_LIFE: Duration = Duration::from_secs(24 * 3_600);
@@ -27,10 +28,17 @@ pub(super) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
     let (members, former): (Vec<_>, Vec<_>) = members
         .into_iter()
         .partition(|member| member.role() != v1::Role::Unspecified);
+    let connections = site.rpcs.peer_list();
     Ok(html! {
         section {
             h1 { (counted(members.len() as u64, "device", "devices")) }
-            ul.devices { @for member in &members { (line(member)) } }
+            ul.devices { @for member in &members { (line(member, &connections.peers)) } }
+        }
+        @if !connections.relays.is_empty() {
+            section {
+                h2 { "Relays" }
+                ul.devices { @for relay in &connections.relays { (relay_line(relay)) } }
+            }
         }
         section {
             h2 { "Invite a device" }
@@ -40,14 +48,33 @@ pub(super) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
         @if !former.is_empty() {
             section {
                 h2 { "Former members" }
-                ul.devices { @for member in &former { (line(member)) } }
+                ul.devices { @for member in &former { (line(member, &[])) } }
             }
         }
     })
 }
 
-fn line(member: &v1::Member) -> Markup {
+fn relay_line(relay: &v1::Relay) -> Markup {
+    let address = relay.address.parse().map(|address| host_port(&address));
+    html! {
+        li {
+            strong { (address.unwrap_or_default()) }
+            span.way { (relay.state().label()) }
+            (last_error(relay.last_error.as_ref()))
+        }
+    }
+}
+
+fn last_error(error: Option<&v1::ConnectionError>) -> Markup {
+    html! { @if let Some(error) = error { p { "Last error: " (escape(error.message.as_bytes())) } } }
+}
+
+fn line(member: &v1::Member, peers: &[v1::Peer]) -> Markup {
     let device = member.device.clone().unwrap_or_default();
+    let peer = peers
+        .iter()
+        .find(|peer| peer.device.as_ref().is_some_and(|other| other.id == device.id));
+    let health = peer.and_then(|peer| peer.health.clone()).unwrap_or_default();
     let standing = match (member.this_device, member.connected) {
         (true, _) => "this device",
         _ if role(member.role()).is_none() => "no longer syncing",
@@ -61,6 +88,12 @@ fn line(member: &v1::Member) -> Markup {
             span.way { (role(member.role()).unwrap_or("not a member")) }
             p {
                 (short(&device.id)) ", " (standing)
+                @if let Some(peer) = peer.filter(|peer| peer.state() == v1::PeerState::Connected) {
+                    " " (way(peer, peers))
+                } @else if let Some(seen) = health.last_seen {
+                    ", last seen " (time::local(seen))
+                }
+                @if let Some(backlog) = health.backlog() { ", " (backlog) }
                 @if !member.scopes.is_empty() {
                     ", can write to " (member.scopes.iter().map(|path| escape(path)).collect::<Vec<_>>().join(", "))
                 }
@@ -69,6 +102,7 @@ fn line(member: &v1::Member) -> Markup {
                     @if !member.removal_reason.is_empty() { ": " (escape(member.removal_reason.as_bytes())) }
                 }
             }
+            (last_error(health.last_error.as_ref()))
         }
     }
 }

@@ -76,6 +76,7 @@ impl NetworkService {
         self.dialer.looked_up(address);
         let found = found.unwrap_or_else(|error| {
             tracing::debug!(%error, ?attempt, "Cannot resolve the host name");
+            self.note_unreachable(peer_in(address), &[(address, error.to_string())]);
             Vec::new()
         });
         let dials = self.dials(peer_in(address), found);

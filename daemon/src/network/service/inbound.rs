@@ -49,6 +49,7 @@ impl NetworkService {
                 peer_id,
             } => {
                 tracing::debug!(%error, "Dialling failed");
+                self.note_dial_error(peer_id, &error);
                 let is_known = self.dialer.failed(connection_id, Instant::now());
                 if let (Some(peer), DialError::Transport(tried), false) = (peer_id, error, is_known) {
                     self.not_punched(peer, tried.into_iter().map(|(address, _)| address));

@@ -59,6 +59,7 @@ impl NetworkService {
             return;
         };
         if relays.add_relay(peer, address.clone()) {
+            self.dial_log.add_relay(peer, address.clone());
             self.dialer.keep(peer);
             self.dialer.add_given(address.clone(), Instant::now());
         }

@@ -1,0 +1,95 @@
+//! `syncctl doctor`.
+
+use std::fmt::Write as _;
+use std::time::Duration;
+
+use p2p_sync_proto::v1::doctor_service_client::DoctorServiceClient;
+use p2p_sync_proto::v1::{self, Finding, Severity};
+use serde::Serialize;
+
+use crate::Session;
+use crate::exit::{Exit, Failure, SEE_LOG};
+use crate::output::{Stop, counted, or_null, prose};
+
+/// The daemon gives up on a disk or an engine that does not respond well before this.
+const TIMEOUT: Duration = Duration::from_secs(15);
+
+#[derive(Debug, Serialize)]
+struct Json<'a> {
+    schema: &'static str,
+    healthy: bool,
+    findings: Vec<FindingJson<'a>>,
+}
+
+#[derive(Debug, Serialize)]
+struct FindingJson<'a> {
+    check: &'a str,
+    severity: &'static str,
+    #[serde(serialize_with = "or_null")]
+    code: &'a str,
+    message: &'a str,
+    #[serde(serialize_with = "or_null")]
+    fix: &'a str,
+}
+
+pub(crate) async fn run(session: &mut Session<'_>) -> Result<(), Stop> {
+    let call = async |channel| {
+        DoctorServiceClient::new(channel)
+            .run_checks(v1::RunChecksRequest {})
+            .await
+    };
+    let (findings, exit) = match session.call_on(TIMEOUT, call).await {
+        Ok(response) => (response.findings, Exit::No),
+        Err(failure) => (vec![unreachable(&failure)], failure.exit),
+    };
+    let errors = findings
+        .iter()
+        .filter(|finding| finding.severity() == Severity::Error)
+        .count();
+    let printed = session
+        .out
+        .answer(&json(&findings, errors == 0), || render(&findings));
+    if errors == 0 {
+        return printed;
+    }
+    // Also if the reader has gone: the exit code is the result.
+    let message = format!("Found {}", counted(errors as u64, "problem", "problems"));
+    Err(Failure::new(exit, "UNHEALTHY", message).into())
+}
+
+fn unreachable(failure: &Failure) -> Finding {
+    Finding {
+        check: "daemon".to_owned(),
+        severity: Severity::Error.into(),
+        code: failure.reason.clone(),
+        message: failure.message.clone(),
+        fix: failure.hint.clone().unwrap_or_else(|| SEE_LOG.to_owned()),
+    }
+}
+
+fn json(findings: &[Finding], healthy: bool) -> Json<'_> {
+    let findings = findings.iter().map(|finding| FindingJson {
+        check: &finding.check,
+        severity: finding.severity().label(),
+        code: &finding.code,
+        message: &finding.message,
+        fix: &finding.fix,
+    });
+    Json {
+        schema: "p2psync.doctor/1",
+        healthy,
+        findings: findings.collect(),
+    }
+}
+
+fn render(findings: &[Finding]) -> String {
+    let mut text = String::new();
+    for finding in findings {
+        let (severity, check) = (finding.severity().label(), prose(&finding.check));
+        let _ = writeln!(text, "{severity:<9}{check:<10}{}", prose(&finding.message));
+        for line in finding.fix.lines() {
+            let _ = writeln!(text, "{:19}fix: {}", "", prose(line));
+        }
+    }
+    text
+}

@@ -1,0 +1,77 @@
+//! Adds connection health to the list of peers.
+
+use std::sync::Arc;
+
+use p2p_sync_core::ids::DeviceId;
+use p2p_sync_proto::v1;
+
+use super::service::Rpcs;
+use super::{StatusSnapshot, convert};
+use crate::health::{DeviceHealth, DialFailure, Health, Report};
+use crate::progress::Holds;
+
+impl Rpcs {
+    /// Returns the peers and relays of the newest snapshot.
+    pub(super) fn peer_list(&self) -> v1::ListPeersResponse {
+        let snapshot = self.backend.status.borrow().clone();
+        peer_list(&snapshot, &self.health_report())
+    }
+
+    pub(super) fn health_report(&self) -> Arc<Report> {
+        self.health.as_ref().map(Health::report).unwrap_or_default()
+    }
+}
+
+pub(crate) fn peer_list(snapshot: &StatusSnapshot, report: &Report) -> v1::ListPeersResponse {
+    let mut peers = convert::peers(snapshot);
+    for peer in &mut peers {
+        let id = peer
+            .device
+            .as_ref()
+            .and_then(|device| DeviceId::from_hex(&device.id).ok());
+        peer.health = id.and_then(|id| Some(peer_health(id, report.devices.get(&id)?, snapshot)));
+    }
+    let relays = report.relays.iter().filter(|_| report.is_live);
+    let relays = relays.map(|relay| v1::Relay {
+        address: relay.address.to_string(),
+        state: relay.state.into(),
+        last_error: relay.last_error.as_ref().map(connection_error),
+    });
+    v1::ListPeersResponse {
+        peers,
+        relays: relays.collect(),
+    }
+}
+
+fn peer_health(id: DeviceId, health: &DeviceHealth, snapshot: &StatusSnapshot) -> v1::PeerHealth {
+    let progress = snapshot
+        .progress
+        .devices
+        .iter()
+        .find(|progress| progress.device == id);
+    let backlog = progress.and_then(|progress| match progress.holds {
+        Holds::All | Holds::Chosen => Some((0, 0)),
+        Holds::Lacks(amount) => Some((amount.paths_to_go, amount.bytes_to_go)),
+        Holds::Away | Holds::Unknown => None,
+    });
+    v1::PeerHealth {
+        last_seen: health.last_seen.map(Into::into),
+        last_error: health.last_error.as_ref().map(connection_error),
+        backlog_files: backlog.map(|(files, _)| files),
+        backlog_bytes: backlog.map(|(_, bytes)| bytes),
+        backlog_events: health.events_behind,
+    }
+}
+
+fn connection_error(failure: &DialFailure) -> v1::ConnectionError {
+    v1::ConnectionError {
+        message: failure.message.clone(),
+        time: Some(failure.at.into()),
+    }
+}
+
+impl StatusSnapshot {
+    pub(crate) fn to_proto(&self) -> v1::Status {
+        convert::status(self)
+    }
+}

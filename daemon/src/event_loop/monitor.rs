@@ -1,0 +1,266 @@
+//! Keeps the health report current, and derives the warnings about connections from it.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime};
+
+use p2p_sync_core::engine::{BatchNo, Cause, PeerStatus, StateView as _, Status, WhyReport};
+use p2p_sync_core::ids::{DeviceId, ShortId};
+use p2p_sync_core::time::BootInstant;
+use p2p_sync_proto::v1::RelayState;
+use tokio::task::JoinHandle;
+use tracing::warn;
+
+use super::EventLoop;
+use crate::control::Warning;
+use crate::health::{self, DeviceHealth, DialLog, Health, LogSizes, Presence, Report, Sighting, host_port};
+use crate::network::peer_of;
+use crate::{clock, word_file};
+
+/// The longest time between two status snapshots: dials fail and devices become absent without any input to the engine.
+pub(super) const INTERVAL: Duration = Duration::from_secs(5);
+/// The name of [`Presence`]'s file in the state directory.
+const FILE: &str = "last-seen";
+
+pub(crate) struct Monitor {
+    health: Health,
+    dials: DialLog,
+    presence: Presence,
+    path: PathBuf,
+    saving: Option<JoinHandle<()>>,
+    /// The batch after which `logs` and `stamps` were read.
+    read_after: Option<BatchNo>,
+    logs: LogSizes,
+    stamps: BTreeMap<ShortId, Stamp>,
+    pub(super) listen_error: Option<String>,
+}
+
+/// The author's time in a log's newest event, and when this device first had that event.
+struct Stamp {
+    author: DeviceId,
+    wall_ms: u64,
+    read_at: BootInstant,
+}
+
+impl Monitor {
+    pub(crate) fn new(health: Health, dials: DialLog, state_dir: &Path) -> Self {
+        let (path, now) = (state_dir.join(FILE), Instant::now());
+        let presence = match word_file::read(&path) {
+            Ok(None) => Some(Presence::new(now)),
+            Ok(Some(text)) => Presence::decode(&text, now),
+            Err(_) => None,
+        };
+        let presence = presence.unwrap_or_else(|| {
+            warn!(path = %path.display(), "Cannot read when devices were last seen; starting a new record");
+            Presence::new(now)
+        });
+        Self {
+            health,
+            dials,
+            presence,
+            path,
+            saving: None,
+            read_after: None,
+            logs: LogSizes::new(),
+            stamps: BTreeMap::new(),
+            listen_error: None,
+        }
+    }
+
+    fn save(&mut self, is_stopping: bool) {
+        if self.saving.as_ref().is_none_or(JoinHandle::is_finished)
+            && let Some(text) = self.presence.take_unsaved(Instant::now(), is_stopping)
+        {
+            let path = self.path.clone();
+            self.saving = Some(tokio::task::spawn_blocking(move || {
+                if let Err(error) = word_file::write(&path, text) {
+                    warn!(path = %path.display(), %error, "Cannot save when devices were last seen");
+                }
+            }));
+        }
+    }
+
+    async fn finish_saving(&mut self) {
+        if let Some(saving) = self.saving.take() {
+            // The task logs its own errors.
+            let _ended = saving.await;
+        }
+    }
+
+    fn observe(&mut self, status: &Status, knows_members: bool) -> BTreeMap<DeviceId, DeviceHealth> {
+        let (wall, now) = (SystemTime::now(), Instant::now());
+        let members = others(status).map(|peer| Sighting {
+            device: peer.device,
+            is_connected: peer.connected,
+            is_in_sync: peer.in_sync,
+        });
+        let members: Vec<Sighting> = members.collect();
+        if let Some(group) = status.group.filter(|_| knows_members) {
+            self.presence.retain(group, &members);
+        }
+        let limit = self.health.lock().absent_after;
+        let devices = members.into_iter().map(|member| {
+            self.presence.observe(member, &self.logs, wall, now);
+            let device = &member.device;
+            let peer = peer_of(device).ok();
+            let health = DeviceHealth {
+                last_seen: self.presence.last_seen(device),
+                last_error: peer.and_then(|peer| self.dials.failure(peer, member.is_connected)),
+                events_behind: self.presence.events_behind(device, &self.logs),
+                is_absent: self.presence.is_absent(device, limit, wall, now),
+            };
+            (member.device, health)
+        });
+        devices.collect()
+    }
+
+    /// An event is never received before it is written, so its author's clock is now at least its time plus the time since.
+    fn clock_leads(&self, own: Option<DeviceId>) -> BTreeMap<DeviceId, Duration> {
+        let now = clock::now();
+        let leads = self.stamps.values().map(|stamp| {
+            let mut theirs = Duration::from_millis(stamp.wall_ms);
+            if Some(stamp.author) != own {
+                theirs = theirs.saturating_add(now.boot.since(stamp.read_at));
+            }
+            (
+                stamp.author,
+                theirs.saturating_sub(Duration::from_millis(now.wall_ms)),
+            )
+        });
+        leads.collect()
+    }
+}
+
+impl EventLoop {
+    pub(crate) fn health(&self) -> Health {
+        self.services.monitor.health.clone()
+    }
+
+    /// Publishes the health report, and returns its warnings.
+    pub(super) fn update_health(&mut self, status: &Status) -> Vec<Warning> {
+        if self.fatal.is_some() {
+            Arc::make_mut(&mut self.services.monitor.health.lock().report).is_live = false;
+            return Vec::new();
+        }
+        self.read_log_ends();
+        let monitor = &mut self.services.monitor;
+        let knows_members = status.role.is_some() && !self.engine.is_rebuilding();
+        let report = Report {
+            is_live: true,
+            devices: monitor.observe(status, knows_members),
+            relays: monitor.dials.relays(self.listening.addresses(), Instant::now()),
+            clock_leads: monitor.clock_leads(status.device),
+            listen_error: monitor.listen_error.clone(),
+        };
+        monitor.save(false);
+        let mut warnings = warnings(&report, status);
+        let mut shared = monitor.health.lock();
+        warnings.extend(shared.metrics_error.clone().map(|message| Warning {
+            code: "METRICS_UNAVAILABLE",
+            message,
+        }));
+        shared.min_free = self.services.changing.now.min_free;
+        shared.report = Arc::new(report);
+        warnings
+    }
+
+    fn read_log_ends(&mut self) {
+        let monitor = &mut self.services.monitor;
+        if monitor.read_after.replace(self.durable) == Some(self.durable) {
+            return;
+        }
+        let (sizes, mut stamps) = (
+            std::mem::take(&mut monitor.logs),
+            std::mem::take(&mut monitor.stamps),
+        );
+        for (log, header) in self.services.view.log_ends() {
+            let size = header.seq.saturating_add(1);
+            let unchanged = stamps.remove(&log).filter(|_| sizes.get(&log) == Some(&size));
+            let stamp = unchanged.unwrap_or_else(|| Stamp {
+                author: header.author,
+                wall_ms: header.wall_ms,
+                read_at: clock::now().boot,
+            });
+            monitor.logs.insert(log, size);
+            monitor.stamps.insert(log, stamp);
+        }
+    }
+
+    /// Saves the members' presence at shutdown.
+    pub(super) async fn save_presence(&mut self) {
+        self.services.monitor.finish_saving().await;
+        if self.fatal.is_none() {
+            self.update_health(&self.engine.status());
+            self.services.monitor.finish_saving().await;
+            self.services.monitor.save(true);
+            self.services.monitor.finish_saving().await;
+        }
+    }
+
+    /// Returns the offline members that are not known to have the path's current state.
+    pub(super) fn offline_without(&self, report: &WhyReport) -> Vec<DeviceId> {
+        if !matches!(report.cause, Cause::InSync | Cause::Deleted) {
+            return Vec::new();
+        }
+        let Monitor { presence, logs, .. } = &self.services.monitor;
+        let path = report.copy_of.as_ref().unwrap_or(&report.path);
+        let heads = self.services.view.path_state(path).unwrap_or_default().heads;
+        let has_it = |device: &DeviceId| {
+            if heads.is_empty() {
+                presence.events_behind(device, logs) == Some(0)
+            } else {
+                heads.iter().all(|head| presence.has_confirmed(device, head.dot))
+            }
+        };
+        let status = self.engine.status();
+        let offline = others(&status).filter(|peer| !peer.connected);
+        offline
+            .map(|peer| peer.device)
+            .filter(|device| !has_it(device))
+            .collect()
+    }
+}
+
+fn others(status: &Status) -> impl Iterator<Item = &PeerStatus> {
+    let peers = status.peers.iter();
+    peers.filter(|peer| peer.role.is_some() && Some(peer.device) != status.device)
+}
+
+/// The messages contain no elapsed times, so that the status changes, and the hook runs, only when the facts change.
+fn warnings(report: &Report, status: &Status) -> Vec<Warning> {
+    let mut list = Vec::new();
+    let mut warn = |code, message| list.push(Warning { code, message });
+    let members = || others(status).filter(|_| status.role.is_some());
+    if members().next().is_some() && members().all(|peer| !peer.connected) {
+        let message = "No other device is connected, so changes stay on this one; see: syncctl peers";
+        warn(health::ALL_PEERS_OFFLINE, message.to_owned());
+    }
+    for relay in report
+        .relays
+        .iter()
+        .filter(|relay| relay.state == RelayState::Down)
+    {
+        let address = host_port(&relay.address);
+        warn(
+            health::RELAY_DOWN,
+            format!("This device cannot be reached through the relay {address}; see: syncctl peers"),
+        );
+    }
+    for peer in members() {
+        let Some(device) = report.devices.get(&peer.device).filter(|device| device.is_absent) else {
+            continue;
+        };
+        let id = peer.device.short().label();
+        let name = if peer.name.is_empty() { &id } else { &peer.name };
+        let state = match device.last_seen {
+            Some(at) => format!("has been offline since {}", prost_types::Timestamp::from(at)),
+            None => "has not connected for a long time".to_owned(),
+        };
+        warn(
+            health::DEVICE_ABSENT,
+            format!("{name} {state}. Bring it online, or if it is gone for good: syncctl member remove {id}"),
+        );
+    }
+    list
+}

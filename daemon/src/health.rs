@@ -1,0 +1,126 @@
+//! Monitoring data beyond the status snapshot: when members were last seen, connection errors, relays, clocks and disks.
+//!
+//! The event loop publishes a [`Report`]; the control API and the metrics read it. Nothing here affects sync.
+
+mod dials;
+mod disks;
+mod presence;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, SystemTime};
+
+use libp2p::Multiaddr;
+use libp2p::multiaddr::Protocol;
+use p2p_sync_core::ids::DeviceId;
+
+pub(crate) use self::dials::{DialFailure, DialLog, RelayHealth};
+pub(crate) use self::disks::{Disk, DiskSpace};
+pub(crate) use self::presence::{LogSizes, Presence, Sighting};
+use crate::free_space::Reserve;
+
+/// The code of the warning that no other member is connected.
+pub(crate) const ALL_PEERS_OFFLINE: &str = "ALL_PEERS_OFFLINE";
+/// The code of the warning about a member that has been offline for longer than `notify.absent_after`.
+pub(crate) const DEVICE_ABSENT: &str = "DEVICE_ABSENT";
+/// The code of the warning about a relay without a reservation.
+pub(crate) const RELAY_DOWN: &str = "RELAY_DOWN";
+/// The default of `notify.absent_after`: a long weekend does not reach it.
+pub(crate) const DEFAULT_ABSENT_AFTER: Duration = Duration::from_secs(7 * 24 * 3600);
+
+/// The event loop's latest observations.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Report {
+    /// Whether the event loop handles the network. After a storage failure it does not, and the rest is outdated.
+    pub(crate) is_live: bool,
+    /// The other members.
+    pub(crate) devices: BTreeMap<DeviceId, DeviceHealth>,
+    pub(crate) relays: Vec<RelayHealth>,
+    /// How far each device's clock is at least ahead of this one's, judging by its newest event.
+    pub(crate) clock_leads: BTreeMap<DeviceId, Duration>,
+    /// Why the last listener failed.
+    pub(crate) listen_error: Option<String>,
+}
+
+/// Another member's connection history and backlog.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct DeviceHealth {
+    pub(crate) last_seen: Option<SystemTime>,
+    pub(crate) last_error: Option<DialFailure>,
+    /// Other devices' events since it last confirmed being up to date; `None` if it never did.
+    pub(crate) events_behind: Option<u64>,
+    /// Whether it has been offline for longer than `notify.absent_after`.
+    pub(crate) is_absent: bool,
+}
+
+/// A cloneable handle to the monitoring data of one run of the daemon.
+#[derive(Debug, Clone)]
+pub(crate) struct Health(Arc<Mutex<State>>);
+
+#[derive(Debug)]
+pub(crate) struct State {
+    folder: PathBuf,
+    state_dir: PathBuf,
+    /// The configured ports, except 0.
+    pub(crate) ports: Vec<u16>,
+    pub(crate) min_free: Reserve,
+    /// Zero disables the warning.
+    pub(crate) absent_after: Duration,
+    /// Why the metrics are configured but not served.
+    pub(crate) metrics_error: Option<String>,
+    pub(crate) report: Arc<Report>,
+}
+
+impl Health {
+    pub(crate) fn new(folder: PathBuf, state_dir: PathBuf, listen: &[Multiaddr], min_free: Reserve) -> Self {
+        let ports = listen.iter().filter_map(port_of).filter(|port| *port != 0);
+        Self(Arc::new(Mutex::new(State {
+            folder,
+            state_dir,
+            ports: ports.collect(),
+            min_free,
+            absent_after: DEFAULT_ABSENT_AFTER,
+            metrics_error: None,
+            report: Arc::default(),
+        })))
+    }
+
+    pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn report(&self) -> Arc<Report> {
+        self.lock().report.clone()
+    }
+
+    /// Measures the file systems of the folder and the state directory.
+    pub(crate) async fn disks(&self) -> [Disk; 2] {
+        let (folder, state_dir, min_free) = {
+            let state = self.lock();
+            (state.folder.clone(), state.state_dir.clone(), state.min_free)
+        };
+        let folder = Disk::measure("folder", folder, min_free);
+        let state = Disk::measure("state", state_dir, Reserve::Bytes(disks::STATE_RESERVE));
+        tokio::join!(folder, state).into()
+    }
+}
+
+pub(crate) fn port_of(address: &Multiaddr) -> Option<u16> {
+    address.iter().find_map(|part| match part {
+        Protocol::Tcp(port) => Some(port),
+        _ => None,
+    })
+}
+
+/// Formats a TCP multiaddress as `host:port`. For a relayed address, these are the relay's.
+pub(crate) fn host_port(address: &Multiaddr) -> String {
+    match (address.iter().next(), port_of(address)) {
+        (Some(Protocol::Ip4(ip)), Some(port)) => format!("{ip}:{port}"),
+        (Some(Protocol::Ip6(ip)), Some(port)) => format!("[{ip}]:{port}"),
+        (Some(Protocol::Dns(host) | Protocol::Dns4(host) | Protocol::Dns6(host)), Some(port)) => {
+            format!("{host}:{port}")
+        }
+        _ => address.to_string(),
+    }
+}

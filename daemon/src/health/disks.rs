@@ -1,0 +1,56 @@
+//! Measures free disk space.
+
+use std::io;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use rustix::fs::StatVfsMountFlags;
+
+use crate::free_space::Reserve;
+
+/// The free space that the database needs to reopen after a failure.
+pub(super) const STATE_RESERVE: u64 = 4 << 20;
+/// A network share may never answer.
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The file system of a directory.
+#[derive(Debug)]
+pub(crate) struct Disk {
+    /// `folder` or `state`.
+    pub(crate) name: &'static str,
+    pub(crate) path: PathBuf,
+    pub(crate) space: io::Result<DiskSpace>,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct DiskSpace {
+    /// 0 if the file system does not report its size.
+    pub(crate) total: u64,
+    pub(crate) free: u64,
+    /// Writes stop when less than this is free.
+    pub(crate) reserved: u64,
+    pub(crate) is_read_only: bool,
+    pub(crate) is_out_of_inodes: bool,
+}
+
+impl Disk {
+    pub(super) async fn measure(name: &'static str, path: PathBuf, reserve: Reserve) -> Self {
+        let dir = path.clone();
+        let measuring = tokio::task::spawn_blocking(move || -> io::Result<DiskSpace> {
+            let stat = rustix::fs::statvfs(dir)?;
+            let total = stat.f_blocks.saturating_mul(stat.f_frsize);
+            Ok(DiskSpace {
+                total,
+                free: stat.f_bavail.saturating_mul(stat.f_frsize),
+                reserved: reserve.of(total),
+                is_read_only: stat.f_flag.contains(StatVfsMountFlags::RDONLY),
+                is_out_of_inodes: stat.f_files > 0 && stat.f_favail == 0,
+            })
+        });
+        let space = match tokio::time::timeout(TIMEOUT, measuring).await {
+            Ok(Ok(space)) => space,
+            _ => Err(io::ErrorKind::TimedOut.into()),
+        };
+        Self { name, path, space }
+    }
+}

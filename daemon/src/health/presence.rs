@@ -1,0 +1,299 @@
+//! When each member was last connected, and which events it had confirmed by then.
+//!
+//! The file `last-seen` in the state directory is JSON: `version` (1), `group`, and `devices` by id, each with `known_since`
+//! and `last_seen` (seconds since 1970) and `confirmed` (the size of each log, by its id). It is replaced atomically.
+//!
+//! An idle disk is written at most every [`IDLE_SAVE`], so a crash can make `last_seen` that much too old. A missing or damaged
+//! file only loses this history: no device then counts as having confirmed anything.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use p2p_sync_core::ids::{DeviceId, Dot, GroupId, ShortId};
+use serde::{Deserialize, Serialize};
+
+const VERSION: u32 = 1;
+/// The shortest time between two writes while no files are synced.
+const IDLE_SAVE: Duration = Duration::from_secs(6 * 3600);
+/// The shortest time between two writes while files are synced, which keeps the disk awake anyway.
+const BUSY_SAVE: Duration = Duration::from_secs(60);
+/// After a start, members get this long to connect before they count as absent; dials back off to a minute.
+const RECONNECT_TIME: Duration = Duration::from_secs(120);
+
+/// The number of events in each log.
+pub(crate) type LogSizes = BTreeMap<ShortId, u64>;
+
+/// Another member's current state.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Sighting {
+    pub(crate) device: DeviceId,
+    pub(crate) is_connected: bool,
+    /// Whether it has confirmed that it is up to date with this device.
+    pub(crate) is_in_sync: bool,
+}
+
+#[derive(Debug)]
+pub(crate) struct Presence {
+    group: Option<GroupId>,
+    members: BTreeMap<DeviceId, Member>,
+    started: Instant,
+    saved: Instant,
+    /// How long after the last write the unsaved changes are due; `None` if there are none.
+    save_after: Option<Duration>,
+}
+
+#[derive(Debug, Default)]
+struct Member {
+    known_since: u64,
+    last_seen: Option<u64>,
+    confirmed: Option<LogSizes>,
+    /// When it was last connected or added in this run, by a clock that cannot be set.
+    present_at: Option<Instant>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct StoredFile {
+    version: u32,
+    group: Option<String>,
+    devices: BTreeMap<String, StoredMember>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct StoredMember {
+    known_since: u64,
+    last_seen: Option<u64>,
+    confirmed: Option<BTreeMap<String, u64>>,
+}
+
+impl Presence {
+    pub(crate) const fn new(now: Instant) -> Self {
+        Self {
+            group: None,
+            members: BTreeMap::new(),
+            started: now,
+            saved: now,
+            save_after: None,
+        }
+    }
+
+    /// Reads a file; `None` if it is damaged or of another version.
+    pub(crate) fn decode(text: &str, now: Instant) -> Option<Self> {
+        let file: StoredFile = serde_json::from_str(text).ok()?;
+        let mut presence = (file.version == VERSION).then(|| Self::new(now))?;
+        presence.group = file.group.and_then(|group| GroupId::from_hex(&group).ok());
+        for (id, stored) in file.devices {
+            let size = |(log, size): (String, u64)| Some((ShortId::from_hex(&log).ok()?, size));
+            let member = Member {
+                known_since: stored.known_since,
+                last_seen: stored.last_seen,
+                confirmed: stored
+                    .confirmed
+                    .and_then(|logs| logs.into_iter().map(size).collect()),
+                present_at: None,
+            };
+            presence.members.insert(DeviceId::from_hex(&id).ok()?, member);
+        }
+        Some(presence)
+    }
+
+    /// Returns the file's new content if a write is due, or if anything is unsaved and the daemon `is_stopping`.
+    pub(crate) fn take_unsaved(&mut self, now: Instant, is_stopping: bool) -> Option<String> {
+        let elapsed = now.duration_since(self.saved);
+        self.save_after.take_if(|wait| is_stopping || elapsed >= *wait)?;
+        self.saved = now;
+        let hex = |logs: &LogSizes| logs.iter().map(|(log, size)| (log.to_hex(), *size)).collect();
+        let devices = self.members.iter().map(|(device, member)| {
+            let stored = StoredMember {
+                known_since: member.known_since,
+                last_seen: member.last_seen,
+                confirmed: member.confirmed.as_ref().map(hex),
+            };
+            (device.to_hex(), stored)
+        });
+        let file = StoredFile {
+            version: VERSION,
+            group: self.group.map(|group| group.to_hex()),
+            devices: devices.collect(),
+        };
+        serde_json::to_string(&file).ok()
+    }
+
+    /// Forgets former members, and everything if this device is now in another group.
+    pub(crate) fn retain(&mut self, group: GroupId, members: &[Sighting]) {
+        let is_same_group = self.group.replace(group).is_none_or(|before| before == group);
+        let count = self.members.len();
+        self.members
+            .retain(|device, _| is_same_group && members.iter().any(|member| member.device == *device));
+        if self.members.len() < count {
+            self.save_after = Some(Duration::ZERO);
+        }
+    }
+
+    /// Records a member's state; `logs` are the durable events of this device.
+    pub(crate) fn observe(&mut self, sighting: Sighting, logs: &LogSizes, wall: SystemTime, now: Instant) {
+        let seconds = wall.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        let mut save_after = |wait: Duration| {
+            self.save_after = Some(self.save_after.map_or(wait, |before| before.min(wait)));
+        };
+        let member = self.members.entry(sighting.device).or_insert_with(|| {
+            save_after(Duration::ZERO);
+            Member {
+                known_since: seconds,
+                present_at: Some(now),
+                ..Member::default()
+            }
+        });
+        if !sighting.is_connected {
+            return;
+        }
+        member.present_at = Some(now);
+        let is_first = member.last_seen.replace(seconds).is_none();
+        save_after(if is_first { Duration::ZERO } else { IDLE_SAVE });
+        if sighting.is_in_sync && member.confirmed.as_ref() != Some(logs) {
+            member.confirmed = Some(logs.clone());
+            save_after(BUSY_SAVE);
+        }
+    }
+
+    pub(crate) fn last_seen(&self, device: &DeviceId) -> Option<SystemTime> {
+        UNIX_EPOCH.checked_add(Duration::from_secs(self.members.get(device)?.last_seen?))
+    }
+
+    /// Returns whether a member has been offline for longer than `limit`. A limit of zero is never exceeded.
+    pub(crate) fn is_absent(
+        &self,
+        device: &DeviceId,
+        limit: Duration,
+        wall: SystemTime,
+        now: Instant,
+    ) -> bool {
+        let Some(member) = self.members.get(device).filter(|_| !limit.is_zero()) else {
+            return false;
+        };
+        let observed = now.duration_since(member.present_at.unwrap_or(self.started));
+        let since = Duration::from_secs(member.last_seen.unwrap_or(member.known_since));
+        let by_wall_clock = wall
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default()
+            .saturating_sub(since);
+        observed > limit || (observed > RECONNECT_TIME && by_wall_clock > limit)
+    }
+
+    /// Returns the number of other devices' events that a member has not confirmed; `None` if it never confirmed any.
+    pub(crate) fn events_behind(&self, device: &DeviceId, logs: &LogSizes) -> Option<u64> {
+        let confirmed = self.members.get(device)?.confirmed.as_ref()?;
+        let others = logs.iter().filter(|(log, _)| **log != device.short());
+        Some(
+            others
+                .map(|(log, size)| size.saturating_sub(confirmed.get(log).copied().unwrap_or(0)))
+                .sum(),
+        )
+    }
+
+    /// Returns whether a member wrote a version, or was up to date after this device had it.
+    pub(crate) fn has_confirmed(&self, device: &DeviceId, dot: Dot) -> bool {
+        let confirmed = self
+            .members
+            .get(device)
+            .and_then(|member| member.confirmed.as_ref());
+        dot.device == device.short()
+            || confirmed
+                .and_then(|logs| logs.get(&dot.device))
+                .is_some_and(|size| dot.seq < *size)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ANNA: DeviceId = DeviceId::new([1; 32]);
+    const BEN: DeviceId = DeviceId::new([2; 32]);
+    const GROUP: GroupId = GroupId::new([3; 32]);
+    const DAY: Duration = Duration::from_secs(24 * 3600);
+
+    const fn ben(is_connected: bool) -> Sighting {
+        Sighting {
+            device: BEN,
+            is_connected,
+            is_in_sync: is_connected,
+        }
+    }
+
+    fn logs(annas: u64, bens: u64) -> LogSizes {
+        [(ANNA.short(), annas), (BEN.short(), bens)].into()
+    }
+
+    /// Returns the record of a daemon that saw ben on day 100, after a restart.
+    fn restarted(now: Instant) -> Presence {
+        let mut presence = Presence::new(now);
+        presence.retain(GROUP, &[ben(true)]);
+        presence.observe(ben(true), &logs(5, 1), UNIX_EPOCH + 100 * DAY, now);
+        Presence::decode(&presence.take_unsaved(now, false).unwrap(), now).unwrap()
+    }
+
+    #[test]
+    fn a_flapping_member_of_an_idle_group_causes_four_writes_a_day() {
+        let start = Instant::now();
+        let mut presence = restarted(start);
+        let writes = (1..=24 * 60).filter(|minute| {
+            let passed = Duration::from_secs(60 * minute);
+            presence.observe(
+                ben(minute % 2 == 0),
+                &logs(5, 1),
+                UNIX_EPOCH + passed,
+                start + passed,
+            );
+            presence.take_unsaved(start + passed, false).is_some()
+        });
+        assert_eq!(writes.count(), 4);
+        presence.observe(ben(false), &logs(9, 1), UNIX_EPOCH, start + 9 * DAY);
+        assert_eq!(presence.take_unsaved(start + 9 * DAY, true), None);
+    }
+
+    #[test]
+    fn confirmations_survive_a_restart_but_not_a_change_of_group() {
+        let mut presence = restarted(Instant::now());
+        let dot = |device: DeviceId, seq| Dot {
+            device: device.short(),
+            seq,
+            item: 0,
+        };
+        assert_eq!(presence.last_seen(&BEN), Some(UNIX_EPOCH + 100 * DAY));
+        assert_eq!(presence.events_behind(&BEN, &logs(8, 7)), Some(3));
+        assert!(presence.has_confirmed(&BEN, dot(ANNA, 4)) && presence.has_confirmed(&BEN, dot(BEN, 6)));
+        assert!(!presence.has_confirmed(&BEN, dot(ANNA, 5)));
+        presence.retain(GroupId::new([4; 32]), &[ben(false)]);
+        assert!(!presence.has_confirmed(&BEN, dot(ANNA, 4)));
+    }
+
+    #[test]
+    fn absence_counts_across_restarts_once_members_had_time_to_reconnect() {
+        let start = Instant::now();
+        let presence = restarted(start);
+        let is_absent =
+            |limit, day: u32, uptime| presence.is_absent(&BEN, limit, UNIX_EPOCH + day * DAY, start + uptime);
+        assert!(!is_absent(7 * DAY, 108, RECONNECT_TIME / 2));
+        assert!(is_absent(7 * DAY, 108, RECONNECT_TIME * 2));
+        assert!(!is_absent(7 * DAY, 106, RECONNECT_TIME * 2));
+        assert!(!is_absent(Duration::ZERO, 108, 8 * DAY));
+        assert!(is_absent(7 * DAY, 8, 8 * DAY), "the wall clock was set back");
+    }
+
+    #[test]
+    fn version_1_stays_readable_and_other_files_are_refused() {
+        let (ben, log, now) = (BEN.to_hex(), ANNA.short().to_hex(), Instant::now());
+        let text = format!(
+            r#"{{"version":1,"group":null,"devices":{{"{ben}":{{"known_since":1,"last_seen":2,"confirmed":{{"{log}":3}}}}}}}}"#
+        );
+        assert_eq!(
+            Presence::decode(&text, now)
+                .unwrap()
+                .events_behind(&BEN, &logs(4, 0)),
+            Some(1)
+        );
+        for bad in ["", &text[..40], &text.replace(r#""version":1"#, r#""version":2"#)] {
+            assert!(Presence::decode(bad, now).is_none(), "{bad}");
+        }
+    }
+}

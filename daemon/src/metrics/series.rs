@@ -1,0 +1,239 @@
+//! Builds the time series of one scrape. Every series has the label `folder`, and no label contains a path inside it.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use p2p_sync_proto::v1::{self, FolderState, PeerState, RelayState};
+use p2p_sync_proto::words::{escape, folder_state, is_relayed, short};
+use prometheus_client::encoding::text::encode_registry;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
+
+use crate::control::{StatusSnapshot, peer_list};
+use crate::health::{Disk, DiskSpace, Report};
+
+const PREFIX: &str = "p2psync";
+const STATES: [FolderState; 7] = [
+    FolderState::Starting,
+    FolderState::Scanning,
+    FolderState::Syncing,
+    FolderState::InSync,
+    FolderState::Paused,
+    FolderState::Failed,
+    FolderState::Removed,
+];
+
+type Labels = Vec<(&'static str, String)>;
+
+/// Returns the metrics in Prometheus's text format.
+pub(super) fn render(
+    snapshot: &StatusSnapshot,
+    report: &Report,
+    disks: &[Disk],
+) -> Result<String, fmt::Error> {
+    let status = snapshot.to_proto();
+    let folder = status.folder.clone().unwrap_or_default();
+    let mut series = Series {
+        registry: Registry::with_prefix(PREFIX),
+        folder: escape(&folder.path),
+        counters: Vec::new(),
+    };
+    series.add_daemon(&status);
+    series.add_state(folder.state());
+    series.add_disks(disks);
+    // After a storage failure these values are unknown, and neither zero nor the last value would be true.
+    if report.is_live {
+        series.add_folder(&folder, status.events);
+        series.add_peers(&peer_list(snapshot, report), status.peers.unwrap_or_default());
+    }
+    series.encode()
+}
+
+struct Series {
+    registry: Registry,
+    folder: String,
+    counters: Vec<&'static str>,
+}
+
+impl Series {
+    fn add_daemon(&mut self, status: &v1::Status) {
+        let version = vec![("version", status.version.clone())];
+        self.gauges("build_info", "The daemon's version", [(version, 1)]);
+        let started = status.started_at.and_then(seconds).unwrap_or(0);
+        self.gauge("start_time_seconds", "When sync last started", started);
+        self.counter("received_bytes", "File content received", status.bytes_in);
+        self.counter("sent_bytes", "File content sent", status.bytes_out);
+        let mut warnings: BTreeMap<&str, u64> = BTreeMap::new();
+        for warning in &status.warnings {
+            *warnings.entry(&warning.code).or_default() += 1;
+        }
+        let warnings = warnings
+            .into_iter()
+            .map(|(code, count)| (vec![("code", code.to_owned())], count));
+        self.gauges("warnings", "Current status warnings", warnings);
+    }
+
+    fn add_state(&mut self, current: FolderState) {
+        let states = STATES.map(|state| {
+            (
+                vec![("state", folder_state(state).to_owned())],
+                u64::from(state == current),
+            )
+        });
+        self.gauges("folder_state", "1 for the folder's current state", states);
+    }
+
+    fn add_folder(&mut self, folder: &v1::FolderStatus, events: u64) {
+        let mass_changes: u64 = folder.mass_changes.iter().map(|change| change.count).sum();
+        let held = folder.join_held + folder.deletions_held + mass_changes;
+        self.gauge("folder_items", "Files, directories and links", folder.files_total);
+        self.gauge(
+            "folder_needed_items",
+            "Paths that are not up to date",
+            folder.files_needed,
+        );
+        self.gauge(
+            "folder_needed_bytes",
+            "Bytes still to download",
+            folder.bytes_needed,
+        );
+        self.gauge(
+            "folder_stuck_items",
+            "Paths that cannot be synced",
+            folder.stuck_total,
+        );
+        self.gauge("folder_held_items", "Changes that await confirmation", held);
+        self.gauge("folder_conflicts", "Conflict copies", folder.conflicts);
+        self.gauge("ledger_events", "Events in the ledger", events);
+    }
+
+    fn add_disks(&mut self, disks: &[Disk]) {
+        let each = |value: fn(&DiskSpace) -> u64| {
+            disks.iter().filter_map(move |disk| {
+                let space = disk.space.as_ref().ok().filter(|space| space.total > 0)?;
+                Some((vec![("disk", disk.name.to_owned())], value(space)))
+            })
+        };
+        self.gauges(
+            "disk_size_bytes",
+            "Size of the file system",
+            each(|space| space.total),
+        );
+        self.gauges(
+            "disk_free_bytes",
+            "Free space on the file system",
+            each(|space| space.free),
+        );
+        self.gauges(
+            "disk_reserved_bytes",
+            "Free space below which sync stops writing",
+            each(|space| space.reserved),
+        );
+    }
+
+    fn add_peers(&mut self, list: &v1::ListPeersResponse, counts: v1::PeerCounts) {
+        self.gauge("peers", "Other members of the group", counts.total.into());
+        self.gauge(
+            "peers_connected",
+            "Other members that are connected",
+            counts.connected.into(),
+        );
+        let mut add = |name, help, value: fn(&v1::Peer, &v1::PeerHealth) -> Option<u64>| {
+            let values = list.peers.iter().filter_map(|peer| {
+                let (device, health) = (peer.device.as_ref()?, peer.health.as_ref()?);
+                let labels = vec![
+                    ("device", short(&device.id).to_owned()),
+                    ("name", escape(device.name.as_bytes())),
+                ];
+                Some((labels, value(peer, health)?))
+            });
+            self.gauges(name, help, values);
+        };
+        add("peer_connected", "1 if the member is connected", |peer, _| {
+            Some((peer.state() == PeerState::Connected).into())
+        });
+        add("peer_relayed", "1 if its connection is relayed", |peer, _| {
+            Some(is_relayed(peer).into())
+        });
+        add(
+            "peer_in_sync",
+            "1 if it is connected and up to date",
+            |peer, _| Some(peer.in_sync.into()),
+        );
+        add(
+            "peer_last_seen_timestamp_seconds",
+            "When it was last connected; 0 if never",
+            |_, health| Some(health.last_seen.and_then(seconds).unwrap_or(0)),
+        );
+        add(
+            "peer_backlog_items",
+            "Paths that it has to update",
+            |_, health| health.backlog_files,
+        );
+        add(
+            "peer_backlog_bytes",
+            "Bytes that it has to download",
+            |_, health| health.backlog_bytes,
+        );
+        add(
+            "peer_backlog_events",
+            "Ledger events that it has not confirmed",
+            |_, health| health.backlog_events,
+        );
+        let relays = list.relays.iter().map(|relay| {
+            (
+                vec![("relay", relay.address.clone())],
+                u64::from(relay.state() == RelayState::Up),
+            )
+        });
+        self.gauges(
+            "relay_up",
+            "1 if this device can be reached through the relay",
+            relays,
+        );
+    }
+
+    fn gauge(&mut self, name: &str, help: &str, value: u64) {
+        self.gauges(name, help, [(Labels::new(), value)]);
+    }
+
+    fn gauges(&mut self, name: &str, help: &str, values: impl IntoIterator<Item = (Labels, u64)>) {
+        let family = Family::<Labels, Gauge>::default();
+        for (mut labels, value) in values {
+            labels.insert(0, ("folder", self.folder.clone()));
+            family
+                .get_or_create(&labels)
+                .set(i64::try_from(value).unwrap_or(i64::MAX));
+        }
+        self.registry.register(name, help, family);
+    }
+
+    fn counter(&mut self, name: &'static str, help: &str, value: u64) {
+        let family = Family::<Labels, Counter>::default();
+        family
+            .get_or_create(&vec![("folder", self.folder.clone())])
+            .inc_by(value);
+        self.registry.register(name, help, family);
+        self.counters.push(name);
+    }
+
+    /// The library writes OpenMetrics, where a counter's metadata omits `_total`. The older format, which every scraper and
+    /// `promtool` read, requires it and is otherwise the same for gauges and counters.
+    fn encode(self) -> Result<String, fmt::Error> {
+        let mut text = String::new();
+        encode_registry(&mut text, &self.registry)?;
+        for name in self.counters {
+            for keyword in ["HELP", "TYPE"] {
+                let line = format!("\n# {keyword} {PREFIX}_{name}");
+                text = text.replace(&format!("{line} "), &format!("{line}_total "));
+            }
+        }
+        Ok(text)
+    }
+}
+
+fn seconds(time: prost_types::Timestamp) -> Option<u64> {
+    time.seconds.try_into().ok()
+}
