@@ -86,9 +86,10 @@ fn render(findings: &[Finding]) -> String {
     let mut text = String::new();
     for finding in findings {
         let (severity, check) = (finding.severity().label(), prose(&finding.check));
-        let _ = writeln!(text, "{severity:<9}{check:<10}{}", prose(&finding.message));
-        for line in finding.fix.lines() {
-            let _ = writeln!(text, "{:19}fix: {}", "", prose(line));
+        let _ = writeln!(text, "{severity:<9}{check}: {}", prose(&finding.message));
+        for (number, line) in finding.fix.lines().enumerate() {
+            let label = if number == 0 { "fix:" } else { "" };
+            let _ = writeln!(text, "{:9}{label:<6}{}", "", prose(line));
         }
     }
     text

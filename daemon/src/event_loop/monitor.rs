@@ -259,7 +259,7 @@ fn warnings(report: &Report, status: &Status) -> Vec<Warning> {
         };
         warn(
             health::DEVICE_ABSENT,
-            format!("{name} {state}. Bring it online, or if it is gone for good: syncctl member remove {id}"),
+            format!("{name} {state}; bring it online, or if it is gone for good: syncctl member remove {id}"),
         );
     }
     list
