@@ -123,7 +123,7 @@ impl Installer {
     /// [`InstallerError`].
     pub fn check_displaced(&self, now: Instant) -> Result<Vec<Displaced>, InstallerError> {
         let mut found = Vec::new();
-        let mut done = Vec::new();
+        let mut done = self.own.kept.retry_index(now);
         for mut file in self.due_files(now) {
             let next = match self.check_one(&file) {
                 Ok(Some(displaced)) => {
@@ -151,6 +151,7 @@ impl Installer {
             (file.check, file.due) = (check, now + delay);
             self.watched().files.push_back(file);
         }
+        self.own.kept.defer_unindexed(&mut done);
         if done.is_empty() {
             return Ok(found);
         }

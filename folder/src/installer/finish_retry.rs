@@ -113,6 +113,7 @@ impl Installer {
             }
             result = self.keep_replaced(replaced, &mut done, left);
         }
+        self.own.kept.defer_unindexed(&mut done);
         self.journal.done(&done)?;
         result
     }

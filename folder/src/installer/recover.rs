@@ -84,6 +84,8 @@ impl Installer {
                 .map_err(PathError::of("recover", self.root.full(&intent.path)))?;
             }
         }
+        // No install has been deferred yet.
+        self.own.kept.retry_index(self.root.instant());
         if !session.make_durable().is_empty() {
             let e = std::io::Error::other("Cannot flush the change to disk");
             return Err(PathError::of("sync", self.root.path())(e).into());
@@ -179,7 +181,11 @@ impl Installer {
             && let Some(version) = self.own.kept.find_version(*tx, path)?
         {
             // If the old entry was put back, the kept version is the new one.
-            let now = self.root.lstat(&version)?.map(|stat| stat.fingerprint().ino);
+            let file = self.root.lstat(&version)?.map(|stat| stat.fingerprint());
+            self.own
+                .kept
+                .note_recovered(*tx, &version, path, &file.unwrap_or(*old))?;
+            let now = file.map(|file| file.ino);
             let kept = staged.as_ref().filter(|staged| Some(staged.ino) == now);
             let fingerprint = kept.unwrap_or(old);
             let displaced = self.check_version(&version, fingerprint, path, session)?;

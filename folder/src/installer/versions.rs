@@ -30,6 +30,7 @@ mod purge;
 mod read;
 mod requests;
 mod seen;
+mod unindexed;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -52,6 +53,7 @@ pub use self::maintain::{Maintained, Maintenance};
 pub use self::policy::PathHistory;
 pub use self::purge::{Purged, Retention, SizeLimit};
 pub use self::requests::{Prune, Usage};
+use self::unindexed::Unindexed;
 use super::slots::{SHORT_NAME, cut, day_name};
 use crate::journal::Tx;
 use crate::vfs::{Handle, lstat_at};
@@ -123,6 +125,7 @@ struct State {
     open: Option<OpenIndex>,
     /// The number of bytes kept since the last purge.
     grown: u64,
+    unindexed: Unindexed,
 }
 
 #[derive(Debug)]
@@ -275,13 +278,12 @@ impl Kept {
         Ok(())
     }
 
-    /// Returns the path of the version that an install within the last day kept, if there is one.
+    /// Returns the path of the version that an install kept, if there is one.
     pub(super) fn find_version(&self, tx: Tx, of: &RelPath) -> io::Result<Option<RelPath>> {
-        let now = self.dir.wall();
         let former = of.file_name();
         let former = &former[..former.len().min(FORMER_NAME_BYTES)];
         let names = [version_name(tx, Some(of)), named(tx, former)];
-        for day in [now, now - Duration::from_secs(24 * 3600)].map(day_number) {
+        for day in self.days()?.into_iter().rev() {
             if let Some(name) = names.iter().find(|name| self.exists(day, name)) {
                 return Ok(place(day, name));
             }

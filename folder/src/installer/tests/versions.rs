@@ -380,3 +380,30 @@ fn what_programs_left_behind_goes_with_its_directory_and_what_a_user_has_there_s
     assert!(!rig.path("gone").exists() && rig.path("stays/.DS_Store").exists());
     assert_eq!(kept_bytes(&rig, "gone/.plan.swp"), [".plan.swp"]);
 }
+
+#[test]
+fn a_version_whose_record_cannot_be_written_keeps_its_path() {
+    for restarts in 0..3 {
+        let mut rig = Rig::new();
+        fs::create_dir(rig.path("d")).unwrap();
+        fs::write(rig.path("d/report"), "old").unwrap();
+        let day = slots::day_name(SystemTime::now());
+        let index = rig.path(".p2p-sync/versions").join(day).join("index");
+        fs::create_dir_all(&index).unwrap();
+        rig.install_one(rig.remove("d/report"));
+        let check = |rig: &Rig, seconds| {
+            let later = Instant::now() + Duration::from_secs(seconds);
+            rig.wt().check_displaced(later).unwrap();
+        };
+        check(&rig, 3);
+        for _ in 0..restarts {
+            rig.start();
+            rig.wt().finish(rig.wt().recover().unwrap().token).unwrap();
+            check(&rig, 3);
+        }
+        fs::remove_dir(&index).unwrap();
+        check(&rig, 10);
+        assert_eq!(kept_bytes(&rig, "d/report"), ["old"]);
+        assert_eq!(rig.wt().journal.summary().open_installs, 0);
+    }
+}

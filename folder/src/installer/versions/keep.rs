@@ -45,8 +45,12 @@ impl Kept {
         let records: Vec<Record> = unnoted.map(|item| Record::of(item, millis(now))).collect();
         let mut noted_on = Some(day);
         if let Err(error) = self.append(day, &dir, &records) {
-            // Keeping the data is more important than being able to find it by path.
-            tracing::warn!(%error, "Cannot write to the index of old versions");
+            // The files are moved anyway, so that they can be pruned to free disk space.
+            tracing::warn!(%error, "Cannot write to the index of old versions; will retry");
+            let mut state = self.state();
+            for item in items.iter().filter(|item| item.noted_on != Some(day)) {
+                state.unindexed.add(item.tx, day, Record::of(item, millis(now)));
+            }
             noted_on = None;
         }
         let places = items.iter().map(|item| self.keep_one(tmp, item, day, &dir));
