@@ -29,6 +29,7 @@ mod joining;
 mod leasing;
 mod leaving;
 mod lock_status;
+pub mod lineage;
 mod locks;
 mod membership;
 mod merge;

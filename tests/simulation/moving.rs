@@ -417,7 +417,7 @@ fn a_concurrent_deletion_follows_an_unchanged_file() {
 }
 
 #[test]
-fn a_concurrent_deletion_spares_changed_and_moved_files() {
+fn a_concurrent_deletion_or_rename_spares_changed_files() {
     converges(
         "2 offline; 1 mv a b; 1 write b/x 3; 2 rm a/x; 2 online",
         "b/s/y=2 b/x=3",
@@ -430,7 +430,31 @@ fn a_concurrent_deletion_spares_changed_and_moved_files() {
         "2 offline; 1 mv a b; 1 write b/s/n 3; 2 rm a/s; 2 online",
         "b/s/n=3 b/x=1",
     );
-    converges("2 offline; 1 mv a b; 2 mv a/x w; 2 online", "b/s/y=2 b/x=1 w=1");
+    converges(
+        "2 offline; 1 mv a b; 1 write b/x 3; 2 mv a/x a/w; 2 online",
+        "b/s/y=2 b/w=1 b/x=3",
+    );
+}
+
+#[test]
+fn a_rename_inside_a_renamed_directory_leaves_one_name() {
+    for (rename, tree) in [
+        ("2 mv a/x a/w", "b/s/y=2 b/w=1"),
+        ("2 mv a/x w", "b/s/y=2 w=1"),
+        ("2 mv a/s a/t", "b/t/y=2 b/x=1"),
+    ] {
+        converges(&format!("2 offline; 1 mv a b; {rename}; 2 online"), tree);
+        converges(&format!("2 stop; 1 mv a b; {rename}; 2 start"), tree);
+        converges(&format!("1 stop; 1 mv a b; {rename}; 1 start"), tree);
+    }
+}
+
+#[test]
+fn two_renames_of_one_directory_delete_neither() {
+    converges(
+        "2 offline; 1 mv a b; 2 mv a c; 2 online",
+        "b/s/y=2 b/x=1 c/s/y=2 c/x=1",
+    );
 }
 
 #[test]

@@ -29,8 +29,8 @@ use std::time::Duration;
 
 use self::dates::Dates;
 pub(super) use self::draft::Draft;
-pub(super) use self::follow::DirMoves;
 use self::follow::Followers;
+pub(super) use self::follow::{DirMoves, is_trash};
 use self::gone::MAX_RECORDED;
 pub(super) use self::guard::DELETIONS_HELD;
 use self::guard::Guard;

@@ -47,6 +47,16 @@ pub trait StateView {
     /// Returns a path, if any, at which this content is installed.
     fn path_with_content(&self, content: &ContentHash) -> Option<RelPath>;
 
+    /// Like [`Self::path_with_content`], but prefers the path whose file has this inode.
+    fn path_with_file(&self, content: &ContentHash, _ino: u64) -> Option<RelPath> {
+        self.path_with_content(content)
+    }
+
+    /// Returns a stored setting of the engine. In a view without settings, history does not follow directory renames.
+    fn setting(&self, _name: &str) -> Option<Vec<u8>> {
+        None
+    }
+
     /// Returns whether the newest lock on a file was taken by a user. Directory locks are not in the view.
     fn was_locked_by_hand(&self, path: &RelPath) -> bool {
         let item_at = |dot: Dot| self.event(dot.device, dot.seq)?.item(dot.item);

@@ -355,6 +355,24 @@ impl StateView for StoreView {
         })
     }
 
+    fn path_with_file(&self, content: &ContentHash, ino: u64) -> Option<RelPath> {
+        /// Bounds the cost of each new file in a folder with many equal ones.
+        const MAX_CANDIDATES: usize = 32;
+        let mut paths = self.paths_with_content(content, MAX_CANDIDATES).into_iter();
+        let first = paths.clone().next();
+        paths
+            .find(|(_, file)| file.fingerprint.ino == ino)
+            .or(first)
+            .map(|(path, _)| path)
+    }
+
+    fn setting(&self, name: &str) -> Option<Vec<u8>> {
+        self.read("a setting", |c| {
+            let sql = "SELECT value FROM settings WHERE name = ?1";
+            optional(c, sql, [name], |row| Ok(row.get(0)?))
+        })
+    }
+
     fn replaced(&self, path: &RelPath, node: &Node) -> Option<(Hlc, EventId)> {
         self.read("a replaced node", |c| {
             let sql = "SELECT hlc, event FROM replaced WHERE path = ?1 AND node = ?2";

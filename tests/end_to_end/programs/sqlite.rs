@@ -271,3 +271,53 @@ fn transactions_open_on_both_sides_while_they_sync_keep_every_row() -> Result<()
     let wanted = writers.map(|who| (0..ROWS).map(move |number| format!("row-{who}-{number:03}")));
     check_rows(&group, &wanted.into_iter().flatten().collect())
 }
+
+#[test]
+fn two_writers_in_a_renamed_directory_leave_one_conflict_copy() -> Result<()> {
+    if !installed(&["sqlite3"]) {
+        println!("Skipped: there is no sqlite3");
+        return Ok(());
+    }
+    let group = Group::of(3)?;
+    fs::create_dir(group[0].path("old"))?;
+    let schema = "PRAGMA journal_mode=wal; CREATE TABLE rows (text TEXT);";
+    run(&group[0].folder(), "sqlite3", &["old/x.db", schema])?;
+    settle_as_left(&group, 0)?;
+    let mut shells = Vec::new();
+    for device in &group.devices[..2] {
+        let mut shell = Command::new("sqlite3");
+        shell.arg(device.path("old/x.db")).stdin(Stdio::piped());
+        shells.push(shell.spawn()?);
+    }
+    for round in 0..10 {
+        for (number, shell) in shells.iter_mut().enumerate() {
+            let input = shell.stdin.as_mut().context("It has an input")?;
+            writeln!(input, ".timeout 10000\nINSERT INTO rows VALUES ('{number}');")?;
+        }
+        // Sets the pace of the writers, so that their commits are published separately.
+        thread::sleep(std::time::Duration::from_secs(1));
+        if round == 1 {
+            fs::rename(group[2].path("old"), group[2].path("new"))?;
+        }
+    }
+    for mut shell in shells {
+        ensure!(shell.wait()?.success());
+    }
+    p2p_sync_tests::harness::wait_until("the move", p2p_sync_tests::harness::PATIENCE, || {
+        let is_done = group
+            .devices
+            .iter()
+            .all(|device| !device.path("old/x.db").exists());
+        Ok(is_done.then_some(()).ok_or_else(String::new))
+    })?;
+    group.settle()?;
+    let mut found = Vec::new();
+    for entry in fs::read_dir(group[2].path("new"))?.collect::<Result<Vec<_>, _>>()? {
+        let uri = format!("file:{}?immutable=1", entry.path().display());
+        let query = "SELECT text, count(*) FROM rows GROUP BY text";
+        found.push(run(&group[2].folder(), "sqlite3", &[&uri, query])?);
+    }
+    found.sort();
+    ensure!(found == ["0|10\n", "1|10\n"], "{found:?}");
+    Ok(())
+}

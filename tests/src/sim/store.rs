@@ -338,6 +338,16 @@ impl StateView for Tables {
         self.versions.contains_key(path)
     }
 
+    fn path_with_file(&self, content: &ContentHash, ino: u64) -> Option<RelPath> {
+        let paths = self.contents.get(content)?;
+        let has_inode = |path: &&RelPath| self.installed(path).is_some_and(|row| row.fingerprint.ino == ino);
+        paths.iter().find(has_inode).or(paths.first()).cloned()
+    }
+
+    fn setting(&self, name: &str) -> Option<Vec<u8>> {
+        self.settings.get(name).cloned()
+    }
+
     fn replaced(&self, path: &RelPath, node: &Node) -> Option<(Hlc, EventId)> {
         self.replaced.get(&(path.clone(), node.clone())).copied()
     }

@@ -15,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(in crate::engine) use self::dir_moves::DirMoves;
 use self::route::Target;
+pub(in crate::engine) use self::route::is_trash;
 use super::{Draft, Local};
 use crate::engine::merge::IMPLIED_DIR;
 use crate::engine::{Context, Folder, Merge, Observed, Phase, Replica, Store};

@@ -263,7 +263,7 @@ impl Folder {
         if size == 0 || joining || change.import || store.installed(path).is_some() {
             return None;
         }
-        let from = store.view.path_with_content(&content)?;
+        let from = store.view.path_with_file(&content, after.fingerprint.ino)?;
         let busy = self.work.is_busy(path) || self.work.is_busy(&from);
         if from == *path || from.is_own() || path.is_own() || busy {
             return None;

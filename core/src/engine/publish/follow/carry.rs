@@ -250,7 +250,16 @@ impl Parts {
 
 impl Carry {
     fn add_to(self, path: RelPath, draft: &mut Draft, store: Store<'_>) {
-        let (Route { to, base, .. }, Some(entry)) = (self.route, self.version.entry) else {
+        let (
+            Route {
+                to,
+                mut base,
+                earlier,
+                ..
+            },
+            Some(entry),
+        ) = (self.route, self.version.entry)
+        else {
             return;
         };
         let state = store.path_state(&path).unwrap_or_default();
@@ -263,6 +272,12 @@ impl Carry {
         if !(is_dir && is_taken) {
             // An import never wins against another version.
             let import = self.has_lost && (is_taken || !is_winner);
+            if !earlier.is_empty() {
+                let there = store.path_state(&to).unwrap_or_default();
+                base.retain(|dot| there.head(*dot).is_some() && !earlier.contains(dot));
+                base.extend(&earlier);
+                base.sort();
+            }
             draft.add(Item::Put(Put {
                 path: to.clone(),
                 entry,
@@ -273,6 +288,10 @@ impl Carry {
                 },
                 moved_from: (!is_dir).then(|| path.clone()),
             }));
+            if import && !earlier.is_empty() {
+                let (path, drop) = (to.clone(), earlier);
+                draft.add(Item::Discard { path, drop });
+            }
         }
         draft.add(if is_winner {
             let base = [carried, state.heads_with(None)].concat();

@@ -1,4 +1,5 @@
-//! Repeats a deletion at the new path if another device moved the unchanged entry with its directory.
+//! Repeats a deletion at the new path if another device moved the unchanged entry with its directory. The old end of a
+//! rename counts as a deletion.
 //!
 //! Only the deleting device does this, and only before it has installed the moved file: a user who has both may have deleted
 //! a duplicate. Whenever a condition fails, the file stays.
@@ -22,18 +23,25 @@ impl Folder {
         }
     }
 
-    /// Returns the path and version that a move gave to an entry which this device deleted.
+    /// Returns the path and version that a move gave to an entry which this device deleted or renamed.
     fn revived_by_move(&self, path: &RelPath, merge: &Merge, store: Store<'_>) -> Option<(RelPath, Dot)> {
         let (replica, moves) = (&merge.replica, &self.local.dir_moves);
         let state = store.path_state(path)?;
         let deletions = || state.heads.iter().filter(|head| head.entry.is_none());
-        let is_move = |deletion: &Version| moves.is_part_of_move(path, deletion.dot);
-        let own = deletions().find(|head| replica.is_own(head.dot.device) && !is_move(head))?;
-        deletions().find(|head| is_move(head))?;
-        let Item::Del { moved_to: None, .. } = store.item_at(own.dot)? else {
+        let moved_dir = |deletion: &Version| moves.move_in_event(path, deletion.dot).map(|moved| &moved.from);
+        let own = deletions().find(|head| replica.is_own(head.dot.device))?;
+        // Of two renames, only the inner one is repeated, so two devices never delete each other's result.
+        let inner = moved_dir(own);
+        deletions()
+            .filter_map(moved_dir)
+            .find(|outer| inner.is_none_or(|inner| inner.is_below(outer)))?;
+        let Item::Del { moved_to, .. } = store.item_at(own.dot)? else {
             return None;
         };
-        let (to, _) = moves.route(path, Some((own.dot, own.hlc)), replica, store)?;
+        let (to, _) = moves.route_outside(path, inner, Some((own.dot, own.hlc)), replica, store)?;
+        if moved_to.as_ref() == Some(&to) {
+            return None;
+        }
         let there = store.path_state(&to)?;
         let [moved] = there.heads.as_slice() else {
             return None;
@@ -43,8 +51,8 @@ impl Folder {
         equal.retain(|_, version| version.node() == Some(node));
         let is_unchanged = own.base.iter().any(|dot| equal.contains_key(dot));
         let was_restored = !node.is_dir() && equal.values().any(|version| version.hlc > own.hlc);
-        let was_moved =
-            node.is_dir() || matches!(store.item_at(moved.dot)?, Item::Put(put) if put.moved_from.is_some());
+        let was_moved = node.is_dir()
+            || matches!(store.item_at(moved.dot)?, Item::Put(put) if put.moved_from.is_some() && put.moved_from != moved_to);
         (is_unchanged && was_moved && !was_restored && !replica.is_own(moved.dot.device))
             .then_some((to, moved.dot))
     }

@@ -6,7 +6,8 @@
 use std::collections::BTreeMap;
 
 use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, infallible};
-use crate::engine::{Context, Replica, Store};
+use crate::engine::lineage::Rename;
+use crate::engine::{Context, Replica, StateView, Store};
 use crate::fold::Version;
 use crate::ids::Dot;
 use crate::ledger::{DirMove, Item, LogState, VerifiedEvent, read_dot, read_path, write_dot};
@@ -43,6 +44,21 @@ impl DirMoves {
         stored
             .and_then(|bytes| Self::from_bytes(bytes).ok())
             .unwrap_or_default()
+    }
+
+    /// Returns the durable moves, oldest first. A move that fills several events is listed once.
+    pub(in crate::engine) fn stored(view: &dyn StateView) -> Vec<Rename> {
+        let stored = view.setting(DIR_MOVES);
+        let moves = stored.and_then(|bytes| Self::from_bytes(&bytes).ok());
+        let mut renames = Vec::new();
+        for moves in moves.unwrap_or_default().0.values() {
+            let firsts = moves
+                .chunk_by(|last, next| next.continues(last))
+                .flat_map(<[_]>::first);
+            renames.extend(firsts.map(|moved| (moved.from.clone(), moved.to.clone(), moved.at.1)));
+        }
+        renames.sort_by_key(|(.., at)| *at);
+        renames
     }
 
     /// Records the authorized moves of an applied event, and returns the old paths of those that do not merely continue
@@ -97,10 +113,10 @@ impl DirMoves {
         dirs.filter_map(|dir| self.0.get(&dir)).flatten()
     }
 
-    /// Returns whether the event of an item moved a path with its directory.
-    pub(super) fn is_part_of_move(&self, path: &RelPath, item: Dot) -> bool {
+    /// Returns the innermost move by which the event of an item moved a path with its directory.
+    pub(super) fn move_in_event(&self, path: &RelPath, item: Dot) -> Option<&Recorded> {
         self.covering(path)
-            .any(|moved| moved.at.0 == Dot { item: 0, ..item })
+            .find(|moved| moved.at.0 == Dot { item: 0, ..item })
     }
 
     /// Returns the paths at or above `path` from which a directory was moved, and where none was published since.
@@ -134,8 +150,23 @@ impl DirMoves {
         replica: &Replica,
         store: Store<'_>,
     ) -> Option<(RelPath, &Recorded)> {
+        self.route_outside(path, None, written, replica, store)
+    }
+
+    /// Like [`Self::route`], but starts with a move of a directory above `inner`.
+    pub(super) fn route_outside(
+        &self,
+        path: &RelPath,
+        inner: Option<&RelPath>,
+        written: Option<At>,
+        replica: &Replica,
+        store: Store<'_>,
+    ) -> Option<(RelPath, &Recorded)> {
         let applies = |moved: &Recorded, at| self.applies(moved, at, replica, store);
-        let first = self.covering(path).filter(|moved| applies(moved, written));
+        let is_outside = |moved: &Recorded| inner.is_none_or(|inner| inner.is_below(&moved.from));
+        let first = self
+            .covering(path)
+            .filter(|moved| is_outside(moved) && applies(moved, written));
         let first = first.min_by_key(|moved| moved.at.1)?;
         let mut to = path.clone();
         let mut taken: Vec<At> = Vec::new();

@@ -23,6 +23,8 @@ pub(super) struct Route {
     pub(super) to: RelPath,
     /// The versions there that it replaces; none if they contain changes that its author had not seen.
     pub(super) base: Vec<Dot>,
+    /// The earlier saves of it that were carried there. It replaces them even if it has lost a conflict.
+    pub(super) earlier: Vec<Dot>,
     /// The move that left it behind.
     pub(super) moved: At,
 }
@@ -48,7 +50,7 @@ impl Folder {
         let versions = store.versions_of(path);
         let mut lineage = ancestors(version, &versions);
         lineage.insert(version.dot);
-        let route = self
+        let mut route = self
             .file_route(path, &lineage, &versions, replica, store)
             .or_else(|| {
                 let written = Some((version.dot, version.hlc));
@@ -65,9 +67,22 @@ impl Folder {
                 Some(Route {
                     to,
                     base,
+                    earlier: Vec::new(),
                     moved: moved.at,
                 })
             })?;
+        let is_earlier = |head: &&Version| {
+            head.node()
+                .is_some_and(|node| Some(node) != version.node() && has_node(&lineage, &versions, node))
+                && matches!(store.item_at(head.dot), Some(Item::Put(put)) if put.moved_from.is_some())
+        };
+        let there = store.path_state(&route.to).unwrap_or_default();
+        for head in there.standing().filter(is_earlier) {
+            // The moved file itself stays until the winner replaces it.
+            if head.import || !head.base.is_empty() {
+                route.earlier.push(head.dot);
+            }
+        }
         (!is_trash(&route.to)).then_some(route)
     }
 
@@ -102,6 +117,7 @@ impl Folder {
                 return (!node.is_dir()).then(|| Route {
                     to: target.path,
                     base: base.into_iter().collect(),
+                    earlier: Vec::new(),
                     moved: (deletion.dot, deletion.hlc),
                 });
             }
@@ -218,6 +234,6 @@ fn ancestors(version: &Version, versions: &Versions) -> BTreeSet<Dot> {
 }
 
 /// Returns whether a path is in a trash directory: a user who moves a file there gives it up, and an edit takes precedence.
-fn is_trash(path: &RelPath) -> bool {
+pub(in crate::engine) fn is_trash(path: &RelPath) -> bool {
     path.components().any(|name| name.starts_with(b".Trash"))
 }

@@ -57,7 +57,7 @@ impl Parts {
     pub(super) fn check_pending(&self, device: DeviceId) -> Result<(), CommandError> {
         let first = self.folder.mass.pending_of(device, &self.merge).next();
         first.map(drop).ok_or(CommandError::Invalid(
-            "No changes from that device await confirmation",
+            "No changes from that device await confirmation here",
         ))
     }
 
