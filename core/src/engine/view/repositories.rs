@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::engine::lineage::{former_versions, original};
 use crate::engine::{Phase, StateView, SyncEngine};
 use crate::file_set::git::GitDir;
 use crate::file_set::git::repair::{FileHistory, INDEX, PACKED_REFS};
@@ -19,17 +20,22 @@ impl FileHistory for (&GitDir, &dyn StateView) {
     fn existed(&self, name: &str) -> bool {
         let (dir, view) = *self;
         dir.file(name)
-            .is_some_and(|path| !view.versions_of(&path).is_empty())
+            .is_some_and(|path| view.has_history(&path) || !former_versions(view, &path).is_empty())
     }
 
     fn beside_index(&self, index: ContentHash, name: &str) -> Option<ContentHash> {
         let (dir, view) = *self;
         let content = |version: &Version| version.node()?.content();
-        let indexes = view.versions_of(&dir.file(INDEX)?);
-        let written = indexes
+        let path = dir.file(INDEX)?;
+        let indexes = view.versions_of(&path);
+        let newest = indexes
             .iter()
             .filter(|version| content(version) == Some(index))
             .max_by_key(|version| version.order())?;
+        // The repository may have had another path when the index was written.
+        let (path, written) = original(view, &path, newest);
+        let (indexes, written) = (view.versions_of(&path), &written);
+        let dir = GitDir::containing(&path, |entry| view.has_history(entry))?;
         let is_own = |version: &Version| version.dot.device == written.dot.device;
         // An event can be received without being installed. The first index that the author did not build on marks that point.
         let bases: BTreeSet<_> = indexes
@@ -60,16 +66,13 @@ impl FileHistory for (&GitDir, &dyn StateView) {
 
     fn raced_with_table(&self, name: &str) -> bool {
         let (dir, view) = *self;
-        let mut loose = dir
-            .file(name)
-            .map(|path| view.versions_of(&path))
-            .unwrap_or_default();
-        loose.retain(|version| version.entry.is_some());
-        let tables = dir
-            .file(PACKED_REFS)
-            .and_then(|path| view.path_state(&path))
-            .unwrap_or_default();
+        let (Some(loose), Some(table_path)) = (dir.file(name), dir.file(PACKED_REFS)) else {
+            return false;
+        };
+        let loose = writes(view, &loose);
+        let tables = view.path_state(&table_path).unwrap_or_default();
         tables.standing().any(|table| {
+            let table = &original(view, &table_path, table).1;
             // Of each device's versions, the two next to the table in time are the likeliest to be concurrent with it.
             let (mut before, mut after) = (BTreeMap::new(), BTreeMap::new());
             for version in &loose {
@@ -83,6 +86,20 @@ impl FileHistory for (&GitDir, &dyn StateView) {
                 || after.values().any(|version| !knew(view, version, table))
         })
     }
+}
+
+/// Returns the versions in which git wrote a file, under any name, oldest first. A device that merely moves a file has seen more
+/// than its author had.
+fn writes(view: &dyn StateView, path: &RelPath) -> Vec<Version> {
+    let mut names = former_versions(view, path);
+    names.insert(path.clone(), view.versions_of(path));
+    let mut writes = BTreeMap::new();
+    for (name, versions) in &names {
+        let written = versions.iter().filter(|version| version.entry.is_some());
+        let originals = written.map(|version| original(view, name, version).1);
+        writes.extend(originals.map(|version| ((version.order(), version.dot), version)));
+    }
+    writes.into_values().collect()
 }
 
 /// Returns whether the author of `later` had received `earlier`.
