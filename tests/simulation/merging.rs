@@ -338,3 +338,14 @@ fn a_file_edited_before_its_rename_is_merged_from_the_ancestor_at_the_old_path()
     script.edit(LAPTOP, "d/notes.txt", |lines| lines[17] = "laptop".to_owned());
     script.assert_merged("e/notes.txt");
 }
+
+#[test]
+fn an_edit_published_together_with_the_rename_is_merged() {
+    let mut script = Script::new(plan(&[(LAPTOP, 1, 1)]));
+    script.command(DESK, Command::SetPaused { paused: true });
+    script.change_disk(DESK, &path("e"), |disk| disk.rename(&path("d"), &path("e")));
+    script.edit(DESK, "e/notes.txt", |lines| lines[2] = "desk".to_owned());
+    script.command(DESK, Command::SetPaused { paused: false });
+    script.edit(LAPTOP, "d/notes.txt", |lines| lines[17] = "laptop".to_owned());
+    script.assert_merged("e/notes.txt");
+}

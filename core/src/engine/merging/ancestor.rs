@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::record::{note_in, parents_of, read_event};
 use crate::engine::StateView;
+use crate::engine::publish::DirMoves;
 use crate::fold::{Version, WriteOrder};
 use crate::ids::Dot;
 use crate::ledger::annotation::merge_note::same_item;
@@ -102,9 +103,12 @@ fn before_rename(
                 && !is_carried(view, version)
                 && derives_from_base(view, path, version) == Some(true)
         };
-        let from = moved_from(&read_event(view, first.dot)?, first.dot)?.clone();
-        let source = source_of(view, &from, first)?;
-        (first.base.is_empty() && later.iter().all(is_edit)).then_some((from, source.dot))
+        let event = read_event(view, first.dot)?;
+        let source = match moved_from(&event, first.dot) {
+            Some(from) => (from.clone(), source_of(view, from, first)?.dot),
+            None => edited_while_moved(view, path, first)?,
+        };
+        (first.base.is_empty() && later.iter().all(is_edit)).then_some(source)
     };
     let ((from, our_source), (their_from, their_source)) = (source(ours)?, source(theirs)?);
     let since: Vec<&Version> = ours.iter().chain(theirs).collect();
@@ -116,6 +120,24 @@ fn before_rename(
         Ancestor::Found(ancestor) if !any_discarded(view, path, &since, &ancestor) => Some(ancestor),
         _ => None,
     }
+}
+
+/// Returns the old path and version of a file that was edited before the rename of its directory was published. Without the
+/// rename, that version would be the base of `edit`.
+fn edited_while_moved(view: &dyn StateView, path: &RelPath, edit: &Version) -> Option<(RelPath, Dot)> {
+    let mut renames = DirMoves::stored(view).into_iter();
+    let (from, to, at) = renames.find(|(_, to, at)| *at >= edit.hlc && path.is_below(to))?;
+    let from = path.rebased(&to, &from)?;
+    let mut versions = view.versions_of(&from).into_iter();
+    let deletion = versions.find(|version| version.hlc == at && version.dot.device == edit.dot.device)?;
+    let item = view
+        .event(deletion.dot.device, deletion.dot.seq)?
+        .item(deletion.dot.item)?;
+    let (Item::Del { moved_to: None, .. }, &[replaced]) = (item, &deletion.base[..]) else {
+        return None;
+    };
+    let is_plain = !edit.import && read_event(view, edit.dot)?.restore().is_none();
+    (is_plain && view.version(&from, replaced)?.hlc < edit.hlc).then_some((from, replaced))
 }
 
 /// Returns whether a version was moved here from another path, or may have been.
