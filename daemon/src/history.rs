@@ -20,6 +20,7 @@ mod merge_program;
 mod merging;
 mod parts;
 mod quarantine;
+mod renames;
 mod restore;
 mod settling;
 mod unmerge;

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use p2p_sync_tests::harness::{Device, Group, PATIENCE, wait_until};
 
 use crate::locks::locks;
@@ -82,4 +82,67 @@ fn a_lock_follows_its_holders_rename() -> Result<()> {
     })?;
     ben.ctl_ok(["unlock", "plan-2.docx"])?;
     eventually("its end", || Ok(!is_read_only(anna, "plan-2.docx")))
+}
+
+#[test]
+fn history_restore_and_purge_follow_a_directory() -> Result<()> {
+    let group = group_with_draft()?;
+    let [anna, ben] = [&group[0], &group[1]];
+    let first = ben.ctl_json(["history", "draft/plan.docx", "--json"])?["versions"][0].clone();
+    anna.write("draft/plan.docx", "second")?;
+    settle_as_left(&group, 0)?;
+    let history = ben.ctl_json(["history", "draft/plan.docx", "--json"])?;
+    let before = history["versions"][0]["time"].as_str().context("A time")?;
+    fs::remove_file(anna.path("draft/notes"))?;
+    settle_as_left(&group, 0)?;
+    rename(anna, "draft", "final")?;
+    settle_as_left(&group, 0)?;
+    let id = first["id"].as_str().context("A version id")?;
+    for arguments in [
+        &["final/plan.docx"][..],
+        &["final/plan.docx", "--version", id],
+        &["--before", before, "final"],
+        &["--before", before, "."],
+    ] {
+        ben.ctl_ok([&["restore"], arguments].concat())?;
+        ensure!(
+            fs::read(ben.path("final/plan.docx"))? == b"first",
+            "{arguments:?}"
+        );
+        ensure!(!ben.path("draft").exists(), "{arguments:?}");
+        ben.write("final/plan.docx", "second")?;
+        settle_as_left(&group, 1)?;
+    }
+    ensure!(fs::read(anna.path("final/notes"))? == b"notes");
+    let purged = anna.ctl_ok(["purge", "final/plan.docx", "--yes"])?;
+    ensure!(purged.contains("draft/plan.docx: "), "{purged}");
+    Ok(())
+}
+
+#[test]
+fn edits_of_equal_files_are_merged_across_renames() -> Result<()> {
+    let text = |first: &str, last: &str| format!("{first}\n2\n3\n4\n5\n{last}\n");
+    let mut group = Group::of(2)?;
+    for dir in ["a", "m", "n"] {
+        group[0].write(&format!("{dir}/t.txt"), text("1", "6"))?;
+    }
+    settle_as_left(&group, 0)?;
+    group.devices[1].stop()?;
+    rename(&group[0], "m", "m2")?;
+    group[0].write("m2/t.txt", text("anna", "6"))?;
+    rename(&group[0], "n", "n2")?;
+    eventually("the renames", || {
+        let log = group[0].ctl_ok(["log"])?;
+        Ok(log.contains("move m/") && log.contains("move n/"))
+    })?;
+    group[0].write("n2/t.txt", text("anna", "6"))?;
+    for path in ["m/t.txt", "n/t.txt"] {
+        group[1].write(path, text("1", "ben"))?;
+    }
+    group.devices[1].start()?;
+    eventually("the merges", || {
+        let is_merged =
+            |path| fs::read_to_string(group[1].path(path)).is_ok_and(|it| it == text("anna", "ben"));
+        Ok(is_merged("m2/t.txt") && is_merged("n2/t.txt"))
+    })
 }

@@ -25,6 +25,7 @@ mod invariants;
 mod joining;
 mod lacking;
 mod leaving;
+mod lineage;
 mod locking;
 mod mass_changing;
 mod merging;

@@ -34,11 +34,21 @@ pub(crate) async fn run(session: &mut Session<'_>, args: PurgeArgs) -> Result<()
         return follow(session, &path, |purge| ids.contains(&purge.id)).await;
     }
     let preview = order(session, &path, true).await?;
-    let versions = format!(
+    let mut versions = format!(
         "{} of {}",
         counted(preview.versions, "past version", "past versions"),
         escape(&path)
     );
+    if !preview.former_paths.is_empty() {
+        let names: Vec<String> = preview.former_paths.iter().map(|path| escape(path)).collect();
+        versions.push_str(&format!(" (formerly {})", names.join(", ")));
+    }
+    for name in preview.shared_paths.iter().map(|path| escape(path)) {
+        session.warn(&format!(
+            "Versions under the former name {name} are not purged, because another file has used that name too. To \
+             erase the past versions of both, run: syncctl purge '{name}'"
+        ));
+    }
     for file in &preview.remaining {
         session.warn(&format!(
             "The current contents of {} are not purged",
@@ -46,8 +56,19 @@ pub(crate) async fn run(session: &mut Session<'_>, args: PurgeArgs) -> Result<()
         ));
     }
     if args.dry_run {
-        let remaining: Vec<JsonPath> = preview.remaining.iter().map(|path| JsonPath::new(path)).collect();
-        let json = json!({ "schema": "p2psync.purge-preview/1", "versions": preview.versions, "remaining": remaining });
+        let paths = |paths: &[Vec<u8>]| {
+            paths
+                .iter()
+                .map(|path| json!(JsonPath::new(path)))
+                .collect::<Value>()
+        };
+        let json = json!({
+            "schema": "p2psync.purge-preview/1",
+            "versions": preview.versions,
+            "remaining": paths(&preview.remaining),
+            "former_paths": paths(&preview.former_paths),
+            "shared_paths": paths(&preview.shared_paths),
+        });
         return session
             .out
             .answer(&json, || format!("Would erase {versions} on all devices"));
@@ -57,8 +78,12 @@ pub(crate) async fn run(session: &mut Session<'_>, args: PurgeArgs) -> Result<()
         args.yes,
         &format!("Permanently erase {versions} on all devices?"),
     )?;
-    order(session, &path, false).await?;
-    follow(session, &path, |purge| known.iter().all(|old| old.id != purge.id)).await
+    let known = list(session, &[]).await?;
+    let former = order(session, &path, false).await?.former_paths;
+    follow(session, &[], |purge| {
+        (purge.path == path || former.contains(&purge.path)) && known.iter().all(|old| old.id != purge.id)
+    })
+    .await
 }
 
 async fn order(session: &Session<'_>, path: &[u8], dry_run: bool) -> Result<v1::PurgeFileResponse, Failure> {

@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use self::state::Order;
+use super::lineage::former_versions;
 use super::{CommandError, CommandId, Context, Output, Parts, Phase, Reply, StateView, Store, SyncEngine};
 use crate::access::Role;
 use crate::fold::Version;
@@ -93,6 +94,10 @@ pub struct PurgePreview {
     pub versions: u64,
     /// Current files that stay: the file, its conflict copies, and files with one of its past contents.
     pub remaining: BTreeSet<RelPath>,
+    /// Former names of the file, whose versions are purged too.
+    pub former_paths: BTreeSet<RelPath>,
+    /// Former names that another file has used as well. Their versions stay unless they are purged by name.
+    pub shared_paths: BTreeSet<RelPath>,
 }
 
 /// A purge and who has confirmed it.
@@ -349,7 +354,11 @@ impl Parts {
         }
     }
 
-    fn plan_purge(&self, path: &RelPath, store: Store<'_>) -> Result<(Purge, PurgePreview), CommandError> {
+    fn plan_purge(
+        &self,
+        path: &RelPath,
+        store: Store<'_>,
+    ) -> Result<(Vec<Purge>, PurgePreview), CommandError> {
         if self.group_to_change()?.role(&self.merge.replica.me) < Some(Role::Admin) {
             return Err(CommandError::NotAllowed);
         }
@@ -358,29 +367,53 @@ impl Parts {
                 "Cannot purge while a mass change awaits an answer; see syncctl status",
             ));
         }
-        let purge = Purge {
-            path: path.clone(),
-            keep: current_contents(path, store),
+        let keep = current_contents(path, store);
+        let past_of = |path: &RelPath| {
+            let (path, keep) = (path.clone(), keep.clone());
+            let purge = Purge { path, keep };
+            let (past, _) = split_contents(&purge, Hlc::from_bits(u64::MAX), store);
+            (purge, past)
         };
-        let (past, _) = split_contents(&purge, Hlc::from_bits(u64::MAX), store);
-        if past.is_empty() && store.mentions(path).is_empty() {
-            return Err(CommandError::Invalid(if purge.keep.is_empty() {
+        let (purge, mut past) = past_of(path);
+        let mut purges = Vec::new();
+        if !past.is_empty() || !store.mentions(path).is_empty() {
+            purges.push(purge);
+        }
+        let (mut former_paths, mut shared_paths) = (BTreeSet::new(), BTreeSet::new());
+        for (name, own) in former_versions(store.view, path) {
+            let (purge, contents) = past_of(&name);
+            if contents.is_empty() && store.mentions(&name).is_empty() {
+                continue;
+            }
+            // An order covers a whole path, so it must not be given for one that has another file's history.
+            let own: BTreeSet<_> = own.iter().map(|version| version.dot).collect();
+            let is_foreign = |version: &Version| version.entry.is_some() && !own.contains(&version.dot);
+            if store.versions_of(&name).values().any(is_foreign) {
+                shared_paths.insert(name);
+            } else {
+                past.extend(contents);
+                purges.push(purge);
+                former_paths.insert(name);
+            }
+        }
+        if purges.is_empty() && shared_paths.is_empty() {
+            return Err(CommandError::Invalid(if keep.is_empty() {
                 "No file with past versions has this path; a purge takes one file, not a directory"
             } else {
                 "This file has no past versions; to purge its current contents, delete or edit it first"
             }));
         }
-        let contents = past.iter().chain(&purge.keep);
+        let contents = past.iter().chain(&keep);
         let remaining = contents
             .filter_map(|content| store.view.path_with_content(content))
             .collect();
-        Ok((
-            purge,
-            PurgePreview {
-                versions: past.len() as u64,
-                remaining,
-            },
-        ))
+        let preview = PurgePreview {
+            versions: past.len() as u64,
+            remaining,
+            former_paths,
+            shared_paths,
+        };
+        Ok((purges, preview))
     }
 }
 
@@ -393,13 +426,17 @@ impl SyncEngine {
         Ok(self.parts.plan_purge(path, self.store(view))?.1)
     }
 
-    /// Orders a purge. The reply to `id` follows once it is durable, or has an error of [`Self::preview_purge`].
+    /// Orders a purge, with one order for each name of the file. The reply to `id` follows once it is durable, or has an error of [`Self::preview_purge`].
     pub fn purge(&mut self, id: CommandId, path: &RelPath, now: Now, view: &dyn StateView) {
         self.with(now, view, |parts, cx| {
             let planned = parts.plan_purge(path, cx.store());
-            let reply = planned.map(|(purge, _)| {
-                parts.publish_annotated(EventKind::Work, Vec::new(), vec![purge.encode()], cx);
-                Reply::Done
+            let reply = planned.and_then(|(purges, _)| {
+                for purge in &purges {
+                    parts.publish_annotated(EventKind::Work, Vec::new(), vec![purge.encode()], cx);
+                }
+                purges.first().map(|_| Reply::Done).ok_or(CommandError::Invalid(
+                    "This file's past versions are under a former name; see: syncctl history PATH",
+                ))
             });
             cx.emit(Output::Reply { id, reply });
         });

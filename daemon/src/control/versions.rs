@@ -1,8 +1,10 @@
 //! The RPCs that measure, prune and purge old versions.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime};
 
+use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::purging::{PurgePreview, PurgeReport, PurgeStage};
 use p2p_sync_core::ids::{DeviceId, EventId};
 use p2p_sync_core::rel_path::RelPath;
@@ -12,6 +14,7 @@ use tokio::sync::oneshot;
 use tonic::{Request, Response, Status};
 
 use super::locks::named;
+use super::permission::Requirement;
 use super::service::Rpcs;
 use super::status::{from_error, invalid};
 use super::{ControlError, ReplyTo, StatusSnapshot, convert};
@@ -80,16 +83,22 @@ impl VersionService for Rpcs {
             )
         })?;
         let preview = self.preview_purge(&path).await?;
+        if let Some(former) = preview.shared_paths.first().filter(|_| preview.versions == 0) {
+            let message = format!(
+                "Cannot purge {path}: its past versions are under its former name {former}, which another file has used too. \
+                 To erase the past versions of both, run: syncctl purge '{former}'"
+            );
+            return Err(invalid(reason::INVALID_ARGUMENT, &message));
+        }
+        let bytes = |paths: &BTreeSet<RelPath>| paths.iter().map(|path| path.as_bytes().to_vec()).collect();
         if !dry_run {
             self.ask_purges(|reply| PurgeCommand::Order(path, reply)).await?;
         }
         Ok(Response::new(v1::PurgeFileResponse {
             versions: preview.versions,
-            remaining: preview
-                .remaining
-                .iter()
-                .map(|path| path.as_bytes().to_vec())
-                .collect(),
+            remaining: bytes(&preview.remaining),
+            former_paths: bytes(&preview.former_paths),
+            shared_paths: bytes(&preview.shared_paths),
         }))
     }
 
@@ -153,7 +162,9 @@ impl Rpcs {
         let (reply, answer) = oneshot::channel();
         self.versions_backend()?.send(command(reply));
         let answer = answer.await.unwrap_or_else(|_| Err(self.no_answer()));
-        answer.map_err(|error| from_error(&error))
+        answer.map_err(|error| {
+            Requirement::new("purge old versions", Role::Admin).status(&error, self.own_role())
+        })
     }
 }
 

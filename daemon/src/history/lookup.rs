@@ -1,4 +1,4 @@
-//! Looks up a path's versions: those in the ledger, and unpublished ones that were replaced locally.
+//! Looks up a path's versions: those in the ledger, also under former names, and unpublished ones that were replaced locally.
 //!
 //! A path's state at an earlier time is the fold of the versions written before then, ignoring Discards,
 //! which only remove conflict copies. Unauthorized versions are listed, but are selected only when named
@@ -7,6 +7,7 @@
 use std::time::SystemTime;
 
 use p2p_sync_core::engine::StateView as _;
+use p2p_sync_core::engine::lineage::former_versions;
 use p2p_sync_core::fold::names::{self, Words};
 use p2p_sync_core::fold::{Operation, PathState, Rebuilt, Version};
 use p2p_sync_core::ids::{ContentHash, Dot};
@@ -15,6 +16,7 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Node};
 
 use super::quarantine::Events;
+use super::renames::path_then;
 use crate::control::ControlError;
 use crate::history_query::{AtHand, HistoryPage, PathVersion, Pick};
 use crate::installer::{Kept, KeptFile};
@@ -34,7 +36,7 @@ pub(super) fn page(
     skip: usize,
     limit: usize,
 ) -> Result<HistoryPage, ControlError> {
-    let rows = rows(view, old_versions, path)?;
+    let rows = all_rows(view, old_versions, path)?;
     if rows.is_empty() {
         return Err(ControlError::NoVersion(match view.copy_origin(path) {
             Some(origin) => {
@@ -56,15 +58,16 @@ pub(super) fn pick(
     path: &RelPath,
     pick: &Pick,
 ) -> Result<PathVersion, ControlError> {
-    let rows = match pick {
-        Pick::Before(_) => Vec::new(),
-        Pick::Newest | Pick::Id(_) => rows(view, old_versions, path)?,
-    };
     let found = match pick {
-        Pick::Newest => newest(rows),
-        Pick::Id(id) => by_id(rows, id),
+        // A file that was moved over another restores that one first.
+        Pick::Newest => match newest(rows(view, old_versions, path)?) {
+            None => newest(all_rows(view, old_versions, path)?),
+            found => found,
+        },
+        Pick::Id(id) => by_id(all_rows(view, old_versions, path)?, id),
         Pick::Before(time) => {
-            then(view, path, millis(*time)).map(|version| row(&version, &PathState::default()))
+            let path = path_then(view, path, millis(*time));
+            then(view, &path, millis(*time)).map(|version| row(&version, &PathState::default()))
         }
     };
     let missing = || {
@@ -131,6 +134,21 @@ pub(super) fn standing_row(
         shown.author = Some(source.dot.device);
     }
     shown
+}
+
+/// Returns all versions of a file under its present and former names, newest first.
+fn all_rows(view: &StoreView, old_versions: &Kept, path: &RelPath) -> Result<Vec<Row>, ControlError> {
+    let mut rows = rows(view, old_versions, path)?;
+    let mut former: Vec<Version> = former_versions(view, path).into_values().flatten().collect();
+    former.sort_by_key(|version| std::cmp::Reverse((version.order(), version.dot)));
+    // An old version that was replaced under this name may be in the ledger under another.
+    rows.retain(|row| {
+        let node = row.version.entry.as_ref().map(|entry| &entry.node);
+        row.dot.is_some() || former.iter().all(|version| version.node() != node)
+    });
+    rows.extend(former.iter().map(|version| row(version, &PathState::default())));
+    rows.sort_by_key(|row| std::cmp::Reverse(row.version.time_ms));
+    Ok(rows)
 }
 
 /// Returns all versions of a path, newest first.

@@ -12,6 +12,7 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Node};
 use tokio::sync::{mpsc, oneshot};
 
+use super::renames::Scope;
 use super::{Ask, Held, History, TRIES, lookup};
 use crate::control::ControlError;
 use crate::history_query::{Pick, RestoreProblem, RestoreStep};
@@ -97,20 +98,15 @@ impl History {
         steps: &Steps,
     ) -> Result<RestoreStep, ControlError> {
         let mut total = RestoreStep::default();
-        let mut at = None;
+        let (path, before_ms, mut at) = (dir.clone(), lookup::millis(time), None);
+        let scope = self
+            .blocking(move |this| this.read(|view| Ok(Arc::new(Scope::of(view, path.as_ref(), before_ms)))))
+            .await?;
         loop {
-            let (below, after, before_ms) = (dir.clone(), at.take(), lookup::millis(time));
+            let (scope, after) = (Arc::clone(&scope), at.take());
             let batch = self
                 .blocking(move |this| {
-                    this.read(|view| {
-                        Ok(next_batch(
-                            view,
-                            &this.installer,
-                            below.as_ref(),
-                            after,
-                            before_ms,
-                        ))
-                    })
+                    this.read(|view| Ok(next_batch(view, &this.installer, &scope, after, before_ms)))
                 })
                 .await?;
             total.unchanged += batch.unchanged;
@@ -259,10 +255,11 @@ fn stands(view: &StoreView, installer: &Installer, path: &RelPath, entry: &Entry
 fn next_batch(
     view: &StoreView,
     installer: &Installer,
-    dir: Option<&RelPath>,
+    scope: &Scope,
     after: Option<RelPath>,
     before_ms: u64,
 ) -> Batch {
+    let dir = scope.source.as_ref();
     let mut batch = Batch {
         at: after,
         ..Batch::default()
@@ -282,6 +279,7 @@ fn next_batch(
         let Some(entry) = lookup::then(view, &path, before_ms).and_then(|version| version.entry) else {
             continue;
         };
+        let path = scope.target(&path);
         if stands(view, installer, &path, &entry) {
             batch.unchanged += 1;
             continue;
