@@ -18,19 +18,19 @@ pub const MAX_ELEMENTS: u32 = 131_072;
 #[non_exhaustive]
 pub enum EncodingError {
     /// The bytes end within an element.
-    #[error("The document is truncated")]
+    #[error("The CBOR data is truncated")]
     Truncated,
     /// There are bytes after the document.
-    #[error("There are bytes after the document")]
+    #[error("The CBOR data has trailing bytes")]
     Trailing,
     /// An integer or length is not in its shortest form.
     #[error("An integer is not in its shortest form")]
     NotShortest,
     /// The document contains a map, tag, float, undefined value or indefinite length.
-    #[error("The document contains an unsupported type")]
+    #[error("The CBOR data contains an unsupported type")]
     Kind,
     /// A limit is exceeded.
-    #[error("The document is nested too deeply or has too many elements")]
+    #[error("The CBOR data is nested too deeply or has too many elements")]
     Limit,
     /// A text string is not UTF-8.
     #[error("A string is not valid UTF-8")]
@@ -119,7 +119,7 @@ impl<'a> Checker<'a> {
 
 /// The error for a document that is deterministic, but does not have the expected structure.
 #[derive(Debug, thiserror::Error)]
-#[error("The document has an unexpected structure")]
+#[error("A CBOR field is missing or has the wrong type")]
 pub struct ShapeError(#[source] Option<CborError>);
 
 impl ShapeError {

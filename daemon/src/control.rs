@@ -431,7 +431,9 @@ pub enum ControlError {
     #[error("Another restore is in progress")]
     Restoring,
     /// Installs took a fetched content away each time before it was read.
-    #[error("The downloaded content was repeatedly removed before it could be used")]
+    #[error(
+        "The downloaded file keeps disappearing from .p2p-sync/tmp; stop any program that cleans that directory, then try again"
+    )]
     TakenAway,
     /// What was written without the right to is still in the folder.
     #[error("{path} is still being reverted on this device")]

@@ -37,7 +37,7 @@ pub enum DemoError {
     #[error("Cannot start a device")]
     Start(#[source] crate::daemon::DaemonError),
     /// A device stopped by itself.
-    #[error("A device stopped")]
+    #[error("A demo device stopped unexpectedly")]
     Stopped(#[source] crate::daemon::DaemonError),
     /// A command was refused.
     #[error("The device refused: {0}")]

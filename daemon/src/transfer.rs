@@ -74,7 +74,7 @@ pub enum OpenError {
     #[error("The device is not connected")]
     NotConnected,
     /// The stream was refused or lost; tried again.
-    #[error("The stream could not be opened")]
+    #[error("Cannot start a file transfer with the peer")]
     Failed(#[source] std::io::Error),
 }
 

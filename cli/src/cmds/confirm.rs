@@ -41,8 +41,9 @@ pub(crate) fn ask(session: &mut Session<'_>, question: &str) -> Result<String, S
         Failure::new(
             Exit::Usage,
             "NOT_CONFIRMED",
-            format!("Cannot read the answer: {e}"),
+            format!("Cannot read your confirmation from the terminal: {e}"),
         )
+        .hint("nothing was changed; run the command again")
     })?;
     Ok(line.trim().to_owned())
 }

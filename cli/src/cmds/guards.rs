@@ -17,12 +17,16 @@ pub(crate) async fn confirm_deletes(
     device: String,
     restore: bool,
 ) -> Result<(), Stop> {
-    let request = v1::ConfirmDeletesRequest { restore, device };
+    let request = v1::ConfirmDeletesRequest {
+        restore,
+        device: device.clone(),
+    };
     session
         .call(CALL_TIMEOUT, async |mut client: Client| {
             client.confirm_deletes(request).await
         })
-        .await?;
+        .await
+        .map_err(|failure| point_to_holder(failure, &device))?;
     let json = ConfirmJson {
         schema: "p2psync.confirm-deletes/1",
         restore,
@@ -35,6 +39,18 @@ pub(crate) async fn confirm_deletes(
         };
         format!("{what}; to wait: syncctl wait --for in-sync")
     })
+}
+
+/// Deletions that a device's own guard holds are not published, so only that device can answer for them.
+pub(super) fn point_to_holder(failure: Failure, device: &str) -> Failure {
+    if device.is_empty() || !failure.message.contains("await confirmation") {
+        return failure;
+    }
+    let device = escape(device.as_bytes());
+    failure.hint(format!(
+        "{device} may be holding unpublished deletions; on {device}, run: syncctl status\n\
+         and answer there: syncctl confirm-deletes [--restore]"
+    ))
 }
 
 #[derive(Debug, Serialize)]

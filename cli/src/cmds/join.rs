@@ -100,6 +100,10 @@ fn render(joined: &v1::JoinResponse, dry_run: bool) -> String {
         return text;
     }
     match role(joined.role()) {
+        Some(role) if joined.already_member => format!(
+            "This device is already in group {group} as {role}; the ticket was not used.\n\
+             To add another device, run syncctl join there."
+        ),
         Some(role) => format!("Joined group {group} as {role}; see: syncctl status"),
         None => "Applying your choice; see: syncctl status".to_owned(),
     }

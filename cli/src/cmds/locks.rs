@@ -119,7 +119,16 @@ pub(crate) async fn unlock(session: &mut Session<'_>, path: &OsString) -> Result
     let path = Some(resource(session, path).await?);
     let request = v1::ReleaseLockRequest { path };
     let call = async |channel: Channel| Locks::new(channel).release_lock(request).await;
-    let done = session.call_on(LOCK_TIMEOUT, call).await?;
+    let done = session.call_on(LOCK_TIMEOUT, call).await.map_err(|failure| {
+        if failure.reason == p2p_sync_proto::reason::LOCKED {
+            failure.hint(
+                "run this command on the device that holds the lock\n\
+                 or break it as an admin: syncctl unlock --force --reason TEXT PATH",
+            )
+        } else {
+            failure
+        }
+    })?;
     ended(session, done.lock, done.by_majority)
 }
 

@@ -55,7 +55,7 @@ pub(crate) async fn run(session: &mut Session<'_>, device: String, dry_run: bool
         Err(failure) if failure.grpc == Some(Code::Unimplemented) && !dry_run => {
             return super::guards::confirm_deletes(session, device, true).await;
         }
-        report => report?,
+        report => report.map_err(|failure| super::guards::point_to_holder(failure, &device))?,
     };
     let count = |outcomes: &[UndoOutcome]| {
         report

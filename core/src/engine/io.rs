@@ -550,7 +550,7 @@ pub enum CommandError {
     #[error("This device is not in a group yet")]
     NoGroup,
     /// The role is too low.
-    #[error("Permission denied: this device's role is insufficient")]
+    #[error("Permission denied: this device's role does not allow this; see: syncctl member list")]
     NotAllowed,
     /// The grant to be changed was made by a device at least as senior as this one.
     #[error("Permission denied: this requires a device with a higher role or more seniority")]

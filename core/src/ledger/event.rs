@@ -159,10 +159,10 @@ pub enum EventError {
     #[error("The event is too large")]
     TooLarge,
     /// The event is not deterministic CBOR.
-    #[error("The event is not deterministic CBOR")]
+    #[error("The ledger event is damaged: invalid encoding")]
     Encoding(#[from] EncodingError),
     /// The event does not have the documented shape.
-    #[error("The event has an unexpected structure")]
+    #[error("The ledger event is damaged: a field is missing or has the wrong type")]
     Shape(#[from] ShapeError),
     /// The event has another format number.
     #[error("Unsupported event format {0} (this release supports format {FORMAT_VERSION})")]
@@ -171,7 +171,7 @@ pub enum EventError {
     #[error("Invalid signature")]
     Signature,
     /// The body does not match the header.
-    #[error("The event body does not match its header")]
+    #[error("The ledger event is damaged: its contents do not match its signed header")]
     Body(#[from] BodyError),
 }
 

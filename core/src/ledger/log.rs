@@ -41,13 +41,13 @@ pub struct Left {
 #[non_exhaustive]
 pub enum LogError {
     /// The event is already part of the log.
-    #[error("Duplicate event")]
+    #[error("The event is already in the ledger")]
     Known,
     /// Events between the log's end and this one are missing.
-    #[error("Events before this one are missing")]
+    #[error("Earlier events from the same device have not arrived yet")]
     Gap,
     /// `prev_root` is not the log's tree head.
-    #[error("The event does not continue the log")]
+    #[error("The event conflicts with earlier events from the same device")]
     PrevRoot,
     /// An entry of `seen` is lower than before.
     #[error("The event's dependencies are older than those of the previous event")]

@@ -140,10 +140,10 @@ pub enum ProofError {
     #[error("Unsupported proof version {0} (this release supports version {VERSION})")]
     Version(u64),
     /// The proof is not deterministic CBOR.
-    #[error("The proof is not deterministic CBOR")]
+    #[error("The proof file is damaged: invalid encoding")]
     Encoding(#[from] EncodingError),
     /// The proof does not have the documented shape.
-    #[error("The proof has an unexpected structure")]
+    #[error("The proof file is damaged: a field is missing or has the wrong type")]
     Shape(#[from] ShapeError),
     /// A header in it is malformed.
     #[error("An event in the proof is malformed")]
@@ -155,21 +155,21 @@ pub enum ProofError {
     #[error("A signature is invalid, or the proof belongs to another group")]
     Signature,
     /// An item is not in the tree of its event.
-    #[error("An item does not belong to the event it is shown with")]
+    #[error("The proof is damaged or forged: a change in it does not match the signed event")]
     Item,
     /// The event is not in the log that the newest header commits to.
-    #[error("The event is not in its author's log")]
+    #[error("The proof is damaged or forged: its event does not match the author's signed history")]
     Log,
     /// A role does not follow from the grants in the proof.
-    #[error("The role of a signer does not follow from the grants shown")]
+    #[error("The proof does not show how a signing device got its role")]
     Power,
     /// The role does not allow what was signed.
-    #[error("The role of a signer does not allow what it signed")]
+    #[error("A device in the proof signed a change that its role does not allow")]
     Role,
     /// A grant was not known to the device that depends on it, or a witness did not have the event.
     #[error("The proof does not establish the order of its events")]
     Past,
     /// The proof contains an unused part.
-    #[error("The proof contains unused data")]
+    #[error("The proof file is invalid: it contains data that is not part of the proof")]
     Unused,
 }

@@ -197,13 +197,13 @@ pub enum CertificateError {
     #[error("The lock claim exceeds a limit")]
     Claim,
     /// A vote is from a device that is not a voter of the epoch, or that has already voted.
-    #[error("A vote is duplicated or is not from a voter of its epoch")]
+    #[error("A vote for the lock is duplicated or comes from a device that was not a lock voter")]
     Voter,
     /// A signature does not match this claim.
-    #[error("A vote is not for this claim")]
+    #[error("A vote for the lock has an invalid signature")]
     Signature,
     /// There are fewer votes than a majority.
-    #[error("The votes do not form a majority")]
+    #[error("The lock was not granted by a majority of the lock voters")]
     Quorum,
 }
 

@@ -75,13 +75,13 @@ pub enum SuccessionError {
     #[error("There must be one, three or five different lock voters")]
     Voters,
     /// The epoch is not the next one.
-    #[error("The epoch does not follow the previous one")]
+    #[error("The change of lock voters is out of sequence")]
     Epoch,
     /// A seal is not from a voter, is the second of its voter, or is for a different set.
-    #[error("A seal is not a voter's signature for this set")]
+    #[error("The change of lock voters has an invalid signature")]
     Seal,
     /// There are fewer seals than a majority.
-    #[error("The seals do not form a majority")]
+    #[error("The change of lock voters was not signed by a majority of the previous voters")]
     Quorum,
 }
 

@@ -161,6 +161,8 @@ impl ControlService for Rpcs {
                 ..Default::default()
             }));
         }
+        let is_same_group = self.backend.status.borrow().engine.group == Some(ticket.group);
+        let already_member = is_same_group && self.own_role().is_some();
         let joined = self
             .ask(|reply| ControlCommand::Join {
                 ticket,
@@ -174,6 +176,7 @@ impl ControlService for Rpcs {
             group_id: joined.group.to_hex(),
             role,
             addresses,
+            already_member,
             ..Default::default()
         }))
     }

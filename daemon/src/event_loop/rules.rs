@@ -25,11 +25,16 @@ pub(super) struct RuleFeed {
 }
 
 impl RuleFeed {
-    pub(super) fn warnings(&self) -> impl Iterator<Item = Warning> {
-        let missing = self.missing.iter().map(|why| Warning {
+    pub(super) fn warnings(&self, is_joining: bool) -> impl Iterator<Item = Warning> {
+        let held = if is_joining {
+            ", and this joining device publishes nothing"
+        } else {
+            ""
+        };
+        let missing = self.missing.iter().map(move |why| Warning {
             code: "GROUP_RULES_MISSING",
             message: format!(
-                "Cannot get the current {GROUP_FILE}: {why}. A joining device publishes nothing without it; see: syncctl peers"
+                "Cannot get the current {GROUP_FILE}: {why}. Until it is stored, changes to the group's ignore rules do not apply here{held}"
             ),
         });
         let moved = self.moved.iter().rev().take(MAX_WARNINGS);

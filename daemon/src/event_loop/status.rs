@@ -89,7 +89,7 @@ impl EventLoop {
         let connections = self.update_health(&engine);
         let warnings = self
             .rule_warnings()
-            .chain(self.rule_feed.warnings())
+            .chain(self.rule_feed.warnings(self.engine.waits_for_group_rules()))
             .chain(self.mode_warning(&engine))
             .chain(self.local_only_warning())
             .chain(self.repositories.warnings())

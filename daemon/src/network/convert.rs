@@ -79,7 +79,7 @@ pub enum ConvertError {
         field: &'static str,
     },
     /// The id of an announced event is not the hash of its header.
-    #[error("The announced id is not the hash of the header")]
+    #[error("The peer announced an event under the wrong id")]
     WrongEventId,
     /// The bytes are not protobuf, or not of this message.
     #[error("The message is malformed")]

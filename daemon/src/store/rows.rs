@@ -20,10 +20,10 @@ pub enum RowError {
     #[error("A column of the database has an unexpected type")]
     Type(#[from] rusqlite::types::FromSqlError),
     /// A blob is not what this daemon writes.
-    #[error("A row cannot be read")]
+    #[error("Cannot decode a database row")]
     Codec(#[from] CodecError),
     /// A manifest's chunk hashes do not add up to its content.
-    #[error("A manifest is damaged")]
+    #[error("A file's stored list of chunks is damaged")]
     Manifest(#[from] ManifestError),
 }
 

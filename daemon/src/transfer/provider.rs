@@ -51,19 +51,19 @@ const IDLE_AFTER: Duration = Duration::from_secs(5);
 #[non_exhaustive]
 pub enum ServeError {
     /// The stream failed.
-    #[error("The content stream failed")]
+    #[error("The file transfer failed")]
     Stream(#[source] io::Error),
     /// The peer does not keep to the format.
-    #[error("The peer violated the content protocol")]
+    #[error("The peer sent an invalid transfer message")]
     Wire(#[from] WireError),
     /// The peer sent nothing at the start, or read no bytes of an answer.
-    #[error("The peer took too long")]
+    #[error("The file transfer to the peer timed out")]
     TimedOut,
     /// The peer opened newer streams.
-    #[error("The peer opened newer streams")]
+    #[error("The peer replaced this transfer with a newer one")]
     Replaced,
     /// A thread that reads files panicked.
-    #[error("A reading thread failed")]
+    #[error("Internal error while reading a file for a peer")]
     Thread,
 }
 

@@ -46,10 +46,10 @@ pub(super) const MAX_CHUNKS: u64 = 1 << 24;
 #[non_exhaustive]
 pub enum WireError {
     /// The stream does not start as it should, or the other side has another version.
-    #[error("The stream does not start as version 1 of the content protocol")]
+    #[error("The peer uses an unsupported file transfer protocol; upgrade p2p-sync on both devices")]
     Preamble,
     /// The first byte of a request or answer is not a known kind.
-    #[error("A frame has the unknown kind {0}")]
+    #[error("The peer sent a transfer message of unknown type {0}")]
     Kind(u8),
     /// The request's size or index cannot be.
     #[error("The requested range is out of bounds")]

@@ -117,6 +117,13 @@ impl SyncEngine {
         self.parts.folder.ignoring.group.is_tracked = true;
     }
 
+    /// Returns whether this device is joining, and publishes nothing until it has the group's rules.
+    #[must_use]
+    pub fn waits_for_group_rules(&self) -> bool {
+        let folder = &self.parts.folder;
+        folder.phase == Phase::Scanning { joining: true } && folder.ignoring.lacks_group_rules()
+    }
+
     /// Returns whether superseded versions of the group's ignore file must keep applying: a mass change that awaits an answer
     /// may have deleted or overwritten the file.
     #[must_use]

@@ -27,7 +27,7 @@ pub type FileStates = BTreeSet<(Vec<u8>, Vec<u8>)>;
 #[non_exhaustive]
 pub enum RepairError {
     /// A version of this file is not in git's format.
-    #[error("a version of {0} is malformed")]
+    #[error("{0} or its conflict copy is not in git's format")]
     Malformed(String),
     /// The objects could not be read.
     #[error("{0}")]

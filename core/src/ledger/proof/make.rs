@@ -78,10 +78,10 @@ pub enum MakeError<E> {
     #[error("The ledger cannot be read")]
     Source(E),
     /// There is no such item.
-    #[error("There is no such item in the ledger")]
+    #[error("The ledger has no such change; list changes with: syncctl log")]
     NoSuchItem,
     /// The item is void: according to the ledger, its author's role did not allow it at that time.
-    #[error("The author's role did not allow this, or the ledger does not show it")]
+    #[error("Cannot prove this change: the ledger does not show that its author's role allowed it")]
     NotAllowed,
     /// The item, or an item from which its author's role follows, was created by a device after its log had forked. Others could
     /// not verify which branch is meant.

@@ -27,15 +27,15 @@ const MAX_BATCH: usize = 1024;
 pub(super) enum CloseReason {
     #[error("Cannot open a stream")]
     Open(#[from] OpenError),
-    #[error("The stream failed")]
+    #[error("The file transfer was interrupted")]
     Stream(#[from] io::Error),
     #[error("The peer closed the stream")]
     Ended,
     #[error("The peer did not answer in time")]
     Stalled,
-    #[error("The peer violated the content protocol")]
+    #[error("The peer sent an invalid transfer message")]
     Wire(#[from] WireError),
-    #[error("The stream is not needed any more")]
+    #[error("The download from this peer was cancelled")]
     Dropped,
     /// Another machine may have the peer's key, and the next stream lead there.
     #[error("The peer does not have the requested content")]

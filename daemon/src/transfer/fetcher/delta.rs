@@ -47,7 +47,7 @@ pub(super) struct Completion {
 /// Why chunks are left to be fetched whole.
 #[derive(Debug, thiserror::Error)]
 enum Left {
-    #[error("There is no older version")]
+    #[error("No older version is stored here for a delta transfer")]
     NoOldVersion,
     #[error("The old version is too different for a delta transfer")]
     Unlike,
@@ -55,7 +55,7 @@ enum Left {
     Cancelled,
     #[error(transparent)]
     Line(#[from] LineError),
-    #[error("A thread failed")]
+    #[error("Internal error during a delta transfer")]
     Thread(#[from] JoinError),
 }
 

@@ -23,13 +23,13 @@ pub(in crate::transfer::fetcher) enum LineError {
     #[error("Cannot open a stream")]
     Open(#[from] OpenError),
     /// Older daemons have no such streams.
-    #[error("The stream failed")]
+    #[error("The file transfer was interrupted")]
     Stream(#[from] io::Error),
-    #[error("The member did not answer in time")]
+    #[error("The peer did not answer in time")]
     Stalled,
     #[error("The transfer was cancelled")]
     Cancelled,
-    #[error("The member violated the protocol")]
+    #[error("The peer sent an invalid transfer message")]
     Wire(#[from] WireError),
 }
 
