@@ -3,7 +3,8 @@
 use p2p_sync_proto::v1;
 use serde::Serialize;
 
-use crate::output::Stop;
+use crate::exit::Failure;
+use crate::output::{Stop, escape};
 use crate::{CALL_TIMEOUT, Client, Session};
 
 #[derive(Debug, Serialize)]

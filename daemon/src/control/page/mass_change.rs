@@ -52,7 +52,7 @@ pub(super) async fn answer(site: &Site, form: &Query, restore: bool) -> Result<S
             "The changes differ from those that this page showed. Review them and answer again.",
         ));
     }
-    if restore && rpcs.undo.is_some() {
+    if restore && rpcs.requests.is_some() {
         return summary(&rpcs.undo(device, false).await?);
     }
     rpcs.confirm_deletes(Request::new(v1::ConfirmDeletesRequest {

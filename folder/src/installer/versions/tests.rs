@@ -1,5 +1,6 @@
 mod maintenance;
 
+use std::time::Duration;
 use std::fs;
 use std::os::unix::fs::symlink;
 

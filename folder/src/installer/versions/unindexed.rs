@@ -74,7 +74,7 @@ impl Kept {
 
     /// Writes the queued records if an attempt is due; returns the deferred installs that can be closed now.
     pub(in crate::installer) fn retry_index(&self, now: Instant) -> Vec<Tx> {
-        let mut state = self.state();
+        let state = self.state();
         if state.unindexed.records.is_empty() || state.unindexed.retry_at.is_some_and(|at| now < at) {
             return Vec::new();
         }
