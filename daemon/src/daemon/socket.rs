@@ -50,7 +50,11 @@ pub(super) fn serve(
     socket: ControlSocket,
     backend: Backend,
     event_loop: &EventLoop,
-    (undo, devices, scrub): (mpsc::Sender<LoopRequest>, DeviceCommands, mpsc::Sender<ScrubCommand>),
+    (undo, devices, scrub): (
+        mpsc::Sender<LoopRequest>,
+        DeviceCommands,
+        mpsc::Sender<ScrubCommand>,
+    ),
     options: &Options,
     mut stopping: watch::Receiver<bool>,
 ) -> JoinHandle<()> {

@@ -234,13 +234,16 @@ impl Pass<'_> {
     fn trim(&mut self, items: &[Item], ranks: &[Rank], mut references: References) -> io::Result<Purged> {
         let (kept, job) = (self.kept, self.job);
         let (mut doomed, mut candidates, mut freed) = (Vec::new(), Vec::new(), 0);
+        let newest_ms = items.iter().map(|item| item.record.kept_at_ms).max();
+        let thinning_start = kept.thinning_start(newest_ms.unwrap_or_default());
         for (item, rank) in items.iter().zip(ranks.iter().copied()) {
             let age = (self.age)(item);
             let is_spared = job.keep_deleted
                 && rank == Rank::LastCopy
                 && !item.record.path.as_ref().is_some_and(|path| path.is_own());
             let is_expired = u128::from(age) > job.retention.keep.as_millis() && !is_spared;
-            if (is_expired || rank.is_thinned_at(age)) && self.is_settled(item, DAY_MS) {
+            let is_thinned = item.record.kept_at_ms > thinning_start && rank.is_thinned_at(age);
+            if (is_expired || is_thinned) && self.is_settled(item, DAY_MS) {
                 freed += references.release(kept, item)?;
                 doomed.push(item);
             } else if rank != Rank::LastCopy {

@@ -18,8 +18,9 @@ const CLOCK: &str = "clock";
 /// The difference in milliseconds between the wall clock and its last observation that counts as a jump; observations are
 /// otherwise made hourly.
 const LEAP_MS: u64 = 2 * 3600 * 1000;
-/// The name of the new `clock` file until it is renamed.
-const CLOCK_NEW: &str = "clock.new";
+/// The file with the time after which versions are thinned: the header, then milliseconds since 1970.
+const THINNING: &str = "thinning";
+const THINNING_HEADER: &str = "p2p-sync-thinning 1 ";
 
 /// The maximum size of all old versions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -145,26 +146,46 @@ impl Kept {
             return clock;
         }
         *noted = Some(now_ms);
-        if let Err(error) = self.write_clock(&clock) {
+        if let Err(error) = self.write_text(CLOCK, &clock.to_text()) {
             tracing::warn!(%error, "Cannot record the retention timestamp for old versions");
         }
         clock
     }
 
     fn read_clock(&self) -> Option<SeenClock> {
-        let file = self.dir.open_file(CLOCK).ok()?;
+        SeenClock::from_text(&self.read_text(CLOCK)?)
+    }
+
+    /// Returns the time after which versions may be thinned. Those that the first pass finds were kept by an earlier release,
+    /// which promised them for the whole retention time.
+    pub(super) fn thinning_start(&self, newest_ms: u64) -> u64 {
+        let stored = self
+            .read_text(THINNING)
+            .and_then(|text| text.trim_end().strip_prefix(THINNING_HEADER)?.parse().ok());
+        stored.unwrap_or_else(|| {
+            if let Err(error) = self.write_text(THINNING, &format!("{THINNING_HEADER}{newest_ms}\n")) {
+                tracing::debug!(%error, "Cannot record the start of thinning");
+            }
+            newest_ms
+        })
+    }
+
+    fn read_text(&self, name: &str) -> Option<String> {
+        let file = self.dir.open_file(name).ok()?;
         let mut text = String::new();
         let mut file = io::Read::take(&file, seen::FILE_MAX);
         io::Read::read_to_string(&mut file, &mut text).ok()?;
-        SeenClock::from_text(&text)
+        Some(text)
     }
 
-    fn write_clock(&self, clock: &SeenClock) -> io::Result<()> {
-        let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::TRUNC;
-        let file = self.dir.open(CLOCK_NEW, flags)?;
-        io::Write::write_all(&mut &file, clock.to_text().as_bytes())?;
+    fn write_text(&self, name: &str, text: &str) -> io::Result<()> {
+        let new = format!("{name}.new");
+        let file = self
+            .dir
+            .open(new.as_str(), OFlags::WRONLY | OFlags::CREATE | OFlags::TRUNC)?;
+        io::Write::write_all(&mut &file, text.as_bytes())?;
         file.sync_if_it_can()?;
-        Ok(self.dir.rename(CLOCK_NEW, &self.dir, CLOCK)?)
+        Ok(self.dir.rename(new.as_str(), &self.dir, name)?)
     }
 
     pub(super) fn limit(&self, max: SizeLimit) -> u64 {

@@ -1,8 +1,8 @@
 mod maintenance;
 
-use std::time::Duration;
 use std::fs;
 use std::os::unix::fs::symlink;
+use std::time::Duration;
 
 use super::*;
 

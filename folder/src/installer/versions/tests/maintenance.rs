@@ -230,8 +230,20 @@ fn intermediate_versions_give_way_first_and_only_if_that_helps() {
 }
 
 #[test]
+fn versions_of_an_earlier_release_are_not_thinned() {
+    let mut folder = Folder::new();
+    for save in ["1", "2", "3", "4"] {
+        folder.replace("a", save);
+    }
+    folder.pass(3 * DAY);
+    folder.pass(9 * DAY);
+    assert_eq!(folder.contents(), ["1", "2", "3", "4"]);
+}
+
+#[test]
 fn saves_are_thinned_to_hourly_and_then_daily() {
     let mut folder = Folder::new();
+    folder.pass(Duration::ZERO);
     let minutes = [0, 10, 60, 70, 80];
     for minute in minutes {
         folder.replace("a", &minute.to_string());
