@@ -10,7 +10,7 @@ use crate::settle_as_left;
 const MIB: u64 = 1 << 20;
 
 fn until(device: &Device, what: &str, is_met: impl Fn(&Device) -> Result<bool>) -> Result<()> {
-    device.wait(what, PATIENCE, |device| {
+    p2p_sync_tests::harness::wait_until(what, PATIENCE, || {
         Ok(if is_met(device)? {
             Ok(())
         } else {
