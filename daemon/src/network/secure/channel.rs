@@ -66,7 +66,10 @@ impl<C: AsyncRead + AsyncWrite + Unpin> Channel<C> {
         };
         loop {
             let next = this.advance(Write::Nothing, &mut []);
-            if matches!(next, Ok((Next::Again | Next::Urgent, _))) {
+            if this.is_ended && this.session.state().is_handshaking() {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+            if matches!(next, Ok((Next::Again | Next::Urgent | Next::Ended, _))) {
                 continue;
             }
             let sent = this.send().await;
@@ -127,6 +130,8 @@ impl<C: AsyncRead + AsyncWrite + Unpin> Channel<C> {
         let (taken, next) = self.session.advance(self.incoming.filled(), &mut step);
         let count = step.count;
         self.incoming.take(taken);
+        // rustls reports this once, to whichever operation comes first.
+        self.is_ended |= matches!(next, Ok(Next::Ended));
         Ok((next?, count))
     }
 
@@ -173,9 +178,8 @@ impl<C: AsyncRead + AsyncWrite + Unpin> AsyncRead for Channel<C> {
                 let (next, more) = this.advance(Write::Nothing, &mut buf[count..])?;
                 count += more;
                 match next {
-                    Next::Again => {}
+                    Next::Again | Next::Ended => {}
                     Next::Urgent => this.is_urgent = true,
-                    Next::Ended => this.is_ended = true,
                     Next::Blocked | Next::Ready => break,
                 }
             }
@@ -200,8 +204,7 @@ impl<C: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Channel<C> {
         let write = portion(buf);
         loop {
             match this.advance(Write::Bytes(write), &mut [])?.0 {
-                Next::Again | Next::Urgent => {}
-                Next::Ended => this.is_ended = true,
+                Next::Again | Next::Urgent | Next::Ended => {}
                 Next::Ready => return Poll::Ready(Ok(write.len())),
                 Next::Blocked => return Poll::Ready(Err(io::ErrorKind::NotConnected.into())),
             }

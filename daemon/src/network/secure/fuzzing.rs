@@ -104,11 +104,14 @@ impl AsyncWrite for Socket<'_> {
 }
 
 /// Writes `data` and expects the same from the peer. Returns whether all of it arrived and ended cleanly.
+///
+/// The side that receives the damage closes last: a debug assertion in rustls fails if a bad record follows its own `close_notify`.
 async fn exchange(
     handshake: impl Future<Output = io::Result<(PeerId, Channel<Socket<'_>>)>>,
     peer: PeerId,
     data: &[u8],
     sizes: [usize; 4],
+    closes_last: bool,
 ) -> bool {
     let Ok((authenticated, channel)) = handshake.await else {
         return false;
@@ -125,7 +128,11 @@ async fn exchange(
             }
             rest = later;
         }
-        writer.close().await
+        if closes_last {
+            writer.flush().await
+        } else {
+            writer.close().await
+        }
     };
     let read = async {
         let (mut rest, mut buffer) = (data, vec![0; data.len()]);
@@ -137,14 +144,18 @@ async fn exchange(
                         .strip_prefix(&buffer[..count])
                         .expect("only written bytes arrive")
                 }
-                Err(_) => return false,
+                Err(_) => {
+                    assert!(reader.read(&mut buffer).await.is_err(), "an error is final");
+                    return false;
+                }
             }
         }
         assert!(rest.is_empty(), "a truncated stream ended cleanly");
         true
     };
     let (written, is_complete) = join(write, read).await;
-    written.is_ok() && is_complete
+    let is_closed = !closes_last || writer.close().await.is_ok();
+    written.is_ok() && is_complete && is_closed
 }
 
 pub(in crate::network) fn check(bytes: &[u8]) {
@@ -187,8 +198,20 @@ pub(in crate::network) fn check(bytes: &[u8]) {
         outgoing: &wires[side],
     };
     let both = join(
-        exchange(client.connect(socket(0)), server_id, &data, sizes),
-        exchange(server.accept(socket(1)), client_id, &data, sizes),
+        exchange(
+            client.connect(socket(0)),
+            server_id,
+            &data,
+            sizes,
+            wires[1].fault.is_some(),
+        ),
+        exchange(
+            server.accept(socket(1)),
+            client_id,
+            &data,
+            sizes,
+            wires[0].fault.is_some(),
+        ),
     );
     assert!(run(both, &wires) == (true, true) || fault.is_some());
 }
