@@ -107,6 +107,12 @@ fn failure(left: &v1::FetchResponse, name: &str, typed: &str) -> Option<Failure>
             format!("{name} is ignored on this device"),
             format!("to see the pattern: syncctl ignore test {typed}"),
         ),
+        (FetchState::Paused, _) => (
+            Exit::No,
+            "PAUSED",
+            format!("Cannot download {name} while sync is paused"),
+            "to continue: syncctl resume".to_owned(),
+        ),
         (FetchState::Unknown, _) => (
             Exit::NoInput,
             "NOT_FOUND",

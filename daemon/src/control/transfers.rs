@@ -37,6 +37,7 @@ pub(crate) enum FetchState {
     Excluded,
     Ignored,
     Unknown,
+    Paused,
 }
 
 #[tonic::async_trait]
@@ -71,6 +72,7 @@ impl TransferService for Rpcs {
             FetchState::Known(remaining) => (v1::FetchState::Synced, remaining),
             FetchState::Excluded => (v1::FetchState::Excluded, Remaining::default()),
             FetchState::Ignored => (v1::FetchState::Ignored, Remaining::default()),
+            FetchState::Paused => (v1::FetchState::Paused, Remaining::default()),
             FetchState::Unknown => (v1::FetchState::Unknown, Remaining::default()),
         };
         Ok(Response::new(v1::FetchResponse {

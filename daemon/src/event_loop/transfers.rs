@@ -2,15 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use p2p_sync_core::engine::{
-    CommandError, CommandId, FetchFailure, FetchJob, Input, Remaining, StateView as _,
-};
+use p2p_sync_core::engine::{CommandId, FetchFailure, FetchJob, Input, Remaining, StateView as _};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 
 use super::{EventLoop, LoopError, Waiting};
-use crate::control::{ControlError, FetchState, LoopRequest};
+use crate::control::{FetchState, LoopRequest};
 
 /// Who cancelled a fetch. The engine and the tasks of `history` share the fetcher, and neither may take the other's cancellation
 /// for a failure.
@@ -92,7 +90,7 @@ impl EventLoop {
                 self.with_engine(|engine, now, view| engine.pause_until(id, wall_ms, now, view))?;
             }
             LoopRequest::PauseEnd(reply) => drop(reply.send(Ok(self.engine.paused_until()))),
-            LoopRequest::Fetch(path, reply) => match self.may_not_fetch() {
+            LoopRequest::Fetch(path, reply) => match self.may_not_choose() {
                 Some(error) => drop(reply.send(Err(error))),
                 None => drop(reply.send(Ok(self.fetch_first(&path)?))),
             },
@@ -100,15 +98,10 @@ impl EventLoop {
         Ok(())
     }
 
-    fn may_not_fetch(&self) -> Option<ControlError> {
-        let paused = CommandError::Invalid("Cannot download while sync is paused; run: syncctl resume");
-        self.engine
-            .is_paused()
-            .then(|| paused.into())
-            .or_else(|| self.may_not_choose())
-    }
-
     fn fetch_first(&mut self, path: &RelPath) -> Result<FetchState, LoopError> {
+        if self.engine.is_paused() {
+            return Ok(FetchState::Paused);
+        }
         let mut remaining = Remaining::default();
         self.with_engine(|engine, now, view| remaining = engine.fetch_first(path, now, view))?;
         if remaining.files > 0 || self.engine.is_installed(path, &self.services.view) {
