@@ -150,6 +150,7 @@ const WIRING: &[&str] = &[
     "salvage",
     "scan_task",
     "scrub_task",
+    "sync",
     "versions_task",
 ];
 
