@@ -48,7 +48,14 @@ pub(super) fn render(
         .paused_until
         .map(|time| format!(" until {}", when::local(time)));
     rows.add("State", &[state(status) + &until.unwrap_or_default()]);
-    rows.add("Download", &to_go(&folder, *progress));
+    // A send-only folder downloads nothing; the paths that it needs are its differences from the group.
+    if status
+        .warnings
+        .iter()
+        .all(|warning| warning.code != "SEND_ONLY_DIFFERS")
+    {
+        rows.add("Download", &to_go(&folder, *progress));
+    }
     // A removed device does not sync with the others, even while they are connected.
     let members = progress.filter(|_| folder.state() != FolderState::Removed);
     rows.add(
