@@ -10,7 +10,7 @@ use p2p_sync_core::engine::{
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Fingerprint;
-use p2p_sync_tests::sim::disk::Kind;
+use p2p_sync_tests::sim::disk::{Disk, Kind};
 use p2p_sync_tests::sim::plan::Plan;
 use p2p_sync_tests::sim::rng::Rng;
 use p2p_sync_tests::sim::trace::Sink;
@@ -261,6 +261,21 @@ fn an_override_respects_locks_and_a_lock_changes_no_send_only_file() {
 }
 
 #[test]
+fn an_override_does_not_wait_for_a_lease() {
+    for script in ["1 write a/x 3", "1 write a/x 3; 1 stop"] {
+        let mut group = Group::new(1, [SendOnly, SendReceive, SendReceive]);
+        group.0.play(script).unwrap();
+        let holder = group.0.devices[1].engine.as_ref();
+        assert!(holder.is_none_or(|engine| engine.own_locks().count() == 1));
+        assert_eq!(group.override_from(0), "a/x:Replaced");
+        group
+            .has(0, START, FolderState::InSync)
+            .has(2, START, FolderState::InSync);
+        group.set_mode(1, SendReceive).all_have(START);
+    }
+}
+
+#[test]
 fn a_file_that_a_lock_left_read_only_becomes_writable_in_a_send_only_folder() {
     each_timing([SendReceive; 3], |group| {
         group
@@ -298,18 +313,19 @@ fn leaving_send_only_mode_applies_the_other_changes_and_keeps_both_sides() {
     });
 }
 
-/// Returns a random step for [`World::play`]; it may be impossible on the device's disk.
-fn random_step(rng: &mut Rng, device: usize, text: &str) -> String {
+/// Returns a random step for [`World::play`] that is possible on a device's disk.
+fn random_step(rng: &mut Rng, disk: &Disk, device: usize, text: &str) -> String {
     const FILES: [&str; 6] = ["a/x", "a/y", "a/z", "b/x", "b/y", "c"];
-    let (path, other) = (FILES[rng.index(6)], FILES[rng.index(6)]);
+    let (path, other, dir) = (FILES[rng.index(6)], FILES[rng.index(6)], ["a", "b"][rng.index(2)]);
+    let exists = |name: &str| disk.lstat(&RelPath::parse(name).unwrap()).is_some();
     match rng.below(12) {
         0 => format!("{device} offline"),
         1 => format!("{device} online"),
         2 => format!("{device} stop; {device} start"),
-        3 | 4 => format!("{device} rm {path}"),
-        5 => format!("{device} rm {}", ["a", "b"][rng.index(2)]),
-        6 => format!("{device} mv {path} {}", other.replace('/', "-")),
-        7 => format!("{device} mv {} d{text}", ["a", "b"][rng.index(2)]),
+        3 | 4 if exists(path) => format!("{device} rm {path}"),
+        5 if exists(dir) => format!("{device} rm {dir}"),
+        6 if exists(path) => format!("{device} mv {path} m-{}", other.replace('/', "-")),
+        7 if exists(dir) => format!("{device} mv {dir} d{text}"),
         _ => format!("{device} write {path} {text}"),
     }
 }
@@ -322,9 +338,21 @@ fn random_work_keeps_each_mode_and_an_override_ends_all_differences() {
         let mut steps = Vec::new();
         for number in 0..24 {
             let (device, before) = (rng.index(3), group.fingerprints(1));
-            let step = random_step(&mut rng, device, &format!("t{number}"));
-            if let Err(error) = group.0.play(&step) {
-                assert!(error.starts_with("Cannot play"), "{error}");
+            let step = random_step(
+                &mut rng,
+                &group.0.devices[device].disk,
+                device,
+                &format!("t{number}"),
+            );
+            group.0.play(&step).unwrap();
+            // The simulated users would answer the guard at random, and may undo the override.
+            for engine in group
+                .0
+                .devices
+                .iter_mut()
+                .filter_map(|device| device.engine.as_mut())
+            {
+                engine.guard_mass_changes(None);
             }
             let is_local = device == 1;
             steps.push(step);

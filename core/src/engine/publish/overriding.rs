@@ -11,7 +11,7 @@ use crate::engine::{
     SyncEngine,
 };
 use crate::ids::Dot;
-use crate::ledger::{Item, MAX_DOTS, Put, PutFlags};
+use crate::ledger::{EndReason, EventKind, Item, LockEnd, MAX_DOTS, MAX_ITEMS, Put, PutFlags};
 use crate::rel_path::RelPath;
 use crate::time::Now;
 use crate::tree::Installed;
@@ -55,9 +55,14 @@ impl Folder {
             OverrideOutcome::Skipped("it awaits confirmation; see syncctl status")
         } else if is_changing {
             OverrideOutcome::Skipped("a local change is not published yet; try again")
-        } else if merge.open_lock_of_other(target, store).is_some() {
+        } else if merge
+            .open_lock_of_other(target, store)
+            .is_some_and(|lock| lock.item.durable)
+        {
             OverrideOutcome::Skipped("another device has locked it")
-        } else if store.is_live(target) && !merge.is_free(target, store) {
+        } else if store.is_live(target)
+            && merge.lacks_lock(target, &store.path_state(target).unwrap_or_default())
+        {
             OverrideOutcome::Skipped("it requires a lock; run syncctl lock")
         } else if is_copy || have.is_none() {
             OverrideOutcome::Deleted
@@ -152,11 +157,32 @@ impl Parts {
         Ok(())
     }
 
+    /// Ends the other devices' leases on these paths, which would fence the override. Waiting would not help: a holder that is
+    /// off never ends its lease. A save that the holder makes meanwhile is an ordinary conflict.
+    fn end_leases_of_others<'p>(&mut self, paths: impl Iterator<Item = &'p RelPath>, cx: &mut Context<'_>) {
+        let grants = paths.filter_map(|path| self.merge.open_lock_of_other(path, cx.store()));
+        let leases: BTreeMap<_, _> = grants
+            .filter(|grant| !grant.item.durable)
+            .map(|grant| (grant.place, grant))
+            .collect();
+        let mut ends = Vec::new();
+        for (grant, lease) in leases {
+            self.peers
+                .request_release(&lease.holder, lease.item.resources, &self.merge, cx);
+            let reason = EndReason::Lapsed;
+            ends.push(Item::LockEnd(LockEnd { grant, reason }));
+        }
+        for some in ends.chunks(MAX_ITEMS) {
+            self.publish(EventKind::Work, some.to_vec(), cx);
+        }
+    }
+
     /// Overrides every path that is not skipped; returns `false` if nothing was published.
     fn override_pass(&mut self, cx: &mut Context<'_>) -> bool {
         let before = self.merge.replica.own_seq();
         let mut paths = self.folder.differences(&self.merge, cx.store());
         paths.retain(|_, outcome| !matches!(outcome, OverrideOutcome::Skipped(_)));
+        self.end_leases_of_others(paths.keys(), cx);
         while !paths.is_empty() {
             let mut draft = Draft {
                 seq: self.merge.replica.own_log().size(),
