@@ -100,7 +100,11 @@ def check_old_versions(lab: Lab, device: Device, record: Record) -> list[str]:
     command = [lab.bin_dir / "p2p_sync_daemon", "versions", device.folder, "--extract", target]
     done = subprocess.run(list(map(str, command)), capture_output=True, text=True, check=False)
     problems = []
-    if done.returncode != 0 and "No matching old versions" not in done.stderr:
+    # A flipped file that sync replaced before any scrub read it is a damaged old version, which is rightly refused.
+    flips = sum(owner is device for owner, _ in record.flipped.values())
+    refused = [line for line in done.stderr.splitlines() if line.startswith("warning:")]
+    is_rot = 0 < len(refused) <= flips and all("does not match its hash" in line for line in refused)
+    if done.returncode != 0 and not is_rot and "No matching old versions" not in done.stderr:
         problems.append(f"cannot extract the old versions of {device.name}: {done.stderr}")
     for path in filter(Path.is_file, target.rglob("*")):
         content = digest(path.read_bytes())
