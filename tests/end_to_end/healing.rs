@@ -180,6 +180,8 @@ fn a_lone_device_rebuilds_from_its_events_or_names_the_remedy() -> Result<()> {
         &[r#""state":"failed""#, "is damaged", "move that file away"],
     )?;
     wait_for_log(&mut device, "notice=FOLDER_FAILED")?;
+    let scrub = device.ctl(["scrub"])?;
+    ensure!(scrub.stderr.contains("is damaged"), "{}", scrub.stderr);
     fs::rename(database(&device), device.state().join("old"))?;
     wait_for_status(&mut device, &[IN_SYNC])?;
     ensure!(fs::read_to_string(device.path("file"))? == "kept");

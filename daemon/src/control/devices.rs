@@ -38,7 +38,7 @@ impl Rpcs {
         command: impl FnOnce(oneshot::Sender<T>) -> DeviceCommand,
     ) -> Result<T, Status> {
         let Some(commands) = &self.devices else {
-            return Err(Status::unimplemented("This control service has no daemon"));
+            return Err(self.unavailable("This control service has no daemon"));
         };
         let (reply, answer) = oneshot::channel();
         // A command that cannot be sent drops its reply channel.

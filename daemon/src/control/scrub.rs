@@ -65,7 +65,7 @@ impl Rpcs {
     /// Sends a command and waits for the answer, without a time limit: a scrub can take hours.
     async fn ask_scrub<T>(&self, command: impl FnOnce(ScrubReply<T>) -> ScrubCommand) -> Result<T, Status> {
         let Some(commands) = &self.scrub else {
-            return Err(Status::unimplemented("This control service cannot scrub"));
+            return Err(self.unavailable("This control service cannot scrub"));
         };
         let (reply, answer) = oneshot::channel();
         // A command that cannot be sent drops its reply channel.

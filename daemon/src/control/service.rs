@@ -452,4 +452,12 @@ impl Rpcs {
         let failure = self.backend.status.borrow().failure.clone();
         failure.map_or(ControlError::Stopping, ControlError::Failed)
     }
+
+    /// Returns the error for a call whose backend is missing: the reason if the start failed, and `message` otherwise.
+    pub(super) fn unavailable(&self, message: &'static str) -> Status {
+        match self.no_answer() {
+            failed @ ControlError::Failed(_) => from_error(&failed),
+            _ => Status::unimplemented(message),
+        }
+    }
 }

@@ -94,9 +94,7 @@ impl Rpcs {
         request: impl FnOnce(ReplyTo<T>) -> LoopRequest,
     ) -> Result<Result<T, ControlError>, Status> {
         let Some(requests) = &self.requests else {
-            return Err(Status::unimplemented(
-                "This control service has no running folder",
-            ));
+            return Err(self.unavailable("This control service has no running folder"));
         };
         let (reply, answer) = oneshot::channel();
         // A request that cannot be sent drops its reply channel.
