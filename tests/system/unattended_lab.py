@@ -21,7 +21,7 @@ DEVICES = 5
 ISOLATED = (3, 4, 5)
 # These hosts keep their state on a second disk. The others have one disk for both.
 TWO_DISKS = (2, 4)
-DISK_BYTES = 160 << 20
+DISK_BYTES = 256 << 20
 BLOCK = 4096
 # The ioctl that maps a block of a file to a block of its device.
 FIBMAP = 1
