@@ -74,6 +74,16 @@ impl Rig {
         self.world.pass(REST_MS).unwrap();
     }
 
+    fn lock(&mut self, device: usize) {
+        let acquire = LockCommand::Acquire {
+            resource: Resource::file(path(FILE)).unwrap(),
+            until_ms: None,
+            note: String::new(),
+            wait: Duration::ZERO,
+        };
+        self.command(device, Command::Lock(acquire));
+    }
+
     fn restart(&mut self) {
         let rules = self.world.devices[self.sick].rules.clone();
         self.world.restart_with(self.sick, rules).unwrap();
@@ -334,17 +344,15 @@ fn a_rescan_of_a_file_on_fat_does_not_spread_rot() {
 }
 
 #[test]
-fn a_device_that_may_not_write_keeps_suspect_bytes_to_itself() {
-    for role in [Role::Viewer, Role::Editor] {
+fn suspect_bytes_of_a_viewer_or_a_locked_file_stay_on_their_device() {
+    for (role, holder) in [
+        (Role::Viewer, None),
+        (Role::Editor, Some(0)),
+        (Role::Editor, Some(1)),
+    ] {
         let mut rig = Rig::new(2, |plan| plan.devices[1].role = role);
-        if role == Role::Editor {
-            let acquire = LockCommand::Acquire {
-                resource: Resource::file(path(FILE)).unwrap(),
-                until_ms: None,
-                note: String::new(),
-                wait: Duration::ZERO,
-            };
-            rig.command(0, Command::Lock(acquire));
+        if let Some(holder) = holder {
+            rig.lock(holder);
             rig.rest();
         }
         let (disk, events) = (rig.disk(), rig.events());
@@ -357,6 +365,26 @@ fn a_device_that_may_not_write_keeps_suspect_bytes_to_itself() {
             (rig.events(), rig.damage()),
             (events, vec![(Uncertain, Repaired)])
         );
+    }
+}
+
+#[test]
+fn a_lock_taken_at_any_moment_does_not_let_suspect_bytes_win() {
+    for delay_ms in (0..1_200).step_by(20) {
+        let mut rig = Rig::pair();
+        rig.disk().rot(&path(FILE));
+        rig.disk().set_meta(&path(FILE), 0o600, MTIME_NS);
+        rig.command(1, Command::Rescan { path: None });
+        rig.world.pass(delay_ms).unwrap();
+        rig.lock(1);
+        rig.rest();
+        for device in 0..2 {
+            assert!(
+                rig.files(device).contains(&(FILE.into(), GOOD.into())),
+                "{delay_ms}"
+            );
+        }
+        assert!(rig.keeps_rotten_bytes(), "{delay_ms}");
     }
 }
 

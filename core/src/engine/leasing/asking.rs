@@ -266,8 +266,10 @@ impl Parts {
             return false;
         }
         let other = self.merge.open_lock_of_other(path, store);
-        let is_automatic =
-            self.folder.leasing.is_automatic && self.merge.replica.policy(path) == Policy::Auto;
+        // Only the mode or name of a suspect file is published, and a lease would let its bytes win afterwards.
+        let is_automatic = self.folder.leasing.is_automatic
+            && self.merge.replica.policy(path) == Policy::Auto
+            && !self.folder.scrub.suspects.contains_key(path);
         if other.is_none() && !is_automatic || other.as_ref().is_some_and(|grant| grant.item.durable) {
             return false;
         }

@@ -58,6 +58,9 @@ impl Folder {
             draft.adopted.push(path);
             return;
         }
+        if self.withdraw_import(&path, &change, draft, merge, cx) {
+            return;
+        }
         if self.reject(&path, &change, have.as_ref(), merge, cx) {
             draft.adopted.push(path);
             return;

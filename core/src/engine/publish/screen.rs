@@ -11,12 +11,14 @@
 
 use std::collections::BTreeMap;
 
-use super::{Change, entry_over};
+use super::{Change, Draft, entry_over};
 use crate::engine::merge::Want;
 use crate::engine::scrub::{DamageKind, Finding, ScrubError, Stage, Timestamps};
 use crate::engine::{Context, Folder, FoundBy, LocalChange, Merge, Observed, Output, Store};
 use crate::file_set::WITHHELD;
+use crate::fold::Origin;
 use crate::ids::ContentHash;
+use crate::ledger::Item;
 use crate::rel_path::RelPath;
 use crate::tree::{Entry, Fingerprint, Installed};
 
@@ -241,14 +243,8 @@ impl Folder {
         let ready: Vec<_> = suspects
             .extract_if(.., |path, _| !self.local.is_waiting(path))
             .collect();
-        for (
-            path,
-            Suspect {
-                mut finding,
-                observed,
-            },
-        ) in ready
-        {
+        for (path, suspect) in ready {
+            let (mut finding, observed) = (suspect.finding, suspect.observed);
             let row = cx.store().installed(&path);
             let Some(row) = row.filter(|row| row.fingerprint == unmatched(observed.fingerprint)) else {
                 continue;
@@ -268,6 +264,36 @@ impl Folder {
             };
             self.local.queue.insert(path, change);
         }
+    }
+
+    /// Repairs a file whose suspect bytes were queued as an import if that is no longer safe, such as under a lock that was
+    /// granted meanwhile. Returns whether it did.
+    pub(super) fn withdraw_import(
+        &mut self,
+        path: &RelPath,
+        change: &Change,
+        draft: &Draft,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) -> bool {
+        let finding = self.scrub.findings.get(path).filter(|_| change.import).cloned();
+        let (Some(mut finding), Some(after)) = (finding, &change.after) else {
+            return false;
+        };
+        let is_suspect = after.entry.node.content() == Some(finding.found);
+        let Some(row) = cx.store().installed(path).filter(|_| is_suspect) else {
+            return false;
+        };
+        let is_locking = draft.items.iter().any(|item| {
+            matches!(item, Item::LockGrant(lock) if lock.resources.iter().any(|resource| resource.covers(path)))
+        });
+        if !is_locking && may_keep_both(path, &row, merge, cx.store()) {
+            return false;
+        }
+        finding.stage = Stage::Pending;
+        cx.keep_manifest(after);
+        self.mark_damaged(path, row, finding, after.fingerprint, merge, cx);
+        true
     }
 
     /// Records the suspect content as installed, so that the intact one is fetched and the file becomes an old version. The
@@ -391,16 +417,23 @@ impl Folder {
     }
 }
 
-/// Returns whether suspect bytes can become a conflict copy: this device may write the path now, and another can supply the
-/// intact version.
+/// Returns whether suspect bytes can become a conflict copy: this device may write the path, another can supply the intact
+/// version, and an import would lose. It would win under this device's own lock, and against an older import.
 fn may_keep_both(path: &RelPath, row: &Installed, merge: &Merge, store: Store<'_>) -> bool {
     let replica = &merge.replica;
     let mut members = replica.group.iter().flat_map(|group| group.members());
+    let state = store.path_state(path).unwrap_or_default();
+    let would_win = state.winner().is_some_and(|winner| {
+        let is_plain = |origin: &Origin| origin.plain;
+        let is_import = winner.import && winner.base.is_empty();
+        is_import || (!winner.origins.is_empty() && !winner.origins.iter().any(is_plain))
+    });
     members.any(|(device, ..)| *device != replica.me)
+        && !would_win
         && row.copy_of.is_none()
         && replica.may_write(path)
-        && merge.open_lock_of_other(path, store).is_none()
-        && !merge.lacks_lock(path, &store.path_state(path).unwrap_or_default())
+        && merge.open_fences(path, store).is_empty()
+        && !merge.lacks_lock(path, &state)
 }
 
 #[cfg(test)]

@@ -79,10 +79,10 @@ impl World {
     /// # Errors
     /// What an observer found in the outputs.
     pub fn set_reachable(&mut self, a: usize, b: usize, is_reachable: bool) -> Result<(), String> {
-        self.fault(if is_reachable {
-            super::Fault::Mend(a, b)
-        } else {
-            super::Fault::Cut(a, b)
-        })
+        if !is_reachable {
+            return self.cut(a, b);
+        }
+        self.mend(a, b);
+        Ok(())
     }
 }
