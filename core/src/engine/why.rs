@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{CommandId, Context, Folder, LockReport, Merge, Output, Parts, Reply, Store};
+use super::{CommandId, Context, Folder, LockReport, Merge, Output, Parts, Reply, RestoreFailure, Store};
 use crate::engine::Peers;
 use crate::engine::merge::author_of;
 use crate::ids::DeviceId;
@@ -94,7 +94,7 @@ const MASS_HELD: &str =
     "it is part of a mass deletion or rewrite that awaits confirmation: syncctl confirm-deletes";
 
 /// Why a damaged file is not in sync.
-const DAMAGED: &str = "damaged on this device and not repaired yet; connect a device with an intact copy, or see: syncctl scrub";
+const DAMAGED: &str = "damaged on this device and not repaired yet";
 
 impl Folder {
     pub(super) fn cause_of(&self, path: &RelPath, now: Now, merge: &Merge, store: Store<'_>) -> Cause {
@@ -118,18 +118,19 @@ impl Folder {
             Cause::Leased { retry_in }
         } else if self.leasing.is_barred(path) {
             Cause::NeedsLock
+        } else if self.scrub.findings.pending(path).is_some() && self.work.needs(path) {
+            let reason = match self.work.failure(path) {
+                Some(RestoreFailure::Disk(why)) => format!("{DAMAGED}: {why}"),
+                _ => format!("{DAMAGED}; a device with an intact copy must be online; see: syncctl scrub"),
+            };
+            Cause::Parked {
+                reason: Some(reason),
+                retry_in: None,
+            }
         } else if self.local.is_waiting(path) {
             Cause::Publishing
         } else if let Some(cause) = self.work.cause(path, now.boot) {
-            match cause {
-                Cause::NoSource { retry_in, .. } if self.scrub.findings.pending(path).is_some() => {
-                    Cause::Parked {
-                        reason: Some(DAMAGED.to_owned()),
-                        retry_in,
-                    }
-                }
-                cause => cause,
-            }
+            cause
         } else if self.local.is_local_only(path) {
             let reason = if merge.replica.mode.sends() {
                 super::LOCAL_ONLY
