@@ -8,7 +8,7 @@ use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::scrub::DamageKind::{Corrupt, Uncertain, Unreadable};
 use p2p_sync_core::engine::scrub::DamageState::{AwaitingRepair, KeptBoth, Repaired};
 use p2p_sync_core::engine::scrub::{DamageKind, DamageState, ScrubReport};
-use p2p_sync_core::engine::{Command, CommandId, FolderState, Input, LockCommand};
+use p2p_sync_core::engine::{Command, CommandId, FolderMode, FolderState, Input, LockCommand};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::lock::Resource;
 use p2p_sync_core::rel_path::RelPath;
@@ -386,6 +386,36 @@ fn a_lock_taken_at_any_moment_does_not_let_suspect_bytes_win() {
         }
         assert!(rig.keeps_rotten_bytes(), "{delay_ms}");
     }
+}
+
+#[test]
+fn one_way_folders_are_repaired_too() {
+    for mode in [FolderMode::SendOnly, FolderMode::ReceiveOnly] {
+        let mut rig = Rig::pair();
+        rig.world.set_mode(1, mode).unwrap();
+        rig.rest();
+        rig.disk().rot(&path(FILE));
+        assert_eq!(rig.scrub(), [(Corrupt, Repaired)], "{mode:?}");
+        rig.expect(&[(FILE, GOOD)]);
+    }
+}
+
+#[test]
+fn an_override_does_not_publish_damage() {
+    let mut rig = Rig::pair();
+    rig.world.set_mode(1, FolderMode::SendOnly).unwrap();
+    rig.world.devices[0]
+        .disk
+        .write(&path(FILE), "new".into(), MTIME_NS + 1);
+    rig.rest();
+    rig.disk().rot(&path(FILE));
+    assert_eq!(rig.scrub(), [(Corrupt, AwaitingRepair)]);
+    let overridden = rig.world.with_engine(1, |engine, now, view| {
+        Ok(engine.override_group(CommandId(1 << 40), now, view))
+    });
+    assert_eq!(overridden.unwrap().unwrap().len(), 1);
+    rig.rest();
+    rig.expect_on(0, &[(FILE, "new")]);
 }
 
 #[test]

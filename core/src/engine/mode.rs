@@ -98,6 +98,7 @@ impl FromStr for FolderMode {
 impl Merge {
     /// Returns whether the mode allows meeting the need of a path. A send-only folder only drops conflict copies from the
     /// daemon's own directory, and corrects the metadata of the version that it has: its own, or one that a lock left read-only.
+    /// It also repairs that version if its bytes are damaged.
     pub(super) fn may_install(&self, path: &RelPath, store: Store<'_>) -> bool {
         if self.replica.mode.receives() {
             return true;
@@ -113,8 +114,9 @@ impl Merge {
             ..want.entry
         };
         have.dots.contains(&dot)
-            && have.entry.node == read_only.node
-            && (self.replica.is_own(dot.device) || have.entry == read_only)
+            && (have.entry.node != read_only.node
+                || self.replica.is_own(dot.device)
+                || have.entry == read_only)
     }
 }
 

@@ -49,10 +49,14 @@ impl Folder {
             || local.renames.covers(path)
             || local.is_unfinished(path, false)
             || have.as_ref().is_some_and(Installed::is_set_aside);
+        let content = have.as_ref().and_then(|have| have.entry.node.content());
+        let finding = self.scrub.findings.get(path);
         if !merge.replica.may_write(target) {
             OverrideOutcome::Skipped("this device has no write access to it")
         } else if local.holds(path) || local.guard.covers(path) {
             OverrideOutcome::Skipped("it awaits confirmation; see syncctl status")
+        } else if finding.is_some_and(|finding| Some(finding.found) == content) {
+            OverrideOutcome::Skipped("it may be damaged; see syncctl scrub")
         } else if is_changing {
             OverrideOutcome::Skipped("a local change is not published yet; try again")
         } else if merge
