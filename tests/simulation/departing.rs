@@ -101,6 +101,9 @@ fn the_founder_hands_over_its_unseen_changes_locks_vote_and_ownership() {
     assert!(matches!(peers.acquire(1, "theirs"), Err(CommandError::Locked(_))));
     peers.restart(2);
     assert_eq!(peers.listed_role(2, 0), None);
+    peers.restart(0);
+    peers.pass(10_000);
+    assert_eq!(peers.state(0), FolderState::InSync, "alone in its new group");
 }
 
 #[test]

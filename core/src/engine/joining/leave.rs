@@ -9,7 +9,7 @@ use crate::engine::forks::Forks;
 use crate::engine::lock_status::Breaks;
 use crate::engine::locks::Locks;
 use crate::engine::voting::Voting;
-use crate::engine::{CommandError, Context, Output, OwnLogSize, Parts, Reply};
+use crate::engine::{CommandError, Context, Output, OwnLogSize, Parts, Phase, Reply};
 use crate::ids::DeviceId;
 use crate::time::Now;
 
@@ -56,6 +56,8 @@ impl Parts {
         self.leave_group(cx);
         self.folder.put_modes_back(modes, cx);
         self.merge.replica.group = None;
+        // Otherwise founding would count as the readmission of a removed device, which waits for a member's ledger.
+        self.folder.phase = Phase::NoGroup;
         self.peers.forget_group();
         cx.pending.set_setting(LEFT, Some(left.as_bytes().to_vec()));
         self.found_group(cx);
