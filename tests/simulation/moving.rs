@@ -339,9 +339,9 @@ fn a_lock_follows_its_holders_moves() {
 fn a_lock_that_cannot_follow_is_reported_until_it_can() {
     each_timing(|group| {
         group
-            .play("1 lock a/x; 0 stop; 1 mv a/x w; 1 stop; 1 start")
+            .play("1 lock a/x; 0 stop; 2 stop; 1 mv a/x w; 1 stop; 1 start")
             .reports(1, "your lock on a/x");
-        group.play("0 start").has(2, "a/s/y=2 w=1!").is_in_sync();
+        group.play("0 start; 2 start").has(2, "a/s/y=2 w=1!").is_in_sync();
     });
 }
 
