@@ -37,7 +37,6 @@ fn the_founding_laptop_is_replaced_in_three_commands() -> Result<()> {
         refused.code == Some(1) && refused.stderr.contains("--to DEVICE"),
         "{refused:?}"
     );
-    new.connect(ben)?;
     anna.write("last.txt", "unsent")?;
     let left = anna.ctl(["leave", "--to", "new", "--yes"])?;
     ensure!(

@@ -30,6 +30,10 @@ const PATIENCE: Duration = Duration::from_secs(20);
 /// The time between two checks of the progress, and between two requests for a confirmation.
 const POLL: Duration = Duration::from_secs(1);
 
+/// How long after a new connection the departure waits. The network service passes members' addresses on every five seconds,
+/// and a device that has just joined may know no other member's.
+const INTRODUCTIONS: Duration = Duration::from_secs(8);
+
 /// The state of leaving, and what must be known beforehand.
 #[derive(Debug, Default)]
 pub(super) struct Leaving {
@@ -37,6 +41,8 @@ pub(super) struct Leaving {
     outcome: Option<(CommandId, Result<LeaveReport, LeaveError>)>,
     /// The latest delivery in this run.
     delivered: Option<Delivery>,
+    /// When the latest connection's addresses will have been passed on.
+    introduced_at: BootInstant,
 }
 
 #[derive(Debug)]
@@ -71,6 +77,11 @@ impl Leaving {
         if let Some(attempt) = &mut self.attempt {
             attempt.is_scanning = false;
         }
+    }
+
+    /// Handles a new connection.
+    pub(super) fn connected(&mut self, now: BootInstant) {
+        self.introduced_at = now.after(INTRODUCTIONS);
     }
 
     pub(super) const fn is_active(&self) -> bool {
@@ -281,6 +292,11 @@ impl Parts {
         }
         if !self.hand_over_vote(attempt, successor.or(attempt.successor), cx)? {
             return Ok(Step::Wait(LeaveError::StillVoter));
+        }
+        // Connections that keep changing must not delay the departure until the command fails.
+        let is_patient = cx.now.boot.after(INTRODUCTIONS) < attempt.until;
+        if online.len() > 1 && cx.now.boot < self.leaving.introduced_at && is_patient {
+            return Ok(Step::Wait(LeaveError::Undelivered(self.names(&online))));
         }
         self.depart(attempt, successor, cx)?;
         Ok(Step::Wait(LeaveError::Unconfirmed))

@@ -100,6 +100,9 @@ impl Parts {
         if matches!(input, Input::Connected { .. } | Input::Disconnected { .. }) {
             self.connections_changing(cx);
         }
+        if matches!(input, Input::Connected { .. }) {
+            self.leaving.connected(cx.now.boot);
+        }
         match input {
             Input::IgnoreRules(rules) => self.folder.set_ignore_rules(rules, cx),
             Input::Start { installs } => {
