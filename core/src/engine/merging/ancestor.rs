@@ -104,10 +104,11 @@ fn before_rename(
                 && derives_from_base(view, path, version) == Some(true)
         };
         let event = read_event(view, first.dot)?;
-        let source = match moved_from(&event, first.dot) {
-            Some(from) => (from.clone(), source_of(view, from, first)?.dot),
-            None => edited_while_moved(view, path, first)?,
-        };
+        let named = moved_from(&event, first.dot);
+        let unchanged = named.and_then(|from| Some((from.clone(), source_of(view, from, first)?.dot)));
+        let source = unchanged.or_else(|| {
+            edited_while_moved(view, path, first).filter(|(from, _)| named.is_none_or(|named| named == from))
+        })?;
         (first.base.is_empty() && later.iter().all(is_edit)).then_some(source)
     };
     let ((from, our_source), (their_from, their_source)) = (source(ours)?, source(theirs)?);
@@ -133,10 +134,12 @@ fn edited_while_moved(view: &dyn StateView, path: &RelPath, edit: &Version) -> O
     let item = view
         .event(deletion.dot.device, deletion.dot.seq)?
         .item(deletion.dot.item)?;
-    let (Item::Del { moved_to: None, .. }, &[replaced]) = (item, &deletion.base[..]) else {
+    let (Item::Del { moved_to, .. }, &[replaced]) = (item, &deletion.base[..]) else {
         return None;
     };
-    let is_plain = !edit.import && read_event(view, edit.dot)?.restore().is_none();
+    let is_plain = moved_to.is_none_or(|to| to == *path)
+        && !edit.import
+        && read_event(view, edit.dot)?.restore().is_none();
     (is_plain && view.version(&from, replaced)?.hlc < edit.hlc).then_some((from, replaced))
 }
 
