@@ -2,8 +2,8 @@
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
-use p2p_sync_core::engine::StateView;
 use p2p_sync_core::engine::lineage::former_versions;
+use p2p_sync_core::engine::{Command, CommandId, Input, StateView};
 use p2p_sync_core::file_set::git::GitDir;
 use p2p_sync_core::file_set::git::repair::FileHistory as _;
 use p2p_sync_core::ids::ContentHash;
@@ -97,4 +97,25 @@ fn a_deleted_rescue_ref_is_remembered_after_a_rename() {
     let dir = GitDir::containing(&path("q/.git/HEAD"), |_| false).unwrap();
     let history = (&dir, world.devices[1].store.durable() as &dyn StateView);
     assert!(history.existed("refs/x") && !history.existed("refs/y"));
+}
+
+#[test]
+fn a_ref_that_is_published_after_the_table_arrived_has_raced_with_it() {
+    let table = "1 write q/.git/packed-refs 2";
+    // The ref is loose at first, or was packed before.
+    for (first, gc) in [
+        (BRANCH, format!("{table} & 1 rm q/.git/{BRANCH}")),
+        ("packed-refs", table.to_owned()),
+    ] {
+        let mut world = play(&format!("0 write q/.git/HEAD 0 & 0 write q/.git/{first} 1"));
+        let commit = format!("2 write q/.git/{BRANCH} 3; rest; {gc}; rest");
+        for (paused, script) in [(true, commit.as_str()), (false, "rest")] {
+            let (id, command) = (CommandId(1 << 40), Command::SetPaused { paused });
+            world.tell(2, Input::Command { id, command }).unwrap();
+            world.play(script).unwrap();
+        }
+        let dir = GitDir::containing(&path("q/.git/HEAD"), |_| false).unwrap();
+        let history = (&dir, world.devices[0].store.durable() as &dyn StateView);
+        assert!(history.raced_with_table(BRANCH), "{first}");
+    }
 }

@@ -7,7 +7,7 @@ use crate::engine::{Phase, StateView, SyncEngine};
 use crate::file_set::git::GitDir;
 use crate::file_set::git::repair::{FileHistory, INDEX, PACKED_REFS};
 use crate::fold::Version;
-use crate::ids::ContentHash;
+use crate::ids::{ContentHash, Dot};
 use crate::rel_path::{OWN_DIR, RelPath};
 
 /// The number of events searched for proof that one version knew another. Without proof they count as concurrent, which at worst
@@ -15,6 +15,8 @@ use crate::rel_path::{OWN_DIR, RelPath};
 const MAX_SEARCHED: usize = 4096;
 /// The number of versions of a ref for which that search is made.
 const MAX_CANDIDATES: usize = 16;
+/// A running daemon publishes a write within this time. A longer delay at worst keeps a ref too many.
+const PUBLISH_DELAY_MS: u64 = 10_000;
 
 impl FileHistory for (&GitDir, &dyn StateView) {
     fn existed(&self, name: &str) -> bool {
@@ -70,33 +72,56 @@ impl FileHistory for (&GitDir, &dyn StateView) {
             return false;
         };
         let loose = writes(view, &loose);
+        let is_file = |dot: &Dot| {
+            loose
+                .iter()
+                .any(|version| version.dot == *dot && version.entry.is_some())
+        };
         let tables = view.path_state(&table_path).unwrap_or_default();
         tables.standing().any(|table| {
             let table = &original(view, &table_path, table).1;
             // Of each device's versions, the two next to the table in time are the likeliest to be concurrent with it.
             let (mut before, mut after) = (BTreeMap::new(), BTreeMap::new());
-            for version in &loose {
+            for version in loose.iter().filter(|version| version.entry.is_some()) {
                 if version.order() < table.order() {
                     before.insert(version.dot.device, version);
                 } else {
                     after.entry(version.dot.device).or_insert(version);
                 }
             }
-            before.values().any(|version| !knew(view, table, version))
-                || after.values().any(|version| !knew(view, version, table))
+            // The table's author replaced or removed the same state of the ref, so neither had installed the other's change.
+            let has_forked = |version: &&Version| {
+                loose.iter().any(|other| {
+                    other.dot.device == table.dot.device
+                        && other.dot.device != version.dot.device
+                        && other.order().max(version.order()) >= table.order()
+                        && other
+                            .base
+                            .iter()
+                            .any(|dot| version.base.contains(dot) && is_file(dot))
+                        && !version.base.contains(&other.dot)
+                        && !other.base.contains(&version.dot)
+                })
+            };
+            before
+                .values()
+                .any(|version| !knew_when_writing(view, table, version))
+                || after
+                    .values()
+                    .any(|version| !knew_when_writing(view, version, table))
+                || before.values().chain(after.values()).any(has_forked)
         })
     }
 }
 
-/// Returns the versions in which git wrote a file, under any name, oldest first. A device that merely moves a file has seen more
+/// Returns the versions in which git wrote or removed a file, under any name, oldest first. A device that merely moves a file has seen more
 /// than its author had.
 fn writes(view: &dyn StateView, path: &RelPath) -> Vec<Version> {
     let mut names = former_versions(view, path);
     names.insert(path.clone(), view.versions_of(path));
     let mut writes = BTreeMap::new();
     for (name, versions) in &names {
-        let written = versions.iter().filter(|version| version.entry.is_some());
-        let originals = written.map(|version| original(view, name, version).1);
+        let originals = versions.iter().map(|version| original(view, name, version).1);
         writes.extend(originals.map(|version| ((version.order(), version.dot), version)));
     }
     writes.into_values().collect()
@@ -104,6 +129,19 @@ fn writes(view: &dyn StateView, path: &RelPath) -> Vec<Version> {
 
 /// Returns whether the author of `later` had received `earlier`.
 fn knew(view: &dyn StateView, later: &Version, earlier: &Version) -> bool {
+    knew_by(view, later, earlier, u64::MAX)
+}
+
+/// Like [`knew`], at the time when the file was written. A daemon that was stopped or paused may receive other devices' events
+/// before it publishes the file.
+fn knew_when_writing(view: &dyn StateView, later: &Version, earlier: &Version) -> bool {
+    let written_ms = later.entry.as_ref().map_or(0, |entry| entry.mtime_ns / 1_000_000);
+    let until_ms = u64::try_from(written_ms).unwrap_or_default() + PUBLISH_DELAY_MS;
+    knew_by(view, later, earlier, until_ms)
+}
+
+/// Returns whether an event up to `later` and up to a time shows that its author had received `earlier`.
+fn knew_by(view: &dyn StateView, later: &Version, earlier: &Version, until_ms: u64) -> bool {
     if later.dot.device == earlier.dot.device {
         return true;
     }
@@ -119,6 +157,7 @@ fn knew(view: &dyn StateView, later: &Version, earlier: &Version) -> bool {
     });
     let mut seen = headers
         .take_while(|header| header.hlc >= earlier.hlc)
+        .filter(|header| header.hlc.wall_ms() <= until_ms)
         .flat_map(|header| header.seen);
     seen.any(|seen| seen.device == earlier.dot.device && seen.next_seq > earlier.dot.seq)
 }
