@@ -9,7 +9,7 @@ use std::process::{Child, Command, Stdio};
 use std::thread;
 
 use anyhow::{Context, Result, ensure};
-use p2p_sync_tests::harness::{Device, Group};
+use p2p_sync_tests::harness::{Device, Group, PATIENCE, wait_until};
 
 use super::{installed, run};
 use crate::{settle_as_left, settle_without_conflict};
@@ -289,13 +289,22 @@ fn two_writers_in_a_renamed_directory_leave_one_conflict_copy() -> Result<()> {
         shell.arg(device.path("old/x.db")).stdin(Stdio::piped());
         shells.push(shell.spawn()?);
     }
+    let mut published = [String::new(), String::new()];
     for round in 0..10 {
         for (number, shell) in shells.iter_mut().enumerate() {
             let input = shell.stdin.as_mut().context("It has an input")?;
             writeln!(input, ".timeout 10000\nINSERT INTO rows VALUES ('{number}');")?;
         }
-        // Sets the pace of the writers, so that their commits are published separately.
-        thread::sleep(std::time::Duration::from_secs(1));
+        for (device, last) in group.devices.iter().zip(&mut published) {
+            *last = wait_until("the commit to be published", PATIENCE, || {
+                let history = device.ctl_json(["history", "old/x.db", "--json"])?;
+                let mut versions = history["versions"].as_array().into_iter().flatten();
+                let own =
+                    versions.find(|it| it["author"]["name"] == device.name.as_str() && it["kind"] == "file");
+                let id = own.map(|version| version["id"].to_string());
+                Ok(id.filter(|id| id != last).ok_or_else(|| history.to_string()))
+            })?;
+        }
         if round == 1 {
             fs::rename(group[2].path("old"), group[2].path("new"))?;
         }
@@ -303,7 +312,7 @@ fn two_writers_in_a_renamed_directory_leave_one_conflict_copy() -> Result<()> {
     for mut shell in shells {
         ensure!(shell.wait()?.success());
     }
-    p2p_sync_tests::harness::wait_until("the move", p2p_sync_tests::harness::PATIENCE, || {
+    wait_until("the move", PATIENCE, || {
         let is_done = group
             .devices
             .iter()
