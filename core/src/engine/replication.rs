@@ -233,6 +233,9 @@ impl Peers {
     }
 
     pub(super) fn disconnected(&mut self, device: DeviceId, merge: &Merge, cx: &mut Context<'_>) {
+        // A handshake cannot continue on the next connection, and must not keep a new one from starting.
+        self.requests
+            .retain(|_, (to, asked)| *to != device || !matches!(asked, Asked::Hello | Asked::Redeem));
         if self.map.remove(&device).is_some() && merge.replica.is_member(&device) {
             cx.notify(Notification::PeerDisconnected { device });
         }
