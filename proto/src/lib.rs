@@ -44,3 +44,6 @@ pub mod peer {
 
 /// The encoded descriptors of all packages, for gRPC reflection.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/p2psync_descriptor.bin"));
+
+/// The request metadata that selects a folder by its name.
+pub const FOLDER_METADATA: &str = "p2p-sync-folder";

@@ -113,3 +113,13 @@ pub const TIMEOUT: &str = "TIMEOUT";
 pub const STOPPING: &str = "STOPPING";
 /// The daemon cannot run; the message has the reason.
 pub const CANNOT_RUN: &str = "CANNOT_RUN";
+/// The daemon has no folder of that name, or none at all.
+pub const NO_SUCH_FOLDER: &str = "NO_SUCH_FOLDER";
+/// The daemon has several folders, and the call selects none.
+pub const FOLDER_AMBIGUOUS: &str = "FOLDER_AMBIGUOUS";
+/// A folder cannot be added, moved, removed or shared; the message has the reason.
+pub const FOLDER_REFUSED: &str = "FOLDER_REFUSED";
+/// The daemon cannot write to the directory.
+pub const FOLDER_UNREACHABLE: &str = "FOLDER_UNREACHABLE";
+/// Only root and the daemon's user may make this call.
+pub const CALLER_NOT_OWNER: &str = "CALLER_NOT_OWNER";

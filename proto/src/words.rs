@@ -285,3 +285,15 @@ pub fn way(peer: &v1::Peer, peers: &[v1::Peer]) -> String {
         None => "directly".to_owned(),
     }
 }
+
+/// Quotes a path for a shell.
+#[must_use]
+pub fn shell_word(path: &std::path::Path) -> String {
+    let text = path.display().to_string();
+    let plain = |c: char| c.is_ascii_alphanumeric() || "/._-+:@%".contains(c);
+    if text.chars().all(plain) {
+        text
+    } else {
+        format!("'{}'", text.replace('\'', "'\\''"))
+    }
+}
