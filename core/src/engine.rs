@@ -229,7 +229,7 @@ impl SyncEngine {
     /// Returns the number of local changes that wait to be published; above a few thousand the caller pauses the scanner.
     #[must_use]
     pub fn local_backlog(&self) -> usize {
-        self.parts.folder.local.len()
+        self.parts.folder.local.queue_len()
     }
 
     /// Returns the paths whose deletions are held until the user answers.

@@ -6,6 +6,7 @@
 
 mod cli;
 mod file;
+pub(crate) mod folders;
 mod hooks;
 mod layer;
 mod ledger;
@@ -25,12 +26,15 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use p2p_sync_core::ticket::{Ticket, TicketError};
+use p2p_sync_proto::words::shell_word;
 
 pub use cli::{Cli, Subcommand};
+pub use folders::Folders;
 pub(crate) use hooks::PATHS;
 pub use layer::{Layer, Modes};
 pub(crate) use notify::NOTICE;
 pub use retention::MaxSize;
+pub(crate) use scrub::DEFAULT as DEFAULT_SCRUB_INTERVAL;
 use values::{Mistakes, Values};
 
 use crate::free_space::Reserve;
@@ -50,6 +54,27 @@ const AUTOMATIC_LOCKS: bool = true;
 const ENV_LOG: &str = "P2P_SYNC_LOG";
 /// What the log shows by default.
 const DEFAULT_LOG: &str = "info";
+
+/// The keys that a reload applies; all others need a restart.
+pub(crate) const CHANGEABLE: [&str; 17] = [
+    "daemon.log",
+    "folder.default_ignores",
+    "folder.ignore",
+    "folder.min_free",
+    "ledger.author_quota",
+    "limit.devices",
+    "limit.download",
+    "limit.download_each",
+    "limit.exempt_lan",
+    "limit.upload",
+    "limit.upload_each",
+    "lock.automatic",
+    "lock.documents",
+    "network.lan_pairing",
+    "network.peers",
+    "versions.keep",
+    "versions.max_size",
+];
 
 /// Why the daemon cannot be configured.
 #[derive(Debug, thiserror::Error)]
@@ -90,6 +115,8 @@ pub struct Settings {
     pub name: String,
     /// The folder: absolute, without symbolic links as far as it exists. It need not exist.
     pub folder: PathBuf,
+    /// The folder's mode, and the daemon's further folders.
+    pub folders: Folders,
     /// The permission bits that are synchronised.
     pub modes: Modes,
     /// Whether the built-in set of temporary names is ignored.
@@ -185,6 +212,9 @@ impl Settings {
         let file = config_file(cli, environment)?;
         let mut layer = cli.layer();
         layer.fill_from(layer::from_environment(environment)?);
+        // The list of added folders must not depend on the file's `[folder] path`, which a user may change.
+        let anchor = layer.folder.path.clone().or_else(|| cli.config.clone());
+        let anchor = anchor.unwrap_or_else(|| environment.default_folder());
         if let Some(path) = &file {
             layer.fill_from(file::read(path, &layer, environment)?);
         }
@@ -194,19 +224,23 @@ impl Settings {
             .map(Ticket::parse)
             .transpose()
             .map_err(ConfigError::Ticket)?;
-        Ok(Self::from_layer(layer, join, file, environment)?.with_checked_hooks(environment))
+        let settings =
+            Self::from_layer(layer.clone(), join, file, environment, None)?.with_checked_hooks(environment);
+        settings.with_folders(&layer, &environment.real_path(&anchor)?, environment)
     }
 
+    /// `states` is where the state directory goes if none is configured; by default the user's directory of states.
     fn from_layer(
         layer: Layer,
         join: Option<Ticket>,
         file: Option<PathBuf>,
         environment: &Environment,
+        states: Option<&Path>,
     ) -> Result<Self, ConfigError> {
         let named = layer.folder.path.clone();
         let named = named.unwrap_or_else(|| environment.default_folder());
         let mut mistakes = Mistakes::default();
-        let places = mistakes.take(Places::find(&layer, &named, environment));
+        let places = mistakes.take(Places::find(&layer, &named, environment, states));
         let values = Values::read(&layer, environment, &mut mistakes);
         let (Some(places), Some(values)) = (places, values) else {
             return Err(mistakes.into_error());
@@ -216,6 +250,10 @@ impl Settings {
         Ok(Self {
             name: values.name,
             folder: places.folder,
+            folders: Folders {
+                mode: layer.folder.mode.unwrap_or_default().0,
+                ..Folders::default()
+            },
             modes: layer.folder.modes.unwrap_or_default(),
             default_ignores: layer.folder.default_ignores.unwrap_or(true),
             ignore: layer.folder.ignore.unwrap_or_default(),
@@ -274,11 +312,17 @@ struct Places {
 }
 
 impl Places {
-    fn find(layer: &Layer, folder: &Path, environment: &Environment) -> Result<Self, ConfigError> {
+    fn find(
+        layer: &Layer,
+        folder: &Path,
+        environment: &Environment,
+        states: Option<&Path>,
+    ) -> Result<Self, ConfigError> {
         let folder = environment.real_path(folder)?;
-        let state_dir = match &layer.daemon.state_dir {
-            Some(dir) => environment.real_path(dir)?,
-            None => environment.state_dir(&folder)?,
+        let state_dir = match (&layer.daemon.state_dir, states) {
+            (Some(dir), _) => environment.real_path(dir)?,
+            (None, Some(states)) => crate::paths::states::locate(states, &folder),
+            (None, None) => environment.state_dir(&folder)?,
         };
         if state_dir.starts_with(&folder) {
             let why = format!(
@@ -320,17 +364,6 @@ pub fn print_first_start(settings: &Settings, device: &str, socket: &Path) -> St
         folder = settings.folder.display(),
         socket = socket.display(),
     )
-}
-
-/// Returns a path quoted for a shell.
-fn shell_word(path: &Path) -> String {
-    let text = path.display().to_string();
-    let plain = |c: char| c.is_ascii_alphanumeric() || "/._-+:@%".contains(c);
-    if text.chars().all(plain) {
-        text
-    } else {
-        format!("'{}'", text.replace('\'', "'\\''"))
-    }
 }
 
 fn config_file(cli: &Cli, environment: &Environment) -> Result<Option<PathBuf>, PathsError> {

@@ -3,35 +3,17 @@
 //! A reload is all or nothing. After an error nothing changes, and the log and `systemctl status` show the reason.
 //! Otherwise all settings that can change in a running daemon take effect, and the keys that need a restart are listed.
 
+use std::sync::Arc;
+
 use tracing::{error, info, warn};
 
-use crate::config::{self, Cli, MaxSize, Settings};
+use crate::config::{self, CHANGEABLE, Cli, MaxSize, Settings};
 use crate::daemon::{Changeable, Changer, Options};
+use crate::device::Device;
 use crate::ignore_rules::RuleSource;
 use crate::installer::{Retention, SizeLimit};
 use crate::logging::Log;
 use crate::{error_chain, root_dir, service_manager};
-
-/// The keys that hold at once; all others need a restart.
-pub(crate) const CHANGEABLE: [&str; 17] = [
-    "daemon.log",
-    "folder.default_ignores",
-    "folder.ignore",
-    "folder.min_free",
-    "ledger.author_quota",
-    "limit.devices",
-    "limit.download",
-    "limit.download_each",
-    "limit.exempt_lan",
-    "limit.upload",
-    "limit.upload_each",
-    "lock.automatic",
-    "lock.documents",
-    "network.lan_pairing",
-    "network.peers",
-    "versions.keep",
-    "versions.max_size",
-];
 
 /// Returns how to set up the daemon for these settings.
 ///
@@ -80,7 +62,6 @@ pub fn options(settings: &Settings, rebind: bool) -> Result<Options, libp2p::mul
         merge_with: settings.merge_with.clone(),
         keep_deleted: settings.keep_deleted,
         scan_interval: settings.scan_interval,
-        scrub_interval: settings.scrub_interval,
         automatic_locks: settings.automatic_locks,
         document_locks: settings.automatic_locks && settings.document_locks,
         speed_limits: settings.speed_limits.clone(),
@@ -99,40 +80,65 @@ pub struct Reloader {
     started: Settings,
     now: Settings,
     log: Log,
-    changer: Changer,
-    /// The result of the last reload.
-    reloaded: Option<Changeable>,
+    target: Target,
+}
+
+#[derive(Debug)]
+enum Target {
+    Daemon(Changer),
+    Device(Arc<Device>),
+}
+
+/// Returns the part of the settings that a running folder can take, after checking its ignore patterns.
+pub(crate) fn changeable(settings: &Settings) -> Result<Changeable, String> {
+    let options = options(settings, false).map_err(|error| error_chain(&error))?;
+    options.ignore.read().map_err(|error| error_chain(&error))?;
+    Ok(options.changeable())
+}
+
+impl Settings {
+    /// Returns these settings with the keys of `next` that need no restart, and its declared folders.
+    pub(crate) fn reloaded(&self, next: &Self) -> Self {
+        let next = next.clone();
+        let mut now = Self {
+            file: next.file,
+            log: next.log,
+            default_ignores: next.default_ignores,
+            ignore: next.ignore,
+            min_free: next.min_free,
+            author_quota: next.author_quota,
+            speed_limits: next.speed_limits,
+            automatic_locks: next.automatic_locks,
+            document_locks: next.document_locks,
+            lan_pairing: next.lan_pairing,
+            peers: next.peers,
+            keep_versions: next.keep_versions,
+            max_versions: next.max_versions,
+            ..self.clone()
+        };
+        now.folders.declared = next.folders.declared;
+        now
+    }
 }
 
 impl Reloader {
     /// Takes what the daemon was started with.
     #[must_use]
     pub fn new(cli: Cli, settings: Settings, log: Log, changer: Changer) -> Self {
+        Self::of(cli, settings, log, Target::Daemon(changer))
+    }
+
+    pub(crate) fn of_device(cli: Cli, settings: Settings, log: Log, device: Arc<Device>) -> Self {
+        Self::of(cli, settings, log, Target::Device(device))
+    }
+
+    fn of(cli: Cli, settings: Settings, log: Log, target: Target) -> Self {
         Self {
             cli,
             started: settings.clone(),
             now: settings,
             log,
-            changer,
-            reloaded: None,
-        }
-    }
-
-    /// Like [`Self::new`], before the daemon runs. Reloads fail until one is attached.
-    #[must_use]
-    pub fn detached(cli: Cli, settings: Settings, log: Log) -> Self {
-        Self::new(cli, settings, log, Changer::new().0)
-    }
-
-    /// Directs reloads to a daemon that has just started.
-    pub fn attach(&mut self, changer: Changer) {
-        self.changer = changer;
-    }
-
-    /// Applies the reloads so far to the options of the next start.
-    pub fn apply_to(&self, options: &mut Options) {
-        if let Some(reloaded) = &self.reloaded {
-            options.set_changeable(reloaded.clone());
+            target,
         }
     }
 
@@ -165,22 +171,19 @@ impl Reloader {
         if !wrong.is_empty() {
             return Err(wrong.join("\n"));
         }
-        // The patterns are those of the folder that is kept now.
-        let here = Settings {
-            folder: self.started.folder.clone(),
-            ..next.clone()
-        };
-        let options = options(&here, false).map_err(|error| error_chain(&error))?;
-        options.ignore.read().map_err(|error| error_chain(&error))?;
-        if !self.changer.change(options.changeable()).await {
-            return Err("sync has stopped; see the daemon's log".to_owned());
+        match &self.target {
+            Target::Device(device) => device.reload(&next).await?,
+            Target::Daemon(changer) => {
+                if !changer.change(changeable(&self.started.reloaded(&next))?).await {
+                    return Err("sync has stopped; see the daemon's log".to_owned());
+                }
+            }
         }
         self.log.show(&next.log);
         let mut changed = next.differences(&self.now);
         changed.retain(|key| CHANGEABLE.contains(key));
         info!(changed = changed.join(" "), "The configuration was reloaded");
         self.now = next;
-        self.reloaded = Some(options.changeable());
         Ok(())
     }
 

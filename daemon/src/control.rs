@@ -63,6 +63,7 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::ticket::Ticket;
 use tokio::sync::{broadcast, mpsc, oneshot, watch as latest};
 
+pub(crate) use caller::require_own_user;
 pub use caller::{Access, Reach};
 pub use choosing::ChoiceCommand;
 pub use conflicts::ConflictCommand;
@@ -74,8 +75,9 @@ pub use quarantine::QuarantineCommand;
 pub(crate) use request::own_reply;
 pub(crate) use scrub::{ScrubCommand, ScrubReply};
 pub use server::{ControlService, ServeError, refuse_waiting};
+pub(crate) use server::{Router, Served, Target, serve_folders};
 pub use socket::{ControlSocket, SocketError};
-pub(crate) use status::error_text;
+pub(crate) use status::{error_text, from_error, with_reason};
 pub(crate) use transfers::{FetchState, LoopRequest};
 pub(crate) use undo::UndoCommand;
 
@@ -552,6 +554,12 @@ impl StatusSnapshot {
             progress: Arc::default(),
         }
     }
+}
+
+/// Returns the members except this device.
+pub(crate) fn other_members(status: &Status) -> impl Iterator<Item = &p2p_sync_core::engine::PeerStatus> {
+    let peers = status.peers.iter();
+    peers.filter(|peer| peer.role.is_some() && Some(peer.device) != status.device)
 }
 
 /// Something that a person should look at.

@@ -264,7 +264,6 @@ fn options(name: &str, folder: &Path, place: &Path) -> Options {
         merge_with: BTreeMap::new(),
         keep_deleted: false,
         scan_interval: Duration::from_secs(10),
-        scrub_interval: None,
         automatic_locks: true,
         document_locks: true,
         speed_limits: Limits::default(),

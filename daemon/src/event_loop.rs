@@ -59,16 +59,14 @@ use self::listening::Listening;
 pub(crate) use self::monitor::Monitor;
 use self::refreshing::Refreshing;
 use crate::content_index::StreamLimits;
-use crate::control::{
-    ControlCommand, Joined, LoopRequest, ReplyTo, ScrubCommand, ScrubReply, StatusSnapshot, WhyAnswer,
-};
+use crate::control::{ControlCommand, Joined, LoopRequest, ReplyTo, ScrubReply, StatusSnapshot, WhyAnswer};
 use crate::history::{Ask, History, Wanted};
 use crate::ignore_rules::Rules;
 use crate::install_task::{DiskCommand, DiskEvent};
 use crate::installer::InstallToken;
 use crate::journal::JournalService;
 use crate::ledger::{Judge, Ledger};
-use crate::network::{NetworkCommand, NetworkEvent};
+use crate::network::{NetworkCommand, NetworkEvent, Slot};
 use crate::scan_task::{ScanCommand, ScanEvent};
 use crate::scrub_task::{Scrubbed, Scrubber};
 use crate::store::{StoreError, StoreView, StoreWriter};
@@ -93,9 +91,7 @@ pub(crate) struct Channels {
     pub(crate) fetch: mpsc::Receiver<FetchEvent>,
     pub(crate) stale: mpsc::UnboundedReceiver<RelPath>,
     pub(crate) control: mpsc::Receiver<ControlCommand>,
-    pub(crate) undo: mpsc::Receiver<LoopRequest>,
-    pub(crate) devices: mpsc::Receiver<crate::control::devices::DeviceCommand>,
-    pub(crate) scrub: mpsc::Receiver<ScrubCommand>,
+    pub(crate) requests: mpsc::Receiver<LoopRequest>,
     pub(crate) scrubbed: mpsc::UnboundedReceiver<Scrubbed>,
     pub(crate) asks: mpsc::UnboundedReceiver<Ask>,
     pub(crate) judges: mpsc::UnboundedReceiver<Judge>,
@@ -116,6 +112,8 @@ pub(crate) struct Services {
     pub(crate) scrubber: Scrubber,
     pub(crate) watcher: Arc<FileWatcher>,
     pub(crate) network: mpsc::UnboundedSender<NetworkCommand>,
+    /// The folder's place at the device's port.
+    pub(crate) slot: Slot,
     pub(crate) peer_id: String,
     /// Members that a newcomer can reach.
     pub(crate) doors: watch::Receiver<Vec<libp2p::Multiaddr>>,
@@ -330,9 +328,7 @@ impl EventLoop {
                     continue;
                 }
                 Some(command) = channels.control.recv() => self.control(command)?,
-                Some(request) = channels.undo.recv() => self.request(request)?,
-                Some(command) = channels.devices.recv() => self.device_command(command)?,
-                Some(command) = channels.scrub.recv() => self.scrub_command(command)?,
+                Some(request) = channels.requests.recv() => self.request(request)?,
                 Some(change) = channels.changes.recv() => self.change(change),
                 Some(ask) = channels.asks.recv() => self.ask(ask)?,
                 Some(question) = channels.judges.recv() => self.judge(question),
@@ -416,7 +412,10 @@ impl EventLoop {
             Output::Request { to, id, request } => self.send(NetworkCommand::Request { to, id, request }),
             Output::Respond { id, response } => self.send(NetworkCommand::Respond { id, response }),
             Output::Gossip(message) => self.send(NetworkCommand::Gossip(message)),
-            Output::Members(members) => self.send(NetworkCommand::Members(members)),
+            Output::Members(members) => {
+                self.services.slot.set_group(self.engine.status().group);
+                self.send(NetworkCommand::Members(members));
+            }
             Output::SeekLan => self.send(NetworkCommand::SeekLan),
             Output::Announce { group } => self.send(NetworkCommand::Announce { group }),
             Output::Dial { address } => self.send(NetworkCommand::Dial { address }),

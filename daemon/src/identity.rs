@@ -80,12 +80,19 @@ pub fn random32() -> Result<[u8; 32], IdentityError> {
 /// # Errors
 /// One of [`IdentityError`].
 pub fn load_or_create(state_dir: &Path) -> Result<([u8; 32], bool), IdentityError> {
+    if let Some(key) = load(state_dir)? {
+        return Ok((key, false));
+    }
+    let key = random32()?;
+    store(state_dir, key).map(|()| (key, true))
+}
+
+/// Reads the key in a state directory, if there is one.
+pub(crate) fn load(state_dir: &Path) -> Result<Option<[u8; 32]>, IdentityError> {
     let path = state_dir.join(FILE);
     match std::fs::File::open(&path) {
-        Ok(file) => read(path, file).map(|key| (key, false)),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            create(state_dir, path).map(|key| (key, true))
-        }
+        Ok(file) => read(path, file).map(Some),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(source) => Err(IdentityError::Read { path, source }),
     }
 }
@@ -124,11 +131,10 @@ fn check_place(state_dir: &Path) -> Result<(), IdentityError> {
     Ok(())
 }
 
-fn create(state_dir: &Path, path: PathBuf) -> Result<[u8; 32], IdentityError> {
+pub(crate) fn store(state_dir: &Path, key: [u8; 32]) -> Result<(), IdentityError> {
     check_place(state_dir)?;
-    let key = random32()?;
-    word_file::write(&path, key).map_err(|source| IdentityError::Write { path, source })?;
-    Ok(key)
+    let path = state_dir.join(FILE);
+    word_file::write(&path, key).map_err(|source| IdentityError::Write { path, source })
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ mod content_index;
 pub mod control;
 pub mod daemon;
 pub mod demo;
+mod device;
 mod event_loop;
 #[cfg(test)]
 mod fuzz_corpus;
@@ -25,8 +26,9 @@ pub mod logging;
 pub mod manual;
 pub mod memory;
 mod merging;
-pub mod metrics;
+mod metrics;
 pub mod network;
+pub mod node;
 pub mod notices;
 mod open_documents;
 pub mod paths;
@@ -35,6 +37,8 @@ pub mod relay;
 pub mod salvage;
 mod scan_task;
 mod scrub_task;
+#[doc(hidden)]
+pub mod service;
 pub mod service_manager;
 pub mod speed_limits;
 pub mod store;

@@ -1,23 +1,20 @@
 //! The daemon's entry point: reads the configuration, runs until shutdown, and reports a failure in one line.
 
-mod last_failure;
 mod signals;
-mod supervisor;
 
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::FromArgMatches as _;
 use p2p_sync_daemon::config::{Cli, EXIT_CONFIG, Settings, Subcommand};
-use p2p_sync_daemon::configured::{Reloader, options};
-use p2p_sync_daemon::daemon::refuse_callers;
+use p2p_sync_daemon::configured::options;
+use p2p_sync_daemon::daemon::{DaemonError, refuse_callers};
 use p2p_sync_daemon::salvage::{Salvage, command_line};
+use p2p_sync_daemon::service::{Service, record_failure, runtime};
 use p2p_sync_daemon::speed_limits::Rule;
 use p2p_sync_daemon::{demo, error_chain, logging, manual, memory, relay, user_program};
-use tokio::runtime::{Builder, Runtime};
 
 use crate::signals::Signals;
-use crate::supervisor::Supervisor;
 
 #[global_allocator]
 static ALLOCATOR: memory::Allocator = memory::Allocator;
@@ -83,19 +80,6 @@ fn run_command(cli: &Cli) -> ExitCode {
     }
 }
 
-/// Makes the runtime. Each thread keeps memory of its own, so there are few, and those that did blocking work end soon after it.
-fn runtime() -> std::io::Result<Runtime> {
-    /// One thread encrypts a gigabyte a second; files are read, hashed and written on others.
-    const MAX_WORKERS: usize = 4;
-    let processors = std::thread::available_parallelism().map_or(1, usize::from);
-    Builder::new_multi_thread()
-        .worker_threads(processors.min(MAX_WORKERS))
-        .thread_keep_alive(Duration::from_secs(1))
-        .on_thread_park(memory::give_back_now_and_then)
-        .enable_all()
-        .build()
-}
-
 /// Starts the log of a program without a configuration.
 fn start_log(default: &str) -> logging::Log {
     let filter = std::env::var("P2P_SYNC_LOG").ok();
@@ -146,7 +130,7 @@ fn run_daemon(cli: &Cli) -> ExitCode {
         Ok(settings) => settings,
         Err(error) => {
             if !cli.check_config && !cli.print_config {
-                last_failure::record(None, &error);
+                record_failure(None, &error);
             }
             return fail(&error, EXIT_CONFIG);
         }
@@ -169,22 +153,36 @@ fn serve(cli: &Cli, settings: Settings) -> ExitCode {
     let folder = settings.folder.clone();
     // Directories of the folder have the modes that the group gave them, at once; whatever else is made says its own.
     user_program::clear_umask();
-    user_program::distrust(&folder);
     let log = logging::start(&settings.log);
     let notes = settings.notes.iter().chain(&settings.passed_over);
     notes.for_each(|note| tracing::warn!("{note}"));
-    let options = match options(&settings, cli.rebind) {
-        Ok(options) => options,
-        Err(error) => return fail(&error, EXIT_CONFIG),
-    };
-    let reloader = Reloader::detached(cli.clone(), settings.clone(), log);
-    let result = Supervisor::new(settings, options, reloader).supervise();
+    if let Err(error) = options(&settings, cli.rebind) {
+        return fail(&error, EXIT_CONFIG);
+    }
+    let result = runtime().map_err(DaemonError::Thread).and_then(|runtime| {
+        let result = runtime.block_on(run_service(cli, settings, log));
+        runtime.shutdown_timeout(Duration::from_secs(1));
+        result
+    });
     if let Err(error) = result {
-        last_failure::record(Some(&folder), &error);
+        record_failure(Some(&folder), &error);
         return fail(&error, EXIT_UNAVAILABLE);
     }
-    last_failure::clear(&folder);
     ExitCode::SUCCESS
+}
+
+async fn run_service(cli: &Cli, settings: Settings, log: logging::Log) -> Result<(), DaemonError> {
+    let mut signals = Signals::listen().map_err(DaemonError::Thread)?;
+    let (service, mut reloader) = Service::launch(cli, settings, log)?;
+    let started = tokio::select! {
+        result = service.started() => Some(result),
+        () = signals.wait_for_stop() => None,
+    };
+    if matches!(started, Some(Ok(()))) {
+        signals.wait(&mut reloader).await;
+    }
+    let stopped = service.stop().await;
+    started.unwrap_or(Ok(())).and(stopped)
 }
 
 fn fail(error: &dyn std::error::Error, code: u8) -> ExitCode {

@@ -5,11 +5,13 @@
 
 mod series;
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue};
 use hyper::server::conn::http1;
@@ -21,7 +23,6 @@ use tokio::sync::{Semaphore, watch};
 use tracing::{debug, info, warn};
 
 use crate::control::StatusSnapshot;
-use crate::daemon::{Daemon, Options};
 use crate::health::Health;
 
 /// Connections at a time; further ones wait in the socket's queue.
@@ -39,22 +40,20 @@ struct Source {
     health: Health,
 }
 
+/// The folders by their paths.
+type Sources = BTreeMap<PathBuf, Source>;
+
 /// The metrics endpoint. It stops when this is dropped.
 #[derive(Debug)]
-pub struct Exporter(watch::Sender<Source>);
+pub(crate) struct Exporter(watch::Sender<Sources>);
 
 impl Exporter {
-    /// Starts serving, with the state `starting`. An address that is unavailable is retried and does not stop sync.
+    /// Starts serving. An address that is unavailable is retried and does not stop sync.
     ///
     /// # Errors
     /// The thread or its runtime cannot be created.
-    pub fn start(address: SocketAddr, options: &Options) -> io::Result<Self> {
-        let snapshot =
-            StatusSnapshot::starting(options.name.clone(), options.folder.clone(), SystemTime::now());
-        let (sender, source) = watch::channel(Source {
-            status: watch::channel(Arc::new(snapshot)).1,
-            health: options.health(),
-        });
+    pub(crate) fn start(address: SocketAddr) -> io::Result<Self> {
+        let (sender, source) = watch::channel(Sources::new());
         // One thread for each disk, so that a share that hangs cannot accumulate them.
         let runtime = tokio::runtime::Builder::new_current_thread()
             .max_blocking_threads(2)
@@ -71,20 +70,18 @@ impl Exporter {
         Ok(Self(sender))
     }
 
-    /// Reports on a daemon that has just started.
-    pub fn attach(&self, daemon: &Daemon) {
-        let (status, health) = (daemon.status(), daemon.health());
-        self.0.send_replace(Source { status, health });
+    /// Reports on the current run of a folder.
+    pub(crate) fn attach(&self, folder: &Path, status: watch::Receiver<Arc<StatusSnapshot>>, health: Health) {
+        self.0
+            .send_modify(|sources| drop(sources.insert(folder.to_owned(), Source { status, health })));
     }
 
-    /// Reports the status of a daemon that could not start.
-    pub fn attach_failed(&self, status: watch::Receiver<Arc<StatusSnapshot>>, options: &Options) {
-        let health = options.health();
-        self.0.send_replace(Source { status, health });
+    pub(crate) fn detach(&self, folder: &Path) {
+        self.0.send_modify(|sources| drop(sources.remove(folder)));
     }
 }
 
-async fn serve(address: SocketAddr, source: watch::Receiver<Source>) {
+async fn serve(address: SocketAddr, source: watch::Receiver<Sources>) {
     let listener = listen(address, &source).await;
     info!(%address, "Serving metrics");
     let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
@@ -107,13 +104,15 @@ async fn serve(address: SocketAddr, source: watch::Receiver<Source>) {
 }
 
 /// Binds the address as soon as it is available; a VPN interface, for example, may come up after the daemon.
-async fn listen(address: SocketAddr, source: &watch::Receiver<Source>) -> TcpListener {
+async fn listen(address: SocketAddr, source: &watch::Receiver<Sources>) -> TcpListener {
     let mut is_logged = false;
     loop {
         let bound = TcpListener::bind(address).await.map_err(|error| {
             format!("Cannot serve metrics on {address}: {error}. Free the address or change [metrics] listen")
         });
-        source.borrow().health.lock().metrics_error = bound.as_ref().err().cloned();
+        for folder in source.borrow().values() {
+            folder.health.lock().metrics_error = bound.as_ref().err().cloned();
+        }
         match bound {
             Ok(listener) => return listener,
             Err(message) if !std::mem::replace(&mut is_logged, true) => warn!("{message}"),
@@ -123,7 +122,7 @@ async fn listen(address: SocketAddr, source: &watch::Receiver<Source>) -> TcpLis
     }
 }
 
-async fn serve_connection(stream: TcpStream, source: Source) {
+async fn serve_connection(stream: TcpStream, source: Sources) {
     let service = service_fn(move |request: Request<hyper::body::Incoming>| {
         let source = source.clone();
         async move { Ok::<_, Infallible>(respond(request.map(drop), source).await) }
@@ -137,15 +136,22 @@ async fn serve_connection(stream: TcpStream, source: Source) {
     }
 }
 
-async fn respond(request: Request<()>, source: Source) -> Response<String> {
+async fn respond(request: Request<()>, source: Sources) -> Response<String> {
     let (status, body) = if request.uri().path() != "/metrics" {
         (StatusCode::NOT_FOUND, "The metrics are at /metrics\n".to_owned())
     } else if !matches!(*request.method(), Method::GET | Method::HEAD) {
         (StatusCode::METHOD_NOT_ALLOWED, "Use GET\n".to_owned())
     } else {
-        let disks = source.health.disks().await;
-        let snapshot = source.status.borrow().clone();
-        match series::render(&snapshot, &source.health.report(), &disks) {
+        let folders = source.into_values().map(|source| async move {
+            let disks = source.health.disks().await;
+            (source.status.borrow().clone(), source.health.report(), disks)
+        });
+        let folders = futures::future::join_all(folders).await;
+        match series::render(
+            folders
+                .iter()
+                .map(|(snapshot, report, disks)| (&**snapshot, &**report, &disks[..])),
+        ) {
             Ok(text) => (StatusCode::OK, text),
             Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()),
         }

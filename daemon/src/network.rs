@@ -1,9 +1,10 @@
-//! The network service: a task that owns the libp2p swarm, commands in, events out.
+//! The network service of one folder: a task that owns its libp2p swarm, commands in, events out. The folders of a device share
+//! the listening port, mDNS and port mapping (`host`), and each connection belongs to one of them (`routing`).
 //!
 //! TCP, TLS and yamux; mDNS finds devices on the local network, addresses given by hand reach the rest, and
-//! members share the addresses of members. There are eight protocols: `/p2p-sync/ledger/1` (requests about
+//! members share the addresses of members. The protocols: `/p2p-sync/ledger/1` (requests about
 //! the ledger), `/p2p-sync/content/1` (streams of chunks), `/p2p-sync/delta/1` (what changed in a content),
-//! `/p2p-sync/addresses/1` and gossip (hints of new events) are for members only: they are not offered to
+//! `/p2p-sync/addresses/1`, `/p2p-sync/offer/1` and gossip (hints of new events) are for members only: they are not offered to
 //! other peers (`gate`). `/p2p-sync/join/1` is open to all, within narrow limits; `/p2p-sync/lan/1` exists
 //! only if the local network is trusted. `/p2p-sync/seen/1` is offered only by relays.
 //!
@@ -30,16 +31,19 @@ mod forwarded;
 mod forwarder;
 mod fused;
 mod gate;
+mod host;
 mod identity;
 mod line;
 mod links;
 mod muxer;
+mod offers;
 mod own;
 mod pace;
 mod pending;
 mod port;
 mod relays;
 mod router;
+mod routing;
 mod secure;
 mod service;
 mod short_queue;
@@ -47,7 +51,9 @@ mod sockets;
 mod streams;
 #[cfg(test)]
 mod tests;
+mod transport;
 mod turns;
+mod upgrade;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -67,7 +73,11 @@ pub use convert::ConvertError;
 pub use forwarded::{Around, Duplex};
 pub use forwarder::{ForwardError, forward};
 pub(crate) use fused::Fused;
+pub(crate) use host::{Attachment, Host, HostConfig, HostTask};
 pub use identity::{IdentityError, device_of, peer_of};
+pub(crate) use offers::{Offer, Received as ReceivedOffer};
+pub(crate) use port::with_port;
+pub(crate) use routing::Slot;
 pub use service::{NetworkService, REGATE_PATIENCE};
 pub use streams::{OpenError, StreamOpener};
 
@@ -259,4 +269,13 @@ pub enum NetworkError {
     /// The system gave no randomness.
     #[error("Cannot get random bytes from the operating system")]
     Random(#[source] getrandom::Error),
+}
+
+/// Wakes those who watch a value only if it has changed.
+fn publish<T: PartialEq>(watched: &watch::Sender<T>, value: T) {
+    watched.send_if_modified(|known| {
+        let is_changed = *known != value;
+        *known = value;
+        is_changed
+    });
 }

@@ -42,33 +42,39 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Tells what comes up, until the daemon has stopped. `command` is the program and its arguments.
 pub async fn tell(status: watch::Receiver<Arc<StatusSnapshot>>, command: Vec<String>) {
-    Notifier::new(command).run(status).await;
+    Notifier::new(command).run(status, || None).await;
 }
 
 /// The notify hook. Clones share the record of past notices, so a daemon that is started again repeats none.
 #[derive(Debug, Clone)]
-pub struct Notifier {
+pub(crate) struct Notifier {
     command: Vec<String>,
     told: Arc<Mutex<Told>>,
 }
 
 impl Notifier {
     /// Takes the program and its arguments; an empty command disables the hook.
-    #[must_use]
-    pub fn new(command: Vec<String>) -> Self {
+    pub(crate) fn new(command: Vec<String>) -> Self {
         Self {
             command,
             told: Arc::default(),
         }
     }
 
-    /// Runs the hook for each notice until the daemon has stopped.
-    pub async fn run(self, mut status: watch::Receiver<Arc<StatusSnapshot>>) {
+    /// Runs the hook for each notice until the folder has stopped. `label` returns the folder's name if there are several.
+    pub(crate) async fn run(
+        self,
+        mut status: watch::Receiver<Arc<StatusSnapshot>>,
+        label: impl Fn() -> Option<String>,
+    ) {
         status.mark_changed();
         while !self.command.is_empty() && status.changed().await.is_ok() {
             tokio::time::sleep(SETTLE).await;
             let snapshot = status.borrow_and_update().clone();
-            for notice in self.notices(&snapshot) {
+            for mut notice in self.notices(&snapshot) {
+                if let Some(name) = label() {
+                    notice.message = format!("folder {name}: {}", notice.message);
+                }
                 run(&self.command, notice).await;
             }
         }
@@ -148,7 +154,7 @@ fn text_of(notice: &Warning) -> String {
 }
 
 /// Runs the program. A notice that cannot be given is worth a line in the log.
-async fn run(line: &[String], notice: Warning) {
+pub(crate) async fn run(line: &[String], notice: Warning) {
     let message = text_of(&notice);
     let text = [(NOTICE, OsStr::new(&message))];
     let (Some(program), Some(mut command)) = (line.first(), user_program::command(line, &text)) else {

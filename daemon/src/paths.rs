@@ -1,5 +1,7 @@
 //! The single source of the paths of the folder, state directory, configuration and control socket.
 
+pub(crate) mod states;
+
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io;
@@ -136,18 +138,20 @@ impl Environment {
         )
     }
 
-    /// Returns the state directory of a daemon that keeps this folder.
+    /// Returns the state directory of this folder, which is found by the folder's id if that was moved.
     ///
     /// # Errors
     /// [`PathsError::NoHome`].
     pub fn state_dir(&self, real_folder: &Path) -> Result<PathBuf, PathsError> {
-        if let Some(dir) = self.first_dir("STATE_DIRECTORY") {
-            return Ok(dir.join(socket_path::folder_hash(real_folder)));
-        }
-        let base = self
-            .below_home("XDG_STATE_HOME", ".local/state")
-            .ok_or(PathsError::NoHome)?;
-        Ok(base.join(APP).join(socket_path::folder_hash(real_folder)))
+        Ok(states::locate(&self.states_dir()?, real_folder))
+    }
+
+    /// Returns the directory that holds the state directories.
+    pub(crate) fn states_dir(&self) -> Result<PathBuf, PathsError> {
+        let below_home = || Some(self.below_home("XDG_STATE_HOME", ".local/state")?.join(APP));
+        self.first_dir("STATE_DIRECTORY")
+            .or_else(below_home)
+            .ok_or(PathsError::NoHome)
     }
 
     /// Returns the directory of a relay's key.

@@ -2,6 +2,7 @@
 //!
 //! A failed notification is logged and never interrupts sync.
 
+use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -25,9 +26,17 @@ pub fn reloading() {
 
 /// Says in a line what the daemon is doing, for `systemctl status`.
 pub fn status(text: &str) {
+    folder_status("", Some(text.to_owned()));
+}
+
+/// Sets the state of one folder in that line; `None` removes the folder.
+pub(crate) fn folder_status(name: &str, text: Option<String>) {
     let mut line = LINE.lock().unwrap_or_else(PoisonError::into_inner);
-    if line.doing != text {
-        text.clone_into(&mut line.doing);
+    if line.folders.get(name) != text.as_ref() {
+        match text {
+            Some(text) => line.folders.insert(name.to_owned(), text),
+            None => line.folders.remove(name),
+        };
         line.send();
     }
 }
@@ -41,18 +50,37 @@ pub fn remark(text: Option<String>) {
 
 /// What the service manager shows.
 struct Line {
-    doing: String,
+    folders: BTreeMap<String, String>,
     remark: Option<String>,
 }
 
 static LINE: Mutex<Line> = Mutex::new(Line {
-    doing: String::new(),
+    folders: BTreeMap::new(),
     remark: None,
 });
 
 impl Line {
+    /// Lists the folders that are not in sync first, because the line may be cut.
+    fn doing(&self) -> String {
+        if self.folders.len() <= 1 {
+            return self
+                .folders
+                .values()
+                .next()
+                .cloned()
+                .unwrap_or_else(|| "no folders".to_owned());
+        }
+        let mut folders: Vec<_> = self.folders.iter().collect();
+        folders.sort_by_key(|(_, text)| *text == "in sync");
+        let parts: Vec<String> = folders
+            .iter()
+            .map(|(name, text)| format!("{name}: {text}"))
+            .collect();
+        parts.join("; ")
+    }
+
     fn send(&self) {
-        let doing = one_line(&self.doing);
+        let doing = one_line(&self.doing());
         let text = match &self.remark {
             Some(remark) => format!("{doing}; {}", one_line(remark)),
             None => doing,
@@ -89,7 +117,7 @@ pub fn alive_ticks() -> tokio::time::Interval {
 }
 
 /// Feeds the watchdog and extends the start timeout while no event loop runs, such as during a rebuild. Never returns.
-pub async fn keep_alive() {
+pub(crate) async fn keep_alive() {
     const EVERY: Duration = Duration::from_secs(10);
     const EXTENSION_USEC: u32 = 60_000_000;
     loop {

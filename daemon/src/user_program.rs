@@ -22,8 +22,8 @@ use tokio::sync::oneshot;
 pub(crate) use self::command_line::{Code, code_in, is_shell};
 pub(crate) use self::untrusted::executed_files;
 
-/// The folder that this process syncs.
-static FOLDER: OnceLock<PathBuf> = OnceLock::new();
+/// The folders that this process has synced.
+static FOLDERS: Mutex<Vec<PathBuf>> = Mutex::new(Vec::new());
 /// The umask with which the daemon was started.
 static UMASK: OnceLock<Mode> = OnceLock::new();
 
@@ -32,9 +32,12 @@ pub fn clear_umask() {
     let _already = UMASK.set(umask(Mode::empty()));
 }
 
-/// Names the synced folder by its real path. From then on no hook is run from it.
+/// Names a synced folder by its real path. From then on no hook is run from it.
 pub fn distrust(folder: &Path) {
-    let _already = FOLDER.set(folder.to_owned());
+    let mut folders = FOLDERS.lock().unwrap_or_else(PoisonError::into_inner);
+    if !folders.iter().any(|known| known == folder) {
+        folders.push(folder.to_owned());
+    }
 }
 
 /// Gives a command the original umask. Other threads go on creating directories in the folder, so this thread gets a umask of its
@@ -154,7 +157,8 @@ fn run_to_end(
     own_group: bool,
     process: &Process,
 ) -> io::Result<ExitStatus> {
-    if let Some(folder) = FOLDER.get() {
+    let folders = FOLDERS.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    for folder in &folders {
         untrusted::protect(&mut command, folder)?;
     }
     remove_service_variables(&mut command);

@@ -404,7 +404,7 @@ impl Parts {
                 }
             }
             (Asked::Hello | Asked::Redeem, Ok(Response::Refused(reason))) => {
-                self.joining.join_refused(&from, reason, cx)
+                self.joining.join_refused(&from, reason, cx);
             }
             (Asked::TrustLan, result) => self.lan_answered(from, result, cx),
             (Asked::Present, Ok(Response::Refused(RefuseReason::NotMember))) => {

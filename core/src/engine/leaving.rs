@@ -255,7 +255,7 @@ impl Parts {
         let successor = self.successor(self.group_to_change()?, attempt.successor)?;
         let online = self.online_members();
         let lacks = online.iter().filter_map(|device| self.peers.lacked_by(device));
-        let backlog = lacks.fold(self.folder.local.len() as u64, |sum, lacks| {
+        let backlog = lacks.fold(self.folder.local.queue_len() as u64, |sum, lacks| {
             sum.saturating_add(lacks.bytes).saturating_add(lacks.paths)
         });
         let has_shrunk = backlog < std::mem::replace(&mut attempt.backlog, backlog);
@@ -305,7 +305,7 @@ impl Parts {
     /// Deletions that await confirmation do not count: the group loses nothing without them.
     fn has_unpublished_changes(&self) -> bool {
         let local = &self.folder.local;
-        let is_queued = local.len() > 0 || local.deletions_held() == 0 && !local.is_empty();
+        let is_queued = local.queue_len() > 0 || local.deletions_held() == 0 && !local.is_empty();
         is_queued || self.folder.phase != Phase::Running || !local.unfinished.is_empty()
     }
 

@@ -117,7 +117,7 @@ impl Local {
         Self { dir_moves, ..self }
     }
 
-    pub(super) fn len(&self) -> usize {
+    pub(super) fn queue_len(&self) -> usize {
         self.queue.len()
     }
 

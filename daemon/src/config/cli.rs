@@ -39,7 +39,7 @@ pub struct Cli {
     /// Configuration file [default: $XDG_CONFIG_HOME/p2p-sync/config.toml if it exists]
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// Folder to sync [default: ./sync_folder]
+    /// Folder to sync; add more with `syncctl folder add` [default: ./sync_folder]
     #[arg(long, value_name = "DIR")]
     pub sync_dir: Option<PathBuf>,
     /// Directory for the device key and database [default: $XDG_STATE_HOME/p2p-sync/HASH-OF-FOLDER]
@@ -156,6 +156,7 @@ impl Cli {
             },
             folder: Folder {
                 path: self.sync_dir.clone(),
+                mode: None,
                 modes: None,
                 default_ignores: None,
                 ignore: None,
@@ -166,6 +167,7 @@ impl Cli {
                 scan_interval: None,
                 scrub_interval: None,
             },
+            folders: std::collections::BTreeMap::new(),
             lock: Lock::default(),
             control: Control {
                 socket: self.socket.clone(),

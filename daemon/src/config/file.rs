@@ -1,5 +1,6 @@
 //! The configuration file.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::ops::Range;
 use std::path::Path;
@@ -8,6 +9,7 @@ use serde::Deserialize as _;
 use toml::Spanned;
 use toml::de::{DeArray, DeString, DeTable, DeValue};
 
+use super::folders::check_name;
 use super::layer::{KEYS, Layer, unknown};
 use super::{ConfigError, values};
 use crate::paths::Environment;
@@ -57,12 +59,14 @@ impl From<toml::de::Error> for Mistake {
 
 /// Reads a file's text; collects all mistakes.
 fn parse(text: &str, upper: &Layer, environment: &Environment) -> Result<Layer, Vec<Mistake>> {
-    let (table, errors) = DeTable::parse_recoverable(text);
+    let (mut table, errors) = DeTable::parse_recoverable(text);
     let mut mistakes: Vec<Mistake> = errors.into_iter().map(Mistake::from).collect();
     for mistake in &mut mistakes {
         let line = mistake.at.as_ref().and_then(|at| line_at(text, at.start));
         mistake.what += &line.and_then(look_alike).unwrap_or_default();
     }
+    let folders = table.get_mut().remove("folders");
+    let folders = folders.map(|folders| declared(&folders, environment, &mut mistakes));
     unknown_keys(table.get_ref(), &mut mistakes);
     wrong_values(table.get_ref(), upper, environment, &mut mistakes);
     if !mistakes.is_empty() {
@@ -71,12 +75,71 @@ fn parse(text: &str, upper: &Layer, environment: &Environment) -> Result<Layer, 
     }
     let layer = Layer::deserialize(toml::Deserializer::from(table)).map_err(|e| vec![Mistake::from(e)])?;
     match layer.version {
-        None | Some(VERSION) => Ok(layer),
+        None | Some(VERSION) => Ok(Layer {
+            folders: folders.unwrap_or_default(),
+            ..layer
+        }),
         Some(other) => {
             let what = format!("unsupported version {other}; this release supports version {VERSION}");
             Err(vec![Mistake { at: None, what }])
         }
     }
+}
+
+/// Reads the sections `[folders.NAME]`. Each is checked as if it were `[folder]`, with `state_dir` in `[daemon]`.
+fn declared(
+    folders: &Spanned<DeValue<'_>>,
+    environment: &Environment,
+    mistakes: &mut Vec<Mistake>,
+) -> BTreeMap<String, Layer> {
+    let mistake = |at: Range<usize>, what: String| Mistake { at: Some(at), what };
+    let not_a_section = |at| {
+        mistake(
+            at,
+            "each folder is a section: write [folders.NAME] and its path below".to_owned(),
+        )
+    };
+    let mut layers = BTreeMap::new();
+    let Some(folders) = folders.get_ref().as_table() else {
+        mistakes.push(not_a_section(folders.span()));
+        return layers;
+    };
+    for (name, keys) in folders {
+        let Some(mut keys) = keys.get_ref().as_table().cloned() else {
+            mistakes.push(not_a_section(name.span()));
+            continue;
+        };
+        let mut own: Vec<Mistake> = check_name(name.get_ref())
+            .err()
+            .map(|why| mistake(name.span(), why))
+            .into_iter()
+            .collect();
+        if !keys.contains_key("path") {
+            own.push(mistake(
+                name.span(),
+                "the key 'path' is missing (in [folder])".to_owned(),
+            ));
+        }
+        let section = |title: &'static str, keys| {
+            (
+                Spanned::new(name.span(), title.into()),
+                Spanned::new(name.span(), DeValue::Table(keys)),
+            )
+        };
+        let daemon = section("daemon", keys.remove_entry("state_dir").into_iter().collect());
+        let table = DeTable::from_iter([daemon, section("folder", keys)]);
+        unknown_keys(&table, &mut own);
+        wrong_values(&table, &Layer::default(), environment, &mut own);
+        if let Ok(layer) = Layer::deserialize(toml::Deserializer::from(Spanned::new(name.span(), table))) {
+            layers.insert(name.get_ref().to_string(), layer);
+        }
+        let title = format!("[folders.{}]", name.get_ref());
+        mistakes.extend(own.into_iter().map(|own| Mistake {
+            what: own.what.replace("[folder]", &title),
+            ..own
+        }));
+    }
+    layers
 }
 
 fn unknown_keys(table: &DeTable<'_>, mistakes: &mut Vec<Mistake>) {
@@ -85,7 +148,10 @@ fn unknown_keys(table: &DeTable<'_>, mistakes: &mut Vec<Mistake>) {
             continue;
         }
         let Some((section, keys)) = KEYS.iter().find(|(section, _)| section == name.get_ref()) else {
-            let known = KEYS.iter().map(|(section, _)| *section).chain(["version"]);
+            let known = KEYS
+                .iter()
+                .map(|(section, _)| *section)
+                .chain(["version", "folders"]);
             let what = match value.get_ref() {
                 DeValue::Table(_) => "section",
                 _ => "key",

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use p2p_sync_core::engine::{FolderMode, ParseModeError};
 use serde::Deserialize;
 
 use super::ConfigError;
@@ -15,6 +16,7 @@ pub(super) const KEYS: [(&str, &[&str]); 10] = [
         "folder",
         &[
             "path",
+            "mode",
             "modes",
             "default_ignores",
             "ignore",
@@ -73,6 +75,9 @@ pub struct Layer {
     pub daemon: Daemon,
     /// `[folder]`.
     pub folder: Folder,
+    /// `[folders.NAME]`, each as the keys of `[folder]` and `daemon.state_dir`.
+    #[serde(skip)]
+    pub folders: BTreeMap<String, Self>,
     /// `[control]`.
     pub control: Control,
     /// `[network]`.
@@ -109,6 +114,8 @@ pub struct Daemon {
 pub struct Folder {
     /// The path of the folder.
     pub path: Option<PathBuf>,
+    /// The sync direction.
+    pub mode: Option<Mode>,
     /// The permission bits that are synchronised.
     pub modes: Option<Modes>,
     /// Whether the built-in set of temporary names is ignored.
@@ -231,6 +238,19 @@ pub struct Metrics {
     pub listen: Option<String>,
 }
 
+/// The value of `folder.mode`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[serde(try_from = "String")]
+pub struct Mode(pub(super) FolderMode);
+
+impl TryFrom<String> for Mode {
+    type Error = ParseModeError;
+
+    fn try_from(text: String) -> Result<Self, ParseModeError> {
+        text.parse().map(Self)
+    }
+}
+
 /// The permission bits that are synchronised.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -265,6 +285,8 @@ impl Layer {
         fill(&mut self.daemon.state_dir, lower.daemon.state_dir);
         fill(&mut self.daemon.log, lower.daemon.log);
         fill(&mut self.folder.path, lower.folder.path);
+        fill(&mut self.folder.mode, lower.folder.mode);
+        self.folders.extend(lower.folders);
         fill(&mut self.folder.modes, lower.folder.modes);
         fill(&mut self.folder.default_ignores, lower.folder.default_ignores);
         fill(&mut self.folder.ignore, lower.folder.ignore);
@@ -342,6 +364,9 @@ impl Layer {
         match (section, key) {
             ("daemon", "name") => self.daemon.name = Some(text.to_owned()),
             ("daemon", "log") => self.daemon.log = Some(text.to_owned()),
+            ("folder", "mode") => {
+                self.folder.mode = Some(Mode::try_from(text.to_owned()).map_err(|error| error.to_string())?);
+            }
             ("folder", "min_free") => self.folder.min_free = Some(text.to_owned()),
             ("folder", "modes") => {
                 self.folder.modes = Some(match text {

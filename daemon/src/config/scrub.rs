@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::ConfigError;
 
-const DEFAULT: &str = "30d";
+pub(crate) const DEFAULT: Duration = Duration::from_secs(30 * 24 * 3600);
 const OFF: &str = "off";
 /// The units with their seconds, largest first.
 const UNITS: [(&str, u64); 4] = [("d", 24 * 3600), ("h", 3600), ("m", 60), ("s", 1)];
@@ -13,7 +13,9 @@ const MAX: u64 = 3650 * 24 * 3600;
 
 /// Parses the interval; `None` if scheduled scrubs are off.
 pub(super) fn interval(text: Option<&str>) -> Result<Option<Duration>, ConfigError> {
-    let text = text.unwrap_or(DEFAULT);
+    let Some(text) = text else {
+        return Ok(Some(DEFAULT));
+    };
     if text == OFF {
         return Ok(None);
     }

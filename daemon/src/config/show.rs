@@ -37,6 +37,15 @@ impl Settings {
             text += format!("{key:<KEY_WIDTH$}{value}").trim_end();
             text.push('\n');
         }
+        for (name, folder) in &self.folders.declared {
+            let key = format!("folders.{name} ");
+            let _ = writeln!(
+                text,
+                "{key:<KEY_WIDTH$}{} ({})",
+                folder.folder.display(),
+                folder.folders.mode
+            );
+        }
         text + "OK\n"
     }
 
@@ -54,6 +63,17 @@ impl Settings {
             }
             let mark = if is_open { "#" } else { "" };
             let _ = writeln!(text, "{mark}{key} = {value}");
+        }
+        for (name, folder) in &self.folders.declared {
+            let _ = write!(text, "\n[folders.{name:?}]\n");
+            for Entry { key, value, is_open } in folder.entries() {
+                let own = key
+                    .strip_prefix("folder.")
+                    .or((key == "daemon.state_dir").then_some("state_dir"));
+                if let Some(key) = own.filter(|_| !is_open) {
+                    let _ = writeln!(text, "{key} = {value}");
+                }
+            }
         }
         text
     }
@@ -78,13 +98,22 @@ impl Settings {
             MaxSize::Percent(percent) => format!("{percent}%"),
         };
         let set = |key, value| entry(key, value, false);
+        let primary_path = |key, place| {
+            let entry = path(key, place);
+            let is_unused = !self.folders.has_primary && !self.folders.declared.is_empty();
+            Entry {
+                is_open: entry.is_open || is_unused,
+                ..entry
+            }
+        };
         let limits = &self.speed_limits;
         let rule = |rule: &Option<Rule>| text(&rule.clone().unwrap_or_default().to_string());
         vec![
             set("daemon.name", text(&self.name)),
-            path("daemon.state_dir", &self.state_dir),
+            primary_path("daemon.state_dir", &self.state_dir),
             set("daemon.log", text(&self.log)),
-            path("folder.path", &self.folder),
+            primary_path("folder.path", &self.folder),
+            set("folder.mode", text(self.folders.mode.as_str())),
             set("folder.modes", text(self.modes.as_str())),
             set("folder.default_ignores", self.default_ignores.into()),
             set("folder.ignore", list(&self.ignore)),

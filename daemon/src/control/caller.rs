@@ -18,7 +18,7 @@ use tonic::Status;
 use tonic::codegen::http::{Request, Response};
 use tower::{Layer, Service};
 
-use super::status::{not_permitted, reads_only};
+use super::status::{not_permitted, reads_only, with_reason};
 
 /// The users and groups that may call.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -111,6 +111,21 @@ fn groups_of(uid: u32) -> io::Result<Vec<u32>> {
     };
     let groups = getgrouplist(&CString::new(user.name)?, user.gid)?;
     Ok(groups.into_iter().map(Gid::as_raw).collect())
+}
+
+/// Refuses callers other than root and the daemon's user. A member of the socket's group must not be able to share that user's
+/// other files.
+pub(crate) fn require_own_user<T>(request: &tonic::Request<T>, action: &str) -> Result<(), Status> {
+    let is_own = |caller: &Caller| caller.uid == 0 || caller.uid == rustix::process::geteuid().as_raw();
+    if request.extensions().get::<Caller>().is_some_and(is_own) {
+        return Ok(());
+    }
+    let message = format!("Only root and the daemon's own user may {action}; use sudo");
+    Err(with_reason(
+        tonic::Code::PermissionDenied,
+        p2p_sync_proto::reason::CALLER_NOT_OWNER,
+        message,
+    ))
 }
 
 /// Methods of other packages that only read: whether the daemon serves, and what it can be asked.

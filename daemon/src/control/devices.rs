@@ -5,7 +5,7 @@ use p2p_sync_core::engine::{LeaveError, LeaveReport, LockReply, LockStatus, Vote
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::lock::LockError;
 use p2p_sync_proto::{reason, v1};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 use tonic::Status;
 
 use super::permission::Requirement;
@@ -13,7 +13,6 @@ use super::service::Rpcs;
 use super::status::{from_error, invalid, refused};
 use super::{ControlCommand, ReplyTo, naming};
 
-pub(crate) type DeviceCommands = mpsc::Sender<DeviceCommand>;
 pub(crate) type LeaveReply = oneshot::Sender<Result<LeaveReport, LeaveError>>;
 
 /// A request to the event loop.
@@ -37,13 +36,10 @@ impl Rpcs {
         &self,
         command: impl FnOnce(oneshot::Sender<T>) -> DeviceCommand,
     ) -> Result<T, Status> {
-        let Some(commands) = &self.devices else {
-            return Err(self.unavailable("This control service has no daemon"));
-        };
-        let (reply, answer) = oneshot::channel();
-        // A command that cannot be sent drops its reply channel.
-        let _ = commands.send(command(reply)).await;
-        answer.await.map_err(|_| from_error(&self.no_answer()))
+        let answer = self
+            .send(|reply| super::LoopRequest::Device(command(reply)))
+            .await?;
+        answer.ok_or_else(|| from_error(&self.no_answer()))
     }
 
     pub(super) async fn lock_state(&self) -> Option<LockStatus> {
@@ -70,7 +66,7 @@ impl Rpcs {
             }
             name => Some(naming::device(name, &self.members().await?)?),
         };
-        if request.force || self.devices.is_none() {
+        if request.force || self.requests.is_none() {
             let still_listed = {
                 let engine = &self.backend.status.borrow().engine;
                 engine.role.is_some() && engine.peers.iter().filter(|peer| peer.role.is_some()).count() > 1

@@ -64,14 +64,11 @@ impl ScrubService for Rpcs {
 impl Rpcs {
     /// Sends a command and waits for the answer, without a time limit: a scrub can take hours.
     async fn ask_scrub<T>(&self, command: impl FnOnce(ScrubReply<T>) -> ScrubCommand) -> Result<T, Status> {
-        let Some(commands) = &self.scrub else {
-            return Err(self.unavailable("This control service cannot scrub"));
-        };
-        let (reply, answer) = oneshot::channel();
-        // A command that cannot be sent drops its reply channel.
-        let _ = commands.send(command(reply)).await;
-        let no_answer = |_| Requirement::write().status(&self.no_answer(), self.own_role());
-        answer.await.map_err(no_answer)?.map_err(|error| match error {
+        let answer = self
+            .send(|reply| super::LoopRequest::Scrub(command(reply)))
+            .await?;
+        let no_answer = || Requirement::write().status(&self.no_answer(), self.own_role());
+        answer.ok_or_else(no_answer)?.map_err(|error| match error {
             ScrubError::Unknown(_) => Status::not_found(error.to_string()),
             ScrubError::NotAllowed(_) => Status::permission_denied(error.to_string()),
             _ => Status::failed_precondition(error.to_string()),

@@ -2,8 +2,8 @@
 
 mod listener;
 mod refusing;
+mod router;
 
-use std::convert::Infallible;
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
@@ -11,7 +11,7 @@ use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use futures::StreamExt as _;
+use futures::{FutureExt as _, StreamExt as _};
 use p2p_sync_proto::conflict::MAX_CONTENT;
 use p2p_sync_proto::v1::choose_service_server::ChooseServiceServer;
 use p2p_sync_proto::v1::conflict_service_server::ConflictServiceServer;
@@ -37,12 +37,14 @@ use tokio::net::UnixStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch as latest};
 use tokio_stream::Stream;
 use tonic::server::NamedService;
+use tonic::service::Routes;
 use tonic::transport::Server;
 use tonic::transport::server::Connected;
 use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
 
 pub use refusing::refuse_waiting;
+pub(crate) use router::{Router, Served, Target};
 
 use self::listener::Listener;
 use super::authority::FixAuthority;
@@ -87,8 +89,6 @@ pub enum ServeError {
 pub struct ControlService {
     backend: Backend,
     requests: Option<tokio::sync::mpsc::Sender<super::LoopRequest>>,
-    devices: Option<super::devices::DeviceCommands>,
-    scrub: Option<tokio::sync::mpsc::Sender<super::ScrubCommand>>,
     access: Access,
     health: Option<Health>,
     merges: Option<Weak<dyn MergeBackend>>,
@@ -105,8 +105,6 @@ impl ControlService {
             merges: None,
             versions: None,
             requests: None,
-            devices: None,
-            scrub: None,
             access,
         }
     }
@@ -117,24 +115,12 @@ impl ControlService {
         self
     }
 
-    /// Sets the channel that takes commands about leaving and automatic voters.
-    pub(crate) fn with_devices(mut self, devices: super::devices::DeviceCommands) -> Self {
-        self.devices = Some(devices);
-        self
-    }
-
     /// Sets the channel that takes requests to the event loop.
     pub(crate) fn with_requests(self, requests: tokio::sync::mpsc::Sender<super::LoopRequest>) -> Self {
         Self {
             requests: Some(requests),
             ..self
         }
-    }
-
-    /// Sets the channel that takes scrubs.
-    pub(crate) fn with_scrub(mut self, scrub: tokio::sync::mpsc::Sender<super::ScrubCommand>) -> Self {
-        self.scrub = Some(scrub);
-        self
     }
 
     /// Enables measuring, pruning and purging old versions.
@@ -173,33 +159,35 @@ impl ControlService {
         reach: impl Fn(u32, u32) -> Reach + Send + Sync + 'static,
         shutdown: impl Future<Output = ()> + Send,
     ) -> Result<(), ServeError> {
-        let listener = Listener::new(socket, self.access).map_err(ServeError::Socket)?;
         let (stop, stopping) = latest::channel(false);
-        let health_of = self.backend.status.clone();
+        let access = self.access.clone();
+        let served = self.into_served(stopping);
+        let router = Router::new(Routes::default(), move |_| {
+            std::future::ready(Ok(served.clone())).boxed()
+        });
+        let shutdown = async {
+            shutdown.await;
+            stop.send_replace(true);
+        };
+        serve_router(socket, access, reach, router, shutdown).await
+    }
+
+    /// Returns the services for a device's socket. They run on the current runtime, and their streams end with `stopping`.
+    pub(crate) fn into_served(self, stopping: latest::Receiver<bool>) -> Served {
+        let (health_reporter, health) = tonic_health::server::health_reporter();
+        let is_failed = self.backend.status.borrow().failure.is_some();
+        // No other task has the reporter yet, so this does not wait.
+        tokio::task::unconstrained(set_health(&health_reporter, is_failed)).now_or_never();
+        tokio::spawn(report_health(health_reporter, self.backend.status.clone()));
         let rpcs = Rpcs {
             backend: self.backend,
             health: self.health,
             merges: self.merges,
             versions: self.versions,
             requests: self.requests,
-            devices: self.devices,
-            scrub: self.scrub,
-            stopping: stopping.clone(),
+            stopping,
         };
-
-        let (health_reporter, health) = tonic_health::server::health_reporter();
-        set_health(&health_reporter, false).await;
-        let report_health = report_health(health_reporter, health_of);
-        let reflection = || {
-            tonic_reflection::server::Builder::configure()
-                .register_encoded_file_descriptor_set(p2p_sync_proto::DESCRIPTORS)
-                .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
-        };
-        let server = Server::builder()
-            .max_concurrent_streams(MAX_STREAMS)
-            .layer(DeadlineLayer)
-            .layer(CheckLayer)
-            .add_service(ControlServiceServer::new(rpcs.clone()))
+        let routes = Routes::new(ControlServiceServer::new(rpcs.clone()))
             .add_service(ChooseServiceServer::new(rpcs.clone()))
             .add_service(ConflictServiceServer::new(rpcs.clone()).max_decoding_message_size(MAX_SETTLING))
             .add_service(DoctorServiceServer::new(rpcs.clone()))
@@ -218,36 +206,65 @@ impl ControlService {
             .add_service(TransferServiceServer::new(rpcs.clone()))
             .add_service(VersionServiceServer::new(rpcs.clone()))
             .add_service(RecoveryServiceServer::new(rpcs))
-            .add_service(health)
-            .add_service(reflection().build_v1().map_err(ServeError::Reflection)?)
-            .add_service(reflection().build_v1alpha().map_err(ServeError::Reflection)?)
-            .serve_with_incoming_shutdown(incoming(listener, reach), stopped(stopping));
-
-        tokio::pin!(server, shutdown, report_health);
-        tokio::select! {
-            result = &mut server => return result.map_err(ServeError::Transport),
-            never = &mut report_health => match never {},
-            () = &mut shutdown => {}
-        }
-        stop.send_replace(true);
-        match tokio::time::timeout(DRAIN_TIME, server).await {
-            Ok(result) => result.map_err(ServeError::Transport),
-            Err(_) => Ok(()),
+            .add_service(health);
+        Served {
+            routes: routes.prepare(),
+            runtime: tokio::runtime::Handle::current(),
         }
     }
 }
 
-/// Keeps saying that the daemon serves, but not while the folder cannot be kept. Never ends.
-async fn report_health(
-    reporter: HealthReporter,
-    mut status: latest::Receiver<Arc<StatusSnapshot>>,
-) -> Infallible {
+/// Serves the folders of a device until `shutdown` is done, then waits a moment for calls in progress and removes the socket.
+pub(crate) async fn serve_folders(
+    socket: ControlSocket,
+    access: Access,
+    router: Router,
+    shutdown: impl Future<Output = ()> + Send,
+) -> Result<(), ServeError> {
+    let rights = access.clone();
+    serve_router(
+        socket,
+        access,
+        move |uid, gid| rights.reach(uid, gid),
+        router,
+        shutdown,
+    )
+    .await
+}
+
+async fn serve_router(
+    socket: ControlSocket,
+    access: Access,
+    reach: impl Fn(u32, u32) -> Reach + Send + Sync + 'static,
+    router: Router,
+    shutdown: impl Future<Output = ()> + Send,
+) -> Result<(), ServeError> {
+    let listener = Listener::new(socket, access).map_err(ServeError::Socket)?;
+    let (stop, stopping) = latest::channel(false);
+    let server = Server::builder()
+        .max_concurrent_streams(MAX_STREAMS)
+        .layer(DeadlineLayer)
+        .layer(CheckLayer)
+        .serve_with_incoming_shutdown(router, incoming(listener, reach), stopped(stopping));
+    tokio::pin!(server);
+    tokio::select! {
+        result = &mut server => return result.map_err(ServeError::Transport),
+        () = shutdown => {}
+    }
+    stop.send_replace(true);
+    match tokio::time::timeout(DRAIN_TIME, server).await {
+        Ok(result) => result.map_err(ServeError::Transport),
+        Err(_) => Ok(()),
+    }
+}
+
+/// Keeps saying that the daemon serves, but not while the folder has failed.
+async fn report_health(reporter: HealthReporter, mut status: latest::Receiver<Arc<StatusSnapshot>>) {
     loop {
         let failed = status.borrow_and_update().failure.is_some();
         set_health(&reporter, failed).await;
         if status.changed().await.is_err() {
-            // The publisher has gone: the daemon is stopping.
-            std::future::pending::<()>().await;
+            return;
         }
     }
 }

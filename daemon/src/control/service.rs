@@ -32,10 +32,6 @@ pub(super) struct Rpcs {
     pub(super) health: Option<crate::health::Health>,
     /// Takes requests to the event loop; `None` if the service runs without a daemon.
     pub(super) requests: Option<mpsc::Sender<super::LoopRequest>>,
-    /// Takes commands about leaving and automatic voters; `None` if the service runs without a daemon.
-    pub(super) devices: Option<super::devices::DeviceCommands>,
-    /// Takes scrubs; `None` if the service runs without a daemon.
-    pub(super) scrub: Option<mpsc::Sender<super::ScrubCommand>>,
     /// Becomes true when the daemon stops; ends the watchers.
     pub(super) stopping: latest::Receiver<bool>,
 }

@@ -163,7 +163,12 @@ impl ControlSocket {
         }
     }
 
-    fn bind_as(place: &SocketPlace, access: &Access, may_be_default: bool) -> Result<Self, SocketError> {
+    /// Like [`Self::bind`]; takes the common name only if `may_be_default` is set.
+    pub(crate) fn bind_as(
+        place: &SocketPlace,
+        access: &Access,
+        may_be_default: bool,
+    ) -> Result<Self, SocketError> {
         let group = access.group.as_deref().map(find_group).transpose()?;
         let readers = access.read_only_group.as_deref().map(find_group).transpose()?;
         let second = readers.filter(|_| group.is_some() && readers != group);

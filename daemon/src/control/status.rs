@@ -10,7 +10,7 @@ use super::{ControlError, pairing};
 use crate::error_chain;
 
 /// Returns the status for a command that was not done.
-pub(super) fn from_error(error: &ControlError) -> Status {
+pub(crate) fn from_error(error: &ControlError) -> Status {
     with_message(error, error_text(error))
 }
 
@@ -174,7 +174,7 @@ pub(crate) fn error_text(error: &ControlError) -> String {
     error_chain(error)
 }
 
-fn with_reason(code: Code, reason: &'static str, message: impl Into<String>) -> Status {
+pub(crate) fn with_reason(code: Code, reason: &'static str, message: impl Into<String>) -> Status {
     let details = ErrorDetails::with_error_info(reason, reason::DOMAIN, std::collections::HashMap::new());
     Status::with_error_details(code, message, details)
 }

@@ -23,6 +23,8 @@ const STATUS_PATIENCE: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) enum LoopRequest {
     Undo(UndoCommand),
+    Device(super::devices::DeviceCommand),
+    Scrub(super::ScrubCommand),
     /// Pause until this time, in milliseconds since 1970.
     PauseUntil(u64, ReplyTo<()>),
     /// Report the end of a timed pause.
@@ -93,13 +95,21 @@ impl Rpcs {
         &self,
         request: impl FnOnce(ReplyTo<T>) -> LoopRequest,
     ) -> Result<Result<T, ControlError>, Status> {
+        Ok(self.send(request).await?.unwrap_or_else(|| Err(self.no_answer())))
+    }
+
+    /// Like [`Self::request`], for any type of reply. Returns `None` if the event loop dropped the request.
+    pub(super) async fn send<T>(
+        &self,
+        request: impl FnOnce(oneshot::Sender<T>) -> LoopRequest,
+    ) -> Result<Option<T>, Status> {
         let Some(requests) = &self.requests else {
             return Err(self.unavailable("This control service has no running folder"));
         };
         let (reply, answer) = oneshot::channel();
         // A request that cannot be sent drops its reply channel.
         let _ = requests.send(request(reply)).await;
-        Ok(answer.await.unwrap_or_else(|_| Err(self.no_answer())))
+        Ok(answer.await.ok())
     }
 
     pub(super) async fn add_pause_end(&self, status: &mut v1::Status) {

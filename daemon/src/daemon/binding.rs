@@ -22,11 +22,11 @@
 use std::path::{Path, PathBuf};
 
 use p2p_sync_core::engine::{EngineConfig, OwnLogSize, SyncEngine};
-use rustix::fs::{AtFlags, StatxFlags};
 use tracing::warn;
 
 use super::{DaemonError, Options, STORE};
 use crate::journal::{FolderStamp, JournalService, OwnLog};
+use crate::paths::states;
 use crate::store::{Compare, Store};
 use crate::vfs::{ROOT_ID, Root};
 use crate::word_file::{read, write};
@@ -39,7 +39,7 @@ pub(super) fn check(options: &Options) -> Result<(), DaemonError> {
     let found = Root::open(&options.folder).and_then(|root| root.read_root_id());
     let is_same = match found {
         Ok(found) => found == known,
-        Err(_) => is_same_directory(options),
+        Err(_) => states::is_same_directory(&options.state_dir, &options.folder),
     };
     if options.rebind || is_same || never_synced(options)? {
         return Ok(());
@@ -69,28 +69,6 @@ pub(super) enum Bound {
     Other,
 }
 
-/// The file in the state directory that identifies the directory of the folder.
-const DIRECTORY: &str = "folder-directory";
-
-/// Identifies a directory by its inode and birth time; `None` where the file system has no birth times.
-fn directory_of(folder: &Path) -> Option<String> {
-    let flags = StatxFlags::INO | StatxFlags::BTIME;
-    let stat = rustix::fs::statx(rustix::fs::CWD, folder, AtFlags::empty(), flags).ok()?;
-    let made = StatxFlags::from_bits_retain(stat.stx_mask).contains(StatxFlags::BTIME);
-    made.then(|| {
-        format!(
-            "{} {}.{}",
-            stat.stx_ino, stat.stx_btime.tv_sec, stat.stx_btime.tv_nsec
-        )
-    })
-}
-
-/// Returns whether the folder is the same directory as before, though its own name is missing.
-fn is_same_directory(options: &Options) -> bool {
-    let known = read(&options.state_dir.join(DIRECTORY)).ok().flatten();
-    known.is_some() && known == directory_of(&options.folder)
-}
-
 /// Notes that the state belongs to the folder with this name; with `--rebind` makes it so.
 pub(super) fn bind(
     options: &Options,
@@ -101,7 +79,7 @@ pub(super) fn bind(
     let known = known(options)?;
     let is_other = known.as_deref().is_some_and(|known| known != root_id);
     let is_old = !is_other && stamp.is_older()?;
-    let is_same = is_same_directory(options);
+    let is_same = states::is_same_directory(&options.state_dir, &options.folder);
     let is_bare = is_other && !options.rebind && is_same;
     if options.rebind {
         warn!(folder = %options.folder.display(), "Rebinding the folder; comparing all files");
@@ -117,10 +95,10 @@ pub(super) fn bind(
         let path = place(options);
         write(&path, root_id).map_err(|source| DaemonError::MakeDir { path, source })?;
     }
-    if !is_same && let Some(directory) = directory_of(&options.folder) {
-        let path = options.state_dir.join(DIRECTORY);
-        write(&path, directory).map_err(|source| DaemonError::MakeDir { path, source })?;
-    }
+    states::record(&options.state_dir, &options.folder).map_err(|source| DaemonError::MakeDir {
+        path: options.state_dir.clone(),
+        source,
+    })?;
     stamp.keep()?;
     Ok(if is_bare {
         Bound::Bare
@@ -212,7 +190,7 @@ fn place(options: &Options) -> PathBuf {
 }
 
 /// Makes a directory, if it is missing, that only its owner can read.
-pub(super) fn make_private_dir(path: &Path) -> Result<(), DaemonError> {
+pub(crate) fn make_private_dir(path: &Path) -> Result<(), DaemonError> {
     use std::os::unix::fs::DirBuilderExt;
     std::fs::DirBuilder::new()
         .recursive(true)

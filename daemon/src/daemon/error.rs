@@ -69,6 +69,24 @@ pub enum DaemonError {
         /// The state.
         state_dir: PathBuf,
     },
+    /// The list of added folders cannot be read or written.
+    #[error("Cannot use the list of folders {}", path.display())]
+    Registry {
+        /// The file.
+        path: PathBuf,
+        /// The cause.
+        #[source]
+        source: std::io::Error,
+    },
+    /// A folder of the configuration overlaps one that was added by command.
+    #[error("The configured folder {} overlaps the folder {}, and folders cannot be nested. Change the configuration, \
+        or undo that change and run: syncctl folder remove", configured.display(), added.display())]
+    Nested {
+        /// The folder in the configuration.
+        configured: PathBuf,
+        /// The folder that was added.
+        added: PathBuf,
+    },
     /// The network cannot be used.
     #[error("Cannot use the network")]
     Network(#[from] NetworkError),

@@ -7,7 +7,7 @@ use crate::health::Health;
 
 impl Daemon {
     /// Sets how long a member may be offline before there is a warning; zero disables it. The default is a week.
-    pub fn set_absent_after(&self, limit: Duration) {
+    pub(crate) fn set_absent_after(&self, limit: Duration) {
         self.health.lock().absent_after = limit;
     }
 

@@ -5,11 +5,12 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use tracing::error;
 
-use super::{DaemonError, Options};
+use super::{DaemonError, Options, Shared};
 use crate::content_index::StreamLimits;
 use crate::health::DialLog;
 use crate::network::{
-    Duplex, Ends, NetworkCommand, NetworkConfig, NetworkEvent, NetworkHandle, NetworkService, StreamOpener,
+    Duplex, Ends, NetworkCommand, NetworkConfig, NetworkEvent, NetworkHandle, NetworkService, Slot,
+    StreamOpener,
 };
 
 /// The file below the state directory that remembers where members can be reached.
@@ -37,6 +38,10 @@ impl Prepared {
         self.service.set_around_forwarded(Box::new(around));
     }
 
+    pub(super) fn slot(&self) -> Slot {
+        self.service.slot()
+    }
+
     pub(super) fn dial_log(&self) -> DialLog {
         self.service.dial_log()
     }
@@ -53,15 +58,24 @@ impl Prepared {
 ///
 /// No connection is accepted or dialled before the engine has named the members: they would be treated as strangers,
 /// and their connections would have to be made anew.
-pub(super) fn prepare(options: &Options, secret: [u8; 32]) -> Result<Network, DaemonError> {
-    let config = NetworkConfig {
-        secret,
-        listen: options.listen.clone(),
-        fallback_port: options.fallback_port,
-        mdns: options.mdns,
-        trust_lan: options.trust_lan,
+pub(super) fn prepare(
+    options: &Options,
+    device: Option<&Shared>,
+    secret: [u8; 32],
+) -> Result<Network, DaemonError> {
+    let (service, handle) = match device {
+        Some(device) => {
+            let (service, handle) = NetworkService::attached(secret, options.trust_lan, &device.attachment)?;
+            (service.with_offers(device.offers.clone()), handle)
+        }
+        None => NetworkService::new(NetworkConfig {
+            secret,
+            listen: options.listen.clone(),
+            fallback_port: options.fallback_port,
+            mdns: options.mdns,
+            trust_lan: options.trust_lan,
+        })?,
     };
-    let (service, handle) = NetworkService::new(config)?;
     let mut service = service.with_address_book(options.state_dir.join(ADDRESSES));
     if options.relay {
         service = service.with_relaying().with_relays(&options.relays);

@@ -2,16 +2,20 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
+use p2p_sync_core::engine::{FolderMode, Notification};
 use p2p_sync_core::ticket::Ticket;
+use tokio::sync::{broadcast, mpsc};
 
 use crate::free_space::Reserve;
 use crate::health::Health;
 use crate::ignore_rules::RuleSource;
 use crate::installer::Retention;
+use crate::network::{Attachment, ReceivedOffer};
 use crate::paths::SocketPlace;
-use crate::speed_limits::Limits;
+use crate::speed_limits::{Limiter, Limits};
 use crate::vfs::Modes;
 
 /// The settings of a daemon; every path is absolute.
@@ -71,14 +75,24 @@ pub struct Options {
     pub keep_deleted: bool,
     /// The shortest time between two scans where the watcher is incomplete.
     pub scan_interval: Duration,
-    /// The time between two scheduled scrubs; `None`: there are none.
-    pub scrub_interval: Option<Duration>,
     /// Whether a file is locked for as long as it is being changed.
     pub automatic_locks: bool,
     /// Whether a document is locked for as long as an office program has it open.
     pub document_locks: bool,
     /// How fast contents may travel.
     pub speed_limits: Limits,
+}
+
+/// What a folder gets from the device that runs it.
+#[derive(Debug)]
+pub(crate) struct Shared {
+    pub(crate) attachment: Attachment,
+    pub(crate) limiter: Arc<Limiter>,
+    pub(crate) offers: mpsc::Sender<ReceivedOffer>,
+    pub(crate) notifications: broadcast::Sender<Notification>,
+    pub(crate) mode: FolderMode,
+    /// The time between two scrubs; `None` disables them.
+    pub(crate) scrub_interval: Option<Duration>,
 }
 
 impl Options {

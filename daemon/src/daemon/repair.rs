@@ -22,7 +22,7 @@ const CHECK_AT_START_BYTES: u64 = 8 << 20;
 ///
 /// # Errors
 /// [`DaemonError::Unrecoverable`] if events are lost and no member has them; any other if the rebuild fails.
-pub fn repair(options: &Options, is_suspect: bool) -> Result<(), DaemonError> {
+pub(crate) fn repair(options: &Options, is_suspect: bool) -> Result<(), DaemonError> {
     let path = options.state_dir.join(STORE);
     let backup = read_backup(&path);
     let size = |path: &Path| path.metadata().map_or(0, |meta| meta.len());

@@ -5,26 +5,26 @@ use tokio::task::JoinHandle;
 use tracing::{error, warn};
 
 use super::{DaemonError, Options};
-use crate::control::devices::DeviceCommands;
-use crate::control::{
-    Access, Backend, ControlService, ControlSocket, LoopRequest, ScrubCommand, refuse_waiting,
-};
+use crate::control::{Access, Backend, ControlService, ControlSocket, LoopRequest, refuse_waiting};
 use crate::event_loop::EventLoop;
+use crate::paths::SocketPlace;
 
-/// Binds the socket, or takes the one that systemd passed; `None` if none is wanted.
+/// Returns the socket of a daemon without a device; `None` if none is wanted.
 pub(super) fn bind(options: &Options) -> Result<Option<ControlSocket>, DaemonError> {
-    let Some(place) = &options.socket else {
-        return Ok(None);
+    let place = options.socket.as_ref();
+    place.map(|place| bind_place(place, &access(options))).transpose()
+}
+
+/// Binds the socket, or takes the one that systemd passed.
+pub(crate) fn bind_place(place: &SocketPlace, access: &Access) -> Result<ControlSocket, DaemonError> {
+    let Some(passed) = ControlSocket::from_systemd()? else {
+        return Ok(ControlSocket::bind(place, access)?);
     };
-    let access = access(options);
-    if let Some(passed) = ControlSocket::from_systemd()? {
-        if let Err(error) = passed.open_to(&access) {
-            let error = crate::error_chain(&error);
-            warn!(error, "A group in [control] has no access to the systemd socket");
-        }
-        return Ok(Some(passed));
+    if let Err(error) = passed.open_to(access) {
+        let error = crate::error_chain(&error);
+        warn!(error, "A group in [control] has no access to the systemd socket");
     }
-    Ok(Some(ControlSocket::bind(place, &access)?))
+    Ok(passed)
 }
 
 pub(super) fn access(options: &Options) -> Access {
@@ -45,26 +45,25 @@ pub fn refuse_callers(why: &str) {
     }
 }
 
-/// Serves the socket until the daemon stops.
-pub(super) fn serve(
-    socket: ControlSocket,
+pub(super) fn service(
     backend: Backend,
     event_loop: &EventLoop,
-    (undo, devices, scrub): (
-        mpsc::Sender<LoopRequest>,
-        DeviceCommands,
-        mpsc::Sender<ScrubCommand>,
-    ),
+    requests: mpsc::Sender<LoopRequest>,
     options: &Options,
-    mut stopping: watch::Receiver<bool>,
-) -> JoinHandle<()> {
-    let service = ControlService::new(backend, access(options))
+) -> ControlService {
+    ControlService::new(backend, access(options))
         .with_health(event_loop.health())
         .with_merges(event_loop.merge_backend())
         .with_versions(event_loop.versions_backend())
-        .with_requests(undo)
-        .with_devices(devices)
-        .with_scrub(scrub);
+        .with_requests(requests)
+}
+
+/// Serves the socket until the daemon stops.
+pub(super) fn serve(
+    socket: ControlSocket,
+    service: ControlService,
+    mut stopping: watch::Receiver<bool>,
+) -> JoinHandle<()> {
     tokio::spawn(async move {
         let shutdown = async move { drop(stopping.changed().await) };
         if let Err(error) = service.serve(socket, shutdown).await {

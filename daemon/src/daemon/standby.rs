@@ -13,7 +13,6 @@ use tokio::sync::{broadcast, mpsc, watch};
 
 use super::{DaemonError, Options, STORE, socket};
 use crate::control::{Backend, ControlService, StatusSnapshot};
-use crate::service_manager;
 use crate::store::suffixed;
 
 /// The space that the database needs for a start and some transactions.
@@ -23,14 +22,12 @@ const FOLDER_PROBE_BYTES: usize = 64 << 10;
 
 impl DaemonError {
     /// Returns whether the database is damaged.
-    #[must_use]
-    pub fn is_damage(&self) -> bool {
+    pub(crate) fn is_damage(&self) -> bool {
         matches!(self, Self::Store(source) | Self::Unrecoverable { source, .. } if source.is_damage())
     }
 
     /// Returns whether a disk or a quota is full.
-    #[must_use]
-    pub fn is_disk_full(&self) -> bool {
+    pub(crate) fn is_disk_full(&self) -> bool {
         std::iter::successors(self.source(), |&error| error.source()).any(|error| {
             let kind = error.downcast_ref::<io::Error>().map(io::Error::kind);
             let code = error
@@ -45,38 +42,26 @@ impl DaemonError {
     }
 }
 
-/// Serves the control socket with the state `failed` until the runtime ends, and returns that status.
-///
-/// # Errors
-/// [`DaemonError::Socket`].
-pub fn report_failure(
+/// Returns a status with the state `failed`, and the services that report it.
+pub(crate) fn report_failure(
     options: &Options,
     why: String,
-) -> Result<watch::Sender<Arc<StatusSnapshot>>, DaemonError> {
+) -> (watch::Sender<Arc<StatusSnapshot>>, ControlService) {
     let mut snapshot =
         StatusSnapshot::starting(options.name.clone(), options.folder.clone(), SystemTime::now());
     snapshot.failure = Some(why);
-    service_manager::status(&snapshot.summary());
     let (sender, status) = watch::channel(Arc::new(snapshot));
-    if let Some(listener) = socket::bind(options)? {
-        let backend = Backend {
-            commands: mpsc::channel(1).0,
-            status,
-            notifications: broadcast::channel(1).0,
-        };
-        tokio::spawn(
-            ControlService::new(backend, socket::access(options))
-                .with_health(options.health())
-                .serve(listener, std::future::pending()),
-        );
-    }
-    service_manager::ready();
-    Ok(sender)
+    let backend = Backend {
+        commands: mpsc::channel(1).0,
+        status,
+        notifications: broadcast::channel(1).0,
+    };
+    let service = ControlService::new(backend, socket::access(options)).with_health(options.health());
+    (sender, service)
 }
 
 /// Returns whether the disks of the state directory and the folder accept durable writes. Blocks.
-#[must_use]
-pub fn is_writable(options: &Options) -> bool {
+pub(crate) fn is_writable(options: &Options) -> bool {
     // A missing directory is for the start to create or to refuse.
     let passes = |dir: &Path, bytes| !dir.exists() || probe(dir, bytes).is_ok();
     passes(&options.state_dir, STATE_PROBE_BYTES)
@@ -102,7 +87,7 @@ fn probe(dir: &Path, bytes: usize) -> io::Result<()> {
 
 /// Evicts the write-ahead log and the journal from the page cache. After a failed fsync it may hold data that never reached the
 /// disk, on which recovery must not build.
-pub fn drop_cached_logs(options: &Options) {
+pub(crate) fn drop_cached_logs(options: &Options) {
     let logs = [
         suffixed(&options.state_dir.join(STORE), "-wal"),
         options.folder.join(".p2p-sync/journal"),

@@ -22,6 +22,11 @@ impl EventLoop {
         let Some(ticket) = self.ticket.as_ref().filter(|_| !self.engine.is_joining()) else {
             return Ok(());
         };
+        if let Err(error) = self.direct_to(ticket) {
+            error!(error = %error_text(&error), "Cannot join");
+            self.ticket = None;
+            return Ok(());
+        }
         let ticket = ticket.to_string();
         self.next_command += 1;
         let id = CommandId(self.next_command);

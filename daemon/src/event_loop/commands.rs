@@ -49,6 +49,20 @@ impl EventLoop {
         })
     }
 
+    /// Directs the folder's connections to the group of a ticket, if the engine is about to redeem it.
+    pub(super) fn direct_to(&self, ticket: &Ticket) -> Result<(), ControlError> {
+        let status = self.engine.status();
+        let is_shared = crate::control::other_members(&status).next().is_some();
+        if self.engine.is_joining() || (is_shared && status.group != Some(ticket.group)) {
+            return Ok(());
+        }
+        self.services.slot.begin_join(ticket.group).map_err(|_| {
+            ControlError::Command(CommandError::Invalid(
+                "This device has or had another folder in that group; join with: syncctl join TICKET --path NEW_DIR",
+            ))
+        })
+    }
+
     pub(super) fn control(&mut self, command: ControlCommand) -> Result<(), LoopError> {
         if let ControlCommand::Join { .. }
         | ControlCommand::Leave { .. }
@@ -146,12 +160,14 @@ impl EventLoop {
                 ticket,
                 choice,
                 reply,
-            } => (
-                Command::Join {
-                    ticket: ticket.to_string(),
-                },
-                Waiting::Join(reply, choice),
-            ),
+            } => {
+                if let Err(error) = self.direct_to(&ticket) {
+                    let _ = reply.send(Err(error));
+                    return Ok(());
+                }
+                let ticket = ticket.to_string();
+                (Command::Join { ticket }, Waiting::Join(reply, choice))
+            }
             ControlCommand::Pairing(command) => return self.pairing(command),
             ControlCommand::ResolveJoin { choice, reply } => {
                 (Command::ResolveJoin { choice }, Waiting::Done(reply))
@@ -204,8 +220,12 @@ impl EventLoop {
             // Who reads this answer must not find the state of the group that was left.
             self.publish_status();
         }
+        if !self.engine.is_joining() {
+            self.services.slot.end_join();
+        }
         match self.waiting.remove(&id) {
             Some(Waiting::Invite(to)) => {
+                self.services.slot.invited();
                 let ticket = answer(reply, |reply| match reply {
                     Reply::Invited { group, secret } => Some(self.ticket(group, secret)),
                     _ => None,

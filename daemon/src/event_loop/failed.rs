@@ -62,9 +62,7 @@ impl EventLoop {
                 Some(question) = channels.judges.recv() => self.judge(question),
                 Some(event) = channels.network.recv() => self.serve_only(event),
                 Some(_) = channels.fetch.recv() => {}
-                Some(_) = channels.undo.recv() => {}
-                Some(_) = channels.devices.recv() => {}
-                Some(_) = channels.scrub.recv() => {}
+                Some(_) = channels.requests.recv() => {}
                 Some(_) = channels.disk.recv() => {}
                 Some(_) = channels.persisted.recv() => {}
                 Some(_) = channels.changes.recv() => {}

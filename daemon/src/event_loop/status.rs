@@ -132,7 +132,6 @@ impl EventLoop {
         };
         let questions = crate::control::mass_change_warnings(&next, |device| self.engine.mass_counts(device));
         next.warnings.splice(..0, questions);
-        crate::service_manager::status(&next.summary());
         self.services.status.send_if_modified(|current| {
             let changed = **current != next;
             if changed {

@@ -83,6 +83,8 @@ impl EventLoop {
     pub(super) fn request(&mut self, request: LoopRequest) -> Result<(), LoopError> {
         match request {
             LoopRequest::Undo(command) => self.undo(command)?,
+            LoopRequest::Device(command) => self.device_command(command)?,
+            LoopRequest::Scrub(command) => self.scrub_command(command)?,
             LoopRequest::PauseUntil(wall_ms, reply) => {
                 self.next_command += 1;
                 let id = CommandId(self.next_command);

@@ -28,33 +28,38 @@ const STATES: [FolderState; 7] = [
 type Labels = Vec<(&'static str, String)>;
 
 /// Returns the metrics in Prometheus's text format.
-pub(super) fn render(
-    snapshot: &StatusSnapshot,
-    report: &Report,
-    disks: &[Disk],
+pub(super) fn render<'a>(
+    folders: impl IntoIterator<Item = (&'a StatusSnapshot, &'a Report, &'a [Disk])>,
 ) -> Result<String, fmt::Error> {
-    let status = snapshot.to_proto();
-    let folder = status.folder.clone().unwrap_or_default();
     let mut series = Series {
         registry: Registry::with_prefix(PREFIX),
-        folder: escape(&folder.path),
-        counters: Vec::new(),
+        folder: String::new(),
+        gauges: BTreeMap::new(),
+        counters: BTreeMap::new(),
     };
-    series.add_daemon(&status);
-    series.add_state(folder.state());
-    series.add_disks(disks);
-    // After a storage failure these values are unknown, and neither zero nor the last value would be true.
-    if report.is_live {
-        series.add_folder(&folder, status.events);
-        series.add_peers(&peer_list(snapshot, report), status.peers.unwrap_or_default());
+    for (snapshot, report, disks) in folders {
+        let status = snapshot.to_proto();
+        let folder = status.folder.clone().unwrap_or_default();
+        series.folder = escape(&folder.path);
+        series.add_daemon(&status);
+        series.add_state(folder.state());
+        series.add_disks(disks);
+        // After a storage failure these values are unknown, and neither zero nor the last value would be true.
+        if report.is_live {
+            series.add_folder(&folder, status.events);
+            series.add_peers(&peer_list(snapshot, report), status.peers.unwrap_or_default());
+        }
     }
     series.encode()
 }
 
 struct Series {
     registry: Registry,
+    /// The folder whose values are being added.
     folder: String,
-    counters: Vec<&'static str>,
+    /// The registered families by name; all folders share them.
+    gauges: BTreeMap<String, Family<Labels, Gauge>>,
+    counters: BTreeMap<&'static str, Family<Labels, Counter>>,
 }
 
 impl Series {
@@ -200,23 +205,28 @@ impl Series {
     }
 
     fn gauges(&mut self, name: &str, help: &str, values: impl IntoIterator<Item = (Labels, u64)>) {
-        let family = Family::<Labels, Gauge>::default();
+        let family = self.gauges.entry(name.to_owned()).or_insert_with(|| {
+            let family = Family::<Labels, Gauge>::default();
+            self.registry.register(name, help, family.clone());
+            family
+        });
         for (mut labels, value) in values {
             labels.insert(0, ("folder", self.folder.clone()));
             family
                 .get_or_create(&labels)
                 .set(i64::try_from(value).unwrap_or(i64::MAX));
         }
-        self.registry.register(name, help, family);
     }
 
     fn counter(&mut self, name: &'static str, help: &str, value: u64) {
-        let family = Family::<Labels, Counter>::default();
+        let family = self.counters.entry(name).or_insert_with(|| {
+            let family = Family::<Labels, Counter>::default();
+            self.registry.register(name, help, family.clone());
+            family
+        });
         family
             .get_or_create(&vec![("folder", self.folder.clone())])
             .inc_by(value);
-        self.registry.register(name, help, family);
-        self.counters.push(name);
     }
 
     /// The library writes OpenMetrics, where a counter's metadata omits `_total`. The older format, which every scraper and
@@ -224,7 +234,7 @@ impl Series {
     fn encode(self) -> Result<String, fmt::Error> {
         let mut text = String::new();
         encode_registry(&mut text, &self.registry)?;
-        for name in self.counters {
+        for name in self.counters.keys() {
             for keyword in ["HELP", "TYPE"] {
                 let line = format!("\n# {keyword} {PREFIX}_{name}");
                 text = text.replace(&format!("{line} "), &format!("{line}_total "));

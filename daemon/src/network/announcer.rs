@@ -33,6 +33,10 @@ impl Announcer {
         self.waiting.remove(&ip);
     }
 
+    pub(super) fn is_waiting(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
     /// Sends the queries of a tick.
     pub(super) fn announce(&mut self) {
         for from in self.due() {

@@ -4,27 +4,26 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use libp2p::connection_limits::ConnectionLimits;
+use libp2p::core::muxing::StreamMuxerBox;
+use libp2p::core::transport::Boxed;
 use libp2p::core::upgrade::Version;
 use libp2p::gossipsub::{self, IdentTopic, MessageAuthenticity, MessageId, ValidationMode};
 use libp2p::identity::Keypair;
 use libp2p::request_response::{self, ProtocolSupport};
 use libp2p::swarm::NetworkBehaviour;
 use libp2p::swarm::behaviour::toggle::Toggle;
-use libp2p::{PeerId, StreamProtocol, Swarm, connection_limits, dcutr, identify, mdns, ping, relay, swarm};
+use libp2p::{PeerId, StreamProtocol, Swarm, connection_limits, dcutr, identify, ping, relay, swarm};
 use p2p_sync_core::engine::GossipMessage;
 use p2p_sync_core::merkle;
 use p2p_sync_proto::peer::v1 as wire;
 use prost::Message;
 
+use super::NetworkError;
 use super::codec::{AddressesExchange, FrameCodec, JoinExchange, LanExchange, LedgerExchange, SeenExchange};
 use super::convert::gossip_from_wire;
 use super::executor::Executor;
-use super::forwarded::Forwarding;
 use super::gate::Gated;
-use super::line;
-use super::sockets::Sockets;
 use super::turns::MAX_UNDER_WAY;
-use super::{NetworkConfig, NetworkError};
 
 /// Heads, pulls and pushes; members only.
 pub const LEDGER_PROTOCOL: StreamProtocol = StreamProtocol::new("/p2p-sync/ledger/1");
@@ -40,6 +39,9 @@ const SEEN_PROTOCOL: StreamProtocol = StreamProtocol::new("/p2p-sync/seen/1");
 pub const CONTENT_PROTOCOL: StreamProtocol = StreamProtocol::new("/p2p-sync/content/1");
 /// Streams of pieces, to find out what changed in a content; members only.
 pub const DELTA_PROTOCOL: StreamProtocol = StreamProtocol::new("/p2p-sync/delta/1");
+
+/// Offers of other folders; members only.
+pub(super) const OFFER_PROTOCOL: StreamProtocol = StreamProtocol::new("/p2p-sync/offer/1");
 
 /// How long a peer may take over a request; one about the ledger may take longer while its bytes move, see `codec`.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -57,9 +59,6 @@ pub(super) struct Behaviour {
     pub(super) lan: Toggle<request_response::Behaviour<FrameCodec<LanExchange>>>,
     pub(super) seen: Seen,
     ping: ping::Behaviour,
-    mdns: Toggle<mdns::tokio::Behaviour>,
-    /// As `mdns`, by IPv6: each finds what the other cannot, and both find what has both.
-    mdns6: Toggle<mdns::tokio::Behaviour>,
 }
 
 /// The behaviours for members only.
@@ -89,33 +88,28 @@ pub(super) fn topic() -> IdentTopic {
     IdentTopic::new("p2p-sync/events/1")
 }
 
-/// Builds the swarm, and what it needs to be reached through others. Needs a running tokio runtime.
+/// Builds the swarm. Needs a running tokio runtime.
 pub(super) fn build_swarm(
-    config: &NetworkConfig,
-    keypair: Keypair,
-    sockets: Sockets,
-    forwarding: Forwarding,
+    keypair: &Keypair,
+    trust_lan: bool,
+    transport: Boxed<(PeerId, StreamMuxerBox)>,
     executor: Executor,
-) -> Result<(Swarm<Behaviour>, relay::client::Behaviour), NetworkError> {
-    let behaviour = build_behaviour(config, &keypair)?;
-    let (circuits, relay_client) = relay::client::new(keypair.public().to_peer_id());
-    let transport = line::transport(&keypair, line::PATIENCE, sockets, circuits, forwarding)
-        .map_err(NetworkError::Noise)?;
+) -> Result<Swarm<Behaviour>, NetworkError> {
+    let behaviour = build_behaviour(trust_lan, keypair)?;
     // The opener of a stream sends at once: negotiating its protocol first would cost each request another round trip.
     let swarm_config = swarm::Config::with_executor(executor)
         .with_substream_upgrade_protocol_override(Version::V1Lazy)
         .with_idle_connection_timeout(IDLE_TIMEOUT);
     let local = keypair.public().to_peer_id();
-    let swarm = Swarm::new(transport, behaviour, local, swarm_config);
-    Ok((swarm, relay_client))
+    Ok(Swarm::new(transport, behaviour, local, swarm_config))
 }
 
 /// Idle connections are the normal state of a folder in sync. Strangers are closed by the service's own rule, and dead
 /// lines fail by themselves, so this is only what catches a mistake in those.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
-/// Pings have something arrive on an idle line, see [`mod@line`], and keep NATs from forgetting the connection. A ping
+/// Pings have something arrive on an idle line, see [`super::line`], and keep NATs from forgetting the connection. A ping
 /// whose answer takes longer than [`PING_TIMEOUT`] is followed by another after the interval: the sum must be well
-/// below [`line::PATIENCE`], since on a slow and busy line they may be all that the other side receives.
+/// below [`super::line::PATIENCE`], since on a slow and busy line they may be all that the other side receives.
 const PING_INTERVAL: Duration = Duration::from_secs(7);
 const PING_TIMEOUT: Duration = Duration::from_secs(5);
 /// Handshakes under way at a time, each way; further ones are refused and have to be retried.
@@ -142,10 +136,8 @@ pub(super) const MAX_GOSSIP: usize = (8 << 10) - 64;
 /// What libp2p calls the size of a broadcast is the size of all that has come and is not taken apart yet: the rest of one
 /// broadcast and 8 KiB more. Were it less, broadcasts that pile up in a pause of the line would end all later ones.
 const MAX_GOSSIP_READ: usize = 64 << 10;
-/// mDNS asks this often; devices make themselves known when they start (`announcer`), so this only finds what was lost.
-const MDNS_QUERY_INTERVAL: Duration = Duration::from_secs(60);
 
-fn build_behaviour(config: &NetworkConfig, keypair: &Keypair) -> Result<Behaviour, NetworkError> {
+fn build_behaviour(trust_lan: bool, keypair: &Keypair) -> Result<Behaviour, NetworkError> {
     let limits = ConnectionLimits::default()
         .with_max_pending_incoming(Some(MAX_PENDING))
         .with_max_pending_outgoing(Some(MAX_PENDING))
@@ -155,7 +147,7 @@ fn build_behaviour(config: &NetworkConfig, keypair: &Keypair) -> Result<Behaviou
         [(JOIN_PROTOCOL, ProtocolSupport::Full)],
         rpc_config(MAX_JOIN_STREAMS),
     );
-    let lan = config.trust_lan.then(|| {
+    let lan = trust_lan.then(|| {
         request_response::Behaviour::new(
             [(LAN_PROTOCOL, ProtocolSupport::Full)],
             rpc_config(MAX_LAN_STREAMS),
@@ -169,8 +161,6 @@ fn build_behaviour(config: &NetworkConfig, keypair: &Keypair) -> Result<Behaviou
         lan: Toggle::from(lan),
         seen: seen(ProtocolSupport::Outbound),
         ping: ping::Behaviour::new(ping_config()),
-        mdns: Toggle::from(build_mdns(config, keypair, false)),
-        mdns6: Toggle::from(build_mdns(config, keypair, true)),
     })
 }
 
@@ -251,29 +241,6 @@ pub(super) fn relay_config() -> relay::Config {
     config.reservation_rate_limiters.clear();
     config.circuit_src_rate_limiters.clear();
     config.circuit_src_per_peer(MAX_CIRCUITS_PER_HOUR, Duration::from_secs(1))
-}
-
-/// A machine without multicast still syncs with the addresses it is given, so this is a warning and not an error.
-fn build_mdns(
-    config: &NetworkConfig,
-    keypair: &Keypair,
-    enable_ipv6: bool,
-) -> Option<mdns::tokio::Behaviour> {
-    if !config.mdns {
-        return None;
-    }
-    let mdns_config = mdns::Config {
-        query_interval: MDNS_QUERY_INTERVAL,
-        enable_ipv6,
-        ..mdns::Config::default()
-    };
-    match mdns::tokio::Behaviour::new(mdns_config, keypair.public().to_peer_id()) {
-        Ok(mdns) => Some(mdns),
-        Err(error) => {
-            tracing::warn!(%error, "Local discovery is unavailable: mDNS failed");
-            None
-        }
-    }
 }
 
 fn rpc_config(max_streams: usize) -> request_response::Config {

@@ -67,6 +67,9 @@ pub(super) struct Dialer {
     /// Devices with a connection that another one forwards.
     relayed: BTreeSet<PeerId>,
     learned: Learned,
+    /// Whether devices that only mDNS lists are dialled. One folder does that for the device, and one that looks for a group.
+    is_lobby: bool,
+    is_seeking: bool,
     jitter: Jitter,
 }
 
@@ -103,6 +106,8 @@ impl Dialer {
             connected: BTreeMap::new(),
             relayed: BTreeSet::new(),
             learned: Learned::default(),
+            is_lobby: true,
+            is_seeking: false,
             jitter: Jitter(seed),
         }
     }
@@ -191,9 +196,14 @@ impl Dialer {
         self.forget(peer, Source::Discovered, address);
     }
 
+    pub(super) const fn set_lobby(&mut self, is_lobby: bool) {
+        self.is_lobby = is_lobby;
+    }
+
     /// Replaces the members.
     pub(super) fn set_members(&mut self, members: BTreeSet<PeerId>, now: Instant) {
         let before = std::mem::replace(&mut self.members, members);
+        self.is_seeking &= self.members.is_empty();
         let added: Vec<_> = self.members.difference(&before).copied().collect();
         for peer in added {
             if !self.confirm(peer, now) {
@@ -235,6 +245,7 @@ impl Dialer {
 
     /// Makes all peers that mDNS lists, and all addresses that were given, due at once.
     pub(super) fn seek(&mut self, now: Instant) {
+        self.is_seeking = self.members.is_empty();
         let is_sought = |peer: &&mut Peer| {
             peer.addresses.count(Source::Discovered) > 0 || peer.addresses.count(Source::Given) > 0
         };
@@ -372,9 +383,11 @@ impl Dialer {
     }
 
     fn waiting_peers(&self) -> impl Iterator<Item = (&PeerId, &Peer)> {
-        self.peers
-            .iter()
-            .filter(|(id, peer)| !self.connected.contains_key(id) && peer.backoff.is_waiting())
+        self.peers.iter().filter(|(id, peer)| {
+            let is_known = || self.members.contains(id) || peer.addresses.count(Source::Given) > 0;
+            let is_wanted = self.is_lobby || self.is_seeking || is_known();
+            is_wanted && !self.connected.contains_key(id) && peer.backoff.is_waiting()
+        })
     }
 
     /// Adds an address of a peer; one that is new makes the peer due.

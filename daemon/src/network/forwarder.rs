@@ -16,7 +16,8 @@ use super::executor::Executor;
 use super::forwarded::{Around, Forwarding};
 use super::identity::keypair_of;
 use super::sockets::Sockets;
-use super::{NetworkError, line, port};
+use super::upgrade::{Owner, Upgrader};
+use super::{NetworkError, port, transport};
 
 /// Devices that can be reached at a time.
 const MAX_DEVICES: usize = 512;
@@ -25,6 +26,9 @@ const MAX_CIRCUITS: usize = 512;
 /// Connections with devices, of those that want to be reached and of others, and handshakes under way.
 const MAX_CONNECTIONS: u32 = 1024;
 const MAX_PENDING: u32 = 64;
+
+/// Folders of one device; each has its own connection and reservation.
+const MAX_FOLDERS: u32 = 32;
 
 #[derive(NetworkBehaviour)]
 struct Behaviour {
@@ -65,19 +69,20 @@ pub async fn forward(
 ) -> Result<Infallible, ForwardError> {
     let keypair = keypair_of(secret).map_err(NetworkError::from)?;
     let local = keypair.public().to_peer_id();
-    let (circuits, _client) = relay::client::new(local);
     let forwarding = Forwarding::default();
     if let Some(around) = around {
         forwarding.set(around);
     }
-    let transport = line::transport(&keypair, line::PATIENCE, Sockets::default(), circuits, forwarding)
-        .map_err(NetworkError::Noise)?;
+    let upgrader = Upgrader::new(&keypair, Owner::Relay, Sockets::default(), forwarding);
+    let transport = transport::listening(upgrader.map_err(NetworkError::Noise)?);
     let limits = ConnectionLimits::default()
         .with_max_pending_incoming(Some(MAX_PENDING))
         .with_max_established(Some(MAX_CONNECTIONS))
-        .with_max_established_per_peer(Some(4));
+        .with_max_established_per_peer(Some(MAX_FOLDERS + 3));
     let config = relay::Config {
         max_reservations: MAX_DEVICES,
+        max_reservations_per_peer: MAX_FOLDERS as usize,
+        max_circuits_per_peer: 4 * MAX_FOLDERS as usize,
         max_circuits: MAX_CIRCUITS,
         ..relay_config()
     };
@@ -167,15 +172,8 @@ mod tests {
         });
         let keypair = keypair_of([1; 32]).unwrap();
         let local = keypair.public().to_peer_id();
-        let (circuits, _client) = relay::client::new(local);
-        let transport = line::transport(
-            &keypair,
-            line::PATIENCE,
-            Sockets::default(),
-            circuits,
-            Forwarding::default(),
-        )
-        .unwrap();
+        let upgrader = Upgrader::new(&keypair, Owner::Relay, Sockets::default(), Forwarding::default());
+        let transport = transport::listening(upgrader.unwrap());
         let config = swarm::Config::with_tokio_executor();
         let mut device = Swarm::new(transport, seen(ProtocolSupport::Outbound), local, config);
         device.dial(addresses.recv().await.unwrap()).unwrap();

@@ -11,82 +11,21 @@
 //! A link that delivers bytes but no acknowledgements is left to the kernel's timeout.
 
 use std::io;
-use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use futures::{AsyncRead, AsyncWrite};
-use libp2p::core::muxing::StreamMuxerBox;
-use libp2p::core::transport::timeout::TransportTimeout;
-use libp2p::core::transport::{Boxed, Transport};
-use libp2p::core::upgrade::Version;
-use libp2p::identity::Keypair;
-use libp2p::{PeerId, noise, relay, tcp};
-use socket2::SockRef;
 use tokio::time::{Instant, Sleep};
 
-use super::forwarded::{Forwarding, With};
-use super::identity::device_of;
-use super::muxer::Yamux;
-use super::secure::Secure;
-use super::short_queue::ShortQueue;
-use super::sockets::{Cut, Sockets};
+use super::sockets::Cut;
 
 /// How long a line may give no sign of life: some pings long, and longer than a radio link takes to repeat what it lost.
 pub(super) const PATIENCE: Duration = Duration::from_secs(20);
-/// How long sent bytes may stay unacknowledged, whatever arrives. Longer than [`PATIENCE`], since the kernel counts from the
-/// first repetition on, and a line that loses much repeats for a while.
-const UNACKNOWLEDGED: Duration = Duration::from_secs(30);
-/// How long dialling and the handshakes may take.
-const HANDSHAKE: Duration = Duration::from_secs(10);
-
-/// Returns the transport of all connections: TCP or what another device forwards, TLS or Noise, yamux.
-///
-/// # Errors
-/// If the key cannot be used.
-pub(super) fn transport(
-    keypair: &Keypair,
-    patience: Duration,
-    sockets: Sockets,
-    circuits: relay::client::Transport,
-    forwarding: Forwarding,
-) -> Result<Boxed<(PeerId, StreamMuxerBox)>, noise::Error> {
-    let secure = Secure::new(keypair)?;
-    let circuits = circuits.map(move |stream, _| Line::new(stream, patience, Arc::default()));
-    let tcp = tcp::tokio::Transport::new(tcp::Config::default().nodelay(true)).map(move |stream, _| {
-        if let Err(error) = set_options(&stream.0) {
-            tracing::debug!(%error, "Cannot set a socket's options");
-        }
-        let cut = sockets.take(ends_of(&stream.0));
-        Line::new(ShortQueue::new(stream), patience, cut)
-    });
-    let transport = circuits
-        .or_transport(tcp)
-        .upgrade(Version::V1Lazy)
-        .authenticate(secure)
-        .multiplex(Yamux)
-        .map(move |(peer, muxer), _| {
-            let with = device_of(&peer).ok().map(|device| With {
-                device,
-                forwarding: forwarding.clone(),
-            });
-            (peer, StreamMuxerBox::new(muxer.watched(with)))
-        });
-    Ok(TransportTimeout::new(transport, HANDSHAKE).boxed())
-}
-
-fn ends_of(socket: &tokio::net::TcpStream) -> io::Result<(SocketAddr, SocketAddr)> {
-    Ok((socket.local_addr()?, socket.peer_addr()?))
-}
-
-fn set_options(socket: &tokio::net::TcpStream) -> io::Result<()> {
-    SockRef::from(socket).set_tcp_user_timeout(Some(UNACKNOWLEDGED))
-}
 
 /// A stream that fails when its line is dead, or was cut.
-struct Line<S> {
+pub(super) struct Line<S> {
     stream: S,
     cut: Arc<Cut>,
     pulse: Pulse,
@@ -128,7 +67,7 @@ impl Pulse {
 }
 
 impl<S> Line<S> {
-    fn new(stream: S, patience: Duration, cut: Arc<Cut>) -> Self {
+    pub(super) fn new(stream: S, patience: Duration, cut: Arc<Cut>) -> Self {
         let pulse = Pulse {
             last: Instant::now(),
             patience,
@@ -207,7 +146,10 @@ mod tests {
     use futures::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::{TcpListener, TcpStream};
 
+    use libp2p::tcp;
+
     use super::*;
+    use crate::network::sockets::Sockets;
 
     const SECOND: Duration = Duration::from_secs(1);
 
@@ -248,7 +190,6 @@ mod tests {
     async fn reading_and_writing_fail_when_the_other_end_is_silent() {
         let mute = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let stream = TcpStream::connect(mute.local_addr().unwrap()).await.unwrap();
-        set_options(&stream).unwrap();
         let mut line = Line::new(
             tcp::tokio::TcpStream(stream),
             Duration::from_millis(50),
@@ -270,7 +211,8 @@ mod tests {
     async fn connected(sockets: &Sockets) -> (Line<tcp::tokio::TcpStream>, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
-        let cut = sockets.take(ends_of(&stream));
+        let cut = Arc::default();
+        sockets.add((stream.local_addr().unwrap(), stream.peer_addr().unwrap()), &cut);
         let line = Line::new(tcp::tokio::TcpStream(stream), PATIENCE, cut);
         (line, listener.accept().await.unwrap().0)
     }

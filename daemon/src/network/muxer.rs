@@ -7,18 +7,17 @@
 //! does. A transfer would otherwise take 20 s to notice and switch to another connection.
 
 use std::collections::VecDeque;
-use std::future::{Ready, ready};
+use std::io;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::task::{Context, Poll, Waker};
 use std::time::Instant;
-use std::{io, iter};
 
 use futures::task::AtomicWaker;
 use futures::{AsyncRead, AsyncWrite};
+use libp2p::core::Endpoint;
 use libp2p::core::muxing::{StreamMuxer, StreamMuxerEvent};
-use libp2p::core::upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade, UpgradeInfo};
 use yamux::{Connection, ConnectionError, Mode};
 
 use super::forwarded::{Watched, With};
@@ -30,38 +29,8 @@ const HEADER: usize = 12;
 /// hears that these were taken.
 const MAX_WAITING: usize = 256;
 
-/// Makes connections carry streams.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Yamux;
-
-impl UpgradeInfo for Yamux {
-    type Info = &'static str;
-    type InfoIter = iter::Once<&'static str>;
-
-    fn protocol_info(&self) -> Self::InfoIter {
-        iter::once("/yamux/1.0.0")
-    }
-}
-
-impl<C: AsyncRead + AsyncWrite + Unpin> InboundConnectionUpgrade<C> for Yamux {
-    type Output = Muxer<C>;
-    type Error = ConnectionError;
-    type Future = Ready<Result<Muxer<C>, ConnectionError>>;
-
-    fn upgrade_inbound(self, connection: C, _: &'static str) -> Self::Future {
-        ready(Ok(Muxer::new(connection, Mode::Server)))
-    }
-}
-
-impl<C: AsyncRead + AsyncWrite + Unpin> OutboundConnectionUpgrade<C> for Yamux {
-    type Output = Muxer<C>;
-    type Error = ConnectionError;
-    type Future = Ready<Result<Muxer<C>, ConnectionError>>;
-
-    fn upgrade_outbound(self, connection: C, _: &'static str) -> Self::Future {
-        ready(Ok(Muxer::new(connection, Mode::Client)))
-    }
-}
+/// The name under which the multiplexer is negotiated.
+pub(super) const YAMUX: &str = "/yamux/1.0.0";
 
 /// A connection that carries streams.
 #[derive(Debug)]
@@ -79,7 +48,12 @@ pub(super) struct Muxer<C> {
 }
 
 impl<C: AsyncRead + AsyncWrite + Unpin> Muxer<C> {
-    fn new(connection: C, mode: Mode) -> Self {
+    pub(super) fn new(connection: C, role: Endpoint) -> Self {
+        let mode = if role.is_dialer() {
+            Mode::Client
+        } else {
+            Mode::Server
+        };
         let mut config = yamux::Config::default();
         config.set_split_send_size(MAX_PORTION - HEADER);
         Self {
@@ -245,7 +219,7 @@ mod tests {
     #[tokio::test]
     async fn on_a_slow_line_a_message_waits_for_little_of_a_file() {
         let (near, far) = tokio::io::duplex(100);
-        let mut muxer = Muxer::new(near.compat(), Mode::Client);
+        let mut muxer = Muxer::new(near.compat(), Endpoint::Dialer);
         let mut file = poll_fn(|cx| Pin::new(&mut muxer).poll_outbound(cx))
             .await
             .unwrap();
@@ -264,7 +238,7 @@ mod tests {
     #[tokio::test]
     async fn who_waits_on_a_stream_learns_that_this_side_closes_the_connection() {
         let (near, _far) = tokio::io::duplex(1 << 20);
-        let mut muxer = Muxer::new(near.compat(), Mode::Client);
+        let mut muxer = Muxer::new(near.compat(), Endpoint::Dialer);
         let opened = poll_fn(|cx| Pin::new(&mut muxer).poll_outbound(cx)).await;
         let (mut reader, mut writer) = opened.unwrap().split();
         let reading = tokio::spawn(async move { reader.read(&mut [0]).await });

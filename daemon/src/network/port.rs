@@ -52,10 +52,10 @@ fn probe(address: SocketAddr) -> io::Result<()> {
     Ok(rustix::net::listen(&socket, 1)?)
 }
 
-/// Returns the address with port 0: any free one.
-pub(super) fn with_free_port(address: &Multiaddr) -> Multiaddr {
+/// Returns the address with another port; 0 is any free one.
+pub(crate) fn with_port(address: &Multiaddr, port: u16) -> Multiaddr {
     let parts = address.iter().map(|part| match part {
-        Protocol::Tcp(_) => Protocol::Tcp(0),
+        Protocol::Tcp(_) => Protocol::Tcp(port),
         other => other,
     });
     parts.collect()
@@ -129,8 +129,8 @@ mod tests {
 
     #[test]
     fn any_free_port_needs_no_claim() {
-        assert!(claim(&with_free_port(&address(22010))).is_ok());
-        assert_eq!(with_free_port(&address(22010)), address(0));
+        assert!(claim(&with_port(&address(22010), 0)).is_ok());
+        assert_eq!(with_port(&address(22010), 0), address(0));
     }
 
     #[test]

@@ -10,9 +10,10 @@ mod tls;
 
 use std::io;
 
-use futures::future::{BoxFuture, Either};
-use futures::{AsyncRead, AsyncWrite, FutureExt, TryFutureExt};
-use libp2p::core::upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade, UpgradeInfo};
+use futures::future::Either;
+use futures::{AsyncRead, AsyncWrite};
+use libp2p::core::Endpoint;
+use libp2p::core::upgrade::{InboundConnectionUpgrade as _, OutboundConnectionUpgrade as _};
 use libp2p::identity::Keypair;
 use libp2p::{PeerId, noise};
 
@@ -21,15 +22,10 @@ use self::tls::Tls;
 
 /// The name under which libp2p offers Noise.
 const NOISE: &str = "/noise";
-
-/// Why a connection could not be encrypted.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum SecureError {
-    #[error("The TLS handshake failed")]
-    Tls(#[source] io::Error),
-    #[error("The Noise handshake failed")]
-    Noise(#[source] noise::Error),
-}
+/// TLS, followed by the choice of the folder ([`super::upgrade`]).
+pub(super) const TLS_WITH_SELECTOR: &str = "/p2p-sync/tls/2";
+/// The protocols in order of preference.
+pub(super) const NAMES: [&str; 3] = [TLS_WITH_SELECTOR, tls::NAME, NOISE];
 
 /// Encrypts connections and finds out whose they are.
 #[derive(Clone)]
@@ -49,62 +45,32 @@ impl Secure {
             noise: noise::Config::new(keypair)?,
         })
     }
-}
 
-impl UpgradeInfo for Secure {
-    type Info = &'static str;
-    type InfoIter = std::array::IntoIter<&'static str, 2>;
-
-    fn protocol_info(&self) -> Self::InfoIter {
-        [tls::NAME, NOISE].into_iter()
+    /// Runs the handshake of the negotiated protocol, and returns the key that the peer proved.
+    pub(super) async fn handshake<C>(
+        self,
+        socket: C,
+        name: &'static str,
+        role: Endpoint,
+    ) -> io::Result<(PeerId, Secured<C>)>
+    where
+        C: AsyncRead + AsyncWrite + Send + Unpin + 'static,
+    {
+        if name == NOISE {
+            let done = match role {
+                Endpoint::Dialer => self.noise.upgrade_outbound(socket, name).await,
+                Endpoint::Listener => self.noise.upgrade_inbound(socket, name).await,
+            };
+            let (peer, channel) = done.map_err(io::Error::other)?;
+            return Ok((peer, Either::Right(channel)));
+        }
+        let (peer, channel) = match role {
+            Endpoint::Dialer => self.tls.connect(socket).await?,
+            Endpoint::Listener => self.tls.accept(socket).await?,
+        };
+        Ok((peer, Either::Left(channel)))
     }
 }
 
 /// An encrypted connection.
 pub(super) type Secured<C> = Either<Channel<C>, noise::Output<C>>;
-
-impl<C> InboundConnectionUpgrade<C> for Secure
-where
-    C: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-{
-    type Output = (PeerId, Secured<C>);
-    type Error = SecureError;
-    type Future = BoxFuture<'static, Result<Self::Output, SecureError>>;
-
-    fn upgrade_inbound(self, socket: C, name: &'static str) -> Self::Future {
-        if name == tls::NAME {
-            return async move { self.tls.accept(socket).await }
-                .map_ok(|(peer, channel)| (peer, Either::Left(channel)))
-                .map_err(SecureError::Tls)
-                .boxed();
-        }
-        self.noise
-            .upgrade_inbound(socket, name)
-            .map_ok(|(peer, channel)| (peer, Either::Right(channel)))
-            .map_err(SecureError::Noise)
-            .boxed()
-    }
-}
-
-impl<C> OutboundConnectionUpgrade<C> for Secure
-where
-    C: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-{
-    type Output = (PeerId, Secured<C>);
-    type Error = SecureError;
-    type Future = BoxFuture<'static, Result<Self::Output, SecureError>>;
-
-    fn upgrade_outbound(self, socket: C, name: &'static str) -> Self::Future {
-        if name == tls::NAME {
-            return async move { self.tls.connect(socket).await }
-                .map_ok(|(peer, channel)| (peer, Either::Left(channel)))
-                .map_err(SecureError::Tls)
-                .boxed();
-        }
-        self.noise
-            .upgrade_outbound(socket, name)
-            .map_ok(|(peer, channel)| (peer, Either::Right(channel)))
-            .map_err(SecureError::Noise)
-            .boxed()
-    }
-}

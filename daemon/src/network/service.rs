@@ -3,9 +3,10 @@
 
 mod dial_errors;
 mod dialing;
+mod hosting;
 mod inbound;
-mod mapping;
 mod moving;
+mod outbound;
 mod relaying;
 mod sharing;
 
@@ -14,38 +15,38 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
-use libp2p::gossipsub::PublishError;
 use libp2p::{Multiaddr, PeerId, Stream, Swarm, relay};
-use p2p_sync_core::engine::{GossipMessage, InboundId, Request, RequestFailed, RequestId, Response};
+use p2p_sync_core::engine::{Request, RequestId};
 use p2p_sync_core::ids::{DeviceId, GroupId};
-use prost::Message;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use self::dialing::Lookup;
-use self::mapping::Mapping;
 use self::sharing::Sharing;
-use super::announcer::Announcer;
-use super::behaviour::{Behaviour, CONTENT_PROTOCOL, DELTA_PROTOCOL, MAX_GOSSIP, build_swarm, topic};
+use super::behaviour::{Behaviour, CONTENT_PROTOCOL, DELTA_PROTOCOL, OFFER_PROTOCOL, build_swarm};
 use super::book::Book;
 use super::codec::LanQuestion;
-use super::convert::gossip_to_wire;
 use super::dialer::Dialer;
 use super::executor::Executor;
 use super::forwarded::{Around, Forwarding};
+use super::host::{Attachment, Host, HostConfig, HostState, HostTask};
 use super::identity::{keypair_of, peer_of};
 use super::links::{Links, Reported};
+use super::offers::{self, Received};
 use super::own::OwnAddresses;
-use super::pending::{Pending, Rpc};
-use super::port::{self, PortClaim};
+use super::pending::Pending;
+use super::port;
 use super::relays::Relays;
+use super::routing::Slot;
 use super::sockets::Sockets;
 use super::streams::{STREAM_QUEUE, StreamOpener, accept};
-use super::turns::{Admitted, Turns};
+use super::transport::{self, PunchPort};
+use super::turns::Turns;
+use super::upgrade::{Owner, Upgrader};
 use super::{
     COMMAND_QUEUE, EVENT_QUEUE, Ends, NetworkCommand, NetworkConfig, NetworkError, NetworkEvent,
-    NetworkHandle,
+    NetworkHandle, publish,
 };
 use crate::health::DialLog;
 use crate::typed_address::parse_address;
@@ -77,12 +78,16 @@ pub struct NetworkService {
     open: watch::Sender<BTreeSet<PeerId>>,
     ends: watch::Sender<Ends>,
     doors: watch::Sender<Vec<Multiaddr>>,
-    listen: Vec<Multiaddr>,
-    fallback_port: bool,
-    claims: Vec<PortClaim>,
+    slot: Slot,
+    host: watch::Receiver<HostState>,
+    /// The last state of the host that was applied.
+    host_state: HostState,
+    /// The host, if no other folder shares it.
+    own_host: Option<HostTask>,
+    punch_port: PunchPort,
+    /// Takes the offers of other folders.
+    offers: Option<mpsc::Sender<Received>>,
     own: OwnAddresses,
-    /// `None` without mDNS.
-    announcer: Option<Announcer>,
     dialer: Dialer,
     dial_log: DialLog,
     sharing: Sharing,
@@ -93,7 +98,6 @@ pub struct NetworkService {
     relays: Option<Relays>,
     /// Until [`Self::with_relaying`] puts it to use.
     relay_client: Option<relay::client::Behaviour>,
-    mapping: Mapping,
     forwarding: Forwarding,
     sockets: Sockets,
     /// While this machine changes its network.
@@ -111,29 +115,49 @@ impl std::fmt::Debug for NetworkService {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("NetworkService")
             .field("peer", self.swarm.local_peer_id())
-            .field("listen", &self.listen)
             .finish_non_exhaustive()
     }
 }
 
 impl NetworkService {
-    /// Sets everything up; nothing is listened to or dialled before [`Self::run`]. Needs a running tokio runtime.
+    /// Sets everything up, with a port of its own; nothing is listened to or dialled before [`Self::run`]. Needs a running tokio
+    /// runtime.
     ///
     /// # Errors
     /// [`NetworkError`]. A machine without multicast is not an error: mDNS is left out with a warning.
     pub fn new(config: NetworkConfig) -> Result<(Self, NetworkHandle), NetworkError> {
-        let keypair = keypair_of(config.secret)?;
-        let mapping = Mapping::new(&config.secret);
-        let sockets = Sockets::default();
-        let forwarding = Forwarding::default();
+        let (host, task) = Host::new(HostConfig {
+            secret: config.secret,
+            listen: config.listen,
+            fallback_port: config.fallback_port,
+            port_file: None,
+            mdns: config.mdns,
+            map_port: false,
+        })?;
+        let (mut service, handle) = Self::attached(config.secret, config.trust_lan, &host.attach(true))?;
+        service.own_host = Some(task);
+        Ok((service, handle))
+    }
+
+    /// Like [`Self::new`], at a port that is shared with other folders.
+    pub(crate) fn attached(
+        secret: [u8; 32],
+        trust_lan: bool,
+        attachment: &Attachment,
+    ) -> Result<(Self, NetworkHandle), NetworkError> {
+        let keypair = keypair_of(secret)?;
+        let (sockets, forwarding, punch_port) =
+            (Sockets::default(), Forwarding::default(), PunchPort::default());
+        let owner = Owner::Folder(attachment.slot.clone());
+        let upgrader = Upgrader::new(&keypair, owner, sockets.clone(), forwarding.clone())
+            .map_err(NetworkError::Noise)?;
+        let (circuits, relay_client) = relay::client::new(keypair.public().to_peer_id());
+        let transport = transport::of_folder(attachment, upgrader, circuits, punch_port.clone());
         let executor = Executor::default();
-        let (swarm, relay_client) = build_swarm(
-            &config,
-            keypair,
-            sockets.clone(),
-            forwarding.clone(),
-            executor.clone(),
-        )?;
+        let mut swarm = build_swarm(&keypair, trust_lan, transport, executor.clone())?;
+        swarm
+            .listen_on(Multiaddr::empty())
+            .map_err(|_| NetworkError::Streams)?;
         let seed = getrandom::u64().map_err(NetworkError::Random)?;
         let dialer = Dialer::new(*swarm.local_peer_id(), seed);
         let (command_sender, commands) = mpsc::channel(COMMAND_QUEUE);
@@ -152,11 +176,13 @@ impl NetworkService {
             open,
             ends,
             doors: watch::Sender::default(),
-            listen: config.listen,
-            fallback_port: config.fallback_port,
-            claims: Vec::new(),
+            slot: attachment.slot.clone(),
+            host: attachment.host.state(),
+            host_state: HostState::default(),
+            own_host: None,
+            punch_port,
+            offers: None,
             own: OwnAddresses::default(),
-            announcer: config.mdns.then(Announcer::default),
             dialer,
             dial_log: DialLog::default(),
             sharing: Sharing::default(),
@@ -165,7 +191,6 @@ impl NetworkService {
             links: Links::default(),
             relays: None,
             relay_client: Some(relay_client),
-            mapping,
             forwarding,
             sockets,
             moving_until: None,
@@ -189,6 +214,24 @@ impl NetworkService {
             ends: ends_receiver,
         };
         Ok((service, handle))
+    }
+
+    /// Has the router forward the port of a service made by [`Self::new`], for as long as it runs.
+    #[must_use]
+    pub fn with_port_mapping(mut self) -> Self {
+        if let Some(host) = &mut self.own_host {
+            host.config.map_port = true;
+        }
+        self
+    }
+
+    pub(crate) fn with_offers(mut self, offers: mpsc::Sender<Received>) -> Self {
+        self.offers = Some(offers);
+        self
+    }
+
+    pub(crate) fn slot(&self) -> Slot {
+        self.slot.clone()
     }
 
     /// Puts something around each stream whose bytes this device forwards between others, such as its limits.
@@ -233,18 +276,25 @@ impl NetworkService {
             .new_control();
         let mut accept_all = |protocol| control.accept(protocol).map_err(|_| NetworkError::Streams);
         let incoming = stream::select(accept_all(CONTENT_PROTOCOL)?, accept_all(DELTA_PROTOCOL)?);
-        let acceptor = tokio::spawn(accept(incoming, self.stream_queue.clone()));
-        self.start_listening();
+        let mut acceptors = JoinSet::new();
+        acceptors.spawn(accept(incoming, self.stream_queue.clone()));
+        if let Some(sink) = self.offers.take() {
+            acceptors.spawn(offers::receive(accept_all(OFFER_PROTOCOL)?, sink));
+        }
+        let (stop_host, host_stopped) = tokio::sync::oneshot::channel::<()>();
+        let own_host = self.own_host.take();
+        let own_host = own_host.map(|host| tokio::spawn(host.run(async { drop(host_stopped.await) })));
         let restart = self.executor.restart_due();
         let result = tokio::select! {
             () = self.run_loop() => Ok(()),
             () = restart => Err(NetworkError::ConnectionPanicked),
         };
         self.close_book().await;
-        self.mapping.close().await;
-        acceptor.abort();
-        // It was aborted: the only result is that it was cancelled.
-        let _cancelled = acceptor.await;
+        drop(stop_host);
+        if let Some(host) = own_host {
+            let _ended = host.await;
+        }
+        acceptors.shutdown().await;
         result
     }
 
@@ -269,35 +319,15 @@ impl NetworkService {
                 },
                 _ = tick.tick() => self.handle_tick(),
                 () = sleep_until(due) => self.handle_due(),
-                answer = self.mapping.answer(), if is_drained => self.handle_router(answer),
+                Ok(()) = self.host.changed(), if is_drained => {
+                    let state = self.host.borrow_and_update().clone();
+                    self.handle_host(state);
+                }
                 Some(found) = self.lookups.join_next() => self.handle_lookup(found),
                 Some((peer, stream)) = self.streams.recv(), if is_drained => self.handle_stream(peer, stream),
                 event = self.swarm.select_next_some(), if is_drained => self.handle_swarm_event(event),
             }
         }
-    }
-
-    fn start_listening(&mut self) {
-        for address in std::mem::take(&mut self.listen) {
-            if let Err(reason) = self.listen_on(&address) {
-                self.emit(NetworkEvent::ListenFailed { address, reason });
-            }
-        }
-    }
-
-    fn listen_on(&mut self, address: &Multiaddr) -> Result<(), String> {
-        let (claim, address) = match port::claim(address) {
-            Ok(claim) => (claim, address.clone()),
-            Err(error) if error.kind() == std::io::ErrorKind::AddrInUse && self.fallback_port => {
-                tracing::info!(%address, "The port is in use; listening on a free port instead");
-                let free = port::with_free_port(address);
-                (port::claim(&free).map_err(|error| error.to_string())?, free)
-            }
-            Err(error) => return Err(error.to_string()),
-        };
-        self.swarm.listen_on(address).map_err(|error| error.to_string())?;
-        self.claims.push(claim);
-        Ok(())
     }
 
     fn handle_command(&mut self, command: NetworkCommand) {
@@ -323,81 +353,6 @@ impl NetworkService {
         }
     }
 
-    fn send_request(&mut self, to: DeviceId, id: RequestId, request: Request) {
-        let Ok(peer) = peer_of(&to) else {
-            self.fail(id);
-            return;
-        };
-        if request.is_join() {
-            if !self.send_to(peer, id, request) {
-                self.fail(id);
-            }
-            return;
-        }
-        match self.turns.admit(peer, (id, request)) {
-            Admitted::Now(next) => self.send_in_turn(peer, Some(next)),
-            Admitted::Later => {}
-            Admitted::Never((id, _)) => self.fail(id),
-        }
-    }
-
-    /// Sends a request whose turn it is. What cannot be sent fails, and the next one takes its place.
-    fn send_in_turn(&mut self, peer: PeerId, mut next: Option<(RequestId, Request)>) {
-        while let Some((id, request)) = next {
-            if self.send_to(peer, id, request) {
-                return;
-            }
-            self.fail(id);
-            next = self.turns.ended(&peer);
-        }
-    }
-
-    fn fail(&mut self, id: RequestId) {
-        let result = Err(RequestFailed);
-        self.emit(NetworkEvent::Response { id, result });
-    }
-
-    /// Sends a request; `false` if no connection of the peer takes it.
-    fn send_to(&mut self, peer: PeerId, id: RequestId, request: Request) -> bool {
-        let behaviour = self.swarm.behaviour_mut();
-        let (rpc, wire_id) = if request.is_join() {
-            if self.links.get(&peer).is_none() {
-                return false;
-            }
-            self.links.busy(&peer, Instant::now());
-            (Rpc::Join, behaviour.join.send_request(&peer, request))
-        } else {
-            if !behaviour.members.is_member(&peer) || !behaviour.members.is_open(&peer) {
-                return false;
-            }
-            let ledger = &mut behaviour.members.inner_mut().ledger;
-            (Rpc::Ledger, ledger.send_request(&peer, request))
-        };
-        self.pending.asked(rpc, wire_id, peer, id);
-        true
-    }
-
-    fn send_response(&mut self, id: InboundId, response: Response) {
-        let Some(waiting) = self.pending.take(id) else {
-            tracing::debug!(?id, "A response arrived too late");
-            return;
-        };
-        self.answer(waiting.rpc, waiting.channel, response);
-    }
-
-    fn publish(&mut self, message: GossipMessage) {
-        let bytes = gossip_to_wire(message).encode_to_vec();
-        if bytes.len() > MAX_GOSSIP {
-            tracing::debug!(bytes = bytes.len(), "A change is too large to broadcast");
-            return;
-        }
-        let gossip = &mut self.swarm.behaviour_mut().members.inner_mut().gossip;
-        match gossip.publish(topic(), bytes) {
-            Ok(_) | Err(PublishError::NoPeersSubscribedToTopic | PublishError::Duplicate) => {}
-            Err(error) => tracing::debug!(%error, "A broadcast was not sent"),
-        }
-    }
-
     fn set_members(&mut self, members: &BTreeSet<DeviceId>) {
         let local = *self.swarm.local_peer_id();
         let peers: BTreeSet<PeerId> = members
@@ -406,6 +361,7 @@ impl NetworkService {
             .filter(|peer| *peer != local)
             .collect();
         let now = Instant::now();
+        self.slot.set_members(peers.clone());
         self.dialer.set_members(peers.clone(), now);
         let changed = self.swarm.behaviour_mut().members.set_members(peers);
         self.publish_open();
@@ -470,11 +426,8 @@ impl NetworkService {
             tracing::debug!(%peer, "Closing an idle connection to a non-member");
             self.close_all(&peer);
         }
-        if let Some(announcer) = &mut self.announcer {
-            announcer.announce();
-        }
+        self.dialer.set_lobby(self.slot.is_lobby());
         self.relay_tick(now);
-        self.mapping_tick();
         self.publish_doors();
         self.share_addresses(now);
         self.keep_book(now);
@@ -561,15 +514,6 @@ impl NetworkService {
     fn emit(&mut self, event: NetworkEvent) {
         self.backlog.push_back(event);
     }
-}
-
-/// Wakes those who watch a value only if it has changed.
-fn publish<T: PartialEq>(watched: &watch::Sender<T>, value: T) {
-    watched.send_if_modified(|known| {
-        let is_changed = *known != value;
-        *known = value;
-        is_changed
-    });
 }
 
 async fn sleep_until(due: Option<Instant>) {

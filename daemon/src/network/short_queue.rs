@@ -10,6 +10,7 @@ use libp2p::tcp::tokio::TcpStream;
 use rustix::event::{PollFd, PollFlags, Timespec};
 use socket2::SockRef;
 use tokio::io::Interest;
+use tokio::runtime::{self, Handle};
 
 use super::pace::{MAX_PORTION, Pace};
 
@@ -19,6 +20,8 @@ const QUEUED: usize = 4;
 /// See the module.
 pub(super) struct ShortQueue {
     socket: TcpStream,
+    /// The runtime that polls the kernel for the socket.
+    runtime: runtime::Id,
     pace: Pace,
     /// The portion that the kernel's limit was set for.
     portion: usize,
@@ -28,9 +31,21 @@ impl ShortQueue {
     pub(super) fn new(socket: TcpStream) -> Self {
         Self {
             socket,
+            runtime: Handle::current().id(),
             pace: Pace::new(Instant::now()),
             portion: 0,
         }
+    }
+
+    /// Moves the socket to the runtime of the folder that has taken the connection. Otherwise every wake-up would pass through a
+    /// thread of the shared port.
+    fn follow_runtime(&mut self) -> io::Result<()> {
+        let current = Handle::current().id();
+        if std::mem::replace(&mut self.runtime, current) != current {
+            let copy = SockRef::from(&self.socket.0).try_clone()?;
+            self.socket = TcpStream(tokio::net::TcpStream::from_std(copy.into())?);
+        }
+        Ok(())
     }
 
     fn follow_pace(&mut self) {
@@ -65,12 +80,14 @@ impl ShortQueue {
 
 impl AsyncRead for ShortQueue {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut [u8]) -> Poll<io::Result<usize>> {
+        self.follow_runtime()?;
         Pin::new(&mut self.socket).poll_read(cx, buf)
     }
 }
 
 impl AsyncWrite for ShortQueue {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        self.follow_runtime()?;
         self.follow_pace();
         if self.portion < MAX_PORTION {
             ready!(self.poll_room(cx))?;

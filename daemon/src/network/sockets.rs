@@ -32,19 +32,15 @@ pub(super) struct Cut {
 }
 
 impl Sockets {
-    /// Takes in a line with these ends; one without them is dead already.
-    pub(super) fn take(&self, ends: io::Result<(SocketAddr, SocketAddr)>) -> Arc<Cut> {
-        let cut = Arc::default();
-        if let Ok((local, remote)) = ends {
-            let mut sockets = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-            sockets.retain(|socket| socket.cut.strong_count() > 0);
-            sockets.push(Socket {
-                local: local.ip().to_canonical(),
-                remote,
-                cut: Arc::downgrade(&cut),
-            });
-        }
-        cut
+    /// Tracks a connection by its local and remote address.
+    pub(super) fn add(&self, (local, remote): (SocketAddr, SocketAddr), cut: &Arc<Cut>) {
+        let mut sockets = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        sockets.retain(|socket| socket.cut.strong_count() > 0);
+        sockets.push(Socket {
+            local: local.ip().to_canonical(),
+            remote,
+            cut: Arc::downgrade(cut),
+        });
     }
 
     /// Ends all lines from an address of this machine.
@@ -60,14 +56,17 @@ impl Sockets {
     fn cut(&self, is_dead: impl Fn(&Socket) -> bool) {
         let sockets = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let dead = sockets.iter().filter(|socket| is_dead(socket));
-        for cut in dead.filter_map(|socket| socket.cut.upgrade()) {
-            cut.is_cut.store(true, Ordering::Release);
-            cut.waker.wake();
-        }
+        dead.filter_map(|socket| socket.cut.upgrade())
+            .for_each(|cut| cut.cut());
     }
 }
 
 impl Cut {
+    pub(super) fn cut(&self) {
+        self.is_cut.store(true, Ordering::Release);
+        self.waker.wake();
+    }
+
     /// Fails if the line was cut, and otherwise has the task woken when it is.
     pub(super) fn check(&self, cx: &Context<'_>) -> io::Result<()> {
         self.waker.register(cx.waker());
@@ -90,7 +89,7 @@ mod tests {
         let sockets = Sockets::default();
         let end: SocketAddr = "127.0.0.1:22010".parse().unwrap();
         for _ in 0..5 {
-            drop(sockets.take(Ok((end, end))));
+            sockets.add((end, end), &Arc::default());
         }
         assert_eq!(sockets.0.lock().unwrap().len(), 1);
     }

@@ -10,8 +10,9 @@ use libp2p_stream::{Control, OpenStreamError};
 use p2p_sync_core::ids::DeviceId;
 use tokio::sync::{mpsc, watch};
 
-use super::behaviour::{CONTENT_PROTOCOL, DELTA_PROTOCOL};
+use super::behaviour::{CONTENT_PROTOCOL, DELTA_PROTOCOL, OFFER_PROTOCOL};
 use super::identity::{IdentityError, peer_of};
+use super::offers::{self, Offer};
 
 /// Inbound streams that wait for the event loop; further ones are closed, and their peers open others.
 pub(super) const STREAM_QUEUE: usize = 32;
@@ -76,6 +77,12 @@ impl StreamOpener {
     /// As there; a daemon that has no such streams is found out by the first read.
     pub async fn open_delta(&self, device: DeviceId) -> Result<Stream, OpenError> {
         self.open_as(device, DELTA_PROTOCOL).await
+    }
+
+    /// Offers a connected member another folder, and returns when it has stored the offer.
+    pub(crate) async fn send_offer(&self, device: DeviceId, offer: &Offer) -> Result<(), OpenError> {
+        let stream = self.open_as(device, OFFER_PROTOCOL).await?;
+        offers::send(stream, offer).await.map_err(OpenError::Io)
     }
 
     async fn open_as(&self, device: DeviceId, protocol: StreamProtocol) -> Result<Stream, OpenError> {

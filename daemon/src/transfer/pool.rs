@@ -16,42 +16,53 @@ const LEAD: usize = 1024;
 /// Buffers that stay while none is in use: enough for what comes now and then.
 const KEPT: usize = 2;
 
-/// Hands out a bounded number of buffers; further requests wait.
+/// The unused buffers of all pools of the process, so that idle folders keep none of their own.
+static FREE: Mutex<Free> = Mutex::new(Free::EMPTY);
+
+/// Hands out a bounded number of buffers; further requests wait. The bound is per pool, so a folder that hangs starves no other.
 #[derive(Debug)]
 pub(super) struct BufferPool {
-    free: Mutex<Free>,
+    free: &'static Mutex<Free>,
     permits: Arc<Semaphore>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Free {
     buffers: Vec<Box<[u8]>>,
     /// How many others are in use.
     used: usize,
 }
 
+impl Free {
+    const EMPTY: Self = Self {
+        buffers: Vec::new(),
+        used: 0,
+    };
+}
+
 impl BufferPool {
     /// Makes a pool of at most `count` buffers; they are allocated when first wanted.
     pub(super) fn new(count: usize) -> Arc<Self> {
         Arc::new(Self {
-            free: Mutex::default(),
+            free: &FREE,
             permits: Arc::new(Semaphore::new(count)),
         })
     }
 
-    /// Returns a buffer when one is free; its old bytes are still in it.
+    /// Returns a buffer when one is free. It still holds old bytes, perhaps another folder's: send only what was written.
     ///
     /// # Cancel safety
     /// Nothing is lost.
-    pub(super) async fn take(self: &Arc<Self>) -> Buffer {
+    pub(super) async fn take(&self) -> Buffer {
         let permit = Arc::clone(&self.permits).acquire_owned().await;
         let mut free = self.free.lock().unwrap_or_else(PoisonError::into_inner);
         free.used += 1;
-        let free = free.buffers.pop();
+        let reused = free.buffers.pop();
+        drop(free);
         Buffer {
-            bytes: free.unwrap_or_else(|| vec![0; LEAD + BUFFER_LEN].into_boxed_slice()),
+            bytes: reused.unwrap_or_else(|| vec![0; LEAD + BUFFER_LEN].into_boxed_slice()),
             end: LEAD,
-            pool: Arc::clone(self),
+            free: self.free,
             _permit: permit.ok(),
         }
     }
@@ -63,7 +74,7 @@ pub(super) struct Buffer {
     bytes: Box<[u8]>,
     /// Where the bytes in use end.
     end: usize,
-    pool: Arc<BufferPool>,
+    free: &'static Mutex<Free>,
     _permit: Option<OwnedSemaphorePermit>,
 }
 
@@ -92,7 +103,7 @@ impl Buffer {
 impl Drop for Buffer {
     fn drop(&mut self) {
         let bytes = std::mem::take(&mut self.bytes);
-        let mut free = self.pool.free.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut free = self.free.lock().unwrap_or_else(PoisonError::into_inner);
         free.buffers.push(bytes);
         free.used -= 1;
         if free.used == 0 {
@@ -108,7 +119,10 @@ mod tests {
 
     #[tokio::test]
     async fn buffers_are_used_again_and_few_stay_when_none_is_in_use() {
-        let pool = BufferPool::new(8);
+        // Other tests use the shared list.
+        static OWN: Mutex<Free> = Mutex::new(Free::EMPTY);
+        let permits = Arc::new(Semaphore::new(8));
+        let pool = BufferPool { free: &OWN, permits };
         let free = || pool.free.lock().unwrap().buffers.len();
         let mut used = Vec::new();
         for _ in 0..8 {

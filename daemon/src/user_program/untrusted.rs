@@ -38,7 +38,10 @@ pub(super) fn protect(command: &mut Command, folder: &Path) -> io::Result<()> {
     let dir = dir.unwrap_or_else(|| PathBuf::from("/"));
     command.current_dir(&dir);
     for name in SEARCH_PATHS {
-        match join_paths(trusted_dirs(&var_os(name).unwrap_or_default(), folder)) {
+        // Another folder may have been taken out already.
+        let set = command.get_envs().find(|(set, _)| *set == name);
+        let list = set.map_or_else(|| var_os(name), |(_, list)| list.map(OsStr::to_owned));
+        match join_paths(trusted_dirs(&list.unwrap_or_default(), folder)) {
             Ok(dirs) if !dirs.is_empty() => command.env(name, dirs),
             // An empty list means the working directory.
             _ => command.env_remove(name),

@@ -7,8 +7,7 @@ use clap::CommandFactory as _;
 use expect_test::expect_file;
 
 use super::Case;
-use crate::config::Cli;
-use crate::configured::CHANGEABLE;
+use crate::config::{CHANGEABLE, Cli};
 
 const INTRODUCTION: &str = "\
 # Configuration reference

@@ -45,6 +45,6 @@ impl Announcements {
                 }
             }
         }
-        std::future::pending().await
+        std::future::pending::<()>().await;
     }
 }

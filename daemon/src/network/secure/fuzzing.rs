@@ -142,7 +142,7 @@ async fn exchange(
                 Ok(count) => {
                     rest = rest
                         .strip_prefix(&buffer[..count])
-                        .expect("only written bytes arrive")
+                        .expect("only written bytes arrive");
                 }
                 Err(_) => {
                     assert!(reader.read(&mut buffer).await.is_err(), "an error is final");

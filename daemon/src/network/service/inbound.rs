@@ -5,7 +5,7 @@ use libp2p::gossipsub::{self, MessageAcceptance};
 use libp2p::multiaddr::Protocol;
 use libp2p::request_response::{self, ResponseChannel};
 use libp2p::swarm::{ConnectionId, DialError, SwarmEvent};
-use libp2p::{Multiaddr, PeerId, Stream, identify, mdns};
+use libp2p::{Multiaddr, PeerId, Stream, identify};
 use p2p_sync_core::engine::{GossipMessage, RefuseReason, Request, RequestFailed, Response};
 use p2p_sync_core::ids::GroupId;
 use p2p_sync_core::ledger::{EventError, Header};
@@ -59,6 +59,9 @@ impl NetworkService {
                 tracing::debug!(%error, "An incoming connection failed");
             }
             SwarmEvent::NewListenAddr { address, .. } => self.address_came(address),
+            SwarmEvent::NewExternalAddrCandidate { address } if !self.slot.is_lobby() => {
+                self.add_punch_address(&address);
+            }
             SwarmEvent::ExpiredListenAddr { address, .. } => self.address_went(&address),
             SwarmEvent::ListenerClosed { listener_id, .. } if self.place_closed(listener_id) => {}
             SwarmEvent::ListenerClosed {
@@ -99,7 +102,6 @@ impl NetworkService {
             BehaviourEvent::Lan(event) => self.handle_lan(event),
             // Its bytes are what counts, see `line`.
             BehaviourEvent::Ping(_) => {}
-            BehaviourEvent::Mdns(event) | BehaviourEvent::Mdns6(event) => self.handle_mdns(event),
             BehaviourEvent::Limits(never) => match never {},
         }
     }
@@ -256,8 +258,14 @@ impl NetworkService {
         match response {
             Response::Removed { .. } | Response::Refused(RefuseReason::NotMember) => {
                 self.dialer.set_welcome(peer, false);
+                if self.slot.set_departed(peer, true) {
+                    self.close_all(&peer);
+                }
             }
-            Response::Accepted { .. } => self.dialer.set_welcome(peer, true),
+            Response::Accepted { .. } => {
+                self.dialer.set_welcome(peer, true);
+                self.slot.set_departed(peer, false);
+            }
             _ => {}
         }
     }
@@ -414,24 +422,6 @@ impl NetworkService {
         if let Some(lan) = self.swarm.behaviour_mut().lan.as_mut() {
             // An error means that the connection is gone.
             let _gone = lan.send_response(channel, group);
-        }
-    }
-
-    fn handle_mdns(&mut self, event: mdns::Event) {
-        let now = Instant::now();
-        match event {
-            mdns::Event::Discovered(found) => {
-                for (peer, address) in found {
-                    tracing::debug!(%peer, %address, "Found on the local network");
-                    self.dialer.discovered(peer, &address, now);
-                    self.report_connected(&peer);
-                }
-            }
-            mdns::Event::Expired(lost) => {
-                for (peer, address) in lost {
-                    self.dialer.expired(peer, &address);
-                }
-            }
         }
     }
 }

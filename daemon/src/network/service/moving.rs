@@ -36,9 +36,6 @@ impl NetworkService {
         if Reach::of(&address).is_some() {
             self.dialer.wake(Instant::now());
         }
-        if let (Some(announcer), Some(ip)) = (&mut self.announcer, ip_of(&address)) {
-            announcer.appeared(ip);
-        }
         self.emit(NetworkEvent::Listening(address));
     }
 
@@ -53,16 +50,13 @@ impl NetworkService {
         if let Some(ip) = ip.filter(|_| !self.swarm.listeners().any(|other| ip_of(other) == ip)) {
             self.moving_until = Some(Instant::now() + MOVING);
             self.sockets.cut_from(ip);
-            if let Some(announcer) = &mut self.announcer {
-                announcer.vanished(ip);
-            }
         }
         self.emit(NetworkEvent::NotListening(address));
     }
 
-    /// Dials a peer that was lost because this machine moved at once.
+    /// Redials at once if the connection was lost because this machine moved, or was cut to reach the group of a ticket.
     pub(super) fn after_loss(&mut self, peer: PeerId, now: Instant) {
-        if self.moving_until.is_some_and(|until| now < until) {
+        if self.moving_until.is_some_and(|until| now < until) || self.slot.take_redial(&peer) {
             self.dialer.hurry(peer, now);
         }
     }

@@ -9,9 +9,7 @@ use std::time::Duration;
 
 use libp2p::core::transport::ListenerId;
 use libp2p::multiaddr::Protocol;
-use libp2p::swarm::NetworkBehaviour as _;
 use libp2p::swarm::behaviour::toggle::Toggle;
-use libp2p::swarm::behaviour::{FromSwarm, NewExternalAddrCandidate};
 use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p::{Multiaddr, PeerId, dcutr, relay, request_response};
 use tokio::time::Instant;
@@ -115,11 +113,8 @@ impl NetworkService {
             return;
         };
         let listening: Vec<Multiaddr> = self.swarm.listeners().cloned().collect();
-        let router = response.and_then(|seen_at| at_router(&listening, &seen_at));
-        let members = self.swarm.behaviour_mut().members.inner_mut();
-        if let (Some(addr), Some(punch)) = (router, members.punch.as_mut()) {
-            let candidate = NewExternalAddrCandidate { addr: &addr };
-            punch.on_swarm_event(FromSwarm::NewExternalAddrCandidate(candidate));
+        if let Some(router) = response.and_then(|seen_at| at_router(&listening, &seen_at)) {
+            self.add_punch_address(&router);
         }
     }
 

@@ -16,7 +16,7 @@ fn start(byte: u8) -> (NetworkService, NetworkHandle) {
     })
     .unwrap();
     let mut service = service.with_relaying();
-    service.start_listening();
+    tokio::spawn(service.own_host.take().unwrap().run(std::future::pending()));
     (service, handle)
 }
 

@@ -1,0 +1,363 @@
+//! Connects the services of a folder to its event loop, runs them, and stops them in order.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, SystemTime};
+
+use p2p_sync_core::engine::{Input, Notification, SyncEngine};
+use p2p_sync_core::ticket::Ticket;
+use tokio::sync::{broadcast, mpsc, watch};
+use tokio::task::JoinHandle;
+use tracing::error;
+
+use super::opened::Opened;
+use super::unasked::Unasked;
+use super::{DaemonError, Options, Shared, TEXTS, network};
+use crate::checksums::Checksums;
+use crate::content_index::{SharedStore, StreamLimits, SwarmStreams};
+use crate::control::{ControlCommand, StatusSnapshot};
+use crate::event_loop::changing::{Changes, Changing};
+use crate::event_loop::{Activity, Channels, EventLoop, LoopError, Monitor, Services};
+use crate::history::{History, LastTexts, Mergers};
+use crate::ignore_rules::Rules;
+use crate::install_task;
+use crate::installer::InstallToken;
+use crate::journal::{FolderStamp, Renewal};
+use crate::ledger::Ledger;
+use crate::network::{NetworkCommand, StreamOpener, peer_of};
+use crate::scan_task::{self, CHANGE_BATCHES, ScanTask};
+use crate::scanner::{ScanError, Scanner};
+use crate::scrub_task::Scrubber;
+use crate::speed_limits::Limiter;
+use crate::store::{Store, StoreError, StoreWriter};
+use crate::transfer::{FetchTiming, Fetcher, Provider, TransferStats};
+use crate::versions_task::{OldVersions, VersionsTask};
+use crate::vfs::Root;
+use crate::watcher::FileWatcher;
+
+/// Contents reported by the fetcher and not taken yet, in batches.
+const FETCH_EVENTS: usize = 64;
+
+/// The ends of channels that the loop takes.
+pub(super) struct Ends {
+    pub(super) control: mpsc::WeakSender<ControlCommand>,
+    pub(super) control_inbox: mpsc::Receiver<ControlCommand>,
+    pub(super) requests_inbox: mpsc::Receiver<crate::control::LoopRequest>,
+    pub(super) changes: Changes,
+    pub(super) status: watch::Sender<Arc<StatusSnapshot>>,
+    pub(super) notifications: broadcast::Sender<Notification>,
+    pub(super) stopping: watch::Receiver<bool>,
+}
+
+/// All services, wired.
+pub(super) struct Running {
+    /// Whether no device reports to systemd for this folder.
+    is_standalone: bool,
+    pub(super) opener: StreamOpener,
+    database: crate::store::LedgerFile,
+    pub(super) has_failed: watch::Sender<bool>,
+    pub(super) event_loop: EventLoop,
+    channels: Channels,
+    first: Option<(Arc<Rules>, Input, InstallToken)>,
+    stamp: FolderStamp,
+    writer: Arc<StoreWriter>,
+    network: mpsc::UnboundedSender<NetworkCommand>,
+    network_task: JoinHandle<()>,
+    scan: ScanTask,
+    install_thread: std::thread::JoinHandle<()>,
+    watcher: Arc<FileWatcher>,
+    versions: VersionsTask,
+}
+
+impl Running {
+    pub(super) fn start(
+        options: &Options,
+        device: Option<&Shared>,
+        secret: [u8; 32],
+        mut engine: SyncEngine,
+        opened: Opened,
+        ends: Ends,
+    ) -> Result<Self, DaemonError> {
+        let (persisted_sender, persisted) = mpsc::unbounded_channel();
+        let writer = Arc::new(opened.store.writer(move |result| {
+            let _ = persisted_sender.send(result);
+        })?);
+        let kept = opened.installer.kept();
+        writer.prune_manifests(move |content| !kept.with_content(content, 1).is_empty());
+        let shared = |store: &Store| -> Result<Arc<SharedStore>, StoreError> {
+            let kept = opened.installer.kept();
+            Ok(Arc::new(SharedStore::new(store.view()?, writer.clone(), kept)))
+        };
+        let (network, network_events, opener, places, network_service) =
+            network::prepare(options, device, secret)?;
+        network_service.slot().set_group(engine.status().group);
+        let limiter = match device {
+            Some(device) => Arc::clone(&device.limiter),
+            None => Limiter::new(&options.state_dir, options.speed_limits.clone()),
+        };
+        let limits = StreamLimits {
+            limiter,
+            ends: places,
+        };
+        network_service.limit_forwarded(limits.clone());
+        for address in &options.peers {
+            let _ = network.send(NetworkCommand::Dial {
+                address: address.clone(),
+            });
+        }
+        if engine.own_log_name().is_none() {
+            // Without a group there are no members; an invite that is made at once needs an address.
+            let _ = network.send(NetworkCommand::Members(BTreeSet::new()));
+        }
+        let (stale_sender, stale) = mpsc::unbounded_channel();
+        let stats = Arc::new(TransferStats::default());
+        let on_stale = Arc::new(move |path| drop(stale_sender.send(path)));
+        let checksums = Checksums::default();
+        let provider = Provider::new(&options.folder, shared(&opened.store)?, on_stale, stats.clone())?
+            .with_in_use(opened.in_use.clone())
+            .with_checksums(checksums.clone());
+        let (fetch_sender, fetch) = mpsc::channel(FETCH_EVENTS);
+        let (fetch_task, fetcher) = Fetcher::new(
+            &options.folder,
+            opened.reserve.clone(),
+            shared(&opened.store)?,
+            Arc::new(SwarmStreams {
+                opener: opener.clone(),
+                limits: limits.clone(),
+            }),
+            fetch_sender,
+            stats.clone(),
+            FetchTiming::default(),
+        )?;
+        tokio::spawn(fetch_task.with_device(engine.device()).run());
+        let (watcher, hints) = FileWatcher::start(&options.folder);
+        let watcher = Arc::new(watcher);
+        let rules = Arc::new(options.ignore.read()?);
+        let scanner = Scanner::new(
+            &options.folder,
+            shared(&opened.store)?,
+            options.modes,
+            watcher.clone(),
+            rules.clone(),
+        )?
+        .with_in_use(opened.in_use.clone())
+        .with_checksums(checksums)
+        .with_reserve(opened.reserve.clone())
+        .with_volume(opened.installer.volume());
+        let root = Root::open(&options.folder).map_err(ScanError::Io)?;
+        let root = root.with_volume(opened.installer.volume());
+        engine.configure_scrub(
+            p2p_sync_folder::scrub::timestamps(&root),
+            device.map_or(Some(crate::config::DEFAULT_SCRUB_INTERVAL), |device| {
+                device.scrub_interval
+            }),
+        );
+        let (scrubber, scrubbed) = Scrubber::new(root);
+        let activity = Activity::new(opened.in_use, opened.journal_recovered);
+        let (scan_sender, scan_events) = mpsc::channel(CHANGE_BATCHES);
+        let (source, first) = (options.ignore.clone(), activity.first());
+        let every = options.scan_interval;
+        let scan = scan_task::spawn(
+            scanner,
+            watcher.clone(),
+            source,
+            rules.clone(),
+            first,
+            every,
+            scan_sender,
+        )
+        .map_err(DaemonError::Thread)?;
+        let (disk_sender, disk_events) = mpsc::unbounded_channel();
+        let (disk, install_thread) = install_task::spawn(
+            opened.installer.clone(),
+            Renewal::new(opened.stamp.clone()),
+            disk_sender,
+        )
+        .map_err(DaemonError::Thread)?;
+        let peer_id = peer_of(&engine.device())
+            .map_err(|_| DaemonError::DeviceId)?
+            .to_string();
+        let degraded = {
+            let watcher = watcher.clone();
+            Arc::new(move || watcher.degraded())
+        };
+        let seen_by = watcher.clone();
+        let (written_by, caught_up_by) = (watcher.clone(), watcher.clone());
+        let (ask_sender, asks) = mpsc::unbounded_channel();
+        let (judge_sender, judges) = mpsc::unbounded_channel();
+        let (view, installer) = (opened.store.view()?, opened.installer.clone());
+        let texts = LastTexts::new(options.state_dir.join(TEXTS));
+        let mergers = Mergers::new(options.merge_texts, &options.merge_with, &options.state_dir)?;
+        engine.set_merge_rules(mergers.rules.clone());
+        let mergers = Arc::new(mergers);
+        let versions = OldVersions::new(
+            installer.clone(),
+            opened.store.view()?,
+            texts.clone(),
+            opened.reserve.clone(),
+            ask_sender.clone(),
+        )
+        .spawn(options.retention, options.keep_deleted)
+        .map_err(DaemonError::Thread)?;
+        let history = History::new(
+            view,
+            writer.clone(),
+            installer,
+            texts,
+            mergers.clone(),
+            ask_sender,
+        );
+        let history = Arc::new(history);
+        let news = ends.notifications.subscribe();
+        let unasked = Unasked::start(options, &history, &mergers, news, ends.control);
+        let services = Services {
+            damaged_copy: opened.store.damaged_copy(),
+            view: opened.store.view()?,
+            writer: writer.clone(),
+            journal: opened.journal,
+            activity,
+            disk,
+            scan: scan.commands.clone(),
+            scrubber,
+            watcher: watcher.clone(),
+            network: network.clone(),
+            slot: network_service.slot(),
+            peer_id,
+            doors: network_service.doors(),
+            monitor: Monitor::new(options.health(), network_service.dial_log(), &options.state_dir),
+            changing: Changing {
+                now: options.changeable(),
+                reserve: opened.reserve,
+                retention: versions.retention(),
+                document_locks: unasked.document_locks,
+            },
+            fetcher,
+            provider,
+            limits,
+            history,
+            versions: versions.shared.clone(),
+            ledger: Arc::new(Ledger::new(opened.store.ledger(), judge_sender)),
+            stats,
+            status: ends.status,
+            notifications: ends.notifications,
+            degraded,
+            is_shared: opened.installer.volume().is_shared,
+            is_unfinished: Arc::new(move |path| written_by.is_unfinished(path)),
+            lock_files: unasked.lock_files,
+            unseen: Arc::new(move || seen_by.waiting()),
+            catch_up: Arc::new(move || caught_up_by.catch_up()),
+        };
+        let channels = Channels {
+            persisted,
+            disk: disk_events,
+            scan: scan_events,
+            hints,
+            network: network_events,
+            fetch,
+            stale,
+            control: ends.control_inbox,
+            requests: ends.requests_inbox,
+            scrubbed,
+            changes: ends.changes,
+            asks,
+            judges,
+            shutdown: ends.stopping,
+        };
+        Ok(Self {
+            is_standalone: device.is_none(),
+            opener,
+            event_loop: EventLoop::new(engine, services, opened.left),
+            channels,
+            first: Some((
+                rules,
+                Input::Start {
+                    installs: opened.installs,
+                },
+                opened.recovery_token,
+            )),
+            stamp: opened.stamp,
+            writer,
+            database: opened.store.ledger(),
+            has_failed: watch::Sender::new(false),
+            network,
+            network_task: network::run(network_service),
+            scan,
+            install_thread,
+            watcher,
+            versions,
+        })
+    }
+
+    pub(super) async fn run(
+        mut self,
+        join: Option<Ticket>,
+        server: Option<JoinHandle<()>>,
+        started: SystemTime,
+    ) -> Result<(), DaemonError> {
+        if self.is_standalone {
+            crate::service_manager::ready();
+        }
+        let result = self.run_loop(join).await;
+        if let Err(error) = &result {
+            self.has_failed.send_replace(true);
+            self.event_loop.run_failed(&mut self.channels, error).await;
+        } else if self.is_standalone {
+            crate::service_manager::stopping();
+        }
+        self.event_loop.wind_down(&mut self.channels, started).await;
+        let _ = self.network.send(NetworkCommand::Shutdown);
+        if tokio::time::timeout(Duration::from_secs(1), &mut self.network_task)
+            .await
+            .is_err()
+        {
+            self.network_task.abort();
+            let _ = (&mut self.network_task).await;
+        }
+        if let Some(server) = server {
+            server.abort();
+        }
+        self.scan.stop.store(true, Ordering::Relaxed);
+        let clean = result.is_ok() && !self.event_loop.has_failed();
+        let Self {
+            event_loop,
+            channels,
+            scan,
+            install_thread,
+            watcher,
+            versions,
+            writer,
+            stamp,
+            ..
+        } = self;
+        let end = tokio::task::spawn_blocking(move || {
+            drop(event_loop);
+            drop(channels);
+            drop(watcher);
+            let ScanTask { commands, thread, .. } = scan;
+            drop(commands);
+            let _ = thread.join();
+            let _ = install_thread.join();
+            versions.end();
+            writer.close();
+            if clean { stamp.end() } else { Ok(()) }
+        });
+        if let Ok(Err(error)) = end.await {
+            error!(error = %crate::error_chain(&error), "Cannot mark the journal clean");
+        }
+        result.map_err(|error| DaemonError::Loop(crate::error_chain(&error)))
+    }
+
+    async fn run_loop(&mut self, join: Option<Ticket>) -> Result<(), LoopError> {
+        if let Some((rules, first, token)) = self.first.take() {
+            self.event_loop.begin(rules, first, token)?;
+        }
+        if let Some(ticket) = join {
+            self.event_loop.join_at_start(ticket)?;
+        }
+        tokio::select! {
+            result = self.event_loop.run(&mut self.channels) => result,
+            () = self.database.watch_for_faults() => Err(LoopError::View),
+        }
+    }
+}

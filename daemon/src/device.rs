@@ -1,0 +1,208 @@
+//! The device: one process with one key, port and control socket, which syncs any number of folders
+//! (docs/internals/folders.md).
+//!
+//! Each folder runs on its own thread and runtime ([`supervisor`]), with its own swarm, so one that fails or hangs delays no
+//! other. The device keeps the list of folders and what they share.
+
+mod admin;
+mod error;
+mod folder;
+mod hosts;
+pub(crate) mod last_failure;
+mod plan;
+mod registry;
+mod reload;
+mod rpc;
+mod sharing;
+mod sockets;
+mod supervisor;
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinHandle;
+
+pub(crate) use self::admin::Addition;
+pub use self::error::FolderError;
+pub(crate) use self::folder::Folder;
+use self::hosts::Hosts;
+use self::plan::Plan;
+use self::registry::Registry;
+pub use self::supervisor::runtime;
+use crate::config::Settings;
+use crate::daemon::DaemonError;
+use crate::metrics::Exporter;
+use crate::network::ReceivedOffer;
+use crate::service_manager;
+use crate::speed_limits::Limiter;
+
+/// How long the start waits for one of several folders. A slower one keeps starting while the others are served.
+const START_PATIENCE: Duration = Duration::from_secs(10);
+/// Offers that wait to be stored.
+const OFFER_QUEUE: usize = 8;
+
+/// The state that all folders share.
+#[derive(Debug)]
+pub(crate) struct Device {
+    /// The settings of the start, with the reloaded values of the keys that can change.
+    settings: Mutex<Settings>,
+    /// The primary folder first, then by name.
+    folders: watch::Sender<Vec<Arc<Folder>>>,
+    registry: Mutex<Registry>,
+    /// Serialises changes to the set of folders.
+    changing: tokio::sync::Mutex<()>,
+    hosts: Hosts,
+    limiter: Arc<Limiter>,
+    offers: mpsc::Sender<ReceivedOffer>,
+    metrics: Option<Exporter>,
+    /// Whether this is the daemon program, which serves sockets and reports to systemd.
+    is_service: bool,
+    runtime: tokio::runtime::Handle,
+    stopping: watch::Sender<bool>,
+    servers: Mutex<Vec<JoinHandle<()>>>,
+}
+
+/// No invariant spans a panic under these locks.
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Device {
+    /// Starts all folders in the background; [`Self::started`] waits for them. Must be called on a runtime.
+    pub(crate) fn launch(
+        settings: Settings,
+        rebind: bool,
+        is_service: bool,
+    ) -> Result<Arc<Self>, DaemonError> {
+        let registry = Registry::open(settings.folders.registry.clone())?;
+        let plans = Plan::all(&settings, &registry)?;
+        let home = registry
+            .primary_state(&settings.folder)
+            .unwrap_or(&settings.state_dir);
+        let metrics = settings.metrics_listen.map(Exporter::start).transpose();
+        let (offers, received) = mpsc::channel(OFFER_QUEUE);
+        let device = Arc::new(Self {
+            hosts: Hosts::new(&settings, home, &plans)?,
+            limiter: Limiter::new(home, settings.speed_limits.clone()),
+            metrics: metrics.map_err(DaemonError::Thread)?,
+            settings: Mutex::new(settings),
+            folders: watch::Sender::default(),
+            registry: Mutex::new(registry),
+            changing: tokio::sync::Mutex::default(),
+            offers,
+            is_service,
+            runtime: tokio::runtime::Handle::current(),
+            stopping: watch::Sender::new(false),
+            servers: Mutex::default(),
+        });
+        device.publish_retired();
+        // All get their place at the port before the first one runs.
+        let folders: Vec<_> = plans.into_iter().map(|plan| device.register(plan)).collect();
+        let is_alone = folders.len() == 1;
+        for folder in folders {
+            let rebind = rebind && (is_alone || folder.plan.is_primary);
+            folder.start(&device, rebind, is_alone)?;
+        }
+        tokio::spawn(sharing::keep_offers(Arc::downgrade(&device), received));
+        Ok(device)
+    }
+
+    /// Waits for the folders, then serves the control socket. Fails if the only folder cannot start.
+    pub(crate) async fn started(self: &Arc<Self>) -> Result<(), DaemonError> {
+        let settled = async {
+            match &self.folders()[..] {
+                [only] => only.started().await,
+                several => {
+                    let all = futures::future::join_all(several.iter().map(|folder| folder.started()));
+                    let _slow = tokio::time::timeout(START_PATIENCE, all).await;
+                    Ok(())
+                }
+            }
+        };
+        if !self.is_service {
+            return settled.await;
+        }
+        tokio::select! {
+            result = settled => result?,
+            () = service_manager::keep_alive() => {}
+        }
+        self.serve_sockets()?;
+        tokio::spawn(feed_watchdog(self.folders.subscribe()));
+        service_manager::ready();
+        Ok(())
+    }
+
+    /// Stops everything in order. Fails if the only folder had failed.
+    pub(crate) async fn stop(&self) -> Result<(), DaemonError> {
+        if self.is_service {
+            service_manager::stopping();
+        }
+        self.stopping.send_replace(true);
+        let _changing = self.changing.lock().await;
+        let folders = self.folders.send_replace(Vec::new());
+        let mut results = futures::future::join_all(folders.iter().map(|folder| folder.stop())).await;
+        self.hosts.stop().await;
+        let servers = std::mem::take(&mut *locked(&self.servers));
+        futures::future::join_all(servers).await;
+        if results.len() == 1 {
+            results.remove(0)
+        } else {
+            Ok(())
+        }
+    }
+
+    pub(crate) fn folders(&self) -> Vec<Arc<Folder>> {
+        self.folders.borrow().clone()
+    }
+
+    pub(crate) fn folder(&self, name: &str) -> Result<Arc<Folder>, FolderError> {
+        let folders = self.folders();
+        let found = folders
+            .iter()
+            .find(|folder| folder.plan.name.eq_ignore_ascii_case(name));
+        found.cloned().ok_or_else(|| FolderError::Unknown {
+            name: name.to_owned(),
+            known: names(&folders),
+        })
+    }
+
+    /// Returns the folder for calls that name none: the primary folder, or the only one.
+    fn default_folder(&self) -> Result<Arc<Folder>, FolderError> {
+        match &self.folders()[..] {
+            [] => Err(FolderError::NoFolders),
+            [only] => Ok(Arc::clone(only)),
+            [first, ..] if first.plan.is_primary => Ok(Arc::clone(first)),
+            several => Err(FolderError::Ambiguous(names(several))),
+        }
+    }
+
+    fn register(&self, plan: Plan) -> Arc<Folder> {
+        let folder = Arc::new(Folder::new(plan, self));
+        self.folders.send_modify(|folders| {
+            folders.push(Arc::clone(&folder));
+            folders.sort_by_key(|folder| (!folder.plan.is_primary, folder.plan.name.clone()));
+        });
+        folder
+    }
+
+    fn publish_retired(&self) {
+        self.hosts.set_retired(locked(&self.registry).retired_groups());
+    }
+}
+
+fn names(folders: &[Arc<Folder>]) -> Vec<String> {
+    folders.iter().map(|folder| folder.plan.name.clone()).collect()
+}
+
+/// A sole folder feeds the watchdog itself, so that systemd restarts the daemon if it hangs. One of several must not take
+/// the others down; `syncctl status` reports it instead.
+async fn feed_watchdog(folders: watch::Receiver<Vec<Arc<Folder>>>) {
+    let mut ticks = service_manager::alive_ticks();
+    while folders.has_changed().is_ok() {
+        ticks.tick().await;
+        if folders.borrow().len() != 1 {
+            service_manager::alive();
+        }
+    }
+}

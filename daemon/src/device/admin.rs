@@ -1,0 +1,347 @@
+//! Adds, removes and moves folders while the daemon runs.
+//!
+//! The registry is written after a folder has started and before one is stopped. After a crash in between, repeating the
+//! command finishes it, because a folder finds its state by its id.
+
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use p2p_sync_core::engine::FolderMode;
+use p2p_sync_core::ids::GroupId;
+use p2p_sync_proto::socket_path::real_path;
+use p2p_sync_proto::words::shell_word;
+use tokio::sync::MutexGuard;
+use tokio::task::block_in_place;
+use tokio::time::timeout;
+
+use super::plan::{self, Origin, Plan};
+use super::registry::{Contents, Entry, Removed};
+use super::{Device, Folder, FolderError, START_PATIENCE, last_failure, locked};
+use crate::config::folders::{check_name, name_of_path};
+use crate::control::{ControlError, other_members};
+use crate::paths::states;
+use crate::service_manager;
+
+/// How long a folder may take to stop before a command gives up on it.
+const STOP_PATIENCE: Duration = Duration::from_secs(30);
+
+/// A request to add a folder.
+#[derive(Debug)]
+pub(crate) struct Addition {
+    pub(crate) path: PathBuf,
+    pub(crate) name: Option<String>,
+    /// `None`: as when the folder last ran, else in both directions.
+    pub(crate) mode: Option<FolderMode>,
+    /// The group that the folder is about to join.
+    pub(crate) group: Option<GroupId>,
+}
+
+fn refused<T>(why: String) -> Result<T, FolderError> {
+    Err(FolderError::Refused(why))
+}
+
+fn resolve(path: &Path) -> Result<PathBuf, FolderError> {
+    if !path.is_absolute() {
+        return refused(format!("{} is not an absolute path", path.display()));
+    }
+    let real = real_path(path).map_err(|error| plan::unreachable(path, error))?;
+    match real.to_str() {
+        Some(text) if !text.contains(char::is_control) => Ok(real),
+        _ => refused(format!(
+            "Cannot sync {real:?}: the path must be UTF-8 without control characters"
+        )),
+    }
+}
+
+impl Device {
+    /// Returns the new folder, and whether it continues an earlier state.
+    pub(crate) async fn add(
+        self: &Arc<Self>,
+        addition: Addition,
+    ) -> Result<(Arc<Folder>, bool), FolderError> {
+        let _changing = self.begin_change().await?;
+        let (plan, rebind) = block_in_place(|| self.plan_addition(addition))?;
+        let (entry, is_resumed) = (plan.entry(), states::id_of_state(plan.state_dir()).is_some());
+        let folder = self.start_folder(plan, rebind).await?;
+        let stored = self.change_registry(|contents| {
+            contents
+                .removed
+                .retain(|removed| removed.state_dir != entry.state_dir);
+            contents
+                .folders
+                .retain(|known| known.state_dir != entry.state_dir);
+            contents.folders.push(entry);
+        });
+        if let Err(error) = stored {
+            self.stop_folder(&folder).await?;
+            return Err(error);
+        }
+        tracing::info!(name = folder.plan.name, path = %folder.plan.path().display(), "Added a folder");
+        Ok((folder, is_resumed))
+    }
+
+    /// Returns the plan, and whether its state belongs to another directory so far.
+    fn plan_addition(&self, addition: Addition) -> Result<(Plan, bool), FolderError> {
+        let (settings, folders) = (locked(&self.settings).clone(), self.folders());
+        let path = resolve(&addition.path)?;
+        let others: Vec<&Plan> = folders.iter().map(|folder| &folder.plan).collect();
+        plan::check_place(&path, &settings, &others, None)?;
+        let is_named = addition.name.is_some();
+        let name = addition.name.unwrap_or_else(|| name_of_path(&path));
+        check_name(&name).map_err(FolderError::Refused)?;
+        if let Some(other) = others.iter().find(|other| other.name == name) {
+            let place = other.path().display();
+            return refused(format!(
+                "{place} is already named {name}; choose another name with --name"
+            ));
+        }
+        let is_in_group = |folder: &&Arc<Folder>| {
+            addition.group.is_some() && folder.last_status().engine.group == addition.group
+        };
+        if let Some(other) = folders.iter().find(is_in_group) {
+            let (name, place) = (&other.plan.name, other.plan.path().display());
+            return refused(format!(
+                "This device already syncs that folder as {name} ({place})"
+            ));
+        }
+        let removed = locked(&self.registry).contents().removed.clone();
+        let is_own = |state: &PathBuf| {
+            states::id_of_state(state).is_some_and(|id| Some(id) == states::id_of_folder(&path))
+        };
+        let mut known = removed
+            .iter()
+            .map(|removed| &removed.state_dir)
+            .chain([&settings.state_dir]);
+        let own = states::by_id(&settings.folders.states, &path)
+            .or_else(|| known.find(|state| is_own(state)).cloned());
+        if let Some(other) = others
+            .iter()
+            .find(|other| own.as_deref() == Some(other.state_dir()))
+        {
+            let (name, quoted) = (&other.name, shell_word(&path));
+            return refused(format!(
+                "{} is the folder {name} or a copy of it. If it was moved, run: syncctl folder move {name} {quoted}\n\
+                 To sync a copy separately, first delete its .p2p-sync directory",
+                path.display()
+            ));
+        }
+        let was_here = |removed: &Removed| states::last_path(&removed.state_dir).as_ref() == Some(&path);
+        if own.is_none() && addition.group.is_none() && !is_named && removed.iter().any(was_here) {
+            return refused(format!(
+                "The folder that was synced at {} is missing. Mount its disk and try again\n\
+                 To download it again, join it with a new ticket\n\
+                 To start an unrelated folder there, pass --name",
+                path.display()
+            ));
+        }
+        // Only the state that wrote this device's log in a group may continue it (I18).
+        let group = addition.group.map(|group| group.to_hex());
+        let of_group = removed
+            .iter()
+            .find(|removed| Some(&removed.group) == group.as_ref() && removed.state_dir.exists());
+        let state_dir = of_group
+            .map(|removed| removed.state_dir.clone())
+            .or_else(|| own.clone());
+        let rebind = state_dir != own;
+        plan::prepare(&path)?;
+        let mode = addition.mode.or_else(|| plan::last_mode(state_dir.as_deref()?));
+        let entry = Entry {
+            name,
+            state_dir: state_dir.unwrap_or_else(|| states::unused(&settings.folders.states, &path)),
+            path,
+            mode: mode.unwrap_or_default().to_string(),
+            is_primary: false,
+        };
+        Ok((Plan::added(&settings, &entry, false), rebind))
+    }
+
+    /// Stops syncing a folder, and keeps its files and its state.
+    pub(crate) async fn remove(&self, name: &str) -> Result<(), FolderError> {
+        let _changing = self.begin_change().await?;
+        let folder = self.changeable_folder(name)?;
+        let (plan, status) = (&folder.plan, folder.last_status());
+        let is_shared = other_members(&status.engine).next().is_some();
+        let removed = status.engine.group.filter(|_| is_shared).map(|group| Removed {
+            state_dir: plan.state_dir().to_owned(),
+            group: group.to_hex(),
+        });
+        self.change_registry(|contents| {
+            forget(contents, plan);
+            contents.removed.extend(removed);
+        })?;
+        tracing::info!(name = plan.name, "Removed a folder");
+        self.stop_folder(&folder).await
+    }
+
+    /// Moves a folder's directory, or follows one that its user has moved.
+    pub(super) async fn relocate(
+        self: &Arc<Self>,
+        name: &str,
+        to: &Path,
+    ) -> Result<Arc<Folder>, FolderError> {
+        let _changing = self.begin_change().await?;
+        let folder = self.changeable_folder(name)?;
+        let old = folder.plan.clone();
+        let (to, is_there) = block_in_place(|| self.check_move(&old, to))?;
+        self.stop_folder(&folder).await?;
+        let entry = Entry {
+            path: to.clone(),
+            ..old.entry()
+        };
+        let moved = block_in_place(|| {
+            if !is_there {
+                rename(&old, &to)?;
+            }
+            let stored = self.change_registry(|contents| {
+                forget(contents, &old);
+                contents.folders.push(entry.clone());
+            });
+            if stored.is_err() && !is_there {
+                let _reported_by_the_start = std::fs::rename(&to, old.path());
+            }
+            stored
+        });
+        let plan = match moved {
+            Ok(()) => Plan::added(&locked(&self.settings), &entry, old.is_primary),
+            Err(_) => old,
+        };
+        let folder = self.start_declared(plan)?;
+        let _slow = timeout(START_PATIENCE, folder.started()).await;
+        moved.map(|()| folder)
+    }
+
+    /// Returns the real target, and whether the folder is there already.
+    fn check_move(&self, plan: &Plan, to: &Path) -> Result<(PathBuf, bool), FolderError> {
+        let (to, folders) = (resolve(to)?, self.folders());
+        let others = folders.iter().map(|folder| &folder.plan);
+        let others: Vec<&Plan> = others.filter(|other| other.name != plan.name).collect();
+        let id = states::id_of_state(plan.state_dir());
+        let settings = locked(&self.settings).clone();
+        plan::check_place(&to, &settings, &others, id.as_deref())?;
+        let is_at = |path: &Path| id.is_some() && states::id_of_folder(path) == id;
+        let (name, from, place) = (&plan.name, plan.path().display(), to.display());
+        if to.starts_with(plan.path()) && is_at(plan.path()) {
+            return refused(format!("Cannot move {name} into itself; it is at {from}"));
+        }
+        if is_at(&to) {
+            return plan::prepare(&to).map(|()| (to, true));
+        }
+        if !is_at(plan.path()) {
+            return refused(format!(
+                "The folder {name} is neither at {from} nor at {place}; is its disk mounted?"
+            ));
+        }
+        if to.read_dir().is_ok_and(|mut entries| entries.next().is_some()) {
+            return refused(format!(
+                "Cannot move {name} to {place}: the directory is not empty"
+            ));
+        }
+        plan::prepare(&to).map(|()| (to, false))
+    }
+
+    fn changeable_folder(&self, name: &str) -> Result<Arc<Folder>, FolderError> {
+        let folder = self.folder(name)?;
+        if folder.plan.origin == Origin::Declared {
+            let file = locked(&self.settings).file.clone().unwrap_or_default();
+            return refused(format!(
+                "{} is declared in {}; edit [folders.{0}] there and reload the daemon",
+                folder.plan.name,
+                file.display()
+            ));
+        }
+        Ok(folder)
+    }
+
+    pub(super) async fn begin_change(&self) -> Result<MutexGuard<'_, ()>, FolderError> {
+        let guard = self.changing.lock().await;
+        if *self.stopping.borrow() {
+            return Err(ControlError::Stopping.into());
+        }
+        Ok(guard)
+    }
+
+    pub(super) fn change_registry(&self, change: impl FnOnce(&mut Contents)) -> Result<(), FolderError> {
+        block_in_place(|| locked(&self.registry).change(change))?;
+        self.publish_retired();
+        Ok(())
+    }
+
+    /// Starts a new folder, and takes it out again if it cannot start.
+    async fn start_folder(self: &Arc<Self>, plan: Plan, rebind: bool) -> Result<Arc<Folder>, FolderError> {
+        let folder = self.register(plan);
+        let started = async {
+            folder.start(self, rebind, true)?;
+            timeout(START_PATIENCE, folder.started())
+                .await
+                .unwrap_or(Ok(()))?;
+            self.serve_folder_socket(&folder)
+        };
+        if let Err(error) = started.await {
+            self.stop_folder(&folder).await?;
+            return Err(error.into());
+        }
+        Ok(folder)
+    }
+
+    /// Starts a folder that stays listed, as failed, if it cannot run.
+    pub(super) fn start_declared(self: &Arc<Self>, plan: Plan) -> Result<Arc<Folder>, FolderError> {
+        let folder = self.register(plan);
+        folder.start(self, false, false)?;
+        self.try_folder_socket(&folder);
+        Ok(folder)
+    }
+
+    pub(super) async fn stop_folder(&self, folder: &Arc<Folder>) -> Result<(), FolderError> {
+        self.folders
+            .send_modify(|folders| folders.retain(|other| !Arc::ptr_eq(other, folder)));
+        let stopped = timeout(STOP_PATIENCE, folder.stop()).await;
+        if let Some(place) = locked(&folder.place).take() {
+            self.hosts.release(&place);
+        }
+        if let Some(metrics) = &self.metrics {
+            metrics.detach(folder.plan.path());
+        }
+        if self.is_service {
+            service_manager::folder_status(&folder.plan.name, None);
+            last_failure::clear(folder.plan.path());
+        }
+        let name = &folder.plan.name;
+        let hangs = |_| {
+            FolderError::Refused(format!(
+                "{name} has not stopped yet; check its disk, then restart the daemon"
+            ))
+        };
+        stopped.map(drop).map_err(hangs)
+    }
+}
+
+/// Takes a folder out of the registry, and keeps the configuration from bringing it back.
+fn forget(contents: &mut Contents, plan: &Plan) {
+    contents
+        .folders
+        .retain(|entry| entry.state_dir != plan.state_dir());
+    if plan.origin == Origin::Configured {
+        contents
+            .folders
+            .iter_mut()
+            .for_each(|entry| entry.is_primary = false);
+        contents.replaced = Some(plan.path().to_owned());
+    }
+}
+
+fn rename(plan: &Plan, to: &Path) -> Result<(), FolderError> {
+    std::fs::rename(plan.path(), to).or_else(|error| match error.kind() {
+        ErrorKind::CrossesDevices | ErrorKind::ResourceBusy => {
+            let (from, to) = (shell_word(plan.path()), shell_word(to));
+            refused(format!(
+                "Cannot move {0} to another file system. Copy it, then repeat this command and delete the original:\n  \
+                 syncctl --folder {0} pause\n  cp -aT {from} {to}\n  syncctl folder move {0} {to}\n  \
+                 syncctl --folder {0} resume",
+                plan.name
+            ))
+        }
+        _ => Err(plan::unreachable(to, error)),
+    })
+}

@@ -1,0 +1,194 @@
+//! The device's handle to one folder, across the folder's runs.
+
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, SystemTime};
+
+use p2p_sync_core::engine::Notification;
+use p2p_sync_core::ids::DeviceId;
+use tokio::sync::{broadcast, mpsc, oneshot, watch};
+use tokio::time::timeout;
+
+use super::hosts::Place;
+use super::plan::Plan;
+use super::supervisor::Supervisor;
+use super::{Device, locked};
+use crate::control::{ControlCommand, ControlError, ReplyTo, Served, StatusSnapshot};
+use crate::daemon::{Changeable, Changer, DaemonError};
+use crate::network::StreamOpener;
+
+/// How long a call waits for a folder that is between two runs.
+const RESTART_PATIENCE: Duration = Duration::from_secs(3);
+/// How long a folder may take to report its status before it counts as hung.
+const STATUS_PATIENCE: Duration = Duration::from_secs(2);
+
+/// One run of a folder, or the report of why it cannot run.
+#[derive(Debug, Clone)]
+pub(super) struct Run {
+    pub(super) served: Served,
+    pub(super) status: watch::Receiver<Arc<StatusSnapshot>>,
+    pub(super) commands: mpsc::Sender<ControlCommand>,
+    /// Both are `None` while the folder cannot run.
+    pub(super) device: Option<DeviceId>,
+    pub(super) live: Option<(Changer, StreamOpener)>,
+}
+
+/// What the supervisor's thread publishes.
+#[derive(Debug, Clone, Default)]
+pub(super) enum Stage {
+    /// Before the first run, or between two.
+    #[default]
+    Starting,
+    Running(Run),
+    Ended,
+}
+
+/// A folder of the device.
+#[derive(Debug)]
+pub(crate) struct Folder {
+    pub(crate) plan: Plan,
+    pub(super) stage: watch::Sender<Stage>,
+    pub(super) stopping: watch::Sender<bool>,
+    /// Outlives the runs, so that a subscriber does too.
+    pub(super) notifications: broadcast::Sender<Notification>,
+    /// `None` until the key could be read.
+    pub(super) place: Mutex<Option<Place>>,
+    /// The settings of the last reload.
+    pub(super) reloaded: Mutex<Option<Changeable>>,
+    /// Why the supervisor ended.
+    pub(super) error: Mutex<Option<DaemonError>>,
+    /// The socket named after the folder.
+    pub(super) server: Mutex<Option<tokio::task::JoinHandle<()>>>,
+}
+
+fn starting(plan: &Plan) -> Arc<StatusSnapshot> {
+    let (name, path) = (plan.settings.name.clone(), plan.path().to_owned());
+    Arc::new(StatusSnapshot::starting(name, path, SystemTime::now()))
+}
+
+impl Folder {
+    pub(super) fn new(plan: Plan, device: &Device) -> Self {
+        if device.is_service {
+            crate::user_program::distrust(plan.path());
+        }
+        if let (Some(metrics), Ok(options)) =
+            (&device.metrics, crate::configured::options(&plan.settings, false))
+        {
+            metrics.attach(plan.path(), watch::channel(starting(&plan)).1, options.health());
+        }
+        Self {
+            place: Mutex::new(device.hosts.attach(&plan).ok()),
+            plan,
+            stage: watch::Sender::default(),
+            stopping: watch::Sender::new(false),
+            notifications: broadcast::channel(crate::control::NOTIFICATION_QUEUE).0,
+            reloaded: Mutex::default(),
+            error: Mutex::default(),
+            server: Mutex::default(),
+        }
+    }
+
+    /// Starts the supervisor. With `must_start`, a first start that fails ends it, unless waiting can fix the cause.
+    pub(super) fn start(
+        self: &Arc<Self>,
+        device: &Arc<Device>,
+        rebind: bool,
+        must_start: bool,
+    ) -> Result<(), DaemonError> {
+        let spawned = Supervisor::new(Arc::clone(device), Arc::clone(self), rebind, must_start).and_then(
+            |supervisor| {
+                let thread = std::thread::Builder::new().name("folder".to_owned());
+                thread
+                    .spawn(|| supervisor.supervise())
+                    .map_err(DaemonError::Thread)
+            },
+        );
+        spawned
+            .map(drop)
+            .inspect_err(|_| drop(self.stage.send_replace(Stage::Ended)))
+    }
+
+    /// Waits until the folder runs or reports why it cannot.
+    pub(super) async fn started(&self) -> Result<(), DaemonError> {
+        self.wait_for(|stage| !matches!(stage, Stage::Starting)).await;
+        locked(&self.error).take().map_or(Ok(()), Err)
+    }
+
+    /// Stops the folder in order.
+    pub(super) async fn stop(&self) -> Result<(), DaemonError> {
+        self.stopping.send_replace(true);
+        let server = locked(&self.server).take();
+        if let Some(server) = server {
+            let _ended = server.await;
+        }
+        self.wait_for(|stage| matches!(stage, Stage::Ended)).await;
+        locked(&self.error).take().map_or(Ok(()), Err)
+    }
+
+    async fn wait_for(&self, test: impl FnMut(&Stage) -> bool) {
+        // The sender is `self`'s, so this cannot fail.
+        let _reached = self.stage.subscribe().wait_for(test).await.map(drop);
+    }
+
+    pub(super) fn current(&self) -> Option<Run> {
+        match &*self.stage.borrow() {
+            Stage::Running(run) => Some(run.clone()),
+            Stage::Starting | Stage::Ended => None,
+        }
+    }
+
+    /// Returns the current run, after a short wait if there is none.
+    pub(super) async fn run(&self) -> Option<Run> {
+        let started = self.wait_for(|stage| !matches!(stage, Stage::Starting));
+        timeout(RESTART_PATIENCE, started).await.ok()?;
+        self.current()
+    }
+
+    /// Sends a command to the event loop and waits for the answer.
+    pub(crate) async fn ask<T>(
+        &self,
+        command: impl FnOnce(ReplyTo<T>) -> ControlCommand,
+    ) -> Result<T, ControlError> {
+        let run = self.run().await.ok_or(ControlError::Stopping)?;
+        let (reply, answer) = oneshot::channel();
+        let gone = || match run.status.borrow().failure.clone() {
+            Some(why) => ControlError::Failed(why),
+            None => ControlError::Stopping,
+        };
+        run.commands.send(command(reply)).await.map_err(|_| gone())?;
+        answer.await.map_err(|_| gone())?
+    }
+
+    /// Returns the last published status, which may be outdated.
+    pub(super) fn last_status(&self) -> Arc<StatusSnapshot> {
+        self.current()
+            .map_or_else(|| starting(&self.plan), |run| run.status.borrow().clone())
+    }
+
+    /// Returns the current status. A folder that hangs is reported as failed, never with its last state.
+    pub(crate) async fn status(&self) -> Arc<StatusSnapshot> {
+        let is_running = self.current().is_some();
+        let is_hung = is_running
+            && timeout(
+                STATUS_PATIENCE,
+                self.ask(|reply| ControlCommand::Refresh { reply }),
+            )
+            .await
+            .is_err();
+        let mut status = self.last_status();
+        if is_hung {
+            let why = "The folder is not responding; it is very busy or its disk hangs";
+            Arc::make_mut(&mut status)
+                .failure
+                .get_or_insert_with(|| why.to_owned());
+        }
+        status
+    }
+
+    pub(super) fn device_id(&self) -> Option<DeviceId> {
+        self.current()?.device
+    }
+
+    pub(crate) fn subscribe(&self) -> broadcast::Receiver<Notification> {
+        self.notifications.subscribe()
+    }
+}

@@ -1,0 +1,173 @@
+//! The device key and its port.
+//!
+//! A new folder's state gets a copy of the device key, so every state directory is complete by itself. An adopted state with
+//! another key keeps it, because the key is its membership; since peers expect that key in the handshake, it gets its own port.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::Mutex;
+
+use p2p_sync_core::ids::GroupId;
+use tokio::runtime::Handle;
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+
+use super::locked;
+use super::plan::Plan;
+use crate::config::Settings;
+use crate::daemon::{DaemonError, make_private_dir};
+use crate::network::{Attachment, Host, HostConfig, HostTask};
+use crate::{configured, identity};
+
+/// The file in a state directory that keeps a port which the system chose.
+const PORT_FILE: &str = "port";
+
+type Secret = [u8; 32];
+
+pub(super) struct Hosts {
+    /// The device's own host.
+    main: HostConfig,
+    hosts: Mutex<BTreeMap<Secret, Entry>>,
+    retired: Mutex<BTreeSet<GroupId>>,
+}
+
+impl std::fmt::Debug for Hosts {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Hosts").finish_non_exhaustive()
+    }
+}
+
+struct Entry {
+    host: Host,
+    /// `None` once it runs. It starts with its first folder, so a daemon that cannot start never takes the port.
+    task: Option<HostTask>,
+    running: Option<(watch::Sender<()>, JoinHandle<()>)>,
+}
+
+/// A folder's key and its place at the port.
+#[derive(Clone)]
+pub(super) struct Place {
+    secret: Secret,
+    pub(super) attachment: Attachment,
+    /// Whether the device key was created by this start.
+    pub(super) is_fresh: bool,
+}
+
+impl std::fmt::Debug for Place {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Place").finish_non_exhaustive()
+    }
+}
+
+impl Hosts {
+    /// The device key is that of the first folder that has one, else the one in `home`, else a new one.
+    pub(super) fn new(settings: &Settings, home: &Path, plans: &[Plan]) -> Result<Self, DaemonError> {
+        // A state that has lost its key gets a new one: that is how a cloned machine becomes a device of its own.
+        let has_lost_key = |plan: &Plan| crate::paths::states::id_of_state(plan.state_dir()).is_some();
+        let keyed = plans
+            .iter()
+            .find(|plan| plan.state_dir().join(identity::FILE).exists() || has_lost_key(plan));
+        let key_dir = keyed.map_or(home, Plan::state_dir);
+        let known = identity::load(key_dir).ok().flatten();
+        let options =
+            configured::options(settings, false).map_err(|error| DaemonError::Loop(error.to_string()))?;
+        if plans.len() != 1 {
+            make_private_dir(home)?;
+        }
+        let main = HostConfig {
+            secret: known.map_or_else(identity::random32, Ok)?,
+            listen: options.listen,
+            fallback_port: options.fallback_port,
+            port_file: Some(home.join(PORT_FILE)),
+            mdns: options.mdns,
+            map_port: options.map_port,
+        };
+        Ok(Self {
+            main,
+            hosts: Mutex::default(),
+            retired: Mutex::default(),
+        })
+    }
+
+    /// Reads or creates a folder's key, and gives the folder a place at that key's port.
+    pub(super) fn attach(&self, plan: &Plan) -> Result<Place, DaemonError> {
+        make_private_dir(plan.state_dir())?;
+        let known = identity::load(plan.state_dir())?;
+        let secret = known.unwrap_or(self.main.secret);
+        if known.is_none() {
+            identity::store(plan.state_dir(), secret)?;
+        }
+        let mut hosts = locked(&self.hosts);
+        let entry = match hosts.entry(secret) {
+            std::collections::btree_map::Entry::Occupied(entry) => entry.into_mut(),
+            std::collections::btree_map::Entry::Vacant(vacant) => {
+                let (host, task) = Host::new(self.config(secret, plan.state_dir()))?;
+                host.set_retired(locked(&self.retired).clone());
+                vacant.insert(Entry {
+                    host,
+                    task: Some(task),
+                    running: None,
+                })
+            }
+        };
+        Ok(Place {
+            secret,
+            attachment: entry.host.attach(plan.is_primary),
+            is_fresh: known.is_none(),
+        })
+    }
+
+    fn config(&self, secret: Secret, state_dir: &Path) -> HostConfig {
+        let main = self.main.clone();
+        if secret == main.secret {
+            return main;
+        }
+        HostConfig {
+            secret,
+            listen: main
+                .listen
+                .iter()
+                .map(|address| crate::network::with_port(address, 0))
+                .collect(),
+            fallback_port: true,
+            port_file: Some(state_dir.join(PORT_FILE)),
+            ..main
+        }
+    }
+
+    /// Starts listening for a folder that has started.
+    pub(super) fn listen(&self, place: &Place, runtime: &Handle) {
+        let mut hosts = locked(&self.hosts);
+        if let Some(entry) = hosts.get_mut(&place.secret)
+            && let Some(task) = entry.task.take()
+        {
+            let (stop, mut stopped) = watch::channel(());
+            let task = runtime.spawn(task.run(async move { drop(stopped.changed().await) }));
+            entry.running = Some((stop, task));
+        }
+    }
+
+    /// Closes the port of an adopted key whose last folder was removed.
+    pub(super) fn release(&self, place: &Place) {
+        place.attachment.slot.release();
+        let mut hosts = locked(&self.hosts);
+        hosts.retain(|secret, entry| *secret == self.main.secret || entry.host.has_folders());
+    }
+
+    pub(super) fn set_retired(&self, groups: BTreeSet<GroupId>) {
+        let hosts = locked(&self.hosts);
+        hosts
+            .values()
+            .for_each(|entry| entry.host.set_retired(groups.clone()));
+        *locked(&self.retired) = groups;
+    }
+
+    pub(super) async fn stop(&self) {
+        let hosts = std::mem::take(&mut *locked(&self.hosts));
+        let tasks: Vec<_> = hosts
+            .into_values()
+            .filter_map(|entry| Some(entry.running?.1))
+            .collect();
+        futures::future::join_all(tasks).await;
+    }
+}

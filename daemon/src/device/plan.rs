@@ -1,0 +1,236 @@
+//! Combines the configuration and the registry into the list of folders, and checks that they do not overlap.
+
+use std::io::ErrorKind;
+use std::path::Path;
+
+use p2p_sync_core::engine::FolderMode;
+use p2p_sync_proto::words::shell_word;
+
+use super::FolderError;
+use super::registry::{Entry, Registry};
+use crate::config::Settings;
+use crate::config::folders::{name_of_path, overlap};
+use crate::daemon::{DaemonError, make_private_dir};
+use crate::paths::states;
+use crate::word_file;
+
+/// Where a folder is defined.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// `[folder]`, `--sync-dir` or the default path.
+    Configured,
+    /// `[folders.NAME]`.
+    Declared,
+    /// The registry.
+    Added,
+}
+
+/// A folder that is to be synced.
+#[derive(Debug, Clone)]
+pub(crate) struct Plan {
+    pub(crate) name: String,
+    pub(crate) origin: Origin,
+    /// Whether it gets the calls that name no folder, and the requests of strangers.
+    pub(crate) is_primary: bool,
+    pub(crate) settings: Settings,
+}
+
+impl Plan {
+    /// Returns all folders, the primary one first.
+    pub(super) fn all(settings: &Settings, registry: &Registry) -> Result<Vec<Self>, DaemonError> {
+        let contents = registry.contents();
+        let is_replaced = contents.replaced.as_ref() == Some(&settings.folder);
+        let mut plans = Vec::new();
+        if settings.folders.has_primary && !is_replaced {
+            plans.push(Self {
+                name: name_of_path(&settings.folder),
+                origin: Origin::Configured,
+                is_primary: true,
+                settings: settings.clone(),
+            });
+        }
+        plans.extend(settings.folders.declared.iter().map(|(name, settings)| Self {
+            name: name.clone(),
+            origin: Origin::Declared,
+            is_primary: false,
+            settings: settings.clone(),
+        }));
+        for entry in &contents.folders {
+            let is_configured =
+                |plan: &Self| plan.path() == entry.path || plan.state_dir() == entry.state_dir;
+            if plans.iter().any(is_configured) {
+                // The configuration has taken it over.
+                continue;
+            }
+            let mut plan = Self::added(settings, entry, entry.is_primary && is_replaced);
+            if let Some(other) = plans.iter().find(|other| overlap(other.path(), plan.path())) {
+                return Err(DaemonError::Nested {
+                    configured: other.path().to_owned(),
+                    added: entry.path.clone(),
+                });
+            }
+            plan.name = unique(&plan.name, |name| plans.iter().any(|other| other.name == name));
+            plans.push(plan);
+        }
+        plans.sort_by_key(|plan| !plan.is_primary);
+        Ok(plans)
+    }
+
+    pub(super) fn added(settings: &Settings, entry: &Entry, is_primary: bool) -> Self {
+        let mode = if is_primary {
+            settings.folders.mode
+        } else {
+            entry.mode()
+        };
+        Self {
+            name: entry.name.clone(),
+            origin: Origin::Added,
+            is_primary,
+            settings: settings.for_added(&entry.path, &entry.state_dir, mode, is_primary),
+        }
+    }
+
+    pub(super) fn entry(&self) -> Entry {
+        Entry {
+            name: self.name.clone(),
+            path: self.path().to_owned(),
+            state_dir: self.state_dir().to_owned(),
+            mode: self.settings.folders.mode.to_string(),
+            is_primary: self.is_primary,
+        }
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.settings.folder
+    }
+
+    pub(super) fn state_dir(&self) -> &Path {
+        &self.settings.state_dir
+    }
+}
+
+/// The file in a state directory with the mode of the last run, as `1 MODE`. A one-way folder that is removed and added again
+/// must not start to sync in both directions.
+const MODE_FILE: &str = "mode";
+
+pub(super) fn last_mode(state_dir: &Path) -> Option<FolderMode> {
+    let line = word_file::read(&state_dir.join(MODE_FILE)).ok()??;
+    line.strip_prefix("1 ")?.parse().ok()
+}
+
+pub(super) fn record_mode(plan: &Plan) -> Result<(), DaemonError> {
+    let (mode, path) = (plan.settings.folders.mode, plan.state_dir().join(MODE_FILE));
+    if last_mode(plan.state_dir()).unwrap_or_default() == mode {
+        return Ok(());
+    }
+    word_file::write(&path, format!("1 {mode}")).map_err(|source| DaemonError::MakeDir { path, source })
+}
+
+/// Appends a number to a name if that is needed to make it unique.
+pub(super) fn unique(name: &str, is_taken: impl Fn(&str) -> bool) -> String {
+    let stem = name.get(..name.len().min(28)).unwrap_or(name);
+    let numbered = (2_u32..).map(|number| format!("{stem}-{number}"));
+    let mut names = std::iter::once(name.to_owned()).chain(numbered);
+    names.find(|name| !is_taken(name)).unwrap_or_default()
+}
+
+/// Refuses a path that overlaps a synced folder or the daemon's own files. `own_id` is the id of a folder that is being moved.
+pub(super) fn check_place(
+    path: &Path,
+    settings: &Settings,
+    others: &[&Plan],
+    own_id: Option<&str>,
+) -> Result<(), FolderError> {
+    let refuse = |why: String| {
+        Err(FolderError::Refused(format!(
+            "Cannot sync {}: {why}",
+            path.display()
+        )))
+    };
+    if let Some(other) = others.iter().find(|other| overlap(path, other.path())) {
+        let (name, place) = (&other.name, other.path().display());
+        return refuse(
+            match (path.starts_with(other.path()), other.path().starts_with(path)) {
+                (true, true) => format!("it is already synced as {name}"),
+                (true, false) => {
+                    format!("it is inside the folder {name} ({place}), and folders cannot be nested")
+                }
+                _ => format!("it contains the folder {name} ({place}), and folders cannot be nested"),
+            },
+        );
+    }
+    let states = others.iter().map(|other| other.state_dir());
+    let mut own = states.chain([settings.folders.states.as_path(), &settings.state_dir]);
+    if let Some(own) = own.find(|own| overlap(path, own)) {
+        return refuse(format!(
+            "it overlaps {}, which holds the daemon's key and state",
+            own.display()
+        ));
+    }
+    if let Some(file) = settings.file.as_ref().filter(|file| file.starts_with(path)) {
+        return refuse(format!(
+            "other devices could change the configuration {}",
+            file.display()
+        ));
+    }
+    let is_foreign = |dir: &&Path| states::id_of_folder(dir).is_some_and(|id| Some(&*id) != own_id);
+    match path.ancestors().skip(1).find(is_foreign) {
+        Some(outer) => refuse(format!(
+            "it is inside the synced folder {0}, and folders cannot be nested. If nothing syncs that folder any \
+             more, delete {0}/.p2p-sync",
+            outer.display()
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Creates a directory if it is missing, and checks that the daemon can write to it.
+pub(super) fn prepare(path: &Path) -> Result<(), FolderError> {
+    let made = match make_private_dir(path) {
+        Err(DaemonError::MakeDir { source, .. }) => Err(source),
+        _ => tempfile::tempfile_in(path).map(drop),
+    };
+    made.map_err(|error| unreachable(path, error))
+}
+
+/// Explains why a directory cannot be written.
+pub(super) fn unreachable(path: &Path, error: std::io::Error) -> FolderError {
+    let is_denied = matches!(
+        error.kind(),
+        ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem
+    );
+    // Only the sandboxed system units set this variable.
+    let unit = std::env::var("P2P_SYNC_UNIT").ok().filter(|_| is_denied);
+    FolderError::Unreachable {
+        path: path.to_owned(),
+        error,
+        remedy: unit.map_or_else(String::new, |unit| sandbox_remedy(&unit, path)),
+    }
+}
+
+fn sandbox_remedy(unit: &str, path: &Path) -> String {
+    let (place, dir) = (shell_word(path), format!("/etc/systemd/system/{unit}.d"));
+    let user = unit
+        .split_once('@')
+        .map(|(_, user)| user.trim_end_matches(".service"));
+    let is_home = ["/home", "/root", "/run/user"]
+        .iter()
+        .any(|home| path.starts_with(home));
+    if is_home && user.is_none() {
+        return "\nThe system service cannot access home directories. Use the user service instead:\n  \
+            systemctl --user enable --now p2p-sync"
+            .to_owned();
+    }
+    let create = match user {
+        Some(user) => format!("sudo install -d -o {user} {place}"),
+        None => format!(
+            "sudo install -d -o p2p-sync -g p2p-sync -m 2770 {place}\n  sudo setfacl -m d:u::rwx,d:g::rwx,d:o::--- {place}"
+        ),
+    };
+    let line = shell_word(Path::new(&format!("ReadWritePaths=\"-{}\"", path.display())));
+    format!(
+        "\nThe service runs in a sandbox. Allow the path, then repeat the command:\n  {create}\n  sudo mkdir -p {dir}\n  \
+         printf '[Service]\\n%s\\n' {line} | sudo tee -a {dir}/folders.conf\n  sudo systemctl daemon-reload\n  \
+         sudo systemctl restart {unit}"
+    )
+}

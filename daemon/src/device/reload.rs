@@ -1,0 +1,77 @@
+//! Applies a reloaded configuration to all folders, and starts and stops declared ones.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::timeout;
+
+use super::plan::{Origin, Plan};
+use super::{Device, Folder, locked};
+use crate::config::Settings;
+use crate::configured::changeable;
+use crate::daemon::Changeable;
+use crate::error_chain;
+
+/// How long a folder may take to confirm new settings. One that hangs gets them at its next start.
+const PATIENCE: Duration = Duration::from_secs(10);
+
+/// Returns whether a running folder can continue as the planned one.
+fn continues(running: &Plan, planned: &Plan) -> bool {
+    let identity = |plan: &Plan| {
+        (
+            plan.name.clone(),
+            plan.path().to_owned(),
+            plan.settings.folders.mode,
+        )
+    };
+    identity(running) == identity(planned)
+}
+
+impl Device {
+    /// Checks everything first, so that an invalid configuration changes nothing.
+    pub(crate) async fn reload(self: &Arc<Self>, next: &Settings) -> Result<(), String> {
+        let _changing = self.begin_change().await.map_err(|error| error_chain(&error))?;
+        let next = locked(&self.settings).reloaded(next);
+        let plans = Plan::all(&next, &locked(&self.registry)).map_err(|error| error_chain(&error))?;
+        let (mut kept, mut ended) = (Vec::new(), Vec::new());
+        for folder in self.folders() {
+            match plans.iter().find(|plan| continues(&folder.plan, plan)) {
+                Some(plan) => kept.push((changeable(&plan.settings)?, folder)),
+                None => ended.push(folder),
+            }
+        }
+        let is_new = |plan: &Plan| !kept.iter().any(|(_, folder)| continues(&folder.plan, plan));
+        let new: Vec<Plan> = plans.into_iter().filter(is_new).collect();
+        for plan in new.iter().filter(|plan| plan.origin == Origin::Declared) {
+            changeable(&plan.settings)?;
+        }
+        let applied = futures::future::join_all(kept.iter().map(|(to, folder)| folder.change(to))).await;
+        if applied == [false] && new.is_empty() && ended.is_empty() {
+            return Err("sync has stopped; see the daemon's log".to_owned());
+        }
+        for (to, folder) in kept {
+            *locked(&folder.reloaded) = Some(to);
+        }
+        self.limiter.configure(next.speed_limits.clone());
+        *locked(&self.settings) = next;
+        let mut problems = Vec::new();
+        for folder in ended {
+            problems.extend(self.stop_folder(&folder).await.err());
+        }
+        problems.extend(new.into_iter().filter_map(|plan| self.start_declared(plan).err()));
+        for problem in problems {
+            tracing::error!(error = error_chain(&problem), "Cannot apply the list of folders");
+        }
+        Ok(())
+    }
+}
+
+impl Folder {
+    /// Returns whether the running folder has applied the settings.
+    async fn change(&self, to: &Changeable) -> bool {
+        let Some((changer, _)) = self.current().and_then(|run| run.live) else {
+            return false;
+        };
+        timeout(PATIENCE, changer.change(to.clone())).await == Ok(true)
+    }
+}

@@ -1,0 +1,196 @@
+//! Shares a folder with a device that is already a member of another one.
+//!
+//! The offer is an ordinary single-use invite, sent over the connection of a common folder. Nothing is synced until the
+//! other device's user accepts it.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+use std::time::{Duration, SystemTime};
+
+use p2p_sync_core::access::{Role, Scopes};
+use p2p_sync_core::engine::PeerStatus;
+use p2p_sync_core::ids::DeviceId;
+use p2p_sync_core::ticket::Ticket;
+use p2p_sync_proto::words::escape;
+use tokio::sync::mpsc;
+
+use super::plan::unique;
+use super::registry::StoredOffer;
+use super::{Device, Folder, FolderError, locked};
+use crate::config::folders::name_for;
+use crate::control::{ControlCommand, Warning, other_members};
+use crate::network::{Offer, ReceivedOffer};
+use crate::{clock, notices};
+
+const VALID_FOR: Duration = Duration::from_secs(7 * 24 * 3600);
+/// Open offers of one device; further ones are refused, so that no member can displace another's.
+const MAX_OFFERS_PER_DEVICE: usize = 32;
+/// The shortest id prefix that selects a device.
+const MIN_PREFIX: usize = 4;
+
+fn now_seconds() -> u64 {
+    clock::wall_ms(SystemTime::now()) / 1000
+}
+
+impl Device {
+    /// Returns the members of all folders, each with a folder in which it is connected if there is one.
+    fn known_devices(&self) -> BTreeMap<DeviceId, (PeerStatus, Arc<Folder>)> {
+        let mut known = BTreeMap::new();
+        for folder in self.folders() {
+            let status = folder.last_status();
+            for peer in other_members(&status.engine) {
+                if peer.connected || !known.contains_key(&peer.device) {
+                    known.insert(peer.device, (peer.clone(), Arc::clone(&folder)));
+                }
+            }
+        }
+        known
+    }
+
+    fn find_device(&self, text: &str) -> Result<(PeerStatus, Arc<Folder>), FolderError> {
+        let is_meant = |peer: &PeerStatus| {
+            peer.name == text || (text.len() >= MIN_PREFIX && peer.device.to_hex().starts_with(text))
+        };
+        let mut found: Vec<_> = self.known_devices().into_values().collect();
+        found.retain(|(peer, _)| is_meant(peer));
+        if found.len() > 1 {
+            let ids: Vec<String> = found
+                .iter()
+                .map(|(peer, _)| peer.device.short().to_string())
+                .collect();
+            let why = format!(
+                "Several devices match {text}; use one of these IDs: {}",
+                ids.join(", ")
+            );
+            return Err(FolderError::Refused(why));
+        }
+        found.pop().ok_or_else(|| {
+            FolderError::Refused(format!(
+                "No member of this device's folders is named {text}; invite a new device with: syncctl invite create"
+            ))
+        })
+    }
+
+    /// Returns the device that has stored the offer.
+    pub(super) async fn share(
+        &self,
+        folder: &Folder,
+        device: &str,
+        role: Role,
+    ) -> Result<PeerStatus, FolderError> {
+        futures::future::join_all(self.folders().iter().map(|folder| folder.status())).await;
+        let (peer, common) = self.find_device(device)?;
+        let (name, peer_name) = (&folder.plan.name, escape(peer.name.as_bytes()));
+        let refuse = |why: &str| FolderError::Refused(format!("Cannot share {name} with {peer_name}: {why}"));
+        let is_member = |known: &PeerStatus| known.device == peer.device && known.role.is_some();
+        if folder.last_status().engine.peers.iter().any(is_member) {
+            return Err(refuse("it is already a member"));
+        }
+        let ticket_instead = format!("send it a ticket instead: syncctl --folder {name} invite create");
+        let live = common
+            .current()
+            .and_then(|run| run.live)
+            .filter(|_| peer.connected);
+        let (_, opener) =
+            live.ok_or_else(|| refuse(&format!("it is offline; try again later, or {ticket_instead}")))?;
+        let invite = |reply| ControlCommand::CreateInvite {
+            role,
+            expires: Some(SystemTime::now() + VALID_FOR),
+            max_uses: 1,
+            scopes: Scopes::whole(),
+            person: None,
+            reply,
+        };
+        let offer = Offer {
+            name: name.clone(),
+            ticket: folder.ask(invite).await?,
+        };
+        let sent = opener.send_offer(peer.device, &offer).await;
+        sent.map_err(|_| {
+            refuse(&format!(
+                "it did not take the offer, and may run an older release; {ticket_instead}"
+            ))
+        })?;
+        Ok(peer)
+    }
+
+    /// Returns the offers that have neither expired nor been accepted.
+    pub(super) fn offers(&self) -> Vec<StoredOffer> {
+        let groups: Vec<_> = self
+            .folders()
+            .iter()
+            .map(|folder| folder.last_status().engine.group)
+            .collect();
+        let stored = locked(&self.registry).contents().offers.clone();
+        let (offers, closed): (Vec<_>, Vec<_>) = stored.into_iter().partition(|offer| {
+            let is_open =
+                Ticket::parse(&offer.ticket).is_ok_and(|ticket| !groups.contains(&Some(ticket.group)));
+            is_open && now_seconds().saturating_sub(offer.received_at) < VALID_FOR.as_secs()
+        });
+        // An accepted offer must not return when its folder is removed. If this fails, it is only listed again.
+        if !closed.is_empty() {
+            let _stale =
+                self.change_registry(|contents| contents.offers.retain(|offer| !closed.contains(offer)));
+        }
+        offers
+    }
+
+    pub(super) fn offer(&self, name: &str) -> Result<StoredOffer, FolderError> {
+        let found = self
+            .offers()
+            .into_iter()
+            .find(|offer| offer.name.eq_ignore_ascii_case(name));
+        found.ok_or_else(|| {
+            FolderError::Refused(format!(
+                "There is no offer named {name}; see: syncctl folder list"
+            ))
+        })
+    }
+
+    pub(super) fn decline(&self, name: &str) -> Result<(), FolderError> {
+        let offer = self.offer(name)?;
+        self.change_registry(|contents| contents.offers.retain(|other| *other != offer))
+    }
+
+    fn store_offer(&self, from: DeviceId, offer: &Offer) -> Option<StoredOffer> {
+        let (device, mut offers) = (from.to_hex(), self.offers());
+        let is_same = |other: &StoredOffer| {
+            other.device == device
+                && Ticket::parse(&other.ticket).is_ok_and(|old| old.group == offer.ticket.group)
+        };
+        offers.retain(|other| !is_same(other));
+        if offers.iter().filter(|other| other.device == device).count() >= MAX_OFFERS_PER_DEVICE {
+            return None;
+        }
+        let stored = StoredOffer {
+            name: unique(&name_for(&offer.name), |name| {
+                offers.iter().any(|other| other.name == name)
+            }),
+            device,
+            device_name: self.known_devices().remove(&from)?.0.name,
+            ticket: offer.ticket.to_string(),
+            received_at: now_seconds(),
+        };
+        offers.push(stored.clone());
+        self.change_registry(|contents| contents.offers = offers).ok()?;
+        Some(stored)
+    }
+}
+
+/// Stores the offers that arrive, and tells the user.
+pub(super) async fn keep_offers(device: Weak<Device>, mut received: mpsc::Receiver<ReceivedOffer>) {
+    while let Some(((from, offer, confirm), device)) = received.recv().await.zip(device.upgrade()) {
+        let Some(offer) = device.store_offer(from, &offer) else {
+            continue;
+        };
+        let _gone = confirm.send(());
+        let (name, sender) = (&offer.name, escape(offer.device_name.as_bytes()));
+        let message = format!(
+            "{sender} offers the folder {name}; accept it with: syncctl folder accept {name} --path DIR"
+        );
+        tracing::info!("{message}");
+        let command = locked(&device.settings).notify_command.clone();
+        let code = "FOLDER_OFFERED";
+        tokio::spawn(async move { notices::run(&command, Warning { code, message }).await });
+    }
+}

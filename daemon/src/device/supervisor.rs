@@ -1,0 +1,339 @@
+//! Runs one folder on its own thread, and starts it again after a failure (docs/internals/self-healing.md).
+//!
+//! Each run has its own runtime, so no task, connection or engine state of a failed run survives (I17). The next run recovers
+//! from the disk as after a crash.
+
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tokio::runtime::{Builder, Runtime};
+use tokio::sync::{mpsc, watch};
+use tokio::task::{block_in_place, spawn_blocking};
+use tokio::time::sleep;
+use tracing::{error, info};
+
+use super::folder::{Run, Stage};
+use super::hosts::Place;
+use super::{Device, Folder, last_failure, locked};
+use crate::daemon::{Daemon, DaemonError, Options, Shared, repair, report_to_systemd, standby};
+use crate::health::Health;
+use crate::notices::Notifier;
+use crate::{arrivals, configured, error_chain, memory, service_manager};
+
+/// The time between two tests of the disks, and the shortest delay before a new run.
+const POLL: Duration = Duration::from_secs(2);
+/// The longest delay before a new run. The delay doubles while runs fail on disks that pass the test.
+const MAX_DELAY: Duration = Duration::from_mins(5);
+/// The longest delay while the folder is missing, as when its disk is not mounted. Checking for it costs little.
+const MAX_DELAY_MISSING: Duration = Duration::from_secs(8);
+/// A run of this length resets the delay.
+const HEALTHY_AFTER: Duration = Duration::from_mins(1);
+/// How long a finished run's blocking tasks are waited for. They keep their file locks, so no new run overlaps them.
+const TASKS_END: Duration = Duration::from_secs(3);
+
+/// Creates a runtime for the daemon. Each thread keeps memory of its own, so there are few, and those for blocking work end
+/// soon after it.
+///
+/// # Errors
+/// The system refuses a thread or a descriptor.
+pub fn runtime() -> io::Result<Runtime> {
+    /// One thread encrypts a gigabyte a second; files are read, hashed and written on others.
+    const MAX_WORKERS: usize = 4;
+    let processors = std::thread::available_parallelism().map_or(1, usize::from);
+    Builder::new_multi_thread()
+        .worker_threads(processors.min(MAX_WORKERS))
+        .thread_keep_alive(Duration::from_secs(1))
+        .on_thread_park(memory::give_back_now_and_then)
+        .enable_all()
+        .build()
+}
+
+enum Next {
+    Run,
+    /// Report why the start failed until another attempt makes sense.
+    StandBy(DaemonError),
+    Exit,
+}
+
+pub(super) struct Supervisor {
+    device: Arc<Device>,
+    folder: Arc<Folder>,
+    options: Options,
+    notifier: Notifier,
+    delay: Duration,
+    /// Whether a start that fails ends the supervisor, unless waiting can fix the cause.
+    must_start: bool,
+    /// Whether the last failure may be due to a damaged database.
+    is_suspect: bool,
+    /// The last reason for not starting, which is logged once.
+    logged: Option<String>,
+}
+
+impl Drop for Supervisor {
+    fn drop(&mut self) {
+        self.folder.stage.send_replace(Stage::Ended);
+    }
+}
+
+impl Supervisor {
+    pub(super) fn new(
+        device: Arc<Device>,
+        folder: Arc<Folder>,
+        rebind: bool,
+        must_start: bool,
+    ) -> Result<Self, DaemonError> {
+        let settings = &folder.plan.settings;
+        let options =
+            configured::options(settings, rebind).map_err(|error| DaemonError::Loop(error.to_string()))?;
+        Ok(Self {
+            notifier: Notifier::new(settings.notify_command.clone()),
+            options: Options {
+                socket: None,
+                ..options
+            },
+            device,
+            folder,
+            delay: POLL,
+            must_start,
+            is_suspect: false,
+            logged: None,
+        })
+    }
+
+    /// Returns when the folder was stopped, or after an error that waiting cannot fix.
+    pub(super) fn supervise(mut self) {
+        let plan = &self.folder.plan;
+        let span = (!plan.is_primary).then(|| tracing::info_span!("folder", name = %plan.name));
+        let _entered = span.map(tracing::Span::entered);
+        let result = self.run_all();
+        match &result {
+            Err(error) => self.record(error),
+            Ok(()) => self.clear_record(),
+        }
+        *locked(&self.folder.error) = result.err();
+    }
+
+    fn run_all(&mut self) -> Result<(), DaemonError> {
+        let mut failure = None;
+        loop {
+            let runtime = runtime().map_err(DaemonError::Thread)?;
+            let next = match failure.take() {
+                None => runtime.block_on(self.run()),
+                Some(error) => runtime.block_on(self.stand_by(error)),
+            };
+            self.folder.stage.send_replace(Stage::Starting);
+            runtime.shutdown_timeout(TASKS_END);
+            match next? {
+                Next::Run => standby::drop_cached_logs(&self.options),
+                Next::StandBy(error) => failure = Some(error),
+                Next::Exit => return Ok(()),
+            }
+            self.must_start = false;
+            if let Some(reloaded) = locked(&self.folder.reloaded).clone() {
+                self.options.set_changeable(reloaded);
+            }
+        }
+    }
+
+    async fn run(&mut self) -> Result<Next, DaemonError> {
+        let keep_alive = self.keep_alive();
+        let (options, is_suspect) = (self.options.clone(), self.is_suspect);
+        let repaired = tokio::select! {
+            () = stopped(&self.folder) => return Ok(Next::Exit),
+            done = spawn_blocking(move || repair(&options, is_suspect)) => done,
+        };
+        let repaired = repaired.map_err(|error| DaemonError::Loop(error.to_string()))?;
+        let daemon = match repaired.and_then(|()| self.start()) {
+            Ok(daemon) => daemon,
+            Err(error) => return self.start_failed(error),
+        };
+        drop(keep_alive);
+        self.logged = None;
+        let (began, failed, status) = (Instant::now(), daemon.storage_failed(), daemon.status());
+        let recovered = async {
+            failed.await;
+            if began.elapsed() > HEALTHY_AFTER {
+                self.delay = POLL;
+            }
+            wait_for_disks(&self.options, &mut self.delay).await
+        };
+        let mut was_unwritable = None;
+        let stop = async {
+            tokio::select! {
+                () = stopped(&self.folder) => {}
+                waited = recovered => was_unwritable = Some(waited),
+            }
+            self.folder.stage.send_replace(Stage::Starting);
+        };
+        let result = daemon.run_until(stop).await;
+        // These options apply once; a ticket stays only while it has not been redeemed.
+        self.options.rebind = false;
+        self.options
+            .join
+            .take_if(|_| began.elapsed() > HEALTHY_AFTER && status.borrow().engine.refused.is_none());
+        match (was_unwritable, result) {
+            (Some(was_unwritable), _) => {
+                info!(
+                    folder = self.folder.plan.name,
+                    "Reopening the database and the journal"
+                );
+                self.is_suspect = !was_unwritable;
+                Ok(Next::Run)
+            }
+            (None, Err(error)) if !*self.folder.stopping.borrow() => Ok(Next::StandBy(error)),
+            (None, result) => result.map(|()| Next::Exit),
+        }
+    }
+
+    fn place(&self) -> Result<Place, DaemonError> {
+        let mut place = locked(&self.folder.place);
+        match &*place {
+            Some(place) => Ok(place.clone()),
+            None => Ok(place.insert(self.device.hosts.attach(&self.folder.plan)?).clone()),
+        }
+    }
+
+    fn start(&self) -> Result<Daemon, DaemonError> {
+        let (device, folder, place) = (&self.device, &self.folder, self.place()?);
+        let settings = &folder.plan.settings;
+        super::plan::record_mode(&folder.plan)?;
+        let shared = Shared {
+            attachment: place.attachment.clone(),
+            limiter: Arc::clone(&device.limiter),
+            offers: device.offers.clone(),
+            notifications: folder.notifications.clone(),
+            mode: settings.folders.mode,
+            scrub_interval: settings.scrub_interval,
+        };
+        let daemon = Daemon::start_with(self.options.clone(), Some(shared))?;
+        device.hosts.listen(&place, &device.runtime);
+        self.clear_record();
+        daemon.set_absent_after(settings.absent_after);
+        if !settings.arrived_command.is_empty() {
+            let (path, command) = (settings.folder.clone(), settings.arrived_command.clone());
+            tokio::spawn(arrivals::tell(daemon.notifications(), path, command));
+        }
+        let run = Run {
+            served: daemon.served(),
+            status: daemon.status(),
+            commands: daemon.control(),
+            device: Some(daemon.device()),
+            live: Some((daemon.changer(), daemon.opener())),
+        };
+        self.publish(run, daemon.health());
+        Ok(daemon)
+    }
+
+    /// Makes a run visible to callers, the metrics, the notify hook and systemd.
+    fn publish(&self, run: Run, health: Health) {
+        let (name, folders) = (self.folder.plan.name.clone(), self.device.folders.subscribe());
+        if let Some(metrics) = &self.device.metrics {
+            metrics.attach(self.folder.plan.path(), run.status.clone(), health);
+        }
+        if self.device.is_service {
+            tokio::spawn(report_to_systemd(name.clone(), run.status.clone()));
+        }
+        let label = move || (folders.borrow().len() > 1).then(|| name.clone());
+        tokio::spawn(self.notifier.clone().run(run.status.clone(), label));
+        self.folder.stage.send_replace(Stage::Running(run));
+    }
+
+    fn start_failed(&mut self, error: DaemonError) -> Result<Next, DaemonError> {
+        if error.is_damage() && !self.is_suspect && matches!(error, DaemonError::Store(_)) {
+            self.is_suspect = true;
+            Ok(Next::Run)
+        } else if !self.must_start || error.is_damage() || error.is_disk_full() {
+            Ok(Next::StandBy(error))
+        } else {
+            Err(error)
+        }
+    }
+
+    async fn stand_by(&mut self, error: DaemonError) -> Result<Next, DaemonError> {
+        let (name, chain) = (&self.folder.plan.name, error_chain(&error));
+        let (why, damaged) = match &error {
+            DaemonError::Unrecoverable { path, .. } => (error.to_string(), Some(path.clone())),
+            DaemonError::OtherFolder { folder, .. } => {
+                self.delay = self.delay.min(MAX_DELAY_MISSING);
+                let why = format!(
+                    "{} is missing or was replaced. Sync resumes when its disk is mounted. If it was moved, run: \
+                     syncctl folder move {name} NEW_PATH",
+                    folder.display()
+                );
+                (why, None)
+            }
+            _ => (
+                format!("{chain}. Sync resumes automatically when this is fixed"),
+                None,
+            ),
+        };
+        if self.logged.replace(chain.clone()).as_ref() != Some(&chain) {
+            error!(folder = name, error = chain, "Cannot start syncing");
+        }
+        let (_running, stopping) = watch::channel(false);
+        let (status, service) = standby::report_failure(&self.options, why);
+        let run = Run {
+            served: service.into_served(stopping),
+            status: status.subscribe(),
+            commands: mpsc::channel(1).0,
+            device: None,
+            live: None,
+        };
+        self.publish(run, self.options.health());
+        let _keep_alive = self.keep_alive();
+        let fixed = async {
+            while damaged.as_ref().is_some_and(|path| path.exists()) {
+                sleep(POLL).await;
+            }
+            wait_for_disks(&self.options, &mut self.delay).await;
+        };
+        tokio::select! {
+            () = stopped(&self.folder) => Err(error),
+            () = fixed => Ok(Next::Run),
+        }
+    }
+
+    /// Feeds the watchdog while no event loop does, until the result is dropped.
+    fn keep_alive(&self) -> tokio::task::JoinSet<()> {
+        let mut task = tokio::task::JoinSet::new();
+        if self.device.is_service {
+            task.spawn(service_manager::keep_alive());
+        }
+        task
+    }
+
+    fn record(&self, error: &DaemonError) {
+        if self.device.is_service {
+            last_failure::record(Some(&self.options.folder), error);
+        }
+    }
+
+    fn clear_record(&self) {
+        if self.device.is_service {
+            last_failure::clear(&self.options.folder);
+        }
+    }
+}
+
+async fn stopped(folder: &Folder) {
+    // The folder has the sender, so this cannot fail.
+    let _stopped = folder.stopping.subscribe().wait_for(|stop| *stop).await.map(drop);
+}
+
+/// Waits until the disks accept writes, and returns whether they refused at first. If they did not, the cause of the failure is
+/// unknown and may persist, so this waits for `delay` and doubles it.
+async fn wait_for_disks(options: &Options, delay: &mut Duration) -> bool {
+    let is_writable = || block_in_place(|| standby::is_writable(options));
+    let was_unwritable = !is_writable();
+    if was_unwritable {
+        sleep(POLL).await;
+    } else {
+        sleep(*delay).await;
+        *delay = (*delay * 2).min(MAX_DELAY);
+    }
+    while !is_writable() {
+        sleep(POLL).await;
+    }
+    was_unwritable
+}

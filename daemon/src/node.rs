@@ -1,0 +1,260 @@
+//! The API for embedding p2p-sync in another program.
+//!
+//! A [`Node`] is a device with any number of folders. It needs a multi-threaded tokio runtime. `examples/two_nodes.rs` runs two
+//! nodes that sync and lock a file.
+//!
+//! ```no_run
+//! use p2p_sync_daemon::node::{FolderMode, Node, Role};
+//!
+//! # async fn share() -> Result<(), Box<dyn std::error::Error>> {
+//! let node = Node::builder("/var/lib/app/sync").name("atlas").start().await?;
+//! let folder = match node.folder("work") {
+//!     Some(folder) => folder,
+//!     None => node.add_folder("/srv/work", FolderMode::SendReceive).await?,
+//! };
+//! println!("{}", folder.invite(Role::Editor).await?);
+//!
+//! let mut events = folder.events();
+//! folder.lock("plan.odt").await?;
+//! println!("{:?}", events.recv().await?);
+//! folder.unlock("plan.odt").await?;
+//! node.stop().await?;
+//! # Ok(())
+//! # }
+//! ```
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+pub use p2p_sync_core::access::Role;
+use p2p_sync_core::access::Scopes;
+use p2p_sync_core::engine::LockCommand;
+pub use p2p_sync_core::engine::{FolderMode, Notification};
+use p2p_sync_core::lock::Resource;
+use p2p_sync_core::rel_path::RelPath;
+pub use p2p_sync_core::ticket::Ticket;
+use tokio::sync::broadcast;
+
+use crate::config::{Cli, ConfigError, Settings};
+use crate::control::ControlCommand;
+pub use crate::control::StatusSnapshot;
+use crate::daemon::DaemonError;
+pub use crate::device::FolderError;
+use crate::device::{self, Addition, Device};
+use crate::paths::Environment;
+
+const INVITE_VALID_FOR: Duration = Duration::from_secs(24 * 3600);
+/// How long [`Folder::lock`] waits for the voters to connect and for the newest version of the file.
+const LOCK_PATIENCE: Duration = Duration::from_secs(5);
+
+/// Why a node cannot start.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum StartError {
+    /// A setting is invalid.
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    /// The state cannot be used.
+    #[error(transparent)]
+    Daemon(#[from] DaemonError),
+}
+
+/// The settings of a [`Node`]. The defaults are the daemon's; no configuration file or environment variable is read.
+#[derive(Debug, Clone)]
+#[must_use]
+pub struct Builder(Cli);
+
+impl Builder {
+    /// Sets the name that other devices show. The default is the host name.
+    pub fn name(mut self, name: impl Into<String>) -> Self {
+        self.0.name = Some(name.into());
+        self
+    }
+
+    /// Adds a listen address, such as `/ip4/127.0.0.1/tcp/0`. The default is port 22010 on all interfaces.
+    pub fn listen(mut self, address: impl Into<String>) -> Self {
+        self.0.listen.push(address.into());
+        self
+    }
+
+    /// Enables or disables discovery on the local network.
+    pub const fn mdns(mut self, is_enabled: bool) -> Self {
+        self.0.no_mdns = !is_enabled;
+        self
+    }
+
+    /// Starts the node with the folders that it had before.
+    ///
+    /// # Errors
+    /// A setting is invalid, or another node uses the state directory.
+    pub async fn start(self) -> Result<Node, StartError> {
+        let mut environment = Environment::current().map_err(ConfigError::from)?;
+        environment.vars.clear();
+        let mut settings = Settings::resolve_in(&self.0, &environment)?;
+        settings.folders.has_primary = false;
+        let node = Node(tokio::task::block_in_place(|| {
+            Device::launch(settings, false, false)
+        })?);
+        node.0.started().await?;
+        Ok(node)
+    }
+}
+
+/// A running device. Call [`Node::stop`] before dropping it; otherwise it runs until the process ends.
+#[derive(Debug)]
+pub struct Node(Arc<Device>);
+
+impl Node {
+    /// Returns a builder for a node that keeps its key, databases and list of folders in `state_dir`.
+    pub fn builder(state_dir: impl Into<PathBuf>) -> Builder {
+        Builder(Cli {
+            // The configuration always names a folder; this one is never synced.
+            sync_dir: Some("/nonexistent".into()),
+            state_dir: Some(state_dir.into()),
+            ..Cli::default()
+        })
+    }
+
+    /// Starts syncing a directory, as the only member of a new group. It is named after the last part of its path.
+    ///
+    /// # Errors
+    /// The name is taken, or the directory overlaps another folder or cannot be written.
+    pub async fn add_folder(&self, path: impl AsRef<Path>, mode: FolderMode) -> Result<Folder, FolderError> {
+        let path = path.as_ref();
+        let addition = Addition {
+            path: std::path::absolute(path).unwrap_or_else(|_| path.to_owned()),
+            name: None,
+            mode: Some(mode),
+            group: None,
+        };
+        Ok(Folder(self.0.add(addition).await?.0))
+    }
+
+    /// Stops syncing a folder, and keeps its files.
+    ///
+    /// # Errors
+    /// There is no such folder.
+    pub async fn remove_folder(&self, name: &str) -> Result<(), FolderError> {
+        self.0.remove(name).await
+    }
+
+    /// Returns the folder with this name.
+    #[must_use]
+    pub fn folder(&self, name: &str) -> Option<Folder> {
+        self.0.folder(name).ok().map(Folder)
+    }
+
+    /// Returns all folders.
+    #[must_use]
+    pub fn folders(&self) -> Vec<Folder> {
+        self.0.folders().into_iter().map(Folder).collect()
+    }
+
+    /// Finishes pending writes and stops.
+    ///
+    /// # Errors
+    /// The node's only folder had failed.
+    pub async fn stop(self) -> Result<(), DaemonError> {
+        self.0.stop().await
+    }
+}
+
+/// A folder of a [`Node`]. It stays valid while the folder recovers from a failure.
+#[derive(Debug, Clone)]
+pub struct Folder(Arc<device::Folder>);
+
+impl Folder {
+    /// Returns the folder's name on this node.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        &self.0.plan.name
+    }
+
+    /// Returns the folder's absolute path.
+    #[must_use]
+    pub fn path(&self) -> &Path {
+        self.0.plan.path()
+    }
+
+    /// Returns the current state.
+    pub async fn status(&self) -> Arc<StatusSnapshot> {
+        self.0.status().await
+    }
+
+    /// Subscribes to what happens from now on. A receiver that falls behind is told how much it has missed.
+    #[must_use]
+    pub fn events(&self) -> broadcast::Receiver<Notification> {
+        self.0.subscribe()
+    }
+
+    /// Creates a ticket that admits one device within 24 hours.
+    ///
+    /// # Errors
+    /// This device may not grant the role.
+    pub async fn invite(&self, role: Role) -> Result<Ticket, FolderError> {
+        let invite = |reply| ControlCommand::CreateInvite {
+            role,
+            expires: Some(SystemTime::now() + INVITE_VALID_FOR),
+            max_uses: 1,
+            scopes: Scopes::whole(),
+            person: None,
+            reply,
+        };
+        Ok(self.0.ask(invite).await?)
+    }
+
+    /// Joins the group of a ticket, and returns this device's role. Local files that differ become conflict copies.
+    ///
+    /// # Errors
+    /// The inviting device is unreachable or refuses, or the folder is already shared.
+    pub async fn join(&self, ticket: Ticket) -> Result<Role, FolderError> {
+        let choice = Some(p2p_sync_core::engine::JoinChoice::KeepBoth);
+        Ok(self
+            .0
+            .ask(|reply| ControlCommand::Join {
+                ticket,
+                choice,
+                reply,
+            })
+            .await?
+            .role)
+    }
+
+    /// Locks a file, given relative to the folder, until [`Self::unlock`]. Its newest version is here when this returns.
+    ///
+    /// # Errors
+    /// Another device holds the lock, or the voters are offline.
+    pub async fn lock(&self, file: impl AsRef<Path>) -> Result<(), FolderError> {
+        self.ask_lock(LockCommand::Acquire {
+            resource: resource(file.as_ref())?,
+            until_ms: None,
+            note: String::new(),
+            wait: LOCK_PATIENCE,
+        })
+        .await
+    }
+
+    /// Publishes the changes to a locked file and releases the lock.
+    ///
+    /// # Errors
+    /// This device does not hold the lock.
+    pub async fn unlock(&self, file: impl AsRef<Path>) -> Result<(), FolderError> {
+        let resource = resource(file.as_ref())?;
+        self.ask_lock(LockCommand::Release { resource }).await
+    }
+
+    async fn ask_lock(&self, command: LockCommand) -> Result<(), FolderError> {
+        self.0
+            .ask(|reply| ControlCommand::Lock { command, reply })
+            .await?;
+        Ok(())
+    }
+}
+
+fn resource(file: &Path) -> Result<Resource, FolderError> {
+    let invalid =
+        |why: &dyn std::fmt::Display| FolderError::Refused(format!("Cannot lock {}: {why}", file.display()));
+    let path = RelPath::parse(file.as_os_str().as_encoded_bytes()).map_err(|error| invalid(&error))?;
+    Resource::file(path).map_err(|error| invalid(&error))
+}

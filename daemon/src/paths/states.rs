@@ -1,0 +1,146 @@
+//! Finds the state directory of a folder, also after the folder was moved.
+//!
+//! A state directory is named after the path that its folder had at first. It records the folder's id, its last path, and the
+//! inode and birth time of its directory. A copy of a folder has the same id, and must not take over the original's state.
+
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::{Path, PathBuf};
+
+use p2p_sync_proto::socket_path::folder_hash;
+use rustix::fs::{AtFlags, StatxFlags};
+
+use crate::vfs::{ROOT_ID, Root};
+use crate::word_file;
+
+/// The file that identifies the folder's directory.
+const DIRECTORY: &str = "folder-directory";
+/// The file with the folder's last path.
+const LAST_PATH: &str = "folder-path";
+
+/// Returns the id in a folder's `.p2p-sync`.
+pub(crate) fn id_of_folder(folder: &Path) -> Option<String> {
+    Root::open(folder).and_then(|root| root.read_root_id()).ok()
+}
+
+/// Returns the id of the folder that a state belongs to.
+pub(crate) fn id_of_state(state_dir: &Path) -> Option<String> {
+    word_file::read(&state_dir.join(ROOT_ID)).ok().flatten()
+}
+
+/// Identifies a directory by its inode and birth time; `None` where the file system has no birth times.
+fn directory_of(folder: &Path) -> Option<String> {
+    let flags = StatxFlags::INO | StatxFlags::BTIME;
+    let stat = rustix::fs::statx(rustix::fs::CWD, folder, AtFlags::empty(), flags).ok()?;
+    let (inode, born) = (stat.stx_ino, stat.stx_btime);
+    let has_birth = StatxFlags::from_bits_retain(stat.stx_mask).contains(StatxFlags::BTIME);
+    has_birth.then(|| format!("{inode} {}.{}", born.tv_sec, born.tv_nsec))
+}
+
+/// Returns whether the folder is the very directory that the state was last used with.
+pub(crate) fn is_same_directory(state_dir: &Path, folder: &Path) -> bool {
+    let known = word_file::read(&state_dir.join(DIRECTORY)).ok().flatten();
+    known.is_some() && known == directory_of(folder)
+}
+
+pub(crate) fn last_path(state_dir: &Path) -> Option<PathBuf> {
+    let bytes = std::fs::read(state_dir.join(LAST_PATH)).ok()?;
+    Some(std::ffi::OsStr::from_bytes(&bytes).into())
+}
+
+/// Records where the folder is now.
+pub(crate) fn record(state_dir: &Path, folder: &Path) -> std::io::Result<()> {
+    if !is_same_directory(state_dir, folder)
+        && let Some(directory) = directory_of(folder)
+    {
+        word_file::write(&state_dir.join(DIRECTORY), directory)?;
+    }
+    if last_path(state_dir).as_deref() != Some(folder) {
+        word_file::write(&state_dir.join(LAST_PATH), folder.as_os_str().as_bytes())?;
+    }
+    Ok(())
+}
+
+/// Returns the states below `base` that pass a test: the one named after the folder first, then the most recently used.
+fn search(base: &Path, folder: &Path, test: impl Fn(&Path) -> bool) -> Option<PathBuf> {
+    let named = base.join(folder_hash(folder));
+    if test(&named) {
+        return Some(named);
+    }
+    let states = base.read_dir().ok()?.flatten().map(|entry| entry.path());
+    let used = |state: &PathBuf| state.metadata().and_then(|meta| meta.modified()).ok();
+    states.filter(|state| test(state)).max_by_key(used)
+}
+
+/// Returns the state of the folder that is at this path now.
+pub(crate) fn by_id(base: &Path, folder: &Path) -> Option<PathBuf> {
+    let id = id_of_folder(folder)?;
+    search(base, folder, |state| {
+        let has_left = |last: PathBuf| last == folder || id_of_folder(&last).as_ref() != Some(&id);
+        let is_original = || match last_path(state) {
+            Some(last) => has_left(last),
+            None => state.ends_with(folder_hash(folder)) || is_same_directory(state, folder),
+        };
+        id_of_state(state).as_ref() == Some(&id) && is_original()
+    })
+}
+
+/// Returns a directory that no state uses.
+pub(crate) fn unused(base: &Path, folder: &Path) -> PathBuf {
+    let hash = folder_hash(folder);
+    let mut state = base.join(&hash);
+    for number in 2_u32.. {
+        if id_of_state(&state).is_none() {
+            break;
+        }
+        state = base.join(format!("{hash}-{number}"));
+    }
+    state
+}
+
+/// Returns the state for a configured path. If the folder is missing, that is the state last used there, which then refuses
+/// to start: an unmounted disk must not become a new, empty folder.
+pub(crate) fn locate(base: &Path, folder: &Path) -> PathBuf {
+    let was_here = |state: &Path| match last_path(state) {
+        Some(last) => last == folder,
+        None => state.ends_with(folder_hash(folder)) && state.exists(),
+    };
+    by_id(base, folder)
+        .or_else(|| search(base, folder, was_here))
+        .unwrap_or_else(|| unused(base, folder))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    const ID: &str = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef";
+
+    fn make_folder(path: &Path) {
+        fs::create_dir_all(path.join(".p2p-sync")).unwrap();
+        fs::write(path.join(".p2p-sync").join(ROOT_ID), ID).unwrap();
+        assert_eq!(id_of_folder(path).as_deref(), Some(ID));
+    }
+
+    #[test]
+    fn a_moved_folder_finds_its_state_and_a_copy_does_not() {
+        let dir = tempfile::tempdir().unwrap();
+        let [base, first, second, copy] =
+            ["states", "first", "second", "copy"].map(|name| dir.path().join(name));
+        let state = locate(&base, &first);
+        make_folder(&first);
+        fs::create_dir_all(&state).unwrap();
+        fs::write(state.join(ROOT_ID), ID).unwrap();
+        record(&state, &first).unwrap();
+
+        make_folder(&copy);
+        assert_ne!(locate(&base, &copy), state);
+        fs::rename(&first, &second).unwrap();
+        assert_eq!(locate(&base, &second), state);
+        record(&state, &second).unwrap();
+        assert_ne!(locate(&base, &first), state, "a new folder at the old path");
+        fs::remove_dir_all(&second).unwrap();
+        assert_eq!(locate(&base, &second), state, "an unmounted disk");
+    }
+}

@@ -1,0 +1,47 @@
+//! What the `p2p_sync_daemon` program needs from this library. It is not an API; to embed the daemon, use [`crate::node`].
+
+use std::sync::Arc;
+
+use crate::config::{Cli, Settings};
+use crate::configured::Reloader;
+use crate::daemon::DaemonError;
+pub use crate::device::runtime;
+use crate::device::{Device, last_failure};
+use crate::logging::Log;
+
+/// The device of the daemon program, with its sockets and its reports to systemd.
+#[derive(Debug)]
+pub struct Service(Arc<Device>);
+
+impl Service {
+    /// Starts the folders in the background. Must be called on a [`runtime`].
+    ///
+    /// # Errors
+    /// The list of folders cannot be used.
+    pub fn launch(cli: &Cli, settings: Settings, log: Log) -> Result<(Self, Reloader), DaemonError> {
+        let device = Device::launch(settings.clone(), cli.rebind, true)?;
+        let reloader = Reloader::of_device(cli.clone(), settings, log, Arc::clone(&device));
+        Ok((Self(device), reloader))
+    }
+
+    /// Waits for the folders, then serves the control socket.
+    ///
+    /// # Errors
+    /// The only folder cannot start, or the socket cannot be used.
+    pub async fn started(&self) -> Result<(), DaemonError> {
+        self.0.started().await
+    }
+
+    /// Stops everything in order.
+    ///
+    /// # Errors
+    /// The only folder had failed.
+    pub async fn stop(self) -> Result<(), DaemonError> {
+        self.0.stop().await
+    }
+}
+
+/// Records why the daemon is not running, for `syncctl`. `folder` is `None` if the configuration is invalid.
+pub fn record_failure(folder: Option<&std::path::Path>, error: &dyn std::error::Error) {
+    last_failure::record(folder, error);
+}
