@@ -1,17 +1,35 @@
-//! Names the folder before a command changes something, and before it asks for confirmation.
+//! Names the folder before a command changes something or asks for confirmation, and when it reads one of several by default.
 //!
 //! The line goes to stderr, so that stdout stays what scripts expect. With `--json`, stderr is reserved for the error object.
+
+use std::time::Duration;
+
+use p2p_sync_proto::reason;
 
 use crate::args::{
     ChooseCommand, Command, ConflictCommand, DeviceCommand, IgnoreCommand, InviteCommand, MemberCommand,
     PeersCommand, PolicyCommand, QuarantineCommand, VotersCommand,
 };
+use crate::client::Ambiguity;
 use crate::output::escape;
 use crate::{CALL_TIMEOUT, Session, client};
 
 /// Prints the folder that `command` acts on. If the daemon cannot be reached, the command itself reports that.
 pub(crate) async fn folder(command: Option<&Command>, session: &mut Session<'_>) {
-    if session.out.json || command.is_none_or(only_reads) {
+    let names_it = matches!(
+        command,
+        Some(
+            Command::Folder { .. }
+                | Command::Join {
+                    directory: Some(_),
+                    ..
+                }
+        )
+    );
+    if session.out.json || names_it {
+        return;
+    }
+    if command.is_none_or(only_reads) && !reads_default_of_several(command, session).await {
         return;
     }
     if let Ok(channel) = session.channel().await
@@ -23,6 +41,36 @@ pub(crate) async fn folder(command: Option<&Command>, session: &mut Session<'_>)
             "Folder: {}",
             escape(folder.as_os_str().as_encoded_bytes())
         );
+    }
+}
+
+/// Returns whether a command answers for the default folder only, which its user may not expect.
+async fn reads_default_of_several(command: Option<&Command>, session: &Session<'_>) -> bool {
+    let needs_no_folder = matches!(
+        command,
+        None | Some(
+            Command::Status | Command::Version | Command::Completions { .. } | Command::Manual { .. }
+        )
+    );
+    if needs_no_folder || ambiguity(command) == Ambiguity::Fail {
+        return false;
+    }
+    let path = session.path.clone();
+    let wanted = client::Wanted::Folder {
+        path,
+        ambiguity: Ambiguity::Fail,
+    };
+    let reached = client::reach(&session.global, &wanted, session.environment, Duration::ZERO).await;
+    reached.is_err_and(|failure| failure.reason == reason::FOLDER_AMBIGUOUS)
+}
+
+/// Returns what a command does if nothing selects one of several folders. `wait` and `doctor` must not pass for all folders
+/// after checking one.
+pub(crate) fn ambiguity(command: Option<&Command>) -> Ambiguity {
+    match command {
+        Some(Command::Wait { .. } | Command::Doctor) => Ambiguity::Fail,
+        Some(command) if !only_reads(command) => Ambiguity::Fail,
+        _ => Ambiguity::UseDefault,
     }
 }
 

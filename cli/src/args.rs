@@ -2,6 +2,7 @@
 
 mod choose;
 mod conflict;
+mod folder;
 mod groups;
 mod help;
 mod ignore;
@@ -26,6 +27,7 @@ use p2p_sync_manual::Shell;
 
 pub(crate) use self::choose::ChooseCommand;
 pub(crate) use self::conflict::{ConflictCommand, KeepArgs, MergeArgs};
+pub(crate) use self::folder::{FolderCommand, Mode, NewFolder};
 pub(crate) use self::ignore::{IgnoreCommand, Patterns};
 use self::ledger::LOG_HELP;
 pub(crate) use self::ledger::{LedgerCommand, LogArgs};
@@ -77,7 +79,11 @@ pub(crate) struct Global {
         hide_env_values = true
     )]
     pub(crate) socket: Option<PathBuf>,
-    /// Use the daemon that syncs this folder
+    /// Act on the folder with this name
+    #[arg(long, global = true, value_name = "NAME", conflicts_with = "sync_dir")]
+    #[arg(help_heading = "Global options")]
+    pub(crate) folder: Option<String>,
+    /// Act on the folder at this path
     #[arg(long, global = true, value_name = "DIR", value_parser = value::path())]
     #[arg(help_heading = "Global options")]
     pub(crate) sync_dir: Option<PathBuf>,
@@ -108,6 +114,12 @@ Examples:
   syncctl doctor --json | jq -r '.findings[].code // empty'"
     )]
     Doctor,
+    /// List, add, move, share or remove synced folders
+    #[command(visible_alias = "folders", after_help = folder::HELP)]
+    Folder {
+        #[command(subcommand)]
+        command: Option<FolderCommand>,
+    },
     /// Open the web UI in a browser
     #[command(after_help = help::OPEN)]
     Open {
@@ -174,6 +186,12 @@ Examples:
         /// Ticket from `syncctl invite create` (whitespace is ignored), or lan:NAME
         #[arg(value_name = "TICKET|lan:NAME", required_unless_present_any = ["keep_both", "prefer_group", "dry_run"])]
         ticket: Vec<OsString>,
+        /// Sync the group to this directory, as a further folder
+        #[arg(long = "path", value_name = "DIR", value_parser = value::path(), value_hint = ValueHint::DirPath)]
+        #[arg(requires = "ticket", conflicts_with_all = ["dry_run", "folder", "sync_dir"])]
+        directory: Option<PathBuf>,
+        #[command(flatten)]
+        new: NewFolder,
         /// Keep differing local files as conflict copies
         #[arg(long, conflicts_with = "prefer_group")]
         keep_both: bool,

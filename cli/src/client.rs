@@ -1,6 +1,7 @@
 //! Finding the daemon's socket and connecting to it.
 
 mod discovery;
+mod selection;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -10,6 +11,7 @@ use hyper_util::rt::TokioIo;
 use p2p_sync_proto::socket_path::{self, RuntimeEnv};
 use p2p_sync_proto::v1::conflict_service_client::ConflictServiceClient;
 use p2p_sync_proto::v1::control_service_client::ControlServiceClient;
+use p2p_sync_proto::v1::folder_service_client::FolderServiceClient;
 use p2p_sync_proto::v1::invite_service_client::InviteServiceClient;
 use p2p_sync_proto::v1::ledger_service_client::LedgerServiceClient;
 use p2p_sync_proto::v1::lock_service_client::LockServiceClient;
@@ -17,14 +19,16 @@ use p2p_sync_proto::v1::member_service_client::MemberServiceClient;
 use p2p_sync_proto::v1::quarantine_service_client::QuarantineServiceClient;
 use p2p_sync_proto::v1::recovery_service_client::RecoveryServiceClient;
 use tokio::net::UnixStream;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::{self, Endpoint};
 use tower::service_fn;
 
-pub(crate) use self::discovery::{folder_of, reach};
+pub(crate) use self::discovery::{Wanted, folder_of, reach};
+pub(crate) use self::selection::{Ambiguity, Channel};
 use crate::exit::{Exit, Failure, SEE_LOG};
 
 pub(crate) type Client = ControlServiceClient<Channel>;
 pub(crate) type Conflicts = ConflictServiceClient<Channel>;
+pub(crate) type Folders = FolderServiceClient<Channel>;
 pub(crate) type Locks = LockServiceClient<Channel>;
 pub(crate) type Members = MemberServiceClient<Channel>;
 pub(crate) type Invites = InviteServiceClient<Channel>;
@@ -80,7 +84,7 @@ impl Environment {
 }
 
 /// Tries once to connect to a socket.
-async fn connect(path: &Path) -> Result<Channel, Failure> {
+async fn connect(path: &Path) -> Result<transport::Channel, Failure> {
     if !socket_path::fits(path) {
         let text = format!(
             "Socket path is longer than {} bytes: {}",

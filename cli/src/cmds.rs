@@ -5,6 +5,7 @@ pub(crate) mod confirm;
 pub(crate) mod conflict;
 pub(crate) mod device;
 pub(crate) mod doctor;
+pub(crate) mod folder;
 pub(crate) mod guards;
 pub(crate) mod history;
 pub(crate) mod ignore;

@@ -113,6 +113,9 @@ impl From<Status> for Failure {
         let reason = info.map_or_else(|| grpc_name(status.code()), |i| i.reason);
         let (exit, hint) = judge(&reason, status.code());
         let message = match status.message() {
+            "" if status.code() == Code::Unimplemented => {
+                "The daemon does not support this command".to_owned()
+            }
             "" => grpc_name(status.code()),
             text => text.to_owned(),
         };
@@ -168,11 +171,15 @@ fn judge(reason: &str, code: Code) -> (Exit, Option<&'static str>) {
             Exit::NoPerm,
             Some("run this on a more senior owner; list owners: syncctl member list"),
         ),
+        reason::NO_SUCH_FOLDER => (Exit::NoInput, Some("list folders: syncctl folder list")),
+        reason::FOLDER_AMBIGUOUS => (Exit::Usage, Some("choose one with --folder NAME")),
         reason::NO_SUCH_MEMBER => (Exit::NoInput, Some("list members: syncctl member list")),
         reason::NO_SUCH_INVITE => (Exit::NoInput, Some("list invites: syncctl invite list")),
         reason::ALREADY_IN_GROUP => (
             Exit::No,
-            Some("to switch groups, leave this one first: syncctl leave"),
+            Some(
+                "to sync it as a further folder: syncctl join TICKET --path DIR\nto switch groups, leave this one first: syncctl leave",
+            ),
         ),
         reason::LOCKED => (
             Exit::No,

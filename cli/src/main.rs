@@ -19,19 +19,21 @@ mod tests;
 use std::ffi::OsString;
 use std::io::{BufRead, IsTerminal as _, Write};
 use std::os::fd::{AsFd as _, BorrowedFd};
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::Parser as _;
 use clap::error::ErrorKind;
+use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _};
 use tokio::time::Instant;
-use tonic::transport::Channel;
 
 use crate::args::{
     ChooseCommand, Cli, Command, DeviceCommand, Global, InviteCommand, LedgerCommand, MemberCommand,
     PeersCommand, QuarantineCommand, RecoveryCommand,
 };
-use crate::client::{CONNECT_PATIENCE, Client, Environment, LedgerClient, MAX_RESPONSE};
+use crate::client::{
+    Ambiguity, CONNECT_PATIENCE, Channel, Client, Environment, LedgerClient, MAX_RESPONSE, Wanted,
+};
 use crate::exit::{Exit, Failure};
 use crate::output::{Output, Stop, prose};
 
@@ -77,12 +79,16 @@ async fn run<'a>(
     pipe: Option<BorrowedFd<'a>>,
     err: &'a mut dyn Write,
 ) -> Exit {
-    let cli = match Cli::try_parse_from(args) {
-        Ok(cli) => cli,
-        Err(error) => return show_usage(&error, out, err),
-    };
+    let matches = Cli::command().try_get_matches_from(args);
+    let (cli, path) =
+        match matches.and_then(|matches| Ok((Cli::from_arg_matches(&matches)?, path_argument(&matches)))) {
+            Ok(parsed) => parsed,
+            Err(error) => return show_usage(&error, out, err),
+        };
     let json = cli.global.json;
     let mut session = Session {
+        ambiguity: announce::ambiguity(cli.command.as_ref()),
+        path,
         global: cli.global,
         environment,
         input,
@@ -104,6 +110,15 @@ async fn run<'a>(
     }
 }
 
+/// Returns the first value of the command's argument `path` or `paths`.
+fn path_argument(matches: &ArgMatches) -> Option<PathBuf> {
+    if let Some((_, inner)) = matches.subcommand() {
+        return path_argument(inner);
+    }
+    let first = |id| matches.try_get_raw(id).ok()??.next().map(PathBuf::from);
+    first("path").or_else(|| first("paths"))
+}
+
 /// Where answers to questions come from.
 pub(crate) struct Keyboard<'a> {
     pub(crate) reader: &'a mut dyn BufRead,
@@ -114,6 +129,9 @@ pub(crate) struct Keyboard<'a> {
 /// What a command works with.
 pub(crate) struct Session<'a> {
     pub(crate) global: Global,
+    /// The first path argument, which may select the folder.
+    path: Option<PathBuf>,
+    ambiguity: Ambiguity,
     pub(crate) environment: &'a Environment,
     pub(crate) input: Keyboard<'a>,
     pub(crate) out: Output<'a>,
@@ -131,9 +149,24 @@ impl Session<'_> {
         Ok(LedgerClient::new(self.channel().await?).max_decoding_message_size(MAX_RESPONSE))
     }
 
+    /// Connects to the daemon, with the command's folder selected.
     pub(crate) async fn channel(&self) -> Result<Channel, Failure> {
+        self.connect(self.ambiguity).await
+    }
+
+    pub(crate) async fn connect(&self, ambiguity: Ambiguity) -> Result<Channel, Failure> {
+        let path = self.path.clone();
+        self.reach(&Wanted::Folder { path, ambiguity }).await
+    }
+
+    /// Connects to the daemon as a whole.
+    pub(crate) async fn device_channel(&self) -> Result<Channel, Failure> {
+        self.reach(&Wanted::Device).await
+    }
+
+    async fn reach(&self, wanted: &Wanted) -> Result<Channel, Failure> {
         let patience = (self.timeout(CALL_TIMEOUT) / 2).min(CONNECT_PATIENCE);
-        client::reach(&self.global, self.environment, patience).await
+        client::reach(&self.global, wanted, self.environment, patience).await
     }
 
     /// Connects, makes a call, and gives up when the time is up.
@@ -172,7 +205,7 @@ impl Session<'_> {
         .await
     }
 
-    async fn in_time<T>(
+    pub(crate) async fn in_time<T>(
         &self,
         otherwise: Duration,
         answer: impl Future<Output = Result<T, Failure>>,
@@ -238,6 +271,7 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
         None => cmds::overview::run(session).await,
         Some(Command::Status) => cmds::status::run(session).await,
         Some(Command::Doctor) => cmds::doctor::run(session).await,
+        Some(Command::Folder { command }) => cmds::folder::run(session, command).await,
         Some(Command::Open { print }) => cmds::open::run(session, print).await,
         Some(Command::Peers { all, command }) => match command {
             None => cmds::peers::list(session, all).await,
@@ -283,13 +317,20 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
         },
         Some(Command::Join {
             ticket,
+            directory,
+            new,
             keep_both,
             prefer_group,
             dry_run,
         }) => {
             let choice = cmds::join::choice(keep_both, prefer_group);
             let ticket = cmds::join::ticket_text(&ticket)?;
-            cmds::join::run(session, ticket, choice, dry_run).await
+            match directory {
+                Some(directory) => {
+                    cmds::folder::join_at(session, &directory, new, ticket.unwrap_or_default(), choice).await
+                }
+                None => cmds::join::run(session, ticket, choice, dry_run).await,
+            }
         }
         Some(Command::Approve {
             device,

@@ -8,8 +8,8 @@ use super::Command;
 const GROUPS: &[(&str, &str)] = &[
     ("Everyday commands", "status peers lock unlock locks open"),
     (
-        "Share the folder",
-        "invite join approve member device recovery leave",
+        "Share folders",
+        "folder invite join approve member device recovery leave",
     ),
     (
         "Review and undo changes",

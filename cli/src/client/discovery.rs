@@ -1,8 +1,7 @@
-//! Chooses the daemon that a command talks to.
+//! Chooses the daemon and the folder that a command acts on.
 //!
-//! With `--sync-dir`, or inside a synced folder, only that folder's daemon is used: any other would share,
-//! pause or leave the wrong folder. A socket matches if it is named after the folder or its daemon reports
-//! that folder.
+//! `--folder` or `--sync-dir` decides, else a path argument that leads into a synced folder, else the working directory. Only
+//! that folder's daemon is used: any other would share, pause or leave the wrong folder.
 
 use std::ffi::OsString;
 use std::io;
@@ -14,11 +13,12 @@ use std::time::Duration;
 use p2p_sync_proto::socket_path::{COMMON_NAME, failure_name, folder_socket_name, real_path};
 use p2p_sync_proto::v1;
 use tokio::time::Instant;
-use tonic::transport::Channel;
+use tonic::transport;
 
-use super::{CONNECT_PAUSE, Client, Environment, HOW_TO_START, connect};
+use super::selection::{self, path_of};
+use super::{Ambiguity, CONNECT_PAUSE, Channel, Client, Environment, HOW_TO_START, connect};
 use crate::args::Global;
-use crate::exit::{Exit, Failure};
+use crate::exit::{Exit, Failure, TOO_OLD};
 use crate::output::shell;
 use crate::{CALL_TIMEOUT, time_is_up};
 
@@ -28,15 +28,36 @@ const DEFAULT_FOLDER: &str = "sync_folder";
 const MARKER: &str = ".p2p-sync";
 const NOT_RUNNING: &str = "NOT_RUNNING";
 
+/// What a command needs a connection for.
+#[derive(Debug, Clone)]
+pub(crate) enum Wanted {
+    /// The daemon as a whole.
+    Device,
+    /// One folder; `path` is the command's first path argument.
+    Folder {
+        path: Option<PathBuf>,
+        ambiguity: Ambiguity,
+    },
+}
+
+impl Wanted {
+    /// A folder that options or the working directory must select.
+    pub(crate) const ONE_FOLDER: Self = Self::Folder {
+        path: None,
+        ambiguity: Ambiguity::Fail,
+    };
+}
+
 /// Connects to the right daemon, and retries for `patience` while it is not running.
 pub(crate) async fn reach(
     global: &Global,
+    wanted: &Wanted,
     environment: &Environment,
     patience: Duration,
 ) -> Result<Channel, Failure> {
     let deadline = Instant::now() + patience;
     loop {
-        match reach_once(global, environment).await {
+        match reach_once(global, wanted, environment).await {
             Err(failure) if failure.reason == NOT_RUNNING && Instant::now() + CONNECT_PAUSE <= deadline => {
                 tokio::time::sleep(CONNECT_PAUSE).await;
             }
@@ -54,30 +75,72 @@ pub(crate) async fn folder_of(channel: Channel, timeout: Duration) -> Result<Pat
     Ok(OsString::from_vec(folder.path).into())
 }
 
-async fn reach_once(global: &Global, environment: &Environment) -> Result<Channel, Failure> {
-    if let Some(socket) = global.socket.as_ref().filter(|path| !path.as_os_str().is_empty()) {
-        return connect(socket).await;
-    }
-    let sockets = Sockets::of(environment);
-    let named = global.sync_dir.as_deref();
-    let here = &environment.current_dir;
-    let dir = named.map_or_else(|| here.clone(), |dir| here.join(dir));
-    let folder = match (named, real_path(&dir)) {
-        (Some(_), Ok(real)) => Some(real),
-        (Some(named), Err(error)) => {
-            let text = format!("Cannot resolve {}: {error}", named.display());
-            return Err(Failure::new(Exit::Usage, "BAD_FOLDER", text));
-        }
-        (None, real) => sockets.enclosing_folder(&real.unwrap_or(dir)),
+async fn reach_once(global: &Global, wanted: &Wanted, environment: &Environment) -> Result<Channel, Failure> {
+    let (sockets, here) = (Sockets::of(environment), &environment.current_dir);
+    let timeout = global.timeout.unwrap_or(CALL_TIMEOUT);
+    let socket = global.socket.as_ref().filter(|path| !path.as_os_str().is_empty());
+    let folder = sockets.folder(global.sync_dir.as_deref(), wanted, here)?;
+    let is_by_name = matches!(wanted, Wanted::Device) || global.folder.is_some();
+    let connection = match (socket, &folder) {
+        (Some(socket), _) => connect(socket).await?,
+        (None, Some(folder)) => match sockets.reach_folder(folder, timeout).await {
+            Ok((connection, _)) if is_by_name => connection,
+            Err(_) if is_by_name && global.sync_dir.is_none() => sockets.reach_default(here).await?,
+            result => return result.map(|(_, channel)| channel),
+        },
+        (None, None) => sockets.reach_default(here).await?,
     };
-    match folder {
-        Some(folder) => {
-            sockets
-                .reach_folder(&folder, global.timeout.unwrap_or(CALL_TIMEOUT))
-                .await
-        }
-        None => sockets.reach_default(here).await,
+    let Wanted::Folder { ambiguity, .. } = wanted else {
+        return Ok(selection::unselected(&connection));
+    };
+    let Some(list) = selection::list(&connection, timeout).await? else {
+        return match global.folder {
+            None => Ok(selection::unselected(&connection)),
+            Some(_) => Err(
+                Failure::new(Exit::Protocol, TOO_OLD, "This daemon is too old for --folder")
+                    .hint("restart or upgrade it, or use --sync-dir"),
+            ),
+        };
+    };
+    if let Some(name) = &global.folder {
+        let path = real_path(&here.join(name)).ok().filter(|_| name.contains('/'));
+        let is_meant = |folder: &&v1::Folder| {
+            folder.name.eq_ignore_ascii_case(name) || Some(path_of(folder)) == path.as_deref()
+        };
+        let found = list.folders.iter().find(is_meant);
+        return selection::select(&connection, found.ok_or_else(|| selection::unknown(name, &list))?);
     }
+    // With --socket, a daemon with one folder is used from anywhere.
+    let Some(dir) = folder.filter(|_| list.folders.len() > 1 && !list.is_folder_socket) else {
+        return selection::default(&connection, &list, *ambiguity);
+    };
+    match list
+        .folders
+        .iter()
+        .find(|folder| is_same_dir(path_of(folder), &dir))
+    {
+        Some(folder) => selection::select(&connection, folder),
+        None => Err(selection::unknown(&dir.display().to_string(), &list)),
+    }
+}
+
+/// Selects the folder at `dir` if the daemon syncs it.
+async fn select_dir(
+    connection: &transport::Channel,
+    dir: &Path,
+    timeout: Duration,
+) -> Result<Option<Channel>, Failure> {
+    let Some(list) = selection::list(connection, timeout).await? else {
+        let channel = selection::unselected(connection);
+        return Ok(is_same_dir(&folder_of(channel.clone(), timeout).await?, dir).then_some(channel));
+    };
+    let found = list
+        .folders
+        .iter()
+        .find(|folder| is_same_dir(path_of(folder), dir));
+    found
+        .map(|folder| selection::select(connection, folder))
+        .transpose()
 }
 
 /// The places where daemons listen.
@@ -121,20 +184,59 @@ impl Sockets {
         dir.ancestors().find(is_folder).map(Path::to_owned)
     }
 
-    async fn reach_folder(&self, folder: &Path, timeout: Duration) -> Result<Channel, Failure> {
+    /// Returns the folder that `--sync-dir`, a path argument or the working directory names.
+    fn folder(
+        &self,
+        sync_dir: Option<&Path>,
+        wanted: &Wanted,
+        here: &Path,
+    ) -> Result<Option<PathBuf>, Failure> {
+        if let Some(named) = sync_dir {
+            let unresolved = |error| {
+                Failure::new(
+                    Exit::Usage,
+                    "BAD_FOLDER",
+                    format!("Cannot resolve {}: {error}", named.display()),
+                )
+            };
+            return real_path(&here.join(named)).map(Some).map_err(unresolved);
+        }
+        let of_argument = match wanted {
+            Wanted::Folder { path: Some(path), .. } => self.folder_of_argument(&here.join(path)),
+            _ => None,
+        };
+        Ok(of_argument
+            .or_else(|| self.enclosing_folder(&real_path(here).unwrap_or_else(|_| here.to_owned()))))
+    }
+
+    /// The last part of the path is not followed: a symbolic link belongs to the folder that contains it.
+    fn folder_of_argument(&self, path: &Path) -> Option<PathBuf> {
+        let parent = path.file_name().and(path.parent());
+        let of_parent = parent.and_then(|parent| self.enclosing_folder(&real_path(parent).ok()?));
+        of_parent.or_else(|| self.enclosing_folder(&real_path(path).ok()?))
+    }
+
+    /// Returns the connection to a folder's daemon, and the same with that folder selected.
+    async fn reach_folder(
+        &self,
+        folder: &Path,
+        timeout: Duration,
+    ) -> Result<(transport::Channel, Channel), Failure> {
         for socket in self.named(&folder_socket_name(folder)) {
             match connect(&socket).await {
                 Err(failure) if failure.reason == NOT_RUNNING => {}
-                result => return result,
+                result => {
+                    return result.map(|connection| (connection.clone(), selection::unselected(&connection)));
+                }
             }
         }
         for socket in self.named(COMMON_NAME).iter().chain([&self.system]) {
             let asked = async {
-                let channel = connect(socket).await?;
-                Ok::<_, Failure>((folder_of(channel.clone(), timeout).await?, channel))
+                let connection = connect(socket).await?;
+                Ok::<_, Failure>((select_dir(&connection, folder, timeout).await?, connection))
             };
             match asked.await {
-                Ok((synced, channel)) if is_same_dir(&synced, folder) => return Ok(channel),
+                Ok((Some(channel), connection)) => return Ok((connection, channel)),
                 // Errors of the system service say nothing about a user's own folder.
                 Err(failure)
                     if *socket == self.system && failure.reason != NOT_RUNNING && self.is_foreign(folder) =>
@@ -153,7 +255,8 @@ impl Sockets {
         let hint = match self.enclosing_folder(folder).filter(|top| top != folder) {
             Some(top) => format!("it is inside a synced folder; use --sync-dir {}", quoted(&top)),
             None => format!(
-                "{HOW_TO_START} --sync-dir {}\nif it uses a custom socket, pass --socket",
+                "{HOW_TO_START} --sync-dir {0}\nor add it to a running daemon: syncctl folder add {0}\n\
+                 if it uses a custom socket, pass --socket",
                 quoted(folder)
             ),
         };
@@ -161,7 +264,7 @@ impl Sockets {
     }
 
     /// Outside any folder: the daemon of `./sync_folder`, the user's first one, or the system service.
-    async fn reach_default(&self, here: &Path) -> Result<Channel, Failure> {
+    async fn reach_default(&self, here: &Path) -> Result<transport::Channel, Failure> {
         let below = here.join(DEFAULT_FOLDER).canonicalize();
         let below = below.iter().flat_map(|dir| self.named(&folder_socket_name(dir)));
         let own = below.chain(self.named(COMMON_NAME)).next();

@@ -6,10 +6,9 @@ use p2p_sync_proto::v1::PartHeld;
 use p2p_sync_proto::v1::choose_service_client::ChooseServiceClient;
 use p2p_sync_proto::{reason, v1};
 use serde::Serialize;
-use tonic::transport::Channel;
 
 use crate::args::ChooseCommand;
-use crate::client::MAX_RESPONSE;
+use crate::client::{Channel, MAX_RESPONSE};
 use crate::cmds::place;
 use crate::cmds::progress::counted;
 use crate::exit::{Exit, Failure};

@@ -16,11 +16,10 @@ use p2p_sync_proto::conflict::MAX_CONTENT;
 use p2p_sync_proto::v1::read_version_response::Part;
 use p2p_sync_proto::{reason, v1};
 use serde::Serialize;
-use tonic::transport::Channel;
 
 pub(crate) use self::unmerge::MergeJson;
 use crate::args::ConflictCommand;
-use crate::client::{Conflicts, MAX_RESPONSE};
+use crate::client::{Channel, Conflicts, MAX_RESPONSE};
 use crate::cmds::history::{VersionJson, author, kind, time};
 use crate::cmds::place;
 use crate::exit::{Exit, Failure};

@@ -2,10 +2,9 @@
 
 use p2p_sync_proto::v1;
 use serde::Serialize;
-use tonic::transport::Channel;
 
 use super::status;
-use crate::client::Members;
+use crate::client::{Channel, Members};
 use crate::output::{Stop, escape, short};
 use crate::view::DeviceJson;
 use crate::{CALL_TIMEOUT, Session};

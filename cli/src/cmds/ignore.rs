@@ -1,14 +1,16 @@
 //! `syncctl ignore`.
 
+use std::path::Path;
+
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::ignore_service_client::IgnoreServiceClient;
 use serde::Serialize;
-use tonic::transport::Channel;
 
 use crate::args::{IgnoreCommand, Patterns};
-use crate::client::MAX_RESPONSE;
+use crate::client::{Channel, MAX_RESPONSE};
 use crate::cmds::place;
-use crate::output::{JsonPath, Stop, escape, table};
+use crate::exit::{Exit, Failure};
+use crate::output::{JsonPath, Stop, escape, shell, table};
 use crate::{CALL_TIMEOUT, Session};
 
 #[derive(Debug, Serialize)]
@@ -81,6 +83,9 @@ pub(crate) async fn run(session: &mut Session<'_>, command: Option<IgnoreCommand
             })
         }
         IgnoreCommand::Add(Patterns { patterns, group }) => {
+            patterns
+                .iter()
+                .try_for_each(|pattern| refuse_full_path(pattern))?;
             let request = v1::ChangeIgnorePatternsRequest {
                 of_group: group,
                 add: patterns,
@@ -107,6 +112,25 @@ pub(crate) async fn run(session: &mut Session<'_>, command: Option<IgnoreCommand
             .await
         }
     }
+}
+
+/// A leading slash anchors a pattern at the folder's root, so the full path of a synced file would match nothing.
+fn refuse_full_path(pattern: &str) -> Result<(), Failure> {
+    let path = Path::new(pattern);
+    let is_folder =
+        |dir: &&Path| dir.is_absolute() && dir.parent().is_some() && dir.join(".p2p-sync").is_dir();
+    let Some(folder) = path.ancestors().skip(1).find(is_folder) else {
+        return Ok(());
+    };
+    let below = Path::new("/").join(path.strip_prefix(folder).unwrap_or(path));
+    let quoted = |path: &Path| shell(path.as_os_str().as_encoded_bytes());
+    let text = format!("{pattern} is a full path, but patterns are relative to the folder");
+    let hint = format!(
+        "use: syncctl --sync-dir {} ignore add {}",
+        quoted(folder),
+        quoted(&below)
+    );
+    Err(Failure::new(Exit::Usage, "BAD_PATH", text).hint(hint))
 }
 
 async fn change(

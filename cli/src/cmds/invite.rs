@@ -4,10 +4,9 @@ mod qr;
 
 use p2p_sync_proto::v1;
 use serde::Serialize;
-use tonic::transport::Channel;
 
 use crate::args::{InviteRole, InviteWanted};
-use crate::client::Invites;
+use crate::client::{Channel, Invites};
 use crate::cmds::confirm::confirm;
 use crate::cmds::member::{self, NamedJson};
 use crate::exit::{Exit, Failure};

@@ -3,9 +3,9 @@
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::limit_service_client::LimitServiceClient;
 use serde::Serialize;
-use tonic::transport::Channel;
 
 use crate::args::LimitArgs;
+use crate::client::Channel;
 use crate::output::{Stop, escape, table};
 use crate::view::{DeviceJson, device_text};
 use crate::{CALL_TIMEOUT, Session};

@@ -6,9 +6,8 @@ use std::time::{Duration, SystemTime};
 
 use p2p_sync_proto::v1;
 use serde::Serialize;
-use tonic::transport::Channel;
 
-use crate::client::{Locks, MAX_RESPONSE};
+use crate::client::{Channel, Locks, MAX_RESPONSE};
 use crate::cmds::{place, voters};
 use crate::output::{JsonPath, Stop, escape, table};
 use crate::view::{DeviceJson, device_text};

@@ -4,10 +4,9 @@ use std::ffi::OsString;
 
 use p2p_sync_proto::v1;
 use serde::Serialize;
-use tonic::transport::Channel;
 
 use crate::args::{PersonWanted, RemovalWanted, RoleName, RoleWanted};
-use crate::client::Members;
+use crate::client::{Channel, Members};
 use crate::cmds::confirm::confirm;
 use crate::cmds::{place, voters};
 use crate::exit::Failure;

@@ -8,8 +8,8 @@ use std::time::Duration;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::page_service_client::PageServiceClient;
 use serde::Serialize;
-use tonic::transport::Channel;
 
+use crate::client::Channel;
 use crate::output::{Stop, escape};
 use crate::{CALL_TIMEOUT, Session};
 

@@ -4,7 +4,7 @@ use p2p_sync_proto::v1;
 use serde::Serialize;
 
 use crate::Session;
-use crate::cmds::status;
+use crate::cmds::{folder, status};
 use crate::exit::Failure;
 use crate::output::{Stop, escape, prose};
 use crate::view::StatusJson;
@@ -15,6 +15,11 @@ pub(crate) async fn run(session: &mut Session<'_>) -> Result<(), Stop> {
         schema: &'static str,
         running: bool,
         status: Option<StatusJson>,
+    }
+    if let Ok(Some(list)) = folder::unselected(session).await
+        && !session.out.json
+    {
+        return folder::show_status(session, &list);
     }
     let status = status::fetch(session).await;
     let text = render(status.as_ref());

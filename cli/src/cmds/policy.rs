@@ -2,10 +2,9 @@
 
 use p2p_sync_proto::v1;
 use serde::Serialize;
-use tonic::transport::Channel;
 
 use crate::args::{PolicyCommand, PolicyName};
-use crate::client::Locks;
+use crate::client::{Channel, Locks};
 use crate::cmds::place;
 use crate::output::{JsonPath, Stop, escape, table};
 use crate::{CALL_TIMEOUT, Session};

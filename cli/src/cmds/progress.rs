@@ -11,13 +11,13 @@ use p2p_sync_proto::v1::Progress;
 use p2p_sync_proto::v1::progress_service_client::ProgressServiceClient;
 use serde::Serialize;
 use tokio::time::Instant;
-use tonic::transport::Channel;
 use tonic::{Code, Streaming};
 
 pub(crate) use self::devices::{is_nobody_whole, lack, names, standing};
 pub(crate) use self::live::{Block, can_move, show};
 use self::text::Style;
 pub(crate) use self::text::{counted, left, speed};
+use crate::client::Channel;
 use crate::exit::{Exit, Failure, TOO_OLD};
 use crate::output::{JsonPath, Stop};
 use crate::view::{DeviceJson, folder_state};

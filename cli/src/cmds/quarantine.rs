@@ -4,9 +4,8 @@ use std::ffi::OsString;
 
 use p2p_sync_proto::{reason, v1};
 use serde::Serialize;
-use tonic::transport::Channel;
 
-use crate::client::{MAX_RESPONSE, Quarantine};
+use crate::client::{Channel, MAX_RESPONSE, Quarantine};
 use crate::cmds::confirm::confirm;
 use crate::cmds::history::{VersionJson, author, size_or_kind, stored, time};
 use crate::cmds::place;

@@ -9,9 +9,8 @@ use std::io::{BufRead as _, Read as _};
 use bip39::{Language, Mnemonic};
 use p2p_sync_proto::v1;
 use serde::Serialize;
-use tonic::transport::Channel;
 
-use crate::client::Recovery;
+use crate::client::{Channel, Recovery};
 use crate::cmds::confirm::ask;
 use crate::exit::{Exit, Failure};
 use crate::output::{Stop, counted};

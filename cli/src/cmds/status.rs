@@ -7,13 +7,16 @@ use std::time::SystemTime;
 use p2p_sync_proto::v1;
 
 pub(crate) use self::text::state;
-use super::{peers, progress};
+use super::{folder, peers, progress};
 use crate::exit::{Exit, Failure};
 use crate::output::{Stop, escape};
 use crate::view::StatusJson;
 use crate::{CALL_TIMEOUT, Session};
 
 pub(crate) async fn run(session: &mut Session<'_>) -> Result<(), Stop> {
+    if let Some(list) = folder::unselected(session).await? {
+        return folder::show_status(session, &list);
+    }
     let status = fetch(session).await?;
     if status.version != env!("CARGO_PKG_VERSION") {
         let _ = writeln!(
@@ -33,7 +36,21 @@ pub(crate) async fn run(session: &mut Session<'_>) -> Result<(), Stop> {
             progress: progress.as_ref(),
             peers: &peers,
         };
-        text::render(&status, &rest, SystemTime::now(), session.out.width())
+        let offers = folder::fetch(session, true).await.unwrap_or_default();
+        let mut text = text::render(&status, &rest, SystemTime::now(), session.out.width());
+        if let Some(name) = session
+            .global
+            .folder
+            .as_ref()
+            .filter(|_| text.contains("syncctl "))
+        {
+            text = format!(
+                "{}\n\nAdd --folder {} to these commands.\n",
+                text.trim_end(),
+                escape(name.as_bytes())
+            );
+        }
+        text + &folder::render_offers(&offers)
     };
     session.out.answer(&StatusJson::from(status), || text)
 }

@@ -7,8 +7,8 @@ use p2p_sync_proto::v1::transfer_service_client::TransferServiceClient;
 use p2p_sync_proto::v1::{self, FetchState};
 use p2p_sync_proto::words::{counted, size};
 use serde::Serialize;
-use tonic::transport::Channel;
 
+use crate::client::Channel;
 use crate::cmds::place;
 use crate::exit::{Exit, Failure};
 use crate::output::{JsonPath, Stop, escape, prose};

@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use p2p_sync_proto::v1;
 use serde::Serialize;
-use tonic::transport::Channel;
 
 use crate::args::VotersCommand;
-use crate::client::Locks;
+use crate::client::{Channel, Locks};
 use crate::exit::{Exit, Failure, TOO_OLD};
 use crate::output::{Stop, table};
 use crate::view::{DeviceJson, device_text};

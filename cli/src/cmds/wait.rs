@@ -48,6 +48,8 @@ pub(crate) async fn run(
     let (mut out, mut err) = (Vec::<u8>::new(), io::sink());
     let mut inner = Session {
         global: session.global.clone(),
+        path: None,
+        ambiguity: session.ambiguity,
         environment: session.environment,
         input: Keyboard {
             reader: &mut io::empty(),
@@ -161,7 +163,13 @@ impl Wait<'_> {
     async fn watch(&self) -> Result<String, Failure> {
         // Anew each time: the daemon that is waited for may make another of the sockets that are looked for.
         let patience = self.deadline.map_or(client::CONNECT_PATIENCE, |_| Duration::ZERO);
-        let channel = client::reach(self.global, self.environment, patience).await?;
+        let channel = client::reach(
+            self.global,
+            &client::Wanted::ONE_FOLDER,
+            self.environment,
+            patience,
+        )
+        .await?;
         let met = match self.awaited {
             Awaited::InSync => state::watch(channel, Condition::InSync, &self.missing).await?,
             Awaited::Connected => state::watch(channel, Condition::Connected, &self.missing).await?,
@@ -172,7 +180,14 @@ impl Wait<'_> {
 
     /// Says what was waited for in vain: if nobody answers even then, that it is the daemon.
     async fn time_is_up(&self, start: Instant) -> Failure {
-        if let Err(failure) = client::reach(self.global, self.environment, Duration::ZERO).await {
+        if let Err(failure) = client::reach(
+            self.global,
+            &client::Wanted::ONE_FOLDER,
+            self.environment,
+            Duration::ZERO,
+        )
+        .await
+        {
             return failure;
         }
         let waited = start.elapsed().as_secs_f32();

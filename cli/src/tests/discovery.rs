@@ -30,11 +30,18 @@ async fn reaches(here: &str, sync_dir: Option<&str>, socket: impl Fn(&Path) -> S
     };
     let global = Global {
         socket: None,
+        folder: None,
         sync_dir: sync_dir.map(Into::into),
         json: false,
         timeout: None,
     };
-    let reached = reach(&global, &environment, Duration::ZERO).await;
+    let reached = reach(
+        &global,
+        &crate::client::Wanted::ONE_FOLDER,
+        &environment,
+        Duration::ZERO,
+    )
+    .await;
     reached
         .inspect_err(|failure| assert_eq!(failure.reason, "NOT_RUNNING"))
         .is_ok()

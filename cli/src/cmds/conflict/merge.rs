@@ -8,13 +8,12 @@ use p2p_sync_proto::v1::settle_conflict_request::File;
 use p2p_sync_texts::{Merged, is_text, merge};
 use serde::Serialize;
 use tonic::Code;
-use tonic::transport::Channel;
 
 use super::program::{self, Texts};
 use super::{Named, version, who};
 use crate::Session;
 use crate::args::MergeArgs;
-use crate::client::Conflicts;
+use crate::client::{Channel, Conflicts};
 use crate::exit::{Exit, Failure};
 use crate::output::{JsonPath, Stop, counted, escape};
 

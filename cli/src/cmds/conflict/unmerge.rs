@@ -5,10 +5,10 @@ use std::ffi::OsString;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::merge_service_client::MergeServiceClient;
 use serde::Serialize;
-use tonic::transport::Channel;
 
 use super::READ_TIMEOUT;
 use crate::Session;
+use crate::client::Channel;
 use crate::cmds::place;
 use crate::output::{JsonPath, Stop};
 use crate::view::DeviceJson;

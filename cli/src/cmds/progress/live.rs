@@ -79,7 +79,8 @@ pub(crate) async fn show(global: &Global, environment: &Environment, block: &mut
     tokio::time::sleep(PATIENCE).await;
     loop {
         // The wait itself reports errors.
-        if let Ok(channel) = client::reach(global, environment, Duration::ZERO).await
+        if let Ok(channel) =
+            client::reach(global, &client::Wanted::ONE_FOLDER, environment, Duration::ZERO).await
             && let Ok(mut stream) = follow(channel).await
         {
             while let Ok(Some(message)) = stream.message().await {

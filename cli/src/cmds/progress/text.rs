@@ -66,7 +66,7 @@ fn at_rest(progress: &v1::Progress) -> Vec<String> {
         }
         _ if is_looking(progress) => lines.push("Scanning for local changes".to_owned()),
         v1::Elsewhere::NobodyConnected if folder.files_to_go == 0 => {
-            lines.push("No known changes to download".to_owned())
+            lines.push("No known changes to download".to_owned());
         }
         _ if folder.files_to_go == 0 => lines.push("This device is up to date".to_owned()),
         _ => {}

@@ -7,8 +7,8 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use p2p_sync_proto::v1::{Elsewhere, FolderState, Holds, Progress};
-use tonic::transport::Channel;
 
+use crate::client::Channel;
 use crate::cmds::progress::{counted, follow, is_nobody_whole, lack, names};
 use crate::exit::{Exit, Failure};
 

@@ -4,9 +4,8 @@ use std::cell::RefCell;
 
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::watch_response::Change;
-use tonic::transport::Channel;
 
-use crate::client::Client;
+use crate::client::{Channel, Client};
 use crate::exit::{Exit, Failure};
 
 /// What is waited for.

@@ -1,0 +1,109 @@
+//! The arguments of `syncctl folder`.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand, ValueEnum, ValueHint};
+
+use super::{InviteRole, value};
+
+pub(super) const HELP: &str =
+    "Each folder has its own members, roles, locks and history. Other commands act on
+the folder that --folder, a path argument or the working directory selects.
+
+Examples:
+  syncctl folder add ~/Work
+  syncctl --folder work invite create
+  syncctl join TICKET --path ~/Work
+  syncctl folder share work nas";
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum FolderCommand {
+    /// List the synced folders, and offers from other devices
+    List,
+    /// Start syncing a directory
+    #[command(
+        after_help = "The directory is created if it is missing. One that was synced before resumes.
+
+Examples:
+  syncctl folder add ~/Work
+  syncctl folder add ~/Pictures --name photos --mode send-only"
+    )]
+    Add {
+        /// Directory to sync
+        #[arg(value_name = "PATH", value_parser = value::path(), value_hint = ValueHint::DirPath)]
+        directory: PathBuf,
+        #[command(flatten)]
+        new: NewFolder,
+    },
+    /// Stop syncing a folder on this device and keep its files
+    #[command(
+        after_help = "This device stays a member, and adding the folder again resumes syncing. To end
+the membership, first run `syncctl --folder NAME leave`.
+
+Example:
+  syncctl folder remove work"
+    )]
+    Remove {
+        /// Name of the folder
+        name: String,
+    },
+    /// Move a folder, or follow one that was moved
+    #[command(after_help = "Example:
+  syncctl folder move sync ~/Documents")]
+    Move {
+        /// Name of the folder
+        name: String,
+        /// New path
+        #[arg(value_name = "PATH", value_parser = value::path(), value_hint = ValueHint::DirPath)]
+        directory: PathBuf,
+    },
+    /// Offer a folder to a member of another folder, without a ticket
+    #[command(after_help = "The device must be online. It has a week to accept the offer.
+
+Example:
+  syncctl folder share work nas --role viewer")]
+    Share {
+        /// Name of the folder
+        name: String,
+        /// Device name or ID prefix
+        device: String,
+        /// Role of the device [default: editor; viewer for a send-only folder]
+        #[arg(long)]
+        role: Option<InviteRole>,
+    },
+    /// Accept a folder that another device has offered
+    #[command(after_help = "Example:
+  syncctl folder accept work --path ~/Work")]
+    Accept {
+        /// Name of the offer, from `syncctl folder list`
+        offer: String,
+        /// Directory to sync it to
+        #[arg(long = "path", value_name = "DIR", value_parser = value::path(), value_hint = ValueHint::DirPath)]
+        directory: PathBuf,
+        #[command(flatten)]
+        new: NewFolder,
+    },
+    /// Decline an offer
+    Decline {
+        /// Name of the offer
+        offer: String,
+    },
+}
+
+/// Options of a folder that is being added.
+#[derive(Debug, Args)]
+pub(crate) struct NewFolder {
+    /// Name of the folder on this device [default: from its path]
+    #[arg(long, requires = "directory")]
+    pub(crate) name: Option<String>,
+    /// Sync direction [default: as before, or send-receive]
+    #[arg(long, requires = "directory")]
+    pub(crate) mode: Option<Mode>,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+pub(crate) enum Mode {
+    SendReceive,
+    SendOnly,
+    ReceiveOnly,
+}

@@ -1,0 +1,377 @@
+//! `syncctl folder`, and `syncctl join --path`.
+
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::Path;
+use std::time::Duration;
+
+use p2p_sync_proto::socket_path::real_path;
+use p2p_sync_proto::v1;
+use serde::Serialize;
+
+use super::{invite, join, status};
+use crate::args::{FolderCommand, Mode, NewFolder};
+use crate::client::{self, Folders};
+use crate::exit::Failure;
+use crate::layout::table;
+use crate::output::{JsonPath, Stop, counted, escape, prose, shell, short};
+use crate::view::{StatusJson, role};
+use crate::{CALL_TIMEOUT, Session};
+
+/// Adding, moving and removing wait for a folder to start or stop.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Serialize)]
+pub(super) struct FolderJson {
+    name: String,
+    #[serde(flatten)]
+    path: JsonPath,
+    mode: &'static str,
+    default: bool,
+    status: Option<StatusJson>,
+}
+
+impl From<&v1::Folder> for FolderJson {
+    fn from(folder: &v1::Folder) -> Self {
+        Self {
+            name: folder.name.clone(),
+            path: JsonPath::new(&folder.path),
+            mode: mode_name(folder.mode()),
+            default: folder.is_default,
+            status: folder.status.clone().map(StatusJson::from),
+        }
+    }
+}
+
+const fn mode_name(mode: v1::FolderMode) -> &'static str {
+    match mode {
+        v1::FolderMode::Unspecified | v1::FolderMode::SendReceive => "send-receive",
+        v1::FolderMode::SendOnly => "send-only",
+        v1::FolderMode::ReceiveOnly => "receive-only",
+    }
+}
+
+async fn call<T>(
+    session: &Session<'_>,
+    timeout: Duration,
+    call: impl AsyncFnOnce(Folders) -> Result<tonic::Response<T>, tonic::Status>,
+) -> Result<T, Failure> {
+    let answer = async {
+        Ok(call(Folders::new(session.device_channel().await?))
+            .await?
+            .into_inner())
+    };
+    // The daemon puts the remedies on further lines.
+    session.in_time(timeout, answer).await.map_err(|mut failure| {
+        if let Some((first, remedies)) = failure.message.clone().split_once('\n') {
+            failure.message = first.to_owned();
+            failure.hint = Some(remedies.lines().map(prose).collect::<Vec<_>>().join("\n"));
+        }
+        failure
+    })
+}
+
+pub(crate) async fn run(session: &mut Session<'_>, command: Option<FolderCommand>) -> Result<(), Stop> {
+    match command.unwrap_or(FolderCommand::List) {
+        FolderCommand::List => list(session).await,
+        FolderCommand::Add { directory, new } => {
+            let added = add(session, &directory, new, "").await?;
+            let folder = added.folder.unwrap_or_default();
+            let (name, path) = (&folder.name, escape(&folder.path));
+            show(session, &folder, || match added.is_resumed {
+                true => format!("Resumed syncing {path} as {name} ({})", mode_name(folder.mode())),
+                false => format!(
+                    "Syncing {path} as {name}\n\n\
+                     Share it with a new device:    syncctl --folder {name} invite create\n\
+                     Share it with a known device:  syncctl folder share {name} DEVICE"
+                ),
+            })
+        }
+        FolderCommand::Remove { name } => {
+            let folder = remove(session, name).await?;
+            show(session, &folder, || {
+                format!(
+                    "Stopped syncing {}; its files were kept\nTo resume: syncctl folder add {}",
+                    escape(&folder.path),
+                    shell(&folder.path)
+                )
+            })
+        }
+        FolderCommand::Move { name, directory } => {
+            let path = absolute(session, &directory);
+            let request =
+                async |mut client: Folders| client.move_folder(v1::MoveFolderRequest { name, path }).await;
+            let folder = call(session, CHANGE_TIMEOUT, request)
+                .await?
+                .folder
+                .unwrap_or_default();
+            show(session, &folder, || {
+                format!("{} is now at {}", folder.name, escape(&folder.path))
+            })
+        }
+        FolderCommand::Share { name, device, role } => {
+            let role = invite::to_proto(role).into();
+            share(session, v1::ShareFolderRequest { name, device, role }).await
+        }
+        FolderCommand::Accept {
+            offer,
+            directory,
+            new,
+        } => {
+            let request =
+                async |mut client: Folders| client.get_offer(v1::GetOfferRequest { name: offer }).await;
+            let ticket = call(session, CALL_TIMEOUT, request).await?.ticket;
+            join_at(session, &directory, new, ticket, v1::JoinChoice::Unspecified).await
+        }
+        FolderCommand::Decline { offer } => {
+            let name = offer.clone();
+            let request =
+                async |mut client: Folders| client.decline_offer(v1::DeclineOfferRequest { name }).await;
+            call(session, CALL_TIMEOUT, request).await?;
+            let json = serde_json::json!({ "schema": "p2psync.folder-decline/1", "offer": offer });
+            session
+                .out
+                .answer(&json, || format!("Declined {}", prose(&offer)))
+        }
+    }
+}
+
+fn absolute(session: &Session<'_>, directory: &Path) -> Vec<u8> {
+    let path = session.environment.current_dir.join(directory);
+    real_path(&path).unwrap_or(path).as_os_str().as_bytes().to_vec()
+}
+
+fn show(session: &mut Session<'_>, folder: &v1::Folder, text: impl FnOnce() -> String) -> Result<(), Stop> {
+    #[derive(Serialize)]
+    struct Json {
+        schema: &'static str,
+        folder: FolderJson,
+    }
+    let (schema, folder) = ("p2psync.folder/1", folder.into());
+    session.out.answer(&Json { schema, folder }, text)
+}
+
+async fn add(
+    session: &Session<'_>,
+    directory: &Path,
+    new: NewFolder,
+    ticket: &str,
+) -> Result<v1::AddFolderResponse, Failure> {
+    let mode = match new.mode {
+        None => v1::FolderMode::Unspecified,
+        Some(Mode::SendReceive) => v1::FolderMode::SendReceive,
+        Some(Mode::SendOnly) => v1::FolderMode::SendOnly,
+        Some(Mode::ReceiveOnly) => v1::FolderMode::ReceiveOnly,
+    };
+    let request = v1::AddFolderRequest {
+        path: absolute(session, directory),
+        name: new.name.unwrap_or_default(),
+        mode: mode.into(),
+        ticket: ticket.to_owned(),
+    };
+    call(session, CHANGE_TIMEOUT, async |mut client| {
+        client.add_folder(request).await
+    })
+    .await
+}
+
+async fn remove(session: &Session<'_>, name: String) -> Result<v1::Folder, Failure> {
+    let request = async |mut client: Folders| client.remove_folder(v1::RemoveFolderRequest { name }).await;
+    Ok(call(session, CHANGE_TIMEOUT, request)
+        .await?
+        .folder
+        .unwrap_or_default())
+}
+
+/// Joins a group in the folder at `directory`. A folder that is added for this is removed again if the join fails.
+pub(crate) async fn join_at(
+    session: &mut Session<'_>,
+    directory: &Path,
+    new: NewFolder,
+    ticket: String,
+    choice: v1::JoinChoice,
+) -> Result<(), Stop> {
+    let path = absolute(session, directory);
+    let is_plain = new.name.is_none() && new.mode.is_none();
+    let mut folders = fetch(session, true).await?.folders.into_iter();
+    let (folder, is_added) = match folders.find(|folder| folder.path == path && is_plain) {
+        Some(folder) => (folder, false),
+        None => {
+            let redeemed = if super::pairing::lan_name(&ticket).is_some() {
+                ""
+            } else {
+                &ticket
+            };
+            (
+                add(session, directory, new, redeemed)
+                    .await?
+                    .folder
+                    .unwrap_or_default(),
+                true,
+            )
+        }
+    };
+    if !session.out.json {
+        session.note(&format!("Folder: {} ({})", escape(&folder.path), folder.name));
+    }
+    session.global.folder = Some(folder.name.clone());
+    let joined = join::run(session, Some(ticket), choice, false).await;
+    // After a time-out the daemon may still be joining.
+    if is_added && matches!(&joined, Err(Stop::Failed(failure)) if failure.grpc.is_some()) {
+        remove(session, folder.name).await?;
+    }
+    joined
+}
+
+async fn share(session: &mut Session<'_>, request: v1::ShareFolderRequest) -> Result<(), Stop> {
+    let name = request.name.to_ascii_lowercase();
+    let shared = call(session, CHANGE_TIMEOUT, async |mut client| {
+        client.share_folder(request).await
+    })
+    .await?;
+    let (role, device) = (role(shared.role()), shared.device.unwrap_or_default());
+    let json = serde_json::json!({
+        "schema": "p2psync.folder-share/1",
+        "folder": name,
+        "device": { "id": device.id, "name": device.name },
+        "role": role,
+    });
+    session.out.answer(&json, || {
+        format!(
+            "Offered {name} to {} ({}) as {}\nTo accept, run there: syncctl folder accept {name} --path DIR",
+            escape(device.name.as_bytes()),
+            short(&device.id),
+            role.unwrap_or_default()
+        )
+    })
+}
+
+pub(super) async fn fetch(
+    session: &Session<'_>,
+    without_status: bool,
+) -> Result<v1::ListFoldersResponse, Failure> {
+    let request = v1::ListFoldersRequest { without_status };
+    call(session, CALL_TIMEOUT, async |mut client| {
+        client.list_folders(request).await
+    })
+    .await
+}
+
+async fn list(session: &mut Session<'_>) -> Result<(), Stop> {
+    let list = fetch(session, false).await?;
+    session.out.answer(&ListJson::from(&list), || render(&list))
+}
+
+#[derive(Debug, Serialize)]
+struct ListJson {
+    schema: &'static str,
+    folders: Vec<FolderJson>,
+    offers: Vec<serde_json::Value>,
+}
+
+impl From<&v1::ListFoldersResponse> for ListJson {
+    fn from(list: &v1::ListFoldersResponse) -> Self {
+        let offers = list.offers.iter().map(|offer| {
+            let device = offer.device.clone().unwrap_or_default();
+            serde_json::json!({ "name": offer.name, "device": { "id": device.id, "name": device.name } })
+        });
+        Self {
+            schema: "p2psync.folders/1",
+            folders: list.folders.iter().map(FolderJson::from).collect(),
+            offers: offers.collect(),
+        }
+    }
+}
+
+/// Returns all folders if the command line selects none of several, or the daemon has none.
+pub(super) async fn unselected(session: &Session<'_>) -> Result<Option<v1::ListFoldersResponse>, Failure> {
+    match session
+        .in_time(CALL_TIMEOUT, session.connect(client::Ambiguity::List))
+        .await
+    {
+        Err(failure) if failure.reason == p2p_sync_proto::reason::FOLDER_AMBIGUOUS => {
+            fetch(session, false).await.map(Some)
+        }
+        result => result.map(|_| None),
+    }
+}
+
+/// Shows `syncctl status` for all folders. Its JSON extends that of the default folder, which scripts may expect.
+pub(super) fn show_status(session: &mut Session<'_>, list: &v1::ListFoldersResponse) -> Result<(), Stop> {
+    #[derive(Serialize)]
+    struct Json {
+        #[serde(flatten)]
+        default: StatusJson,
+        folders: Vec<FolderJson>,
+    }
+    let (all, text) = (ListJson::from(list), || render(list));
+    let default = list.folders.iter().find(|folder| folder.is_default);
+    match default.and_then(|folder| folder.status.clone()) {
+        Some(status) => {
+            let (default, folders) = (status.into(), all.folders);
+            session.out.answer(&Json { default, folders }, text)
+        }
+        None => session.out.answer(&all, text),
+    }
+}
+
+pub(super) fn render(list: &v1::ListFoldersResponse) -> String {
+    let row = |folder: &v1::Folder| {
+        let status = folder.status.clone().unwrap_or_default();
+        let peers = status.peers.unwrap_or_default();
+        let mut state = match status.folder.as_ref().map(v1::FolderStatus::state) {
+            Some(v1::FolderState::Failed) => "failed".to_owned(),
+            _ => status::state(&status),
+        };
+        if !status.warnings.is_empty() {
+            state += &format!(
+                ", {}",
+                counted(status.warnings.len() as u64, "warning", "warnings")
+            );
+        }
+        let devices = match peers.total {
+            0 => "none".to_owned(),
+            total => format!("{}/{total} online", peers.connected),
+        };
+        let path = match mode_name(folder.mode()) {
+            "send-receive" => escape(&folder.path),
+            mode => format!("{} ({mode})", escape(&folder.path)),
+        };
+        vec![folder.name.clone(), state, devices, path]
+    };
+    let header = ["FOLDER", "STATE", "PEERS", "PATH"].map(str::to_owned).to_vec();
+    let rows: Vec<_> = std::iter::once(header)
+        .chain(list.folders.iter().map(row))
+        .collect();
+    let mut text = match list.folders.len() {
+        0 => "No folder is synced; add one with: syncctl folder add PATH\n".to_owned(),
+        _ => format!("{}\n", table(&rows).trim_end()),
+    };
+    let first = |test: fn(&v1::Status) -> bool| {
+        list.folders
+            .iter()
+            .find(|folder| folder.status.as_ref().is_some_and(test))
+    };
+    let failed = first(|status| {
+        status
+            .folder
+            .as_ref()
+            .is_some_and(|folder| !folder.failure.is_empty())
+    });
+    if let Some(folder) = failed.or_else(|| first(|status| !status.warnings.is_empty())) {
+        text += &format!("\nFor details: syncctl --folder {} status\n", folder.name);
+    }
+    text + &render_offers(list)
+}
+
+pub(super) fn render_offers(list: &v1::ListFoldersResponse) -> String {
+    let lines = list.offers.iter().map(|offer| {
+        let (name, device) = (prose(&offer.name), offer.device.clone().unwrap_or_default());
+        format!(
+            "\n{} ({}) offers the folder {name}\n  Accept:   syncctl folder accept {name} --path DIR\n  \
+             Decline:  syncctl folder decline {name}\n",
+            escape(device.name.as_bytes()),
+            short(&device.id)
+        )
+    });
+    lines.collect()
+}
