@@ -160,6 +160,7 @@ fn wait_events(device: &Device, count: u64) -> Result<()> {
     let what = format!("{} to have {count} events{}", device.name, device.log_tail());
     wait_until(&what, PATIENCE, || {
         let found = events(device)?;
+        ensure!(found <= count, "{found} events:\n{}", device.ctl_ok(["log"])?);
         Ok((found == count)
             .then_some(())
             .ok_or_else(|| format!("it has {found}")))

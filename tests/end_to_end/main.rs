@@ -11,6 +11,7 @@ mod conflicts;
 mod crash;
 mod departing;
 mod disks;
+mod folders;
 mod forged;
 mod guards;
 mod healing;

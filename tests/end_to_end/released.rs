@@ -34,14 +34,14 @@ fn what_a19c34f_stored_opens_whole() -> Result<()> {
         include_bytes!("released/a19c34f.tar.gz"),
         NAMES.map(|name| &said[name]),
     )?;
-    // Unpacking sets the dates of directories, which the owner may publish in one more event.
+    // Unpacking creates new directories, whose dates each device may publish in one more event.
     let events = devices[0]
         .status()?
         .events()
         .context("The status counts events")?;
     ensure!(
-        (STORED_EVENTS + 3..=STORED_EVENTS + 4).contains(&events),
-        "Each device adds only its capabilities: {events} events"
+        (STORED_EVENTS + 3..=STORED_EVENTS + 6).contains(&events),
+        "Each device adds only its capabilities and dates: {events} events"
     );
     devices[0].write("video/new", "excluded on laptop")?;
     devices[0].write("ignored.o", "ignored by the group")?;

@@ -49,7 +49,7 @@ fn act(group: &mut TestGroup, index: usize, act: impl FnOnce(&mut SyncEngine, No
 
 fn purge(group: &mut TestGroup, index: usize, file: u64) {
     act(group, index, |engine, now, view| {
-        engine.purge(ID, &path(file), now, view)
+        engine.purge(ID, &path(file), now, view);
     });
 }
 
@@ -64,7 +64,7 @@ fn erase(group: &mut TestGroup, index: usize) -> Vec<ContentHash> {
             outcome = PurgeOutcome::Erased { files: 1 };
         }
         act(group, index, |engine, now, view| {
-            engine.finish_purge(&job, outcome, now, view)
+            engine.finish_purge(&job, outcome, now, view);
         });
     }
     erased
@@ -145,7 +145,7 @@ fn purges_beyond_the_allowance_stay_held_until_the_user_answers() {
     for (report, approve) in held.iter().zip([true, false]) {
         assert_eq!(report.stage, PurgeStage::Held);
         act(&mut group, 1, |engine, now, view| {
-            engine.review_purges(ID, &[report.id], approve, now, view)
+            engine.review_purges(ID, &[report.id], approve, now, view);
         });
     }
     assert_eq!(erase(&mut group, 1), [hash(MAX_FILES * 10 + 1)]);
