@@ -339,6 +339,7 @@ impl Scanner {
                 *known = Below::All;
             }
         }
+        self.merge_deleted_trees(&mut starts);
         walk.follow_links();
         walk.set_named(paths);
         let starts: Vec<(RelPath, Below)> = starts.into_iter().collect();
@@ -351,6 +352,26 @@ impl Scanner {
         }
         walk.other_names()?;
         walk.finish()
+    }
+
+    /// Keeps only the top of each deleted tree, whose scan covers the rest. Otherwise every level would report all below it.
+    fn merge_deleted_trees(&self, starts: &mut BTreeMap<RelPath, Below>) {
+        let was_dir = |path: &RelPath| {
+            self.index
+                .installed(path)
+                .is_some_and(|row| row.entry.node.is_dir())
+        };
+        let nested = starts
+            .keys()
+            .filter_map(|path| Some((path.clone(), path.parent()?)));
+        let covered: Vec<_> = nested
+            .filter(|(path, parent)| starts.contains_key(parent) && was_dir(path) && self.is_gone(parent))
+            .collect();
+        for (path, parent) in covered {
+            starts.remove(&path);
+            // It may be created again before it is scanned.
+            starts.entry(parent).and_modify(|below| *below = Below::All);
+        }
     }
 
     fn now(&self) -> BootInstant {

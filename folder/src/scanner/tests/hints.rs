@@ -27,6 +27,18 @@ fn a_hint_leads_to_the_topmost_unknown_directory() {
 }
 
 #[test]
+fn a_deleted_tree_is_reported_once_though_each_level_is_hinted() {
+    let rig = Rig::new();
+    rig.write("a/b/c/f", "f");
+    rig.scan();
+    fs::remove_dir_all(rig.path("a")).unwrap();
+    assert_eq!(
+        names(&rig.scan_paths(&["a", "a/b", "a/b/c"], Below::Changed)),
+        ["-a", "-a/b", "-a/b/c", "-a/b/c/f"]
+    );
+}
+
+#[test]
 fn a_hinted_file_is_found_though_its_directory_becomes_known_meanwhile() {
     let rig = Rig::new();
     rig.write("d/old", "old");
