@@ -243,6 +243,7 @@ impl Burst {
             last: dot,
             hlc: version.hlc,
             before: entry.clone(),
+            before_path: path.clone(),
             before_hlc: before.hlc,
             after,
             written: version.node().cloned(),

@@ -24,6 +24,8 @@ pub(super) struct Change {
     pub(super) hlc: Hlc,
     /// The replaced entry.
     pub(super) before: Entry,
+    /// The path of the replaced entry; the change itself may follow a rename.
+    pub(super) before_path: RelPath,
     /// The time at which the replaced entry was written.
     pub(super) before_hlc: Hlc,
     /// The content of `last`, unless it is empty.
@@ -95,6 +97,14 @@ impl Change {
         } else {
             Effect::Superseded
         }
+    }
+
+    /// Returns whether the replaced entry is still authorized. The removal of its author may have undone it since.
+    pub(super) fn is_before_valid(&self, store: Store<'_>) -> bool {
+        let versions = store.versions_of(&self.before_path);
+        versions
+            .values()
+            .any(|version| version.node() == Some(&self.before.node))
     }
 
     /// Returns the item that undoes a change whose effect is [`Effect::Current`].

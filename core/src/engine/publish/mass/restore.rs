@@ -236,7 +236,8 @@ impl Parts {
     /// Returns the Put that restores a file, if it can be published now. Otherwise records the reason, or defers the file.
     fn prepare_put(&self, target: &Target, run: &mut Restoring, cx: &Context<'_>) -> Option<Put> {
         let ((log, path), store) = (target, cx.store());
-        let Some(change) = self.folder.mass.current(*log, path, store) else {
+        let change = self.folder.mass.current(*log, path, store);
+        let Some(change) = change.filter(|change| change.is_before_valid(store)) else {
             run.report.push((path.clone(), RestoreOutcome::Superseded));
             return None;
         };
