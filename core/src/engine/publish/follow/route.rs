@@ -63,8 +63,14 @@ impl Folder {
                         && ancestors(head, &there).is_empty()
                 };
                 let state = store.path_state(&to).unwrap_or_default();
-                let base = state.heads.iter().filter(is_known).map(|head| head.dot).collect();
-                Some(Route {
+                let base: Vec<Dot> = state.heads.iter().filter(is_known).map(|head| head.dot).collect();
+                // The mover reused the old path before the move was published: to its user they are two files.
+                let is_other_file = |dot: &Dot| {
+                    dot.device == version.dot.device
+                        && dot.seq < version.dot.seq
+                        && matches!(store.item_at(*dot), Some(Item::Put(put)) if put.moved_from.is_none() && !put.entry.node.is_dir())
+                };
+                (!base.iter().any(is_other_file)).then(|| Route {
                     to,
                     base,
                     earlier: Vec::new(),
