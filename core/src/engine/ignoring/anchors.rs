@@ -133,6 +133,9 @@ impl Ignoring {
                 self.follow_rename(anchor, to, cx);
             }
         }
+        for (from, to) in inferred::renames_of_removed(changes, cx.store()) {
+            self.follow_rename(&from, &to, cx);
+        }
         self.anchors
             .departed
             .retain(|_, (_, until)| cx.now.boot <= *until);
