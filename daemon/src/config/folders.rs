@@ -70,7 +70,10 @@ impl Settings {
         anchor: &Path,
         environment: &Environment,
     ) -> Result<Self, ConfigError> {
-        (self.folders.states, self.folders.registry) = match layer.daemon.state_dir {
+        // Writing the default state directory into the configuration must not hide the added folders.
+        let is_elsewhere = |dir: &&PathBuf| dir.parent() != environment.states_dir().ok().as_deref();
+        let configured = layer.daemon.state_dir.as_ref().map(|_| &self.state_dir);
+        (self.folders.states, self.folders.registry) = match configured.filter(is_elsewhere) {
             Some(_) => (
                 self.state_dir.join("folders"),
                 self.state_dir.join("folders.json"),

@@ -463,11 +463,16 @@ fn the_configuration_in_force_is_shown_whole_and_reads_back_as_the_same() {
                 assert!(file.lines().any(line), "{shown} in {file}");
             }
         }
-        let again = case.file(&file).resolve("").unwrap();
-        let expected = Settings {
+        let case = case.file(&file);
+        let with_flag = case.resolve("--sync-dir elsewhere").unwrap();
+        assert_eq!(with_flag.folders, settings.folders);
+        let again = case.resolve("").unwrap();
+        let mut expected = Settings {
             file: again.file.clone(),
             ..settings
         };
+        // The flag also tells this daemon's folder list from those of the user's other daemons.
+        expected.folders.registry.clone_from(&again.folders.registry);
         assert_eq!(again, expected, "{file}");
     }
 }
