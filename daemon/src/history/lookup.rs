@@ -141,6 +141,10 @@ fn all_rows(view: &StoreView, old_versions: &Kept, path: &RelPath) -> Result<Vec
     let mut rows = rows(view, old_versions, path)?;
     let mut former: Vec<Version> = former_versions(view, path).into_values().flatten().collect();
     former.sort_by_key(|version| std::cmp::Reverse((version.order(), version.dot)));
+    // The deletion of a former name, such as an editor's temporary file, would read as a deletion of this file.
+    if rows.iter().any(|row| row.dot.is_some()) {
+        former.retain(|version| version.entry.is_some());
+    }
     // An old version that was replaced under this name may be in the ledger under another.
     rows.retain(|row| {
         let node = row.version.entry.as_ref().map(|entry| &entry.node);
