@@ -131,9 +131,11 @@ fn edits_of_equal_files_are_merged_across_renames() -> Result<()> {
     rename(&group[0], "m", "m2")?;
     group[0].write("m2/t.txt", text("anna", "6"))?;
     rename(&group[0], "n", "n2")?;
-    eventually("the renames", || {
+    wait_until("the renames", PATIENCE, || {
         let log = group[0].ctl_ok(["log"])?;
-        Ok(log.contains("move m/") && log.contains("move n/"))
+        Ok((log.contains("move m/") && log.contains("move n/"))
+            .then_some(())
+            .ok_or(log))
     })?;
     group[0].write("n2/t.txt", text("anna", "6"))?;
     for path in ["m/t.txt", "n/t.txt"] {
