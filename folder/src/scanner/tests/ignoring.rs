@@ -3,6 +3,17 @@
 use super::*;
 
 #[test]
+fn the_locks_of_a_bare_repository_in_the_making_are_not_reported() {
+    let rig = Rig::new();
+    fs::create_dir_all(rig.path("hub/refs/heads")).unwrap();
+    rig.write("app/x", "x");
+    rig.scan();
+    rig.write("hub/config.lock", "");
+    rig.write("app/config.lock", "");
+    assert_eq!(names(&rig.scan()), ["+app/config.lock"]);
+}
+
+#[test]
 fn ignored_and_special_entries_are_neither_published_nor_deleted() {
     let rig = Rig::new();
     rig.write("movie.crdownload", "half");
