@@ -88,7 +88,7 @@ Architecture: $arch
 Maintainer: $maintainer
 Installed-Size: $size
 Depends: libc6 (>= $glibc), libgcc-s1
-Recommends: systemd
+Recommends: acl, systemd
 Section: net
 Priority: optional
 Description: peer-to-peer file sync with locks, roles and signed history
