@@ -4,7 +4,7 @@
 //! report to it through one inbox. A job searches locally (`prepare`), gets the manifest if there are several
 //! chunks, requests the data, and gives the file its final name. Small contents are requested in batches,
 //! spread over the members that have them. Chunks of large ones go to any member with spare capacity. Each
-//! member has a stream per [`Lane`](lane::Lane), so that small files never wait for large ones.
+//! member has a stream per [`Lane`], so that small files never wait for large ones.
 //!
 //! A member that lacks a content is not asked for it again in this job. A failed stream is retried with
 //! back-off, then abandoned for the current jobs. A member that sends corrupt data is never asked again.
