@@ -126,6 +126,8 @@ fn edits_of_equal_files_are_merged_across_renames() -> Result<()> {
     for dir in ["a", "m", "n"] {
         group[0].write(&format!("{dir}/t.txt"), text("1", "6"))?;
     }
+    // It identifies the renamed directory even if the scan finds t.txt half written.
+    group[0].write("m/unchanged", "unchanged")?;
     settle_as_left(&group, 0)?;
     group.devices[1].stop()?;
     rename(&group[0], "m", "m2")?;

@@ -69,7 +69,10 @@ fn a_removed_device_gets_neither_events_nor_contents_and_tells_nothing() -> Resu
             ensure!(answer.is_err(), "{} gave {answer:?}", other.name);
         }
     }
-    devices[1].write("after", "as ever")?;
+    // A write in place can be seen in two steps, which adds events.
+    let staged = devices[1].folder().with_file_name("after");
+    fs::write(&staged, "as ever")?;
+    fs::rename(staged, devices[1].path("after"))?;
     wait_file(&mut devices[0], "after", "as ever")?;
     let tree = settle(&devices.iter().collect::<Vec<_>>())?;
     for device in &devices {
