@@ -173,6 +173,9 @@ def a_commit_under_a_lock_is_rescued(group: Group) -> None:
             shell(group, folder / "locked" / case.name, case.other, "laptop")
     group.start()
     eventually("the conflict copies", lambda: "both/.git/refs/heads/main" in holder.ctl("conflict").stdout)
+    # A save that is still in place when the lock ends becomes the file, unless the holder changed that too.
+    held, saved, _ = group.paths("locked/ahead/.git/refs/heads/main")
+    eventually("the holder's branch to be reinstalled", lambda: saved.read_bytes() == held.read_bytes())
     expect(holder.ctl("unlock", "locked/").returncode, 0, "unlocking")
     eventually("the repair", lambda: "/.git/" not in holder.ctl("conflict").stdout, 120)
     group.settle()
