@@ -18,6 +18,7 @@ use crate::ignore::{IgnoreRules, MovedPattern};
 use crate::ledger::{DirMove, VerifiedEvent};
 use crate::rel_path::RelPath;
 use crate::time::{BootInstant, Now};
+use crate::tree::Installed;
 
 /// Setting: the patterns that followed a rename.
 const MOVED_PATTERNS: &str = "moved_patterns";
@@ -163,6 +164,25 @@ impl Ignoring {
             self.anchors
                 .reported
                 .extend(is.map(|ino| (change.path.clone(), ino)));
+        }
+    }
+
+    /// Remembers the inode of an anchor that has a new one. An install may recreate a directory before its rename is reported.
+    pub(in crate::engine) fn note_replaced_row(
+        &mut self,
+        path: &RelPath,
+        old: &Installed,
+        new: &Installed,
+        now: BootInstant,
+    ) {
+        let ino = old.fingerprint.ino;
+        let has_left = old.entry.node.is_dir()
+            && !old.is_set_aside()
+            && !new.is_set_aside()
+            && ino != new.fingerprint.ino;
+        if has_left && self.rules.anchors().binary_search(path).is_ok() {
+            let departure = (path.clone(), now.after(REAPPEARS_WITHIN));
+            self.anchors.departed.entry(ino).or_insert(departure);
         }
     }
 
