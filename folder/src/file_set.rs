@@ -89,18 +89,7 @@ pub(crate) fn is_companion(root: &Root, path: &RelPath, own_head: impl FnOnce() 
     if let Some((kind, database)) = Sidecar::by_name(path) {
         return own_head().is_some_and(|head| kind.is_confirmed(&head, head_at(root, &database).as_deref()));
     }
-    GitDir::has_companion_name(path)
-        && (git_role(root, path) == Some(Role::Companion) || is_lock_of_new_repository(root, path))
-        && own_head().is_some()
-}
-
-/// Returns whether a path is a lock that `git init --bare` takes before the directory is a complete repository.
-fn is_lock_of_new_repository(root: &Root, path: &RelPath) -> bool {
-    let name = path.file_name();
-    let dir = &path.as_bytes()[..path.as_bytes().len() - name.len()];
-    matches!(name, b"config.lock" | b"HEAD.lock")
-        && RelPath::parse([dir, b"refs/heads"].concat())
-            .is_ok_and(|heads| matches!(root.lstat(&heads), Ok(Some(_))))
+    GitDir::has_companion_name(path) && git_role(root, path) == Some(Role::Companion) && own_head().is_some()
 }
 
 /// Returns whether a program of any user holds a record lock on a file; `None` if the file cannot be opened.

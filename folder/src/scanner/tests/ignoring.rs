@@ -3,14 +3,16 @@
 use super::*;
 
 #[test]
-fn the_locks_of_a_bare_repository_in_the_making_are_not_reported() {
+fn a_file_named_like_a_lock_of_git_init_is_reported_only_if_it_stays() {
     let rig = Rig::new();
-    fs::create_dir_all(rig.path("hub/refs/heads")).unwrap();
-    rig.write("app/x", "x");
-    rig.scan();
-    rig.write("hub/config.lock", "");
     rig.write("app/config.lock", "");
-    assert_eq!(names(&rig.scan()), ["+app/config.lock"]);
+    fs::create_dir(rig.path("hub")).unwrap();
+    fs::write(rig.path("hub/config.lock"), "").unwrap();
+    let (changes, report) = rig.run(|s, emit| s.scan_all(&rig.stop, emit).and_then(FullScan::finish));
+    let mut found = names(&changes);
+    found.sort();
+    assert_eq!(found, ["+app", "+app/config.lock", "+hub"]);
+    assert!(report.retry.contains(&rel("hub/config.lock")));
 }
 
 #[test]
