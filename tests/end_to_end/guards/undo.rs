@@ -1,6 +1,7 @@
 //! `confirm-deletes --restore` with real daemons.
 
 use std::fs;
+use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt;
 
 use anyhow::{Result, ensure};
@@ -163,10 +164,14 @@ fn the_web_ui_refuses_an_outdated_answer_and_reports_the_restore() -> Result<()>
     Ok(())
 }
 
+/// Rewrites each file in one step. After a truncation and a long pause, the write would count as a user's later save.
 fn overwrite(device: &Device, dir: &str, numbers: std::ops::Range<u32>) -> Result<()> {
-    numbers
-        .into_iter()
-        .try_for_each(|number| device.write(&format!("{dir}/{number}.jpg"), format!("junk {number}")))
+    for number in numbers {
+        let path = device.path(&format!("{dir}/{number}.jpg"));
+        let mut file = fs::File::options().write(true).open(path)?;
+        file.write_all(format!("encrypted {number}").as_bytes())?;
+    }
+    Ok(())
 }
 
 /// Restores on anna, and checks that the photos are intact in `pics` and nowhere else.
@@ -213,8 +218,6 @@ fn a_rewrite_after_a_rename_is_held_by_a_device_that_was_offline() -> Result<()>
     let (mut anna, mut nas) = pair("editor")?;
     anna.stop()?;
     fs::rename(nas.path("photos"), nas.path("pics"))?;
-    nas.ctl_ok(["rescan"])?;
-    settle(&[&nas])?;
     overwrite(&nas, "pics", 0..150)?;
     wait_for_question(&mut nas)?;
     anna.start()?;

@@ -439,3 +439,17 @@ fn a_held_file_that_a_receiver_renamed_is_reported_as_moved() {
     peers.pass(5_000);
     assert_eq!(preview(&peers, 2)[149].1, RestoreOutcome::Moved(to));
 }
+
+#[test]
+fn files_that_were_rewritten_before_their_rename_was_published_come_back() {
+    let mut peers = group(&files("d", 150, 1));
+    peers.report_dirs_as(0, &[path("d")], 7_000);
+    peers.pass(5_000);
+    peers.report_dirs_as(0, &[path("e")], 7_000);
+    let moved = [files("e", 150, 2), vec![(path("d"), None)], gone("d", 150)];
+    peers.witness(0, &moved.concat());
+    peers.pass(60_000);
+    assert_eq!((counts(&peers), there(&peers, 1, "d/")), ([150; 3], 150));
+    answer(&mut peers, 1, true);
+    assert_everywhere(&peers, &[files("e", 150, 1), gone("d", 150)].concat());
+}

@@ -106,6 +106,12 @@ impl Burst {
         let is_restore = event.restore().is_some();
         let dir_moves = event.dir_moves();
         let mut moves = Vec::new();
+        let sources: BTreeMap<&RelPath, (Dot, &RelPath)> = items(event, log)
+            .filter_map(|(dot, path, item)| match item {
+                Item::Del { moved_to, .. } => Some((moved_to.as_ref()?, (dot, path))),
+                _ => None,
+            })
+            .collect();
         // Puts come first: they look up the files that they were moved from.
         for (dot, path, item) in items(event, log) {
             let Item::Put(put) = item else { continue };
@@ -115,6 +121,8 @@ impl Burst {
                 // Together with a Discard, a Put resolves a conflict.
                 let is_lossless = is_restore || discarded.contains(path) || merges.contains(&dot.item);
                 self.add_change(path, dot, is_lossless, !is_new, store);
+            } else if let Some(source) = sources.get(path) {
+                self.add_moved_rewrite((dot, put), *source, store);
             }
         }
         for (dot, path, item) in items(event, log) {
@@ -226,33 +234,65 @@ impl Burst {
                 return;
             }
         }
-        let Some((before, entry)) = replaced.filter(|_| !is_lossless) else {
+        let Some((before, _)) = replaced.filter(|_| !is_lossless) else {
             return;
         };
-        let kind = if version.entry.is_some() {
-            Kind::Rewrite
-        } else {
-            Kind::Deletion
-        };
-        let is_routine = kind == Kind::Rewrite
+        let is_routine = version.entry.is_some()
             && !continues_counted
             && (self.is_own_work(path, before, &version, store) || store.is_revert(path, &version));
+        self.begin_change(path, &version, (path, before), is_routine, moved_here);
+    }
+
+    /// Records a moved file whose content is not the one that left the old path: it was rewritten before the move was published.
+    fn add_moved_rewrite(&mut self, (dot, put): (Dot, &Put), (del, from): (Dot, &RelPath), store: Store<'_>) {
+        let Some((_, base)) = store.write_with_base(from, del) else {
+            return;
+        };
+        if base.iter().any(|before| before.node() == Some(&put.entry.node)) {
+            return;
+        }
+        let files = base
+            .iter()
+            .filter(|before| before.node().is_some_and(|node| !node.is_dir()));
+        if let Some(before) = files.max_by_key(|before| before.order())
+            && let Some((version, _)) = store.write_with_base(&put.path, dot)
+        {
+            let is_routine = self.is_own_work(from, before, &version, store);
+            self.begin_change(&put.path, &version, (from, before), is_routine, false);
+        }
+    }
+
+    /// Records that a version replaced the entry `before`, which was at `before_path`.
+    fn begin_change(
+        &mut self,
+        path: &RelPath,
+        version: &Version,
+        (before_path, before): (&RelPath, &Version),
+        is_routine: bool,
+        keep_both: bool,
+    ) {
+        let Some(entry) = &before.entry else { return };
         let change = Change {
-            kind,
-            first: dot,
-            last: dot,
+            kind: if version.entry.is_some() {
+                Kind::Rewrite
+            } else {
+                Kind::Deletion
+            },
+            first: version.dot,
+            last: version.dot,
             hlc: version.hlc,
             before: entry.clone(),
-            before_path: path.clone(),
+            before_path: before_path.clone(),
             before_hlc: before.hlc,
-            after,
+            after: version.entry.as_ref().and_then(content_of),
             written: version.node().cloned(),
             is_routine,
-            keep_both: moved_here,
+            keep_both,
             lost_copy: false,
         };
         self.changes.insert(path.clone(), change);
-        self.change_order.push_back((version.hlc, dot.seq, path.clone()));
+        self.change_order
+            .push_back((version.hlc, version.dot.seq, path.clone()));
         if !is_routine || !self.selected.is_empty() {
             self.unevaluated.insert(path.clone());
         }
