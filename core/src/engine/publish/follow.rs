@@ -107,6 +107,7 @@ impl Folder {
         cx: &mut Context<'_>,
     ) {
         self.local.vanished.insert(dir, &have);
+        self.recheck_new_dir(have.fingerprint.ino);
         // The watcher may have missed a rename, which is recognized only while the old inode is remembered.
         if self.local.vanished.start_search() && self.phase == Phase::Running {
             self.ask_scan(cx);

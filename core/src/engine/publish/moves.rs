@@ -6,7 +6,7 @@
 //!
 //! A crash loses the waiting changes; the next scan finds them again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::{Change, Draft, Local};
@@ -221,13 +221,14 @@ impl Folder {
 
     /// Finds files that vanished from one path and appeared at another.
     pub(super) fn find_moves(&self, draft: &mut Draft, store: Store<'_>) {
-        let mut vanished = BTreeMap::new();
+        let (mut vanished, mut copies) = (BTreeMap::new(), BTreeSet::new());
         for (path, change) in self.local.queue.iter().take(MAX_ITEMS) {
             if change.after.is_none()
                 && let Some(have) = store.installed(path)
                 && matches!(have.entry.node, Node::File { .. })
             {
                 // A file in the daemon's own directory that is no conflict copy has no origin, and no event may contain its path.
+                copies.extend(have.copy_of.is_some().then_some(have.fingerprint.ino));
                 let from = have.copy_of.unwrap_or_else(|| path.clone());
                 if !from.is_own() {
                     vanished.insert((have.fingerprint.ino, have.entry.node), from);
@@ -241,7 +242,10 @@ impl Folder {
             let Some(after) = change.after.as_ref().filter(|_| !path.is_own()) else {
                 continue;
             };
-            if let Some(from) = vanished.get(&(after.fingerprint.ino, after.entry.node.clone())) {
+            // If the origin of a moved conflict copy is deleted too, it has not gone to the same place.
+            if let Some(from) = vanished.get(&(after.fingerprint.ino, after.entry.node.clone()))
+                && !copies.contains(&after.fingerprint.ino)
+            {
                 draft.moved.insert(from.clone(), path.clone());
             }
         }

@@ -44,6 +44,8 @@ pub(in crate::engine) struct Renames {
     pub(super) reported: Vec<RelPath>,
     /// Recently reported directories, by inode.
     new_dirs: BTreeMap<u64, RelPath>,
+    /// The directories of recent installs, by the inode that they had before.
+    install_dirs: BTreeMap<u64, RelPath>,
     /// The move that each queued change is a part of.
     parts: BTreeMap<RelPath, DirMove>,
     /// The conflict copies among the queued changes, by new path.

@@ -54,6 +54,7 @@ impl Folder {
             jobs.extend(self.install_job(queued, merge, cx));
         }
         if !jobs.is_empty() {
+            self.note_install_dirs(&jobs, cx.store());
             cx.emit(Output::Install(jobs));
         }
     }

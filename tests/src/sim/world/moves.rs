@@ -11,8 +11,9 @@ use super::{Work, World};
 use crate::sim::disk::Kind;
 
 impl World {
-    /// Plays steps that are separated by `;`. A step is `rest`, or a device's number and one of: `write PATH TEXT`, `cp FROM
-    /// TO`, `mv FROM TO`, `mkdir PATH`, `rm PATH`, `lock PATH`, `unlock PATH`, `open PATH`, `close PATH`, `offline`, `online`,
+    /// Plays steps that are separated by `;`. A step is `rest`, `wait MS`, or a device's number and one of: `write PATH
+    /// TEXT`, `cp FROM TO`, `mv FROM TO`, `mv-late FROM TO` (the watcher reports the old path last), `mkdir PATH`,
+    /// `rm PATH`, `lock PATH`, `unlock PATH`, `open PATH`, `close PATH`, `offline`, `online`,
     /// `stop`, `start`, `exclude PATH`. The group gets a few seconds after each step, unless `&` joins the next one to it.
     ///
     /// # Errors
@@ -24,6 +25,10 @@ impl World {
                 self.trace.line(format_args!("{:>8} step: {step}", self.time_ms));
                 match step.split_whitespace().collect::<Vec<_>>()[..] {
                     ["rest"] => self.pass(180_000)?,
+                    ["wait", ms] => {
+                        self.hint_at(std::mem::take(&mut hints));
+                        self.pass(ms.parse().map_err(|_| format!("No time in {step:?}"))?)?;
+                    }
                     [device, ref words @ ..] => {
                         let device = device.parse().map_err(|_| format!("No device in {step:?}"))?;
                         hints.push((device, self.play_step(device, words)?));
@@ -31,12 +36,17 @@ impl World {
                     [] => {}
                 }
             }
-            for (device, paths) in hints.into_iter().filter(|(_, paths)| !paths.is_empty()) {
-                self.later(device, 25, Work::Look(paths, FoundBy::Watcher));
-            }
+            self.hint_at(hints);
             self.pass(5_000)?;
         }
         Ok(())
+    }
+
+    /// Has the watchers of devices report paths.
+    fn hint_at(&mut self, hints: Vec<(usize, Vec<RelPath>)>) {
+        for (device, paths) in hints.into_iter().filter(|(_, paths)| !paths.is_empty()) {
+            self.later(device, 25, Work::Look(paths, FoundBy::Watcher));
+        }
     }
 
     /// Plays one step; returns the paths that a watcher would report.
@@ -48,6 +58,12 @@ impl World {
             ["online"] => others.for_each(|other| self.mend(device, other)),
             ["stop"] => self.crash(device, false)?,
             ["start"] => self.start(device)?,
+            ["mv-late", from, to] => {
+                let mut paths = self.play_step(device, &["mv", from, to])?;
+                let old = Vec::from_iter(paths.pop());
+                self.later(device, 325, Work::Look(old, FoundBy::Watcher));
+                return Ok(paths);
+            }
             ["exclude", dir] => self.exclude(device, resource(dir)?.path())?,
             [verb @ ("lock" | "unlock" | "open" | "close"), text] => {
                 let resource = resource(text)?;

@@ -1,16 +1,19 @@
 //! Detects renames in the scanner's reports.
 //!
 //! A renamed directory keeps its inode. File systems reuse the inodes of deleted directories, so its entries must match too.
+//!
+//! An install hides the old end of a rename: its files are busy, and it creates a missing directory again. So the directories of
+//! recent installs are recognized by their new end alone.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Rename, within};
-use crate::engine::{Context, Folder, Merge, Output, Phase, Store};
+use crate::engine::{Context, Folder, InstallJob, Merge, Output, Phase, Store};
 use crate::rel_path::RelPath;
 use crate::tree::{Fingerprint, Node};
 
-/// The maximum number of new directories that are remembered until their old paths are reported missing.
-const MAX_NEW_DIRS: usize = 8_192;
+/// The maximum number of directories that are remembered for one end of a rename until the other is reported.
+const MAX_DIRS: usize = 8_192;
 /// The number of entries by which two directories with one inode are compared.
 const SAMPLE: usize = 256;
 
@@ -23,6 +26,7 @@ impl Folder {
         }
         let files = self.moved_files(&reported, cx.store());
         let mut dirs = self.moved_dirs(&reported, cx.store());
+        dirs.extend(self.moved_install_dirs(&reported, cx.store()));
         let witnesses = files
             .iter()
             .filter(|(from, to)| from.file_name() == to.file_name());
@@ -51,6 +55,39 @@ impl Folder {
         for from in undone {
             self.abandon_rename(&from, cx);
         }
+    }
+
+    /// Remembers the directories in which installs are about to start.
+    pub(in crate::engine) fn note_install_dirs(&mut self, jobs: &[InstallJob], store: Store<'_>) {
+        let known = &mut self.local.renames.install_dirs;
+        if known.len() >= MAX_DIRS {
+            known.clear();
+        }
+        let dirs: BTreeSet<RelPath> = jobs.iter().filter_map(|job| job.path.parent()).collect();
+        known.extend(dirs.into_iter().filter_map(|dir| {
+            let row = store.installed(&dir).filter(|row| row.entry.node.is_dir())?;
+            Some((row.fingerprint.ino, dir))
+        }));
+    }
+
+    /// Checks a new directory with this inode again, if one was reported: an install has found its old path empty.
+    pub(in crate::engine::publish) fn recheck_new_dir(&mut self, ino: u64) {
+        let renames = &mut self.local.renames;
+        renames.reported.extend(renames.new_dirs.get(&ino).cloned());
+    }
+
+    /// Returns the directories of recent installs that are at or directly above a reported path now, each with its new path.
+    fn moved_install_dirs(&self, reported: &[RelPath], store: Store<'_>) -> Vec<(RelPath, RelPath)> {
+        let known = &self.local.renames.install_dirs;
+        if known.is_empty() {
+            return Vec::new();
+        }
+        let parents: BTreeSet<RelPath> = reported.iter().filter_map(RelPath::parent).collect();
+        let moved = |to: &RelPath| {
+            let from = known.get(&self.dir_inode(to, store)?)?;
+            (from != to && self.has_entries_of(from, to, &[], store)).then(|| (from.clone(), to.clone()))
+        };
+        reported.iter().chain(&parents).filter_map(moved).collect()
     }
 
     /// Returns the fingerprint and node of the entry at a path, by the newest report or else by its row.
@@ -106,7 +143,7 @@ impl Folder {
                 .map(|row| row.fingerprint.ino);
             if is != was {
                 let new_dirs = &mut self.local.renames.new_dirs;
-                if new_dirs.len() >= MAX_NEW_DIRS {
+                if new_dirs.len() >= MAX_DIRS {
                     new_dirs.clear();
                 }
                 new_dirs.extend(is.map(|ino| (ino, path.clone())));
@@ -196,6 +233,9 @@ impl Folder {
             self.abandon_rename(&replaced, cx);
         }
         let local = &mut self.local;
+        if dir.is_some() {
+            local.renames.install_dirs.retain(|_, old| !old.is_within(&from));
+        }
         if local.report(&from).is_none() && !local.guard.is_scanning() {
             cx.emit_now(Output::Rescan(vec![from.clone()]));
         }
