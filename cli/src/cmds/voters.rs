@@ -39,40 +39,23 @@ pub(crate) async fn run(session: &mut Session<'_>, command: VotersCommand) -> Re
             let text = render(&voters);
             session.out.answer(&json(voters), || text)
         }
-        VotersCommand::Set { devices, force } => {
-            let automatic = false;
-            set(
-                session,
-                v1::SetVotersRequest {
-                    devices,
-                    force,
-                    automatic,
-                },
-            )
-            .await
-        }
+        VotersCommand::Set { devices, force } => set(session, Some(devices), force).await,
         VotersCommand::Auto { force } => {
             require_handover(session).await?;
-            let (devices, automatic) = (Vec::new(), true);
-            set(
-                session,
-                v1::SetVotersRequest {
-                    devices,
-                    force,
-                    automatic,
-                },
-            )
-            .await
+            set(session, None, force).await
         }
     }
 }
 
-async fn set(session: &mut Session<'_>, request: v1::SetVotersRequest) -> Result<(), Stop> {
-    let how = if request.automatic {
-        " (chosen automatically)"
-    } else {
-        ""
+/// Makes `devices` the voters; with `None`, the group chooses them automatically.
+async fn set(session: &mut Session<'_>, devices: Option<Vec<String>>, force: bool) -> Result<(), Stop> {
+    let automatic = devices.is_none();
+    let request = v1::SetVotersRequest {
+        devices: devices.unwrap_or_default(),
+        force,
+        automatic,
     };
+    let how = if automatic { " (chosen automatically)" } else { "" };
     let call = async |channel: Channel| Locks::new(channel).set_voters(request).await;
     let done = session.call_on(SET_TIMEOUT, call).await?;
     let voters = done.voters.unwrap_or_default();
