@@ -14,6 +14,7 @@ mod limit;
 mod merge_with;
 mod monitoring;
 mod notify;
+pub mod paths;
 mod retention;
 mod scrub;
 mod show;
@@ -26,27 +27,27 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use p2p_sync_core::ticket::{Ticket, TicketError};
+use p2p_sync_folder::free_space::Reserve;
 use p2p_sync_proto::words::shell_word;
 
+use crate::config::paths::{Environment, PathsError, SocketPlace};
+use crate::support::logging;
+use crate::transfer::bandwidth::Limits;
 pub use cli::{Cli, Subcommand};
 pub use folders::Folders;
 pub(crate) use hooks::PATHS;
 pub use layer::{Layer, Modes};
+pub(crate) use monitoring::DEFAULT_ABSENT_AFTER;
 pub(crate) use notify::NOTICE;
 pub use retention::MaxSize;
 pub(crate) use scrub::DEFAULT as DEFAULT_SCRUB_INTERVAL;
 use values::{Mistakes, Values};
 
-use crate::free_space::Reserve;
-use crate::logging;
-use crate::paths::{Environment, PathsError, SocketPlace};
-use crate::speed_limits::Limits;
-
 /// The exit code for a configuration error (EX_CONFIG); systemd does not start the daemon again after it.
 pub const EXIT_CONFIG: u8 = 78;
 
 /// The port that devices listen on by default.
-pub use crate::typed_address::DEFAULT_PORT;
+pub use crate::support::address::DEFAULT_PORT;
 
 /// Whether files are locked while they are being changed, by default.
 const AUTOMATIC_LOCKS: bool = true;
@@ -196,6 +197,29 @@ pub struct Settings {
 }
 
 impl Settings {
+    /// Returns these settings with the keys of `next` that need no restart, and its declared folders.
+    pub(crate) fn reloaded(&self, next: &Self) -> Self {
+        let next = next.clone();
+        let mut now = Self {
+            file: next.file,
+            log: next.log,
+            default_ignores: next.default_ignores,
+            ignore: next.ignore,
+            min_free: next.min_free,
+            author_quota: next.author_quota,
+            speed_limits: next.speed_limits,
+            automatic_locks: next.automatic_locks,
+            document_locks: next.document_locks,
+            lan_pairing: next.lan_pairing,
+            peers: next.peers,
+            keep_versions: next.keep_versions,
+            max_versions: next.max_versions,
+            ..self.clone()
+        };
+        now.folders.declared = next.folders.declared;
+        now
+    }
+
     /// Reads the environment and the file and lays the command line over them.
     ///
     /// # Errors
@@ -321,7 +345,7 @@ impl Places {
         let folder = environment.real_path(folder)?;
         let state_dir = match (&layer.daemon.state_dir, states) {
             (Some(dir), _) => environment.real_path(dir)?,
-            (None, Some(states)) => crate::paths::states::locate(states, &folder),
+            (None, Some(states)) => crate::config::paths::states::locate(states, &folder),
             (None, None) => environment.state_dir(&folder)?,
         };
         if state_dir.starts_with(&folder) {

@@ -15,15 +15,10 @@ mod opened;
 mod options;
 mod repair;
 mod running;
+pub mod settings;
 mod socket;
 pub(crate) mod standby;
 mod unasked;
-
-pub use self::error::DaemonError;
-pub(crate) use binding::make_private_dir;
-pub(crate) use repair::repair;
-pub(crate) use socket::bind_place as bind_socket;
-pub use socket::refuse_callers;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -31,21 +26,27 @@ use std::time::SystemTime;
 
 use p2p_sync_core::engine::{DELETE_GUARD, EngineConfig, Notification};
 use p2p_sync_core::ids::DeviceId;
+use p2p_sync_folder::vfs::Modes;
 use tokio::sync::{broadcast, mpsc, watch};
 use tokio::task::JoinHandle;
 use tracing::info;
 
 use self::binding::Bound;
+pub use self::error::DaemonError;
 use self::opened::Opened;
 pub use self::options::Options;
 pub(crate) use self::options::Shared;
 use self::running::{Ends, Running};
-use crate::control::{Backend, COMMAND_QUEUE, ControlCommand, NOTIFICATION_QUEUE, Served, StatusSnapshot};
-pub use crate::event_loop::changing::{Changeable, Changer};
-use crate::health::Health;
-use crate::identity;
+use crate::control::Served;
 use crate::network::StreamOpener;
-use crate::vfs::Modes;
+use crate::support::identity;
+use crate::sync::api::{Backend, COMMAND_QUEUE, ControlCommand, NOTIFICATION_QUEUE, StatusSnapshot};
+pub use crate::sync::event_loop::changing::{Changeable, Changer};
+use crate::sync::health::Health;
+pub(crate) use binding::make_private_dir;
+pub(crate) use repair::repair;
+pub(crate) use socket::bind_place as bind_socket;
+pub use socket::refuse_callers;
 
 /// Name of the database in the state directory.
 const STORE: &str = "store.sqlite";
@@ -124,7 +125,7 @@ impl Daemon {
             binding::engine(&options, &config, &opened.journal, &mut opened.store)
         })?;
         engine.guard_mass_changes(options.delete_guard.then_some(DELETE_GUARD));
-        engine.manage_voters(crate::event_loop::VOTER_PROBATION);
+        engine.manage_voters(crate::sync::event_loop::VOTER_PROBATION);
         engine.set_mode(shared.as_ref().map(|shared| shared.mode).unwrap_or_default());
         let device = engine.device();
         let running = Running::start(
@@ -260,7 +261,7 @@ impl Daemon {
 pub(crate) async fn report_to_systemd(name: String, mut status: watch::Receiver<Arc<StatusSnapshot>>) {
     status.mark_changed();
     while status.changed().await.is_ok() {
-        let summary = status.borrow_and_update().summary();
-        crate::service_manager::folder_status(&name, Some(summary));
+        let summary = crate::control::summary(&status.borrow_and_update());
+        crate::support::systemd::folder_status(&name, Some(summary));
     }
 }

@@ -31,11 +31,11 @@ use self::plan::Plan;
 use self::registry::Registry;
 pub use self::supervisor::runtime;
 use crate::config::Settings;
+use crate::control::metrics::Exporter;
 use crate::daemon::DaemonError;
-use crate::metrics::Exporter;
 use crate::network::ReceivedOffer;
-use crate::service_manager;
-use crate::speed_limits::Limiter;
+use crate::support::systemd;
+use crate::transfer::bandwidth::Limiter;
 
 /// How long the start waits for one of several folders. A slower one keeps starting while the others are served.
 const START_PATIENCE: Duration = Duration::from_secs(10);
@@ -125,18 +125,18 @@ impl Device {
         }
         tokio::select! {
             result = settled => result?,
-            () = service_manager::keep_alive() => {}
+            () = systemd::keep_alive() => {}
         }
         self.serve_sockets()?;
         tokio::spawn(feed_watchdog(self.folders.subscribe()));
-        service_manager::ready();
+        systemd::ready();
         Ok(())
     }
 
     /// Stops everything in order. Fails if the only folder had failed.
     pub(crate) async fn stop(&self) -> Result<(), DaemonError> {
         if self.is_service {
-            service_manager::stopping();
+            systemd::stopping();
         }
         self.stopping.send_replace(true);
         let _changing = self.changing.lock().await;
@@ -198,11 +198,11 @@ fn names(folders: &[Arc<Folder>]) -> Vec<String> {
 /// A sole folder feeds the watchdog itself, so that systemd restarts the daemon if it hangs. One of several must not take
 /// the others down; `syncctl status` reports it instead.
 async fn feed_watchdog(folders: watch::Receiver<Vec<Arc<Folder>>>) {
-    let mut ticks = service_manager::alive_ticks();
+    let mut ticks = systemd::alive_ticks();
     while folders.has_changed().is_ok() {
         ticks.tick().await;
         if folders.borrow().len() != 1 {
-            service_manager::alive();
+            systemd::alive();
         }
     }
 }

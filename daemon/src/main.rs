@@ -1,20 +1,17 @@
 //! The daemon's entry point: reads the configuration, runs until shutdown, and reports a failure in one line.
 
-mod signals;
-
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::FromArgMatches as _;
 use p2p_sync_daemon::config::{Cli, EXIT_CONFIG, Settings, Subcommand};
-use p2p_sync_daemon::configured::options;
+use p2p_sync_daemon::daemon::settings::options;
 use p2p_sync_daemon::daemon::{DaemonError, refuse_callers};
-use p2p_sync_daemon::salvage::{Salvage, command_line};
-use p2p_sync_daemon::service::{Service, record_failure, runtime};
-use p2p_sync_daemon::speed_limits::Rule;
-use p2p_sync_daemon::{demo, error_chain, logging, manual, memory, relay, user_program};
-
-use crate::signals::Signals;
+use p2p_sync_daemon::program::salvage::{Salvage, command_line};
+use p2p_sync_daemon::program::{Service, Signals, demo, manual, record_failure, relay, runtime};
+use p2p_sync_daemon::support::{logging, memory, user_program};
+use p2p_sync_daemon::transfer::bandwidth::Rule;
+use p2p_sync_folder::error_chain;
 
 #[global_allocator]
 static ALLOCATOR: memory::Allocator = memory::Allocator;

@@ -25,6 +25,7 @@ mod behaviour;
 mod book;
 mod codec;
 mod convert;
+mod dial_log;
 mod dialer;
 mod executor;
 mod forwarded;
@@ -70,6 +71,7 @@ pub use behaviour::{
 };
 pub use codec::{MAX_JOIN_REQUEST, MAX_JOIN_RESPONSE, MAX_LEDGER_REQUEST, MAX_LEDGER_RESPONSE};
 pub use convert::ConvertError;
+pub(crate) use dial_log::{DialFailure, DialLog, RelayHealth, RelayState, host_port, port_of};
 pub use forwarded::{Around, Duplex};
 pub use forwarder::{ForwardError, forward};
 pub(crate) use fused::Fused;
@@ -145,7 +147,7 @@ pub enum NetworkCommand {
     /// Keep dialling an address until a device that answers there is connected. A `/p2p/…` at its end is checked;
     /// without it any device is accepted.
     Dial {
-        /// The address, in a form that [`crate::typed_address::parse_address`] accepts.
+        /// The address, in a form that [`crate::support::address::parse_address`] accepts.
         address: String,
     },
     /// Stop dialling an address; connections stay.

@@ -36,13 +36,13 @@ use p2p_sync_core::rel_path::RelPath;
 pub use p2p_sync_core::ticket::Ticket;
 use tokio::sync::broadcast;
 
+use crate::config::paths::Environment;
 use crate::config::{Cli, ConfigError, Settings};
-use crate::control::ControlCommand;
-pub use crate::control::StatusSnapshot;
 use crate::daemon::DaemonError;
 pub use crate::device::FolderError;
 use crate::device::{self, Addition, Device};
-use crate::paths::Environment;
+use crate::sync::api::ControlCommand;
+pub use crate::sync::api::StatusSnapshot;
 
 const INVITE_VALID_FOR: Duration = Duration::from_secs(24 * 3600);
 /// How long [`Folder::lock`] waits for the voters to connect and for the newest version of the file.

@@ -1,13 +1,21 @@
-//! What the `p2p_sync_daemon` program needs from this library. It is not an API; to embed the daemon, use [`crate::node`].
+//! The `p2p_sync_daemon` program and its subcommands. It is not an API; to embed the daemon, use [`crate::node`].
+
+pub mod demo;
+pub mod manual;
+pub mod relay;
+mod reload;
+pub mod salvage;
+mod signals;
 
 use std::sync::Arc;
 
+pub use self::reload::Reloader;
+pub use self::signals::Signals;
 use crate::config::{Cli, Settings};
-use crate::configured::Reloader;
 use crate::daemon::DaemonError;
 pub use crate::device::runtime;
 use crate::device::{Device, last_failure};
-use crate::logging::Log;
+use crate::support::logging::Log;
 
 /// The device of the daemon program, with its sockets and its reports to systemd.
 #[derive(Debug)]

@@ -15,6 +15,7 @@
 //! * **Lost in a crash:** partial downloads resume from `.part` and the bitmap in the store, whose claims are checked by
 //!   hash (so neither needs to be synced); at most a second or 64 MiB is fetched twice.
 
+pub mod bandwidth;
 mod compression;
 mod disk;
 mod fetcher;

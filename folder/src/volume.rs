@@ -52,7 +52,7 @@ const RENUMBERED: [u32; 7] = [
 /// The properties of a file system.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Volume {
-    /// Files can be changed without an event from this kernel; such a folder is scanned often (`scan_task`).
+    /// Files can be changed without an event from this kernel; such a folder is scanned often.
     pub is_shared: bool,
     /// One `syncfs` makes everything durable; otherwise each file is synced individually (`root_dir`).
     pub syncs_at_once: bool,

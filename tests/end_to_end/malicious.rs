@@ -18,9 +18,9 @@ use p2p_sync_core::engine::{Request, RequestId, Response, StateView};
 use p2p_sync_core::ids::{ContentHash, DeviceId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Fingerprint, Installed, Node};
-use p2p_sync_daemon::identity;
 use p2p_sync_daemon::network::{NetworkCommand, NetworkConfig, NetworkEvent, NetworkService};
 use p2p_sync_daemon::store::Store;
+use p2p_sync_daemon::support::identity;
 use p2p_sync_daemon::transfer::{ContentIndex, Provider, TransferStats};
 use p2p_sync_tests::harness::{Device, Group, PATIENCE, fill_file};
 

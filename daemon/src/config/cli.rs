@@ -6,7 +6,7 @@ use clap::Parser;
 use p2p_sync_manual::Shell;
 
 use super::layer::{Control, Daemon, Folder, Layer, Ledger, Limit, Lock, Metrics, Network, Notify, Versions};
-use crate::speed_limits::Rule;
+use crate::transfer::bandwidth::Rule;
 
 /// Sync a folder between devices, peer to peer.
 #[derive(Debug, Clone, Default, Parser)]

@@ -5,6 +5,7 @@ use std::fs;
 use std::ops::Range;
 use std::path::Path;
 
+use p2p_sync_folder::saved_text;
 use serde::Deserialize as _;
 use toml::Spanned;
 use toml::de::{DeArray, DeString, DeTable, DeValue};
@@ -12,8 +13,7 @@ use toml::de::{DeArray, DeString, DeTable, DeValue};
 use super::folders::check_name;
 use super::layer::{KEYS, Layer, unknown};
 use super::{ConfigError, values};
-use crate::paths::Environment;
-use crate::saved_text;
+use crate::config::paths::Environment;
 
 /// The version of the file's format.
 const VERSION: u64 = 1;

@@ -7,7 +7,7 @@ use p2p_sync_core::engine::FolderMode;
 use p2p_sync_proto::socket_path::folder_hash;
 
 use super::{ConfigError, Layer, PATHS, Settings};
-use crate::paths::{Environment, states};
+use crate::config::paths::{Environment, states};
 
 /// The maximum length of a folder's name; it must fit a column of `syncctl status`.
 const MAX_NAME: usize = 32;

@@ -7,7 +7,7 @@ use p2p_sync_core::engine::{FolderMode, ParseModeError};
 use serde::Deserialize;
 
 use super::ConfigError;
-use crate::paths::Environment;
+use crate::config::paths::Environment;
 
 /// The sections and their keys, as the file and the environment spell them.
 pub(super) const KEYS: [(&str, &[&str]); 10] = [

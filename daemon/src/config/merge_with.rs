@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use p2p_sync_folder::ignore_rules;
+
 use super::ConfigError;
-use crate::ignore_rules;
-use crate::paths::Environment;
+use crate::config::paths::Environment;
 
 /// Programs with their arguments.
 pub(super) type Programs = BTreeMap<String, Vec<String>>;

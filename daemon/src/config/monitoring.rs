@@ -4,7 +4,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::ConfigError;
-use crate::health::DEFAULT_ABSENT_AFTER;
+
+/// The default of `notify.absent_after`: a long weekend does not reach it.
+pub(crate) const DEFAULT_ABSENT_AFTER: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// Units of time with their seconds, the largest first.
 const UNITS: [(&str, u64); 4] = [("d", 24 * 3600), ("h", 3600), ("m", 60), ("s", 1)];

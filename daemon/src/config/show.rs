@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
 
+use p2p_sync_folder::free_space::Reserve;
 use toml::Value;
 
 use super::retention::{self, MaxSize};
 use super::{Settings, monitoring};
-use crate::free_space::Reserve;
-use crate::paths::SocketPlace;
-use crate::speed_limits::Rule;
+use crate::config::paths::SocketPlace;
+use crate::transfer::bandwidth::Rule;
 
 /// Bytes of a line of [`Settings::summary`] before the value.
 const KEY_WIDTH: usize = 24;

@@ -4,14 +4,15 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use libp2p::multiaddr::Protocol;
+use p2p_sync_folder::free_space::Reserve;
+use p2p_sync_folder::{error_chain, ignore_rules};
 
 use super::merge_with::{self, Programs};
 use super::retention::{self, MaxSize};
 use super::{ConfigError, Layer, ledger, limit, monitoring, notify, scrub};
-use crate::free_space::Reserve;
-use crate::paths::Environment;
-use crate::speed_limits::Limits;
-use crate::{error_chain, ignore_rules, typed_address};
+use crate::config::paths::Environment;
+use crate::support::address;
+use crate::transfer::bandwidth::Limits;
 
 /// Between two scans where changes may go unheard, by default.
 const DEFAULT_SCAN_INTERVAL: &str = "10s";
@@ -169,7 +170,7 @@ fn min_free(text: Option<&str>) -> Result<Reserve, ConfigError> {
 
 /// Returns what the user typed as multiaddresses.
 fn peers(list: &[String]) -> Result<Vec<String>, ConfigError> {
-    let address = |text: &String| match typed_address::parse_address(text) {
+    let address = |text: &String| match address::parse_address(text) {
         Ok(address) => Ok(address.to_string()),
         Err(error) => Err(ConfigError::Value {
             key: "network.peers",
@@ -181,7 +182,7 @@ fn peers(list: &[String]) -> Result<Vec<String>, ConfigError> {
 
 fn relays(list: &[String]) -> Result<Vec<String>, ConfigError> {
     let relay = |text: &String| {
-        let address = typed_address::parse_address(text).map_err(|error| error.to_string())?;
+        let address = address::parse_address(text).map_err(|error| error.to_string())?;
         let is_named = address.iter().any(|part| matches!(part, Protocol::P2p(_)));
         let unnamed = || {
             format!(

@@ -10,22 +10,12 @@ use tonic::{Request, Response, Status};
 
 use super::service::Rpcs;
 use super::status::invalid;
-use super::{ControlCommand, ControlError, ReplyTo, convert, history};
-use crate::choice_query::{Held, LeaveStep, Part, Parts, TakenIn};
+use super::{convert, history};
+use crate::sync::api::selection::{Held, LeaveStep, Part};
+use crate::sync::api::{ChoiceCommand, ControlCommand};
 
 /// Directories that one call may name.
 const MAX_DIRS: usize = 100;
-
-/// A user's command about the directories that this device holds.
-#[derive(Debug)]
-pub enum ChoiceCommand {
-    /// Say what lies in a directory of the group's folder; `None`: the folder itself.
-    List(Option<RelPath>, ReplyTo<Parts>),
-    /// Remove directories from this device; reports its progress. A closed receiver stops nothing.
-    LeaveOut(Vec<RelPath>, mpsc::Sender<Result<LeaveStep, ControlError>>),
-    /// Have directories come back.
-    TakeIn(Vec<RelPath>, ReplyTo<TakenIn>),
-}
 
 #[tonic::async_trait]
 impl ChooseService for Rpcs {

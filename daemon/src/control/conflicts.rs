@@ -9,25 +9,14 @@ use tonic::{Request, Response, Status};
 
 use super::service::Rpcs;
 use super::status::invalid;
-use super::{ControlCommand, ReplyTo, StatusSnapshot, convert, history};
-use crate::history_query::{Conflict, ConflictChoice, ConflictPage, ConflictsWanted, NewFile, OwnFile};
+use super::{convert, history};
+use crate::sync::api::history::{Conflict, ConflictChoice, ConflictsWanted, NewFile, OwnFile};
+use crate::sync::api::{ConflictCommand, ControlCommand, StatusSnapshot};
 
 /// Conflicts in one answer by default.
 const DEFAULT_PAGE: usize = 100;
 /// Conflicts in one answer: with a few versions each they stay far below tonic's limit of 4 MiB.
 const MAX_PAGE: usize = 1_000;
-
-/// A user's command about conflicts.
-#[derive(Debug)]
-pub enum ConflictCommand {
-    /// List them.
-    List(ConflictsWanted, ReplyTo<ConflictPage>),
-    /// Have the program for the file put the versions together; answers what it is called, and what ends the conflict. `None`:
-    /// there is none, or nothing for it.
-    Merge(RelPath, ReplyTo<Option<(String, ConflictChoice)>>),
-    /// End one; answers which files copies became.
-    Settle(ConflictChoice, ReplyTo<Vec<OwnFile>>),
-}
 
 #[tonic::async_trait]
 impl ConflictService for Rpcs {

@@ -19,7 +19,8 @@ pub(super) use self::argument::{address, invite_terms, join_choice, person, rel_
 pub(super) use self::change::change;
 pub(super) use self::device::{device, own_device, peer_device, peers, persons_device};
 pub(super) use self::journal::journal;
-pub(super) use self::status::{all_warnings, folder_state, status};
+pub(crate) use self::status::summary;
+pub(super) use self::status::{folder_state, status};
 
 fn path_bytes(path: &Path) -> Vec<u8> {
     path.as_os_str().as_bytes().to_vec()

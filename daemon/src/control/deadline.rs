@@ -10,8 +10,8 @@ use tokio::time::Instant;
 use tonic::codegen::http::{HeaderMap, Request, Response};
 use tower::{Layer, Service};
 
-use super::ControlError;
 use super::status::from_error;
+use crate::sync::api::ControlError;
 
 /// Puts [`Timed`] around the services.
 #[derive(Debug, Clone, Copy)]

@@ -1,34 +1,17 @@
 //! Leaving the group, automatic lock voters, and the messages that name voters.
 
 use p2p_sync_core::access::Role;
-use p2p_sync_core::engine::{LeaveError, LeaveReport, LockReply, LockStatus, VoterStatus};
-use p2p_sync_core::ids::DeviceId;
+use p2p_sync_core::engine::{LeaveError, LockStatus};
 use p2p_sync_core::lock::LockError;
 use p2p_sync_proto::{reason, v1};
 use tokio::sync::oneshot;
 use tonic::Status;
 
+use super::naming;
 use super::permission::Requirement;
 use super::service::Rpcs;
 use super::status::{from_error, invalid, refused};
-use super::{ControlCommand, ReplyTo, naming};
-
-pub(crate) type LeaveReply = oneshot::Sender<Result<LeaveReport, LeaveError>>;
-
-/// A request to the event loop.
-#[derive(Debug)]
-pub(crate) enum DeviceCommand {
-    /// Hand over and leave. Dropping the receiver cancels it.
-    Leave {
-        successor: Option<DeviceId>,
-        reply: LeaveReply,
-    },
-    AutomateVoters {
-        is_forced: bool,
-        reply: ReplyTo<LockReply>,
-    },
-    LockStatus(oneshot::Sender<LockStatus>),
-}
+use crate::sync::api::{ControlCommand, DeviceCommand, LoopRequest, missing_voters};
 
 impl Rpcs {
     /// Sends a command and waits for its reply, without a time limit: the engine has its own.
@@ -36,9 +19,7 @@ impl Rpcs {
         &self,
         command: impl FnOnce(oneshot::Sender<T>) -> DeviceCommand,
     ) -> Result<T, Status> {
-        let answer = self
-            .send(|reply| super::LoopRequest::Device(command(reply)))
-            .await?;
+        let answer = self.send(|reply| LoopRequest::Device(command(reply))).await?;
         answer.ok_or_else(|| from_error(&self.no_answer()))
     }
 
@@ -130,23 +111,5 @@ pub(super) fn blame_voters(error: &LockError, locks: &LockStatus) -> Option<Stri
             Some(format!("{who} has lost its state or reached its limit of locks"))
         }
         _ => None,
-    }
-}
-
-/// Names the voters that are missing for a majority.
-pub(crate) fn missing_voters(locks: &LockStatus) -> String {
-    let describe = |voter: &VoterStatus| {
-        let state = if voter.is_member {
-            "offline"
-        } else {
-            "no longer a member"
-        };
-        format!("{} is {state}", voter.name)
-    };
-    let missing = locks.voters.iter().filter(|voter| !voter.is_online);
-    let missing = missing.map(describe).collect::<Vec<_>>().join(", ");
-    match locks.voters.len() {
-        1 => format!("the lock voter {missing}"),
-        all => format!("{} of {all} lock voters are needed, but {missing}", locks.needed),
     }
 }

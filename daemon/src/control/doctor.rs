@@ -12,9 +12,9 @@ use p2p_sync_proto::v1::lock_service_server::LockService as _;
 use p2p_sync_proto::v1::{self, Finding, Severity};
 use tonic::{Request, Response, Status};
 
-use super::Warning;
 use super::health::peer_list;
 use super::service::Rpcs;
+use crate::sync::api::Warning;
 
 /// How long the event loop may take to list the voters; `syncctl` waits 15 s for all checks.
 const VOTERS_TIMEOUT: Duration = Duration::from_secs(8);

@@ -8,7 +8,7 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::v1;
 
 use super::locks::{named, to_proto};
-use super::{Obstacle, StatusSnapshot, WhyAnswer};
+use crate::sync::api::{Obstacle, StatusSnapshot, WhyAnswer};
 
 /// Stuck paths in one status; at 4 KiB each they stay below tonic's message limit of 4 MiB.
 const MAX_STUCK: usize = 100;

@@ -5,10 +5,12 @@ use std::sync::Arc;
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_proto::v1;
 
+use super::convert;
 use super::service::Rpcs;
-use super::{StatusSnapshot, convert};
-use crate::health::{DeviceHealth, DialFailure, Health, Report};
-use crate::progress::Holds;
+use crate::network::{DialFailure, RelayState};
+use crate::sync::api::StatusSnapshot;
+use crate::sync::health::{DeviceHealth, Health, Report};
+use crate::sync::progress::Holds;
 
 impl Rpcs {
     /// Returns the peers and relays of the newest snapshot.
@@ -22,7 +24,7 @@ impl Rpcs {
     }
 }
 
-pub(crate) fn peer_list(snapshot: &StatusSnapshot, report: &Report) -> v1::ListPeersResponse {
+pub(super) fn peer_list(snapshot: &StatusSnapshot, report: &Report) -> v1::ListPeersResponse {
     let mut peers = convert::peers(snapshot);
     for peer in &mut peers {
         let id = peer
@@ -34,7 +36,12 @@ pub(crate) fn peer_list(snapshot: &StatusSnapshot, report: &Report) -> v1::ListP
     let relays = report.relays.iter().filter(|_| report.is_live);
     let relays = relays.map(|relay| v1::Relay {
         address: relay.address.to_string(),
-        state: relay.state.into(),
+        state: match relay.state {
+            RelayState::Connecting => v1::RelayState::Connecting,
+            RelayState::Up => v1::RelayState::Up,
+            RelayState::Down => v1::RelayState::Down,
+        }
+        .into(),
         last_error: relay.last_error.as_ref().map(connection_error),
     });
     v1::ListPeersResponse {

@@ -14,10 +14,11 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::{Stream, StreamExt as _};
 use tonic::Status;
 
+use super::convert;
 use super::permission::Requirement;
 use super::status::{from_error, invalid};
-use super::{ControlError, StatusSnapshot, convert};
-use crate::history_query::{AtHand, PathVersion, Pick, RestoreStep, VersionPart};
+use crate::sync::api::history::{AtHand, PathVersion, Pick, RestoreStep, VersionPart};
+use crate::sync::api::{ControlError, StatusSnapshot};
 
 /// Versions in one answer by default.
 const DEFAULT_LIMIT: usize = 100;

@@ -7,14 +7,15 @@ use std::sync::Arc;
 
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::ignore_rules::{self, GROUP_FILE, IGNORE_FILE, Pattern, Place, Rules};
 use p2p_sync_proto::v1::ignore_service_server::IgnoreService;
 use p2p_sync_proto::{reason, v1};
 use tonic::{Request, Response, Status};
 
+use super::convert;
 use super::service::Rpcs;
 use super::status::{cannot_run, from_error, invalid};
-use super::{ControlCommand, ControlError, convert};
-use crate::ignore_rules::{self, GROUP_FILE, IGNORE_FILE, Pattern, Place, Rules};
+use crate::sync::api::{ControlCommand, ControlError};
 
 /// Paths that one call may ask about.
 const MAX_PATHS: usize = 1000;

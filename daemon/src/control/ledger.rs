@@ -18,10 +18,8 @@ use self::convert::{Shown, token};
 use super::history::{Reply, STREAM_QUEUE};
 use super::service::Rpcs;
 use super::status::{from_error, invalid};
-use super::{ControlCommand, ControlError, ReplyTo, StatusSnapshot};
-use crate::ledger_query::{
-    EventRef, FollowPart, JudgedEvent, LedgerOrder, LedgerPage, LedgerQuery, ProveTarget, Proven, VerifyStep,
-};
+use crate::sync::api::ledger::{EventRef, FollowPart, JudgedEvent, LedgerOrder, LedgerQuery, ProveTarget};
+use crate::sync::api::{ControlCommand, ControlError, LedgerCommand, StatusSnapshot};
 
 /// Events in one answer by default.
 const DEFAULT_PAGE: usize = 100;
@@ -35,44 +33,6 @@ const MAX_ITEMS: usize = p2p_sync_core::ledger::MAX_ITEMS;
 const MIN_DEVICE_DIGITS: usize = 4;
 /// Digits of an event's id that name it, at least.
 const MIN_EVENT_DIGITS: usize = 8;
-
-/// A question about the ledger. Exactly one answer goes to each `reply`.
-#[derive(Debug)]
-pub enum LedgerCommand {
-    /// A page of events.
-    List {
-        /// The filter.
-        query: LedgerQuery,
-        /// The page, and whose ledger it is.
-        reply: ReplyTo<(LedgerPage<JudgedEvent>, GroupId)>,
-    },
-    /// One event.
-    Get {
-        /// The event to show.
-        event: EventRef,
-        /// The event, and whose ledger it is in.
-        reply: ReplyTo<(JudgedEvent, GroupId)>,
-    },
-    /// Events as they arrive.
-    Follow {
-        /// The sender of the events. A closed receiver ends it.
-        parts: mpsc::Sender<Result<FollowPart, ControlError>>,
-    },
-    /// Check everything again.
-    Verify {
-        /// Or only the chains.
-        fast: bool,
-        /// Its progress. A closed receiver cancels it.
-        steps: mpsc::Sender<Result<VerifyStep, ControlError>>,
-    },
-    /// Make a proof.
-    Prove {
-        /// The change to prove.
-        target: ProveTarget,
-        /// The proof.
-        reply: ReplyTo<Proven>,
-    },
-}
 
 #[tonic::async_trait]
 impl LedgerService for Rpcs {

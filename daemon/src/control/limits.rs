@@ -6,8 +6,11 @@ use tonic::{Request, Response, Status};
 
 use super::service::Rpcs;
 use super::status::invalid;
-use super::{ControlCommand, StatusSnapshot, convert, naming};
-use crate::speed_limits::{Both, Choice, Direction, Held, LimitsNow, Named, Report, Rule, Speed, Whom};
+use super::{convert, naming};
+use crate::sync::api::{ControlCommand, StatusSnapshot};
+use crate::transfer::bandwidth::{
+    Both, Choice, Direction, Held, LimitsNow, Named, Report, Rule, Speed, Whom,
+};
 
 #[tonic::async_trait]
 impl LimitService for Rpcs {

@@ -13,10 +13,11 @@ use tonic::{Response, Status};
 
 use super::devices::{blame_voters, name_former_members};
 use super::permission::Requirement;
-use super::request::{self, LockRequest, Policies, Request, own_reply};
+use super::request::{self, LockRequest, Policies, Request};
 use super::service::{REPLY_TIMEOUT, Rpcs};
 use super::status::{from_error, invalid, refused, with_message};
-use super::{ControlCommand, ControlError, StatusSnapshot, convert, naming};
+use super::{convert, naming};
+use crate::sync::api::{ControlCommand, ControlError, StatusSnapshot, own_reply};
 
 /// The longest wait for a lock.
 const MAX_WAIT: Duration = Duration::from_hours(24);

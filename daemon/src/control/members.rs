@@ -2,24 +2,19 @@
 
 use std::time::{Duration, SystemTime};
 
-use p2p_sync_core::access::{GrantFlags, Role};
-use p2p_sync_core::engine::{
-    Cut, InviteReport, MemberReport, MembersCommand, Membership, Removal, Status as Engine,
-};
+use p2p_sync_core::access::GrantFlags;
+use p2p_sync_core::engine::{Cut, InviteReport, MemberReport, MembersCommand, Membership, Removal};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_proto::v1::invite_service_server::InviteService;
 use p2p_sync_proto::v1::member_service_server::MemberService;
 use p2p_sync_proto::{reason, v1};
 use tonic::{Response, Status};
 
-use super::request::{self, MembersRequest, Request, own_reply};
+use super::request::{self, MembersRequest, Request};
 use super::service::Rpcs;
 use super::status::{from_error, invalid};
-use super::{ControlCommand, StatusSnapshot, Warning, convert, naming};
-use crate::free_space::Size;
-
-/// Members that `status` names for their events' bytes; who has that many should look at `member list --json`.
-const MAX_OVER_QUOTA: usize = 10;
+use super::{convert, naming};
+use crate::sync::api::{ControlCommand, StatusSnapshot, own_reply};
 
 #[tonic::async_trait]
 impl MemberService for Rpcs {
@@ -224,102 +219,6 @@ fn removable(
     Ok(())
 }
 
-/// Returns what a person should know about who may do what.
-pub(super) fn warnings(engine: &Engine) -> Vec<Warning> {
-    let mut list = Vec::new();
-    if engine.rejected > 0 {
-        let what = match engine.rejected {
-            1 => "1 change was".to_owned(),
-            more => format!("{more} changes were"),
-        };
-        let why = match engine.role {
-            Some(Role::Viewer) => "this device is a viewer",
-            _ => "this device has no write access there; see: syncctl member list",
-        };
-        let message = format!("{what} not published: {why}");
-        list.push(Warning {
-            code: "CHANGES_REJECTED",
-            message,
-        });
-    }
-    if engine.recovery_unread {
-        let message =
-            "Recovery phrase not backed up. You need it if every owner device is lost: syncctl recovery show";
-        list.push(Warning {
-            code: "RECOVERY_UNREAD",
-            message: message.to_owned(),
-        });
-    }
-    list.extend(engine.forked.iter().map(|device| forked(*device, engine)));
-    let members = engine.peers.iter().filter_map(|peer| peer.role);
-    let owners = members.clone().filter(|role| *role == Role::Owner).count();
-    if engine.role == Some(Role::Owner) && owners == 1 && members.count() > 1 {
-        let message = "This device is the group's only owner; add another in case it is lost: syncctl \
-            member role DEVICE owner";
-        list.push(Warning {
-            code: "LONE_OWNER",
-            message: message.to_owned(),
-        });
-    }
-    list
-}
-
-/// Returns the warning about a key on two machines.
-fn forked(device: DeviceId, engine: &Engine) -> Warning {
-    let known = engine.peers.iter().find(|peer| peer.device == device);
-    let name = known.map_or("", |peer| peer.name.as_str());
-    let id = device.short().to_hex();
-    let message = if engine.device == Some(device) {
-        "Another machine has this device's key, or its state was restored from a backup. If it was cloned, \
-         leave the group on one machine and join again: syncctl leave --force"
-            .to_owned()
-    } else {
-        format!(
-            "Two machines have the key of \"{name}\", or its state was restored from a backup. Changes from \
-             both are accepted. If you suspect a stolen key: syncctl member remove {id}"
-        )
-    };
-    Warning {
-        code: "DEVICE_FORKED",
-        message,
-    }
-}
-
-/// Returns what a person should know of members whose events take more than the quota.
-pub(super) fn over_quota(snapshot: &StatusSnapshot) -> Vec<Warning> {
-    let quota = snapshot.author_quota;
-    let is_over = |bytes: u64| quota > 0 && bytes > quota;
-    let members = snapshot.engine.peers.iter().filter(|peer| peer.role.is_some());
-    let over = members.filter_map(|peer| {
-        let bytes = bytes_of(peer.device, snapshot);
-        is_over(bytes).then_some((peer, bytes))
-    });
-    over.take(MAX_OVER_QUOTA)
-        .map(|(peer, bytes)| {
-            let (id, own) = (peer.device.short().to_hex(), snapshot.engine.device);
-            let whose = match peer.name.as_str() {
-                _ if own == Some(peer.device) => "this device".to_owned(),
-                "" => id.clone(),
-                name => format!("\"{name}\""),
-            };
-            Warning {
-                code: "LEDGER_QUOTA",
-                message: format!(
-                    "Events from {whose} use {} of the ledger, more than {} (ledger.author_quota). They are \
-                     still accepted; to review them: syncctl log --device {id}",
-                    Size(bytes),
-                    Size(quota)
-                ),
-            }
-        })
-        .collect()
-}
-
-fn bytes_of(device: DeviceId, snapshot: &StatusSnapshot) -> u64 {
-    let known = snapshot.author_bytes.binary_search_by_key(&device, |(id, _)| *id);
-    known.map_or(0, |at| snapshot.author_bytes[at].1)
-}
-
 fn member(report: &MemberReport, all: &[MemberReport], snapshot: &StatusSnapshot) -> v1::Member {
     let engine = &snapshot.engine;
     let this_device = engine.device == Some(report.device);
@@ -340,7 +239,7 @@ fn member(report: &MemberReport, all: &[MemberReport], snapshot: &StatusSnapshot
         this_device,
         connected: this_device || connected(report.device),
         events: report.events,
-        event_bytes: bytes_of(report.device, snapshot),
+        event_bytes: snapshot.event_bytes(report.device),
         removed_by: report.removed_by.map(|id| named(id, all)),
         removal_reason: report.reason.clone(),
     }
@@ -381,93 +280,9 @@ fn named(id: DeviceId, all: &[MemberReport]) -> v1::Device {
 
 #[cfg(test)]
 mod tests {
-    use p2p_sync_core::access::Scopes;
-    use p2p_sync_core::engine::PeerStatus;
+    use p2p_sync_core::access::{Role, Scopes};
 
     use super::*;
-
-    fn engine(roles: &[Role]) -> Engine {
-        let peers = (0..).zip(roles).map(|(seed, role)| PeerStatus {
-            device: DeviceId::new([seed; 32]),
-            name: String::new(),
-            person: None,
-            role: Some(*role),
-            connected: false,
-            address: None,
-            near: false,
-            in_sync: false,
-            leaves_out: false,
-        });
-        Engine {
-            device: Some(DeviceId::new([0; 32])),
-            role: roles.first().copied(),
-            peers: peers.collect(),
-            ..Engine::default()
-        }
-    }
-
-    fn codes(engine: &Engine) -> Vec<&'static str> {
-        warnings(engine).into_iter().map(|warning| warning.code).collect()
-    }
-
-    #[test]
-    fn only_the_lone_owner_of_others_is_warned() {
-        assert!(codes(&engine(&[Role::Owner])).is_empty());
-        assert_eq!(codes(&engine(&[Role::Owner, Role::Admin])), ["LONE_OWNER"]);
-        assert!(codes(&engine(&[Role::Owner, Role::Owner])).is_empty());
-        assert!(codes(&engine(&[Role::Admin, Role::Owner])).is_empty());
-    }
-
-    #[test]
-    fn unread_recovery_words_are_a_warning() {
-        let mut founder = engine(&[Role::Owner]);
-        founder.recovery_unread = true;
-        assert_eq!(codes(&founder), ["RECOVERY_UNREAD"]);
-    }
-
-    #[test]
-    fn changes_that_were_not_published_are_counted_with_the_reason() {
-        let mut viewer = engine(&[Role::Viewer, Role::Owner]);
-        viewer.rejected = 3;
-        let text = &warnings(&viewer)[0].message;
-        assert_eq!(text, "3 changes were not published: this device is a viewer");
-        let mut editor = engine(&[Role::Editor, Role::Owner]);
-        editor.rejected = 1;
-        let text = &warnings(&editor)[0].message;
-        assert!(
-            text.starts_with("1 change was not published: this device has no write access there"),
-            "{text}"
-        );
-    }
-
-    #[test]
-    fn members_whose_events_take_more_than_the_quota_are_named_with_what_to_do() {
-        let mut snapshot = StatusSnapshot::starting("atlas".into(), "/srv".into(), SystemTime::UNIX_EPOCH);
-        snapshot.engine = engine(&[Role::Owner, Role::Editor, Role::Viewer]);
-        snapshot.engine.peers[1].name = "laptop".into();
-        // The last is no member any more.
-        let bytes = [(0, 2_000), (1, 3 << 20), (2, 1_000), (3, 9 << 30)];
-        snapshot.author_bytes = bytes
-            .map(|(seed, bytes)| (DeviceId::new([seed; 32]), bytes))
-            .into();
-        let texts = |quota| {
-            let mut snapshot = snapshot.clone();
-            snapshot.author_quota = quota;
-            let warnings = over_quota(&snapshot).into_iter();
-            warnings
-                .map(|warning| (warning.code, warning.message))
-                .collect::<Vec<_>>()
-        };
-        assert!(texts(0).is_empty(), "0 is no quota");
-        assert!(texts(3 << 20).is_empty(), "it is what they may take");
-        let over = texts((3 << 20) - 1);
-        let expected = "Events from \"laptop\" use 3.0 MiB of the ledger, more than 2.9 MiB \
-            (ledger.author_quota). They are still accepted; to review them: syncctl log --device \
-            0101010101010101";
-        assert_eq!(over, [("LEDGER_QUOTA", expected.to_owned())]);
-        assert_eq!(texts(1_500).len(), 2);
-        assert!(texts(1_500)[0].1.starts_with("Events from this device use"));
-    }
 
     #[test]
     fn an_invite_is_used_up_or_expired_before_it_is_closed() {

@@ -12,36 +12,8 @@ use tonic::{Request, Response, Status};
 
 use super::service::Rpcs;
 use super::status::{from_error, invalid};
-use super::{ControlError, StatusSnapshot, convert, history};
-
-/// Returns the name for a device's version of a file; `None` if no valid name exists.
-pub(crate) type NameFor = Box<dyn Fn(&RelPath, ShortId) -> Option<RelPath> + Send + Sync>;
-
-/// Looks up and undoes merges for the control service.
-#[tonic::async_trait]
-pub(crate) trait MergeBackend: Send + Sync {
-    /// Returns the recent merges, newest first, without blocking.
-    fn recent(&self) -> Vec<MergeRecord>;
-
-    /// Returns the merges of a file and their undos, oldest first.
-    async fn merges_of(self: Arc<Self>, path: RelPath) -> Result<Vec<MergeRecord>, ControlError>;
-
-    /// Undoes the merge with this version id, or the last merge of `path` if the id is empty.
-    async fn unmerge(
-        self: Arc<Self>,
-        path: Option<RelPath>,
-        version: String,
-        name_for: NameFor,
-    ) -> Result<Unmerged, ControlError>;
-}
-
-/// The result of [`MergeBackend::unmerge`].
-#[derive(Debug)]
-pub(crate) struct Unmerged {
-    pub(crate) path: RelPath,
-    pub(crate) is_restored: bool,
-    pub(crate) files: Vec<RelPath>,
-}
+use super::{convert, history};
+use crate::sync::api::{ControlError, MergeBackend, MergeText, NameFor, StatusSnapshot};
 
 #[tonic::async_trait]
 impl MergeService for Rpcs {
@@ -119,8 +91,16 @@ impl Rpcs {
     }
 }
 
+/// Returns the words for a record; `None` if it is neither a merge nor an undo.
+pub(crate) fn describe(record: &MergeRecord, names: &StatusSnapshot) -> Option<MergeText> {
+    message(record, names).map(|merge| MergeText {
+        sentence: merge.sentence(),
+        version: merge.version,
+    })
+}
+
 /// Returns a record as a message; `None` if it is neither a merge nor an undo.
-pub(crate) fn message(record: &MergeRecord, names: &StatusSnapshot) -> Option<v1::Merge> {
+pub(super) fn message(record: &MergeRecord, names: &StatusSnapshot) -> Option<v1::Merge> {
     let note = &record.note;
     let kind = match note.kind {
         MergeKind::Lines => v1::MergeKind::Lines,

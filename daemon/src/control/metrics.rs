@@ -22,8 +22,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
 use tracing::{debug, info, warn};
 
-use crate::control::StatusSnapshot;
-use crate::health::Health;
+use crate::sync::api::StatusSnapshot;
+use crate::sync::health::Health;
 
 /// Connections at a time; further ones wait in the socket's queue.
 const MAX_CONNECTIONS: usize = 16;

@@ -4,8 +4,8 @@ use p2p_sync_core::engine::{FolderMode, OverrideOutcome, RECEIVE_ONLY_LOCAL, SEN
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::v1;
 
-use super::UndoCommand;
 use super::service::Rpcs;
+use crate::sync::api::UndoCommand;
 
 impl Rpcs {
     /// Returns the role of a new member: the requested one, else viewer in a send-only folder, where an editor's changes would

@@ -1,83 +1,17 @@
 //! Pairing by name: its commands, and the conversions of their answers.
 
 use p2p_sync_core::access::Role;
-use p2p_sync_core::engine::{JoinChoice, JoinRequest, LanDevice, PairCode, PairError};
-use p2p_sync_core::ids::DeviceId;
-use p2p_sync_core::ledger::Person;
+use p2p_sync_core::engine::{JoinChoice, JoinRequest, LanDevice, PairError};
 use p2p_sync_proto::{reason, v1};
 use tokio::sync::mpsc;
 use tonic::{Code, Status};
 
+use super::convert;
 use super::history::{Reply, STREAM_QUEUE, stream};
 use super::status::invalid;
-use super::{Backend, ControlCommand, ControlError, Joined, ReplyTo, StatusSnapshot, Warning, convert};
-
-/// A user's command about pairing by name.
-#[derive(Debug)]
-pub enum PairingCommand {
-    /// List the devices of the local network that can be asked.
-    List {
-        /// The devices.
-        reply: ReplyTo<Vec<LanDevice>>,
-    },
-    /// Ask to be let in.
-    Join {
-        /// Of a group or a device.
-        name: String,
-        /// The choice for differing files; `None`: hold them if there are many.
-        choice: Option<JoinChoice>,
-        /// How far it is; with `STREAM_QUEUE` places. A closed receiver cancels the join at the next
-        /// [`PairingCommand::GivenUp`].
-        steps: mpsc::Sender<Result<JoinStep, ControlError>>,
-    },
-    /// The caller of a [`PairingCommand::Join`] or [`PairingCommand::List`] went away.
-    GivenUp,
-    /// Let a device in.
-    Approve {
-        /// Its id or the beginning of it.
-        device: String,
-        /// The digits that it shows.
-        code: String,
-        /// Its role.
-        role: Role,
-        /// The person whose device it is, if there is one.
-        person: Option<Person>,
-        /// The admitted device.
-        reply: ReplyTo<Approved>,
-    },
-    /// Turn a device down.
-    Refuse {
-        /// Its id or the beginning of it.
-        device: String,
-        /// Done.
-        reply: ReplyTo<()>,
-    },
-}
-
-/// A step of a join by name.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum JoinStep {
-    /// The digits can be typed there.
-    Code {
-        /// The device that was asked.
-        asked: LanDevice,
-        /// The digits.
-        code: PairCode,
-    },
-    /// This device is in; the last step.
-    Joined(Joined),
-}
-
-/// A device that was let in.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Approved {
-    /// The device that was admitted.
-    pub device: DeviceId,
-    /// Its name.
-    pub name: String,
-    /// Its role.
-    pub role: Role,
-}
+use crate::sync::api::{
+    Approved, Backend, ControlCommand, ControlError, JoinStep, PairingCommand, StatusSnapshot,
+};
 
 /// Starts a join whose steps go to the caller, and gives it up when the caller is gone.
 pub(super) fn join(
@@ -188,21 +122,6 @@ pub(super) fn newcomers_role(code: i32) -> Result<Role, Status> {
     }
 }
 
-/// Returns what a person should do about devices that ask to be let in. The digits are left out: they prove something only
-/// if they are read from the joining device.
-pub(super) fn warnings(requests: &[JoinRequest]) -> impl Iterator<Item = Warning> {
-    requests.iter().map(|JoinRequest { device, name, .. }| {
-        let id = device.short().label();
-        Warning {
-            code: "JOIN_REQUESTED",
-            message: format!(
-                "Device {name} ({id}) wants to join; approve it with the six digits on its screen: syncctl \
-                 approve {id} DIGITS"
-            ),
-        }
-    })
-}
-
 /// Chooses code and reason for a join or an approval that came to nothing.
 pub(super) const fn of_error(error: &PairError) -> (Code, &'static str) {
     match error {
@@ -223,8 +142,8 @@ mod tests {
     use std::sync::Arc;
     use std::time::SystemTime;
 
-    use p2p_sync_core::engine::Here;
-    use p2p_sync_core::ids::GroupId;
+    use p2p_sync_core::engine::{Here, PairCode};
+    use p2p_sync_core::ids::{DeviceId, GroupId};
     use tokio::sync::{broadcast, watch};
     use tokio_stream::StreamExt as _;
 
@@ -259,23 +178,6 @@ mod tests {
             asked: LanDevice { device, here },
             code,
         }
-    }
-
-    #[test]
-    fn a_join_request_is_a_warning_with_the_command_to_approve_it() {
-        let requests = [JoinRequest {
-            device: DeviceId::new([0x1a; 32]),
-            name: "ben".into(),
-            code: PairCode::parse("012345").unwrap(),
-        }];
-        let warning = warnings(&requests).next().unwrap();
-        assert_eq!(warning.code, "JOIN_REQUESTED");
-        assert!(
-            warning.message.ends_with("syncctl approve 1a1a1a1a DIGITS")
-                && !warning.message.contains("012345"),
-            "{}",
-            warning.message
-        );
     }
 
     #[tokio::test]

@@ -9,9 +9,9 @@ use p2p_sync_core::lock::LockError;
 use p2p_sync_proto::words::device_text;
 use tonic::Status;
 
-use super::pairing::PairingCommand;
+use super::locks;
 use super::status::{from_error, with_message};
-use super::{ControlCommand, ControlError, StatusSnapshot, locks};
+use crate::sync::api::{ControlCommand, ControlError, PairingCommand, StatusSnapshot};
 
 /// An action and the lowest role that may perform it.
 #[derive(Debug)]

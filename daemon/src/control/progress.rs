@@ -11,10 +11,11 @@ use tokio::sync::watch as latest;
 use tokio_stream::Stream;
 use tonic::{Request, Response, Status};
 
+use super::convert;
 use super::service::Rpcs;
 use super::status::from_error;
-use super::{ControlCommand, ControlError, StatusSnapshot, convert};
-use crate::progress::{Amount, DeviceProgress, Elsewhere, FileProgress, Holds, Speed};
+use crate::sync::api::{ControlCommand, ControlError, StatusSnapshot};
+use crate::sync::progress::{Amount, DeviceProgress, Elsewhere, FileProgress, Holds, Speed};
 
 /// When nothing happens for so long, a heartbeat is sent.
 const HEARTBEAT: Duration = Duration::from_secs(15);
@@ -95,7 +96,7 @@ fn progress(snapshot: &StatusSnapshot) -> v1::Progress {
     let local_only = snapshot
         .warnings
         .iter()
-        .find(|warning| warning.code == crate::progress::LOCAL_ONLY_WARNING);
+        .find(|warning| warning.code == crate::sync::progress::LOCAL_ONLY_WARNING);
     v1::Progress {
         state: convert::folder_state(snapshot).into(),
         folder: Some(amount(&progress.folder)),

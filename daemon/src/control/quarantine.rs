@@ -7,48 +7,17 @@ use p2p_sync_proto::{reason, v1};
 use tokio::sync::oneshot;
 use tonic::{Request, Response, Status};
 
+use super::history;
 use super::service::Rpcs;
 use super::status::{from_error, invalid};
-use super::{ControlCommand, ControlError, ReplyTo, StatusSnapshot, history};
-use crate::history_query::{Accepted, Dropped, QuarantinePage, QuarantinePlace, Quarantined};
+use crate::sync::api::history::{QuarantinePlace, Quarantined};
+use crate::sync::api::{ControlCommand, ControlError, QuarantineCommand, StatusSnapshot};
 
 /// Versions in one answer by default.
 const DEFAULT_PAGE: usize = 100;
 /// Versions in one answer; at 4 KiB of path each they just fit into tonic's limit of 4 MiB, and paths of that length do
 /// not exist in numbers.
 const MAX_PAGE: usize = 1_000;
-
-/// A user's command about the quarantine.
-#[derive(Debug)]
-pub enum QuarantineCommand {
-    /// List its versions.
-    List {
-        /// The place before the first version; `None`: from the start.
-        after: Option<QuarantinePlace>,
-        /// Versions wanted at most.
-        limit: usize,
-        /// The versions.
-        reply: ReplyTo<QuarantinePage>,
-    },
-    /// Put one at its path as an edit of this device's.
-    Accept {
-        /// The path.
-        path: RelPath,
-        /// The version's id or the beginning of it; `None`: the newest.
-        version: Option<String>,
-        /// The version. A closed receiver cancels it.
-        reply: ReplyTo<Accepted>,
-    },
-    /// Forget the bytes of one, or of all of a path.
-    Drop {
-        /// The path.
-        path: RelPath,
-        /// The version's id or the beginning of it; `None`: all.
-        version: Option<String>,
-        /// The dropped versions.
-        reply: ReplyTo<Dropped>,
-    },
-}
 
 #[tonic::async_trait]
 impl QuarantineService for Rpcs {

@@ -1,7 +1,8 @@
 //! Pairs each engine command with its reply type.
 //!
 //! The engine uses one reply type for each family of commands. A [`Request`] extracts the variant that
-//! belongs to its command. A mismatched reply is a bug in the daemon, and is handled only in [`own_reply`].
+//! belongs to its command. A mismatched reply is a bug in the daemon, and is handled only in
+//! [`own_reply`](crate::sync::api::own_reply).
 
 use p2p_sync_core::engine::{
     InviteReport, LockCommand, LockReply, LockReport, MemberReport, MembersCommand, MembersReply,
@@ -11,8 +12,6 @@ use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::ledger::Policy;
 use p2p_sync_core::lock::Resource;
 use p2p_sync_core::rel_path::RelPath;
-
-use super::ControlError;
 
 /// A command whose reply `R` holds an answer `T`.
 pub(super) struct Request<C, R, T> {
@@ -25,13 +24,6 @@ pub(super) struct Request<C, R, T> {
 pub(super) type MembersRequest<T> = Request<MembersCommand, Reply, T>;
 /// A command about locks.
 pub(super) type LockRequest<T> = Request<LockCommand, LockReply, T>;
-
-/// Takes the answer to a command out of the engine's reply.
-pub(crate) fn own_reply<R, T>(reply: R, answer: impl FnOnce(R) -> Option<T>) -> Result<T, ControlError> {
-    let answer = answer(reply);
-    debug_assert!(answer.is_some(), "the engine replied to another command");
-    answer.ok_or(ControlError::Internal("the engine replied to another command"))
-}
 
 /// The members, and those who were.
 pub(super) fn list_members() -> MembersRequest<Vec<MemberReport>> {

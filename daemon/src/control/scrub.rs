@@ -2,29 +2,17 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use p2p_sync_core::engine::scrub::{Damage, DamageKind, DamageState, ScrubError, ScrubReport};
+use p2p_sync_core::engine::scrub::{Damage, DamageKind, DamageState, ScrubError};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::v1::scrub_service_server::ScrubService;
 use p2p_sync_proto::{reason, v1};
-use tokio::sync::oneshot;
 use tonic::{Request, Response, Status};
 
 use super::convert::rel_path;
 use super::permission::Requirement;
 use super::service::Rpcs;
 use super::status::invalid;
-
-/// Takes the answer to a [`ScrubCommand`].
-pub(crate) type ScrubReply<T> = oneshot::Sender<Result<T, ScrubError>>;
-
-/// A request to the event loop.
-#[derive(Debug)]
-pub(crate) enum ScrubCommand {
-    /// Scrub these paths, or the whole folder.
-    Scrub(Vec<RelPath>, ScrubReply<ScrubReport>),
-    /// Publish the suspect bytes at a path.
-    Accept(RelPath, ScrubReply<()>),
-}
+use crate::sync::api::{LoopRequest, ScrubCommand, ScrubReply};
 
 #[tonic::async_trait]
 impl ScrubService for Rpcs {
@@ -64,9 +52,7 @@ impl ScrubService for Rpcs {
 impl Rpcs {
     /// Sends a command and waits for the answer, without a time limit: a scrub can take hours.
     async fn ask_scrub<T>(&self, command: impl FnOnce(ScrubReply<T>) -> ScrubCommand) -> Result<T, Status> {
-        let answer = self
-            .send(|reply| super::LoopRequest::Scrub(command(reply)))
-            .await?;
+        let answer = self.send(|reply| LoopRequest::Scrub(command(reply))).await?;
         let no_answer = || Requirement::write().status(&self.no_answer(), self.own_role());
         answer.ok_or_else(no_answer)?.map_err(|error| match error {
             ScrubError::Unknown(_) => Status::not_found(error.to_string()),

@@ -43,19 +43,17 @@ use tonic::transport::server::Connected;
 use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
 
-pub use refusing::refuse_waiting;
-pub(crate) use router::{Router, Served, Target};
-
 use self::listener::Listener;
+use super::ControlSocket;
 use super::authority::FixAuthority;
 use super::caller::{Access, Caller, CheckLayer, Reach};
 use super::deadline::DeadlineLayer;
-use super::merges::MergeBackend;
 use super::page::Pages;
 use super::service::Rpcs;
-use super::versions::VersionsBackend;
-use super::{Backend, ControlSocket, StatusSnapshot};
-use crate::health::Health;
+use crate::sync::api::{Backend, LoopRequest, MergeBackend, StatusSnapshot, VersionsBackend};
+use crate::sync::health::Health;
+pub use refusing::refuse_waiting;
+pub(crate) use router::{Router, Served, Target};
 
 /// Connections at a time; further ones wait in the socket's queue. Each holds a few kilobytes and a descriptor.
 const MAX_CONNECTIONS: usize = 64;
@@ -88,7 +86,7 @@ pub enum ServeError {
 #[derive(Debug)]
 pub struct ControlService {
     backend: Backend,
-    requests: Option<tokio::sync::mpsc::Sender<super::LoopRequest>>,
+    requests: Option<tokio::sync::mpsc::Sender<LoopRequest>>,
     access: Access,
     health: Option<Health>,
     merges: Option<Weak<dyn MergeBackend>>,
@@ -116,7 +114,7 @@ impl ControlService {
     }
 
     /// Sets the channel that takes requests to the event loop.
-    pub(crate) fn with_requests(self, requests: tokio::sync::mpsc::Sender<super::LoopRequest>) -> Self {
+    pub(crate) fn with_requests(self, requests: tokio::sync::mpsc::Sender<LoopRequest>) -> Self {
         Self {
             requests: Some(requests),
             ..self

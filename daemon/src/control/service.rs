@@ -12,11 +12,12 @@ use tonic::{Request, Response, Status};
 
 use super::permission::Requirement;
 use super::status::{from_error, invalid};
-use super::{
-    Backend, ControlCommand, ControlError, PairingCommand, ReplyTo, convert, guards, history, naming,
-    pairing, ticket_addresses, watch,
+use super::{convert, guards, history, naming, pairing, ticket_addresses, watch};
+use crate::sync::api::history::Pick;
+use crate::sync::api::{
+    Backend, ControlCommand, ControlError, LoopRequest, MergeBackend, PairingCommand, ReplyTo,
+    VersionsBackend,
 };
-use crate::history_query::Pick;
 
 /// How long a command may take. A join dials every address of the ticket; nothing else takes more than moments.
 pub(super) const REPLY_TIMEOUT: Duration = Duration::from_secs(120);
@@ -27,11 +28,11 @@ const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone)]
 pub(super) struct Rpcs {
     pub(super) backend: Backend,
-    pub(super) merges: Option<std::sync::Weak<dyn super::merges::MergeBackend>>,
-    pub(super) versions: Option<std::sync::Weak<dyn super::versions::VersionsBackend>>,
-    pub(super) health: Option<crate::health::Health>,
+    pub(super) merges: Option<std::sync::Weak<dyn MergeBackend>>,
+    pub(super) versions: Option<std::sync::Weak<dyn VersionsBackend>>,
+    pub(super) health: Option<crate::sync::health::Health>,
     /// Takes requests to the event loop; `None` if the service runs without a daemon.
-    pub(super) requests: Option<mpsc::Sender<super::LoopRequest>>,
+    pub(super) requests: Option<mpsc::Sender<LoopRequest>>,
     /// Becomes true when the daemon stops; ends the watchers.
     pub(super) stopping: latest::Receiver<bool>,
 }

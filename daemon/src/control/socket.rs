@@ -16,13 +16,13 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use listenfd::ListenFd;
+use p2p_sync_folder::acl;
 use p2p_sync_proto::socket_path;
 use rustix::fs::{FlockOperation, Mode};
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 
 use super::caller::{Access, group_id};
-use crate::acl;
-use crate::paths::SocketPlace;
+use crate::config::paths::SocketPlace;
 
 /// The name that the socket unit gives its descriptor (`FileDescriptorName=`).
 const ACTIVATION_NAME: &str = "control";

@@ -6,8 +6,8 @@ use p2p_sync_proto::reason;
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
-use super::{ControlError, pairing};
-use crate::error_chain;
+use super::pairing;
+use crate::sync::api::{ControlError, error_text};
 
 /// Returns the status for a command that was not done.
 pub(crate) fn from_error(error: &ControlError) -> Status {
@@ -150,28 +150,6 @@ fn of_refusal(by: RefuseReason) -> (Code, &'static str) {
         RefuseReason::Busy => (Code::Aborted, reason::BUSY),
         RefuseReason::NotAsked => (Code::FailedPrecondition, reason::JOIN_TURNED_DOWN),
     }
-}
-
-/// Returns the reason of a refusal; the message of [`CommandError::Refused`] has none.
-fn refusal_text(by: RefuseReason) -> &'static str {
-    match by {
-        RefuseReason::BadInvite => "the invite is unknown or was revoked",
-        RefuseReason::OtherGroup => "it is in another group",
-        RefuseReason::Expired => "the invite has expired",
-        RefuseReason::UsedUp => "the invite has no uses left",
-        RefuseReason::NotMember => "this device is not a member of its group",
-        RefuseReason::MayNotAdmit => "it is not allowed to add members",
-        RefuseReason::Busy => "it is busy",
-        RefuseReason::NotAsked => "it has no such join request",
-    }
-}
-
-/// Returns the message of an error, with its causes.
-pub(crate) fn error_text(error: &ControlError) -> String {
-    if let ControlError::Command(CommandError::Refused(by)) = error {
-        return format!("{error}: {}", refusal_text(*by));
-    }
-    error_chain(error)
 }
 
 pub(crate) fn with_reason(code: Code, reason: &'static str, message: impl Into<String>) -> Status {

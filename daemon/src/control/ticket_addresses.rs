@@ -8,9 +8,9 @@ use p2p_sync_proto::reason;
 use tonic::Status;
 use tonic_types::StatusExt as _;
 
-use super::ControlError;
 use super::status::{from_error, invalid};
-use crate::typed_address::parse_address;
+use crate::support::address::parse_address;
+use crate::sync::api::ControlError;
 
 /// Half of a ticket's addresses; the rest is for those that the daemon finds itself.
 const MAX_EXTRA: usize = p2p_sync_core::ticket::MAX_ADDRESSES / 2;

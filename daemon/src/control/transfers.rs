@@ -3,44 +3,21 @@
 use std::time::{Duration, SystemTime};
 
 use p2p_sync_core::engine::Remaining;
-use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::clock;
 use p2p_sync_proto::v1::transfer_service_server::TransferService;
 use p2p_sync_proto::{reason, v1};
 use tokio::sync::oneshot;
 use tonic::{Request, Response, Status};
 
+use super::convert;
 use super::service::Rpcs;
 use super::status::{from_error, invalid};
-use super::{ControlError, ReplyTo, UndoCommand, convert};
-use crate::clock;
+use crate::sync::api::{ControlError, FetchState, LoopRequest, ReplyTo};
 
 /// The longest timed pause.
 const MAX_PAUSE: Duration = Duration::from_hours(365 * 24);
 /// How long the status waits for the event loop to report the end of a pause.
 const STATUS_PATIENCE: Duration = Duration::from_secs(1);
-
-/// A request to the event loop that is not part of the public [`ControlCommand`](super::ControlCommand).
-#[derive(Debug)]
-pub(crate) enum LoopRequest {
-    Undo(UndoCommand),
-    Device(super::devices::DeviceCommand),
-    Scrub(super::ScrubCommand),
-    /// Pause until this time, in milliseconds since 1970.
-    PauseUntil(u64, ReplyTo<()>),
-    /// Report the end of a timed pause.
-    PauseEnd(ReplyTo<Option<u64>>),
-    Fetch(RelPath, ReplyTo<FetchState>),
-}
-
-/// The state of a path that a user wants first.
-#[derive(Debug)]
-pub(crate) enum FetchState {
-    Known(Remaining),
-    Excluded,
-    Ignored,
-    Unknown,
-    Paused,
-}
 
 #[tonic::async_trait]
 impl TransferService for Rpcs {

@@ -1,6 +1,6 @@
 //! The RPCs that undo changes: the restore of a mass change, and the override of a send-only folder.
 
-use p2p_sync_core::engine::{FolderMode, OverrideReport, RestoreOutcome, RestoreReport};
+use p2p_sync_core::engine::{RestoreOutcome, RestoreReport};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::v1::guard_service_server::GuardService;
@@ -10,29 +10,11 @@ use tonic::{Request, Response, Status};
 use super::locks::named;
 use super::permission::Requirement;
 use super::service::Rpcs;
-use super::{LoopRequest, ReplyTo, history, mass_changes, modes, naming};
+use super::{history, mass_changes, modes, naming};
+use crate::sync::api::{LoopRequest, ReplyTo, UndoCommand};
 
 /// Files in one message; with the longest paths it stays below gRPC's limit of 4 MiB.
 const FILES_PER_MESSAGE: usize = 256;
-
-/// A request to the event loop.
-#[derive(Debug)]
-pub(crate) enum UndoCommand {
-    /// Restore files.
-    Restore {
-        /// The device that made the mass change; `None` for the deletions held by the local guard.
-        device: Option<DeviceId>,
-        dry_run: bool,
-        reply: ReplyTo<RestoreReport>,
-    },
-    /// Make the group's folder equal to this send-only one.
-    Override {
-        dry_run: bool,
-        reply: ReplyTo<OverrideReport>,
-    },
-    /// Report the folder's mode.
-    Mode(ReplyTo<FolderMode>),
-}
 
 #[tonic::async_trait]
 impl GuardService for Rpcs {

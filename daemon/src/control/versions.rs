@@ -8,48 +8,22 @@ use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::purging::{PurgePreview, PurgeReport, PurgeStage};
 use p2p_sync_core::ids::{DeviceId, EventId};
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::installer::{Prune, Purged};
 use p2p_sync_proto::v1::version_service_server::VersionService;
 use p2p_sync_proto::{reason, v1};
 use tokio::sync::oneshot;
 use tonic::{Request, Response, Status};
 
+use super::convert;
 use super::locks::named;
 use super::permission::Requirement;
 use super::service::Rpcs;
 use super::status::{from_error, invalid};
-use super::{ControlError, ReplyTo, StatusSnapshot, convert};
+use crate::sync::api::{ControlError, PurgeCommand, ReplyTo, StatusSnapshot, VersionsBackend};
 
 /// How long a purge waits for a change of its file to be published.
 const PREVIEW_ATTEMPTS: u32 = 150;
 const PREVIEW_PAUSE: Duration = Duration::from_millis(200);
-
-/// A request about purges, for the engine.
-#[derive(Debug)]
-pub(crate) enum PurgeCommand {
-    /// Replies `None` while the file has unpublished changes.
-    Preview(RelPath, ReplyTo<Option<PurgePreview>>),
-    Order(RelPath, ReplyTo<()>),
-    List(ReplyTo<Vec<PurgeReport>>),
-    Review {
-        ids: Vec<EventId>,
-        approve: bool,
-        reply: ReplyTo<()>,
-    },
-}
-
-/// The old versions as the control service sees them.
-pub(crate) trait VersionsBackend: Send + Sync {
-    /// Measures the versions. Blocks.
-    fn usage(&self) -> Result<v1::GetVersionUsageResponse, ControlError>;
-    /// Removes versions; `path` is the parsed path of the request. Blocks.
-    fn prune(
-        &self,
-        path: Option<RelPath>,
-        request: &v1::PruneVersionsRequest,
-    ) -> Result<v1::VersionAmount, ControlError>;
-    /// Passes a command to the engine.
-    fn send(&self, command: PurgeCommand);
-}
 
 #[tonic::async_trait]
 impl VersionService for Rpcs {
@@ -58,7 +32,20 @@ impl VersionService for Rpcs {
         _: Request<v1::GetVersionUsageRequest>,
     ) -> Result<Response<v1::GetVersionUsageResponse>, Status> {
         let versions = self.versions_backend()?;
-        blocking(move || versions.usage()).await.map(Response::new)
+        let (usage, keep) = blocking(move || versions.usage()).await?;
+        let largest = usage.largest.iter().map(|(path, used)| v1::FileVersionUsage {
+            path: path.as_bytes().to_vec(),
+            amount: Some(amount(*used)),
+        });
+        Ok(Response::new(v1::GetVersionUsageResponse {
+            intermediate: Some(amount(usage.intermediate)),
+            previous: Some(amount(usage.previous)),
+            last_copies: Some(amount(usage.last_copies)),
+            original_bytes: usage.original_bytes,
+            max_bytes: usage.limit,
+            keep_seconds: keep.as_secs(),
+            largest: largest.collect(),
+        }))
     }
 
     async fn prune_versions(
@@ -66,8 +53,11 @@ impl VersionService for Rpcs {
         request: Request<v1::PruneVersionsRequest>,
     ) -> Result<Response<v1::PruneVersionsResponse>, Status> {
         let (request, versions) = (request.into_inner(), self.versions_backend()?);
-        let path = convert::rel_path(request.path.clone())?;
-        let removed = Some(blocking(move || versions.prune(path, &request)).await?);
+        let path = convert::rel_path(request.path)?;
+        let mut prune = Prune::default();
+        (prune.path, prune.all, prune.dry_run) = (path, request.all, request.dry_run);
+        prune.older_than = Duration::from_secs(request.older_than_seconds);
+        let removed = Some(amount(blocking(move || versions.prune(&prune)).await?));
         Ok(Response::new(v1::PruneVersionsResponse { removed }))
     }
 
@@ -199,5 +189,12 @@ fn to_proto(report: &PurgeReport, names: &StatusSnapshot) -> v1::Purge {
         state: state.into(),
         confirmed: report.confirmed.iter().map(device).collect(),
         waiting: report.waiting.iter().map(device).collect(),
+    }
+}
+
+const fn amount(used: Purged) -> v1::VersionAmount {
+    v1::VersionAmount {
+        versions: used.files,
+        disk_bytes: used.bytes,
     }
 }

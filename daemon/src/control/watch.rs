@@ -15,8 +15,9 @@ use tokio_stream::Stream;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
+use super::convert;
 use super::status::from_error;
-use super::{Backend, ControlError, StatusSnapshot, convert};
+use crate::sync::api::{Backend, ControlError, StatusSnapshot};
 
 /// Messages on their way to one client, besides what HTTP/2 itself holds.
 const QUEUE: usize = 64;

@@ -22,14 +22,14 @@
 use std::path::{Path, PathBuf};
 
 use p2p_sync_core::engine::{EngineConfig, OwnLogSize, SyncEngine};
+use p2p_sync_folder::journal::{FolderStamp, JournalService, OwnLog};
+use p2p_sync_folder::vfs::{ROOT_ID, Root};
+use p2p_sync_folder::word_file::{read, write};
 use tracing::warn;
 
 use super::{DaemonError, Options, STORE};
-use crate::journal::{FolderStamp, JournalService, OwnLog};
-use crate::paths::states;
+use crate::config::paths::states;
 use crate::store::{Compare, Store};
-use crate::vfs::{ROOT_ID, Root};
-use crate::word_file::{read, write};
 
 /// Refuses a folder that is not the one the state was made with, before anything is written to it.
 pub(super) fn check(options: &Options) -> Result<(), DaemonError> {

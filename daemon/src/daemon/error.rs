@@ -2,15 +2,15 @@
 
 use std::path::PathBuf;
 
+use p2p_sync_folder::ignore_rules::IgnoreError;
+use p2p_sync_folder::installer::InstallerError;
+use p2p_sync_folder::journal::{JournalError, StampError};
+use p2p_sync_folder::scanner::ScanError;
+
 use crate::control::SocketError;
-use crate::identity::IdentityError;
-use crate::ignore_rules::IgnoreError;
-use crate::installer::InstallerError;
-use crate::journal::JournalError;
-use crate::journal::StampError;
 use crate::network::NetworkError;
-use crate::scanner::ScanError;
 use crate::store::StoreError;
+use crate::support::identity::IdentityError;
 use crate::transfer::OpenFolderError;
 
 /// The error because of which the daemon cannot run.

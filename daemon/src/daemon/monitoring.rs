@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::Daemon;
-use crate::health::Health;
+use crate::sync::health::Health;
 
 impl Daemon {
     /// Sets how long a member may be offline before there is a warning; zero disables it. The default is a week.

@@ -6,12 +6,11 @@ use tokio::task::JoinHandle;
 use tracing::error;
 
 use super::{DaemonError, Options, Shared};
-use crate::content_index::StreamLimits;
-use crate::health::DialLog;
 use crate::network::{
-    Duplex, Ends, NetworkCommand, NetworkConfig, NetworkEvent, NetworkHandle, NetworkService, Slot,
+    DialLog, Duplex, Ends, NetworkCommand, NetworkConfig, NetworkEvent, NetworkHandle, NetworkService, Slot,
     StreamOpener,
 };
+use crate::sync::adapters::StreamLimits;
 
 /// The file below the state directory that remembers where members can be reached.
 const ADDRESSES: &str = "addresses";
@@ -129,7 +128,7 @@ pub(super) fn run(prepared: Prepared) -> JoinHandle<()> {
             return;
         }
         if let Err(error) = service.run().await {
-            error!(error = %crate::error_chain(&error), "The network failed");
+            error!(error = %p2p_sync_folder::error_chain(&error), "The network failed");
         }
     })
 }

@@ -5,16 +5,16 @@ use std::sync::{Arc, Mutex};
 
 use p2p_sync_core::engine::RecoveredInstall;
 use p2p_sync_core::ids::ContentHash;
+use p2p_sync_folder::free_space::SharedReserve;
+use p2p_sync_folder::in_use::InUse;
+use p2p_sync_folder::installer::{InstallToken, Installer};
+use p2p_sync_folder::journal::{FolderStamp, JournalService};
 use tracing::{debug, warn};
 
 use super::binding::{self, Bound};
 use super::{DaemonError, Options, STORE};
-use crate::content_index::StoreBeliefs;
-use crate::free_space::SharedReserve;
-use crate::in_use::InUse;
-use crate::installer::{InstallToken, Installer};
-use crate::journal::{FolderStamp, JournalService};
 use crate::store::Store;
+use crate::sync::adapters::StoreBeliefs;
 
 /// Folder, journal and store, opened and recovered.
 pub(super) struct Opened {

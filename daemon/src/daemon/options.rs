@@ -7,16 +7,17 @@ use std::time::Duration;
 
 use p2p_sync_core::engine::{FolderMode, Notification};
 use p2p_sync_core::ticket::Ticket;
+use p2p_sync_folder::free_space::Reserve;
+use p2p_sync_folder::ignore_rules::RuleSource;
+use p2p_sync_folder::installer::Retention;
+use p2p_sync_folder::vfs::Modes;
 use tokio::sync::{broadcast, mpsc};
 
-use crate::free_space::Reserve;
-use crate::health::Health;
-use crate::ignore_rules::RuleSource;
-use crate::installer::Retention;
+use crate::config::paths::SocketPlace;
 use crate::network::{Attachment, ReceivedOffer};
-use crate::paths::SocketPlace;
-use crate::speed_limits::{Limiter, Limits};
-use crate::vfs::Modes;
+use crate::sync::event_loop::changing::Changeable;
+use crate::sync::health::Health;
+use crate::transfer::bandwidth::{Limiter, Limits};
 
 /// The settings of a daemon; every path is absolute.
 #[derive(Debug, Clone)]
@@ -96,6 +97,37 @@ pub(crate) struct Shared {
 }
 
 impl Options {
+    /// Replaces the options that can change while the daemon runs.
+    pub(crate) fn set_changeable(&mut self, to: Changeable) {
+        Changeable {
+            peers: self.peers,
+            lan_pairing: self.lan_pairing,
+            ignore: self.ignore,
+            retention: self.retention,
+            min_free: self.min_free,
+            author_quota: self.author_quota,
+            automatic_locks: self.automatic_locks,
+            document_locks: self.document_locks,
+            speed_limits: self.speed_limits,
+        } = to;
+    }
+
+    /// Returns the part of the options that can change while the daemon runs.
+    #[must_use]
+    pub fn changeable(&self) -> Changeable {
+        Changeable {
+            peers: self.peers.clone(),
+            lan_pairing: self.lan_pairing,
+            ignore: self.ignore.clone(),
+            retention: self.retention,
+            min_free: self.min_free,
+            author_quota: self.author_quota,
+            automatic_locks: self.automatic_locks,
+            document_locks: self.document_locks,
+            speed_limits: self.speed_limits.clone(),
+        }
+    }
+
     /// Returns empty monitoring data for a daemon with these options.
     pub(crate) fn health(&self) -> Health {
         Health::new(

@@ -6,13 +6,14 @@ use std::sync::atomic::AtomicBool;
 use p2p_sync_core::engine::{Backup, Batch, DELETE_GUARD, EngineConfig, Rebuilder, Taken};
 use p2p_sync_core::ids::{DeviceId, ShortId};
 use p2p_sync_core::signature::key_pair;
+use p2p_sync_folder::journal::{JournalService, OwnLog};
+use p2p_sync_folder::vfs::Modes;
+use p2p_sync_folder::{clock, error_chain};
 use tracing::warn;
 
 use super::{DaemonError, Options, STORE, binding};
-use crate::journal::{JournalService, OwnLog};
 use crate::store::{Salvage, Store, StoreError, read_backup, suffixed};
-use crate::vfs::Modes;
-use crate::{clock, error_chain, identity};
+use crate::support::identity;
 
 /// A database up to this size is checked at every start. Larger ones are checked in the background.
 const CHECK_AT_START_BYTES: u64 = 8 << 20;

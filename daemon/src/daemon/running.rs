@@ -7,6 +7,12 @@ use std::time::{Duration, SystemTime};
 
 use p2p_sync_core::engine::{Input, Notification, SyncEngine};
 use p2p_sync_core::ticket::Ticket;
+use p2p_sync_folder::checksums::Checksums;
+use p2p_sync_folder::ignore_rules::Rules;
+use p2p_sync_folder::installer::InstallToken;
+use p2p_sync_folder::journal::{FolderStamp, Renewal};
+use p2p_sync_folder::scanner::{ScanError, Scanner};
+use p2p_sync_folder::vfs::Root;
 use tokio::sync::{broadcast, mpsc, watch};
 use tokio::task::JoinHandle;
 use tracing::error;
@@ -14,26 +20,20 @@ use tracing::error;
 use super::opened::Opened;
 use super::unasked::Unasked;
 use super::{DaemonError, Options, Shared, TEXTS, network};
-use crate::checksums::Checksums;
-use crate::content_index::{SharedStore, StreamLimits, SwarmStreams};
-use crate::control::{ControlCommand, StatusSnapshot};
-use crate::event_loop::changing::{Changes, Changing};
-use crate::event_loop::{Activity, Channels, EventLoop, LoopError, Monitor, Services};
-use crate::history::{History, LastTexts, Mergers};
-use crate::ignore_rules::Rules;
-use crate::install_task;
-use crate::installer::InstallToken;
-use crate::journal::{FolderStamp, Renewal};
-use crate::ledger::Ledger;
 use crate::network::{NetworkCommand, StreamOpener, peer_of};
-use crate::scan_task::{self, CHANGE_BATCHES, ScanTask};
-use crate::scanner::{ScanError, Scanner};
-use crate::scrub_task::Scrubber;
-use crate::speed_limits::Limiter;
 use crate::store::{Store, StoreError, StoreWriter};
+use crate::sync::adapters::{SharedStore, StreamLimits, SwarmStreams};
+use crate::sync::api::{ControlCommand, StatusSnapshot};
+use crate::sync::event_loop::changing::{Changes, Changing};
+use crate::sync::event_loop::{Activity, Channels, EventLoop, LoopError, Monitor, Services};
+use crate::sync::history::{History, LastTexts, Mergers};
+use crate::sync::ledger::Ledger;
+use crate::sync::tasks::install;
+use crate::sync::tasks::scan::{self, CHANGE_BATCHES, ScanTask};
+use crate::sync::tasks::scrub::Scrubber;
+use crate::sync::tasks::versions::{OldVersions, VersionsTask};
+use crate::transfer::bandwidth::Limiter;
 use crate::transfer::{FetchTiming, Fetcher, Provider, TransferStats};
-use crate::versions_task::{OldVersions, VersionsTask};
-use crate::vfs::Root;
 use crate::watcher::FileWatcher;
 
 /// Contents reported by the fetcher and not taken yet, in batches.
@@ -43,7 +43,7 @@ const FETCH_EVENTS: usize = 64;
 pub(super) struct Ends {
     pub(super) control: mpsc::WeakSender<ControlCommand>,
     pub(super) control_inbox: mpsc::Receiver<ControlCommand>,
-    pub(super) requests_inbox: mpsc::Receiver<crate::control::LoopRequest>,
+    pub(super) requests_inbox: mpsc::Receiver<crate::sync::api::LoopRequest>,
     pub(super) changes: Changes,
     pub(super) status: watch::Sender<Arc<StatusSnapshot>>,
     pub(super) notifications: broadcast::Sender<Notification>,
@@ -158,7 +158,7 @@ impl Running {
         let (scan_sender, scan_events) = mpsc::channel(CHANGE_BATCHES);
         let (source, first) = (options.ignore.clone(), activity.first());
         let every = options.scan_interval;
-        let scan = scan_task::spawn(
+        let scan = scan::spawn(
             scanner,
             watcher.clone(),
             source,
@@ -169,7 +169,7 @@ impl Running {
         )
         .map_err(DaemonError::Thread)?;
         let (disk_sender, disk_events) = mpsc::unbounded_channel();
-        let (disk, install_thread) = install_task::spawn(
+        let (disk, install_thread) = install::spawn(
             opened.installer.clone(),
             Renewal::new(opened.stamp.clone()),
             disk_sender,
@@ -236,6 +236,7 @@ impl Running {
             provider,
             limits,
             history,
+            describe_merge: crate::control::describe_merge,
             versions: versions.shared.clone(),
             ledger: Arc::new(Ledger::new(opened.store.ledger(), judge_sender)),
             stats,
@@ -296,14 +297,14 @@ impl Running {
         started: SystemTime,
     ) -> Result<(), DaemonError> {
         if self.is_standalone {
-            crate::service_manager::ready();
+            crate::support::systemd::ready();
         }
         let result = self.run_loop(join).await;
         if let Err(error) = &result {
             self.has_failed.send_replace(true);
             self.event_loop.run_failed(&mut self.channels, error).await;
         } else if self.is_standalone {
-            crate::service_manager::stopping();
+            crate::support::systemd::stopping();
         }
         self.event_loop.wind_down(&mut self.channels, started).await;
         let _ = self.network.send(NetworkCommand::Shutdown);
@@ -343,9 +344,9 @@ impl Running {
             if clean { stamp.end() } else { Ok(()) }
         });
         if let Ok(Err(error)) = end.await {
-            error!(error = %crate::error_chain(&error), "Cannot mark the journal clean");
+            error!(error = %p2p_sync_folder::error_chain(&error), "Cannot mark the journal clean");
         }
-        result.map_err(|error| DaemonError::Loop(crate::error_chain(&error)))
+        result.map_err(|error| DaemonError::Loop(p2p_sync_folder::error_chain(&error)))
     }
 
     async fn run_loop(&mut self, join: Option<Ticket>) -> Result<(), LoopError> {

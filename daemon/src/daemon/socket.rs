@@ -5,9 +5,10 @@ use tokio::task::JoinHandle;
 use tracing::{error, warn};
 
 use super::{DaemonError, Options};
-use crate::control::{Access, Backend, ControlService, ControlSocket, LoopRequest, refuse_waiting};
-use crate::event_loop::EventLoop;
-use crate::paths::SocketPlace;
+use crate::config::paths::SocketPlace;
+use crate::control::{Access, ControlService, ControlSocket, refuse_waiting};
+use crate::sync::api::{Backend, LoopRequest};
+use crate::sync::event_loop::EventLoop;
 
 /// Returns the socket of a daemon without a device; `None` if none is wanted.
 pub(super) fn bind(options: &Options) -> Result<Option<ControlSocket>, DaemonError> {
@@ -21,7 +22,7 @@ pub(crate) fn bind_place(place: &SocketPlace, access: &Access) -> Result<Control
         return Ok(ControlSocket::bind(place, access)?);
     };
     if let Err(error) = passed.open_to(access) {
-        let error = crate::error_chain(&error);
+        let error = p2p_sync_folder::error_chain(&error);
         warn!(error, "A group in [control] has no access to the systemd socket");
     }
     Ok(passed)
@@ -67,7 +68,7 @@ pub(super) fn serve(
     tokio::spawn(async move {
         let shutdown = async move { drop(stopping.changed().await) };
         if let Err(error) = service.serve(socket, shutdown).await {
-            error!(error = %crate::error_chain(&error), "The control socket failed");
+            error!(error = %p2p_sync_folder::error_chain(&error), "The control socket failed");
         }
     })
 }

@@ -12,8 +12,9 @@ use rustix::fs::Advice;
 use tokio::sync::{broadcast, mpsc, watch};
 
 use super::{DaemonError, Options, STORE, socket};
-use crate::control::{Backend, ControlService, StatusSnapshot};
+use crate::control::ControlService;
 use crate::store::suffixed;
+use crate::sync::api::{Backend, StatusSnapshot};
 
 /// The space that the database needs for a start and some transactions.
 const STATE_PROBE_BYTES: usize = 2 << 20;

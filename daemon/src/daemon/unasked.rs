@@ -8,9 +8,9 @@ use p2p_sync_core::rel_path::RelPath;
 use tokio::sync::{broadcast, mpsc};
 
 use super::Options;
-use crate::control::ControlCommand;
-use crate::history::{History, Mergers};
-use crate::{merging, open_documents};
+use crate::sync::api::ControlCommand;
+use crate::sync::documents;
+use crate::sync::history::{History, Mergers, ancestors};
 
 /// The event loop's ends.
 pub(super) struct Unasked {
@@ -29,17 +29,12 @@ impl Unasked {
         control: mpsc::WeakSender<ControlCommand>,
     ) -> Self {
         if !mergers.rules.is_empty() {
-            tokio::spawn(merging::keep_ancestors(Arc::downgrade(history), notifications));
+            tokio::spawn(ancestors::keep_ancestors(Arc::downgrade(history), notifications));
         }
         let (lock_files, inbox) = mpsc::unbounded_channel();
         let document_locks = Arc::new(AtomicBool::new(options.document_locks));
         let is_wanted = document_locks.clone();
-        tokio::spawn(open_documents::run(
-            options.folder.clone(),
-            control,
-            inbox,
-            is_wanted,
-        ));
+        tokio::spawn(documents::run(options.folder.clone(), control, inbox, is_wanted));
         Self {
             lock_files,
             document_locks,

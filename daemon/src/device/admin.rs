@@ -20,9 +20,9 @@ use super::plan::{self, Origin, Plan};
 use super::registry::{Contents, Entry, Removed};
 use super::{Device, Folder, FolderError, START_PATIENCE, last_failure, locked};
 use crate::config::folders::{check_name, name_of_path};
-use crate::control::{ControlError, other_members};
-use crate::paths::states;
-use crate::service_manager;
+use crate::config::paths::states;
+use crate::support::systemd;
+use crate::sync::api::{ControlError, other_members};
 
 /// How long a folder may take to stop before a command gives up on it.
 const STOP_PATIENCE: Duration = Duration::from_secs(30);
@@ -304,7 +304,7 @@ impl Device {
             metrics.detach(folder.plan.path());
         }
         if self.is_service {
-            service_manager::folder_status(&folder.plan.name, None);
+            systemd::folder_status(&folder.plan.name, None);
             last_failure::clear(folder.plan.path());
         }
         let name = &folder.plan.name;

@@ -3,8 +3,8 @@
 use std::io;
 use std::path::PathBuf;
 
-use crate::control::ControlError;
 use crate::daemon::DaemonError;
+use crate::sync::api::ControlError;
 
 /// The error of an operation on the set of folders.
 #[derive(Debug, thiserror::Error)]

@@ -12,9 +12,10 @@ use super::hosts::Place;
 use super::plan::Plan;
 use super::supervisor::Supervisor;
 use super::{Device, locked};
-use crate::control::{ControlCommand, ControlError, ReplyTo, Served, StatusSnapshot};
+use crate::control::Served;
 use crate::daemon::{Changeable, Changer, DaemonError};
 use crate::network::StreamOpener;
+use crate::sync::api::{ControlCommand, ControlError, ReplyTo, StatusSnapshot};
 
 /// How long a call waits for a folder that is between two runs.
 const RESTART_PATIENCE: Duration = Duration::from_secs(3);
@@ -68,11 +69,12 @@ fn starting(plan: &Plan) -> Arc<StatusSnapshot> {
 impl Folder {
     pub(super) fn new(plan: Plan, device: &Device) -> Self {
         if device.is_service {
-            crate::user_program::distrust(plan.path());
+            crate::support::user_program::distrust(plan.path());
         }
-        if let (Some(metrics), Ok(options)) =
-            (&device.metrics, crate::configured::options(&plan.settings, false))
-        {
+        if let (Some(metrics), Ok(options)) = (
+            &device.metrics,
+            crate::daemon::settings::options(&plan.settings, false),
+        ) {
             metrics.attach(plan.path(), watch::channel(starting(&plan)).1, options.health());
         }
         Self {
@@ -80,7 +82,7 @@ impl Folder {
             plan,
             stage: watch::Sender::default(),
             stopping: watch::Sender::new(false),
-            notifications: broadcast::channel(crate::control::NOTIFICATION_QUEUE).0,
+            notifications: broadcast::channel(crate::sync::api::NOTIFICATION_QUEUE).0,
             reloaded: Mutex::default(),
             error: Mutex::default(),
             server: Mutex::default(),

@@ -15,9 +15,9 @@ use tokio::task::JoinHandle;
 use super::locked;
 use super::plan::Plan;
 use crate::config::Settings;
-use crate::daemon::{DaemonError, make_private_dir};
+use crate::daemon::{DaemonError, make_private_dir, settings};
 use crate::network::{Attachment, Host, HostConfig, HostTask};
-use crate::{configured, identity};
+use crate::support::identity;
 
 /// The file in a state directory that keeps a port which the system chose.
 const PORT_FILE: &str = "port";
@@ -63,14 +63,15 @@ impl Hosts {
     /// The device key is that of the first folder that has one, else the one in `home`, else a new one.
     pub(super) fn new(settings: &Settings, home: &Path, plans: &[Plan]) -> Result<Self, DaemonError> {
         // A state that has lost its key gets a new one: that is how a cloned machine becomes a device of its own.
-        let has_lost_key = |plan: &Plan| crate::paths::states::id_of_state(plan.state_dir()).is_some();
+        let has_lost_key =
+            |plan: &Plan| crate::config::paths::states::id_of_state(plan.state_dir()).is_some();
         let keyed = plans
             .iter()
             .find(|plan| plan.state_dir().join(identity::FILE).exists() || has_lost_key(plan));
         let key_dir = keyed.map_or(home, Plan::state_dir);
         let known = identity::load(key_dir).ok().flatten();
         let options =
-            configured::options(settings, false).map_err(|error| DaemonError::Loop(error.to_string()))?;
+            settings::options(settings, false).map_err(|error| DaemonError::Loop(error.to_string()))?;
         if plans.len() != 1 {
             make_private_dir(home)?;
         }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use p2p_sync_proto::socket_path::failure_name;
 
-use crate::paths::Environment;
+use crate::config::paths::Environment;
 
 /// Records an error, if possible; it is in the log in any case. `folder` is `None` if the configuration is invalid.
 pub(crate) fn record(folder: Option<&Path>, error: &dyn std::error::Error) {
@@ -18,7 +18,7 @@ pub(crate) fn record(folder: Option<&Path>, error: &dyn std::error::Error) {
             .truncate(true)
             .mode(0o600)
             .open(path);
-        let _ = file.and_then(|mut file| file.write_all(crate::error_chain(error).as_bytes()));
+        let _ = file.and_then(|mut file| file.write_all(p2p_sync_folder::error_chain(error).as_bytes()));
     }
 }
 

@@ -4,15 +4,15 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use p2p_sync_core::engine::FolderMode;
+use p2p_sync_folder::word_file;
 use p2p_sync_proto::words::shell_word;
 
 use super::FolderError;
 use super::registry::{Entry, Registry};
 use crate::config::Settings;
 use crate::config::folders::{name_of_path, overlap};
+use crate::config::paths::states;
 use crate::daemon::{DaemonError, make_private_dir};
-use crate::paths::states;
-use crate::word_file;
 
 /// Where a folder is defined.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -12,10 +12,10 @@ use data_encoding::HEXLOWER;
 use p2p_sync_core::engine::FolderMode;
 use p2p_sync_core::ids::GroupId;
 use p2p_sync_folder::file_lock::FileLock;
+use p2p_sync_folder::word_file;
 use serde::{Deserialize, Serialize};
 
 use crate::daemon::{DaemonError, make_private_dir};
-use crate::word_file;
 
 const VERSION: u64 = 1;
 

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use p2p_sync_folder::error_chain;
 use tokio::time::timeout;
 
 use super::plan::{Origin, Plan};
 use super::{Device, Folder, locked};
 use crate::config::Settings;
-use crate::configured::changeable;
 use crate::daemon::Changeable;
-use crate::error_chain;
+use crate::daemon::settings::changeable;
 
 /// How long a folder may take to confirm new settings. One that hangs gets them at its next start.
 const PATIENCE: Duration = Duration::from_secs(10);

@@ -8,13 +8,14 @@ use std::sync::{Arc, Weak};
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::FolderMode;
 use p2p_sync_core::ticket::Ticket;
+use p2p_sync_folder::error_chain;
 use p2p_sync_proto::v1::folder_service_server::FolderService;
 use p2p_sync_proto::{reason, v1};
 use tonic::{Code, Request, Response, Status};
 
 use super::{Addition, Device, Folder, FolderError};
-use crate::control::{ControlError, StatusSnapshot, from_error, require_own_user, with_reason};
-use crate::error_chain;
+use crate::control::{from_error, require_own_user, with_reason};
+use crate::sync::api::{ControlError, StatusSnapshot};
 
 #[derive(Debug)]
 pub(super) struct FolderRpcs {

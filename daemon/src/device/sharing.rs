@@ -11,6 +11,7 @@ use p2p_sync_core::access::{Role, Scopes};
 use p2p_sync_core::engine::PeerStatus;
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::ticket::Ticket;
+use p2p_sync_folder::clock;
 use p2p_sync_proto::words::escape;
 use tokio::sync::mpsc;
 
@@ -18,9 +19,9 @@ use super::plan::unique;
 use super::registry::StoredOffer;
 use super::{Device, Folder, FolderError, locked};
 use crate::config::folders::name_for;
-use crate::control::{ControlCommand, Warning, other_members};
 use crate::network::{Offer, ReceivedOffer};
-use crate::{clock, notices};
+use crate::sync::api::{ControlCommand, Warning, other_members};
+use crate::sync::hooks::notices;
 
 const VALID_FOR: Duration = Duration::from_secs(7 * 24 * 3600);
 /// Open offers of one device; further ones are refused, so that no member can displace another's.

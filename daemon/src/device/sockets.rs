@@ -3,6 +3,7 @@
 use std::sync::{Arc, Weak};
 
 use futures::FutureExt as _;
+use p2p_sync_folder::error_chain;
 use p2p_sync_proto::socket_path::folder_socket_name;
 use p2p_sync_proto::v1::folder_service_server::FolderServiceServer;
 use tokio::sync::watch;
@@ -11,10 +12,10 @@ use tonic::service::Routes;
 
 use super::rpc::{FolderRpcs, status_of};
 use super::{Device, Folder, FolderError, locked};
-use crate::control::{Access, ControlError, ControlSocket, Router, Served, Target, serve_folders};
+use crate::config::paths::SocketPlace;
+use crate::control::{Access, ControlSocket, Router, Served, Target, serve_folders};
 use crate::daemon::{DaemonError, bind_socket};
-use crate::error_chain;
-use crate::paths::SocketPlace;
+use crate::sync::api::ControlError;
 
 impl Device {
     fn access(&self) -> Access {

@@ -7,6 +7,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use p2p_sync_folder::error_chain;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{mpsc, watch};
 use tokio::task::{block_in_place, spawn_blocking};
@@ -16,10 +17,11 @@ use tracing::{error, info};
 use super::folder::{Run, Stage};
 use super::hosts::Place;
 use super::{Device, Folder, last_failure, locked};
-use crate::daemon::{Daemon, DaemonError, Options, Shared, repair, report_to_systemd, standby};
-use crate::health::Health;
-use crate::notices::Notifier;
-use crate::{arrivals, configured, error_chain, memory, service_manager};
+use crate::daemon::{Daemon, DaemonError, Options, Shared, repair, report_to_systemd, settings, standby};
+use crate::support::{memory, systemd};
+use crate::sync::health::Health;
+use crate::sync::hooks::arrivals;
+use crate::sync::hooks::notices::Notifier;
 
 /// The time between two tests of the disks, and the shortest delay before a new run.
 const POLL: Duration = Duration::from_secs(2);
@@ -85,7 +87,7 @@ impl Supervisor {
     ) -> Result<Self, DaemonError> {
         let settings = &folder.plan.settings;
         let options =
-            configured::options(settings, rebind).map_err(|error| DaemonError::Loop(error.to_string()))?;
+            settings::options(settings, rebind).map_err(|error| DaemonError::Loop(error.to_string()))?;
         Ok(Self {
             notifier: Notifier::new(settings.notify_command.clone()),
             options: Options {
@@ -298,7 +300,7 @@ impl Supervisor {
     fn keep_alive(&self) -> tokio::task::JoinSet<()> {
         let mut task = tokio::task::JoinSet::new();
         if self.device.is_service {
-            task.spawn(service_manager::keep_alive());
+            task.spawn(systemd::keep_alive());
         }
         task
     }

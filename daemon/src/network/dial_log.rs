@@ -6,7 +6,6 @@ use std::time::{Duration, Instant, SystemTime};
 
 use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId};
-use p2p_sync_proto::v1::RelayState;
 
 /// How long a relay may take to grant a reservation before it counts as down.
 const RESERVATION_TIME: Duration = Duration::from_secs(30);
@@ -15,6 +14,14 @@ const RESERVATION_TIME: Duration = Duration::from_secs(30);
 pub(crate) struct DialFailure {
     pub(crate) message: String,
     pub(crate) at: SystemTime,
+}
+
+/// The state of this device's reservation at a relay.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RelayState {
+    Connecting,
+    Up,
+    Down,
 }
 
 #[derive(Debug, Clone)]
@@ -98,6 +105,25 @@ impl Log {
             message: format!("{}; {}", direct.message, relayed.message),
             at: direct.at.max(relayed.at),
         })
+    }
+}
+
+pub(crate) fn port_of(address: &Multiaddr) -> Option<u16> {
+    address.iter().find_map(|part| match part {
+        Protocol::Tcp(port) => Some(port),
+        _ => None,
+    })
+}
+
+/// Formats a TCP multiaddress as `host:port`. For a relayed address, these are the relay's.
+pub(crate) fn host_port(address: &Multiaddr) -> String {
+    match (address.iter().next(), port_of(address)) {
+        (Some(Protocol::Ip4(ip)), Some(port)) => format!("{ip}:{port}"),
+        (Some(Protocol::Ip6(ip)), Some(port)) => format!("[{ip}]:{port}"),
+        (Some(Protocol::Dns(host) | Protocol::Dns4(host) | Protocol::Dns6(host)), Some(port)) => {
+            format!("{host}:{port}")
+        }
+        _ => address.to_string(),
     }
 }
 

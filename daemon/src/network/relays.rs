@@ -16,7 +16,7 @@ use libp2p::core::transport::ListenerId;
 use libp2p::{Multiaddr, PeerId};
 use tokio::time::Instant;
 
-use crate::backoff::next_wait;
+use crate::support::backoff::next_wait;
 
 /// Places that a device reserves at members in its own network, and as many at members elsewhere: who looks for it may reach
 /// only the latter.

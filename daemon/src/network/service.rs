@@ -36,7 +36,6 @@ use super::links::{Links, Reported};
 use super::offers::{self, Received};
 use super::own::OwnAddresses;
 use super::pending::Pending;
-use super::port;
 use super::relays::Relays;
 use super::routing::Slot;
 use super::sockets::Sockets;
@@ -46,10 +45,10 @@ use super::turns::Turns;
 use super::upgrade::{Owner, Upgrader};
 use super::{
     COMMAND_QUEUE, EVENT_QUEUE, Ends, NetworkCommand, NetworkConfig, NetworkError, NetworkEvent,
-    NetworkHandle, publish,
+    NetworkHandle, port, publish,
 };
-use crate::health::DialLog;
-use crate::typed_address::parse_address;
+use crate::network::DialLog;
+use crate::support::address::parse_address;
 
 /// How long an exchange that is under way may keep a connection open whose rights have changed.
 pub const REGATE_PATIENCE: Duration = Duration::from_secs(5);

@@ -172,7 +172,7 @@ async fn select(
 ) -> io::Result<()> {
     let mut outcome = None;
     if has_selector {
-        let random = crate::identity::random32().map_err(io::Error::other)?;
+        let random = crate::support::identity::random32().map_err(io::Error::other)?;
         socket.write_all(&slot.selector(&local, random).0).await?;
         socket.flush().await?;
         let mut answer = [0];

@@ -10,14 +10,14 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use p2p_sync_core::access::{Role, Scopes};
+use p2p_sync_folder::ignore_rules::RuleSource;
+use p2p_sync_folder::installer::Retention;
+use p2p_sync_folder::vfs::Modes;
 use tokio::sync::oneshot;
 
-use crate::control::ControlCommand;
 use crate::daemon::{Daemon, Options};
-use crate::ignore_rules::RuleSource;
-use crate::installer::Retention;
-use crate::speed_limits::Limits;
-use crate::vfs::Modes;
+use crate::sync::api::ControlCommand;
+use crate::transfer::bandwidth::Limits;
 use tree::Tree;
 
 /// How long one step may take before the demo gives up.
@@ -256,7 +256,7 @@ fn options(name: &str, folder: &Path, place: &Path) -> Options {
         ignore: RuleSource::new(true, Vec::new(), folder),
         retention: Retention::default(),
         rebind: false,
-        min_free: crate::free_space::Reserve::Bytes(0),
+        min_free: p2p_sync_folder::free_space::Reserve::Bytes(0),
         author_quota: 0,
         // Nobody is there to confirm that the tree is to go.
         delete_guard: false,
@@ -273,9 +273,9 @@ fn options(name: &str, folder: &Path, place: &Path) -> Options {
 async fn command<T>(
     daemon: &Daemon,
     command: ControlCommand,
-    answer: oneshot::Receiver<Result<T, crate::control::ControlError>>,
+    answer: oneshot::Receiver<Result<T, crate::sync::api::ControlError>>,
 ) -> Result<T, DemoError> {
-    let refused = |error: &dyn std::error::Error| DemoError::Refused(crate::error_chain(error));
+    let refused = |error: &dyn std::error::Error| DemoError::Refused(p2p_sync_folder::error_chain(error));
     daemon
         .control()
         .send(command)

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use p2p_sync_manual::{Manual, SettingsPage, Shell, WriteError, write_completions};
 
-use crate::salvage::command_line;
+use crate::program::salvage::command_line;
 
 /// Sections of the program's page that its help does not have.
 const MORE: &str = "\
@@ -37,7 +37,7 @@ To check a file: p2p_sync_daemon --config FILE --check-config
 Files:
   ~/.config/p2p-sync/config.toml  user configuration
   /etc/p2p-sync/config.toml  system service configuration",
-    file: include_str!("../../packaging/config.toml"),
+    file: include_str!("../../../packaging/config.toml"),
     see_also: "p2p_sync_daemon(1), syncctl(1)",
 };
 

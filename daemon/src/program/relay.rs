@@ -9,10 +9,10 @@ use libp2p::multiaddr::Protocol;
 use socket2::{Domain, Socket, Type};
 
 use crate::config::listen_on;
-use crate::identity::{self, IdentityError};
+use crate::config::paths::{Environment, PathsError};
 use crate::network::{self, Around, ForwardError, Reach};
-use crate::paths::{Environment, PathsError};
-use crate::speed_limits::{Limiter, Limits, Rule};
+use crate::support::identity::{self, IdentityError};
+use crate::transfer::bandwidth::{Limiter, Limits, Rule};
 
 /// The port of a relay that was given no other: not a daemon's, which may run on the same machine.
 const PORT: u16 = 22_011;

@@ -10,10 +10,10 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use clap::{CommandFactory as _, Parser};
+use p2p_sync_folder::installer::{Kept, KeptFile};
 use p2p_sync_proto::words::{counted, escape, size};
 
 use crate::config::Cli;
-use crate::installer::{Kept, KeptFile};
 
 /// List or extract old versions without a running daemon
 #[derive(Debug, Parser)]
@@ -119,7 +119,10 @@ fn extract(kept: &Kept, files: &[KeptFile], dir: &Path, out: &mut dyn Write) -> 
     let mut failed = 0;
     for (name, file) in &newest {
         if let Err(error) = write_version(kept, file, &dir.join(name)) {
-            crate::logging::print_error(&format!("warning: Cannot extract {}: {error}", shown(name)));
+            crate::support::logging::print_error(&format!(
+                "warning: Cannot extract {}: {error}",
+                shown(name)
+            ));
             failed += 1;
         }
     }

@@ -3,12 +3,14 @@
 use std::fs::{self, File};
 use std::io;
 
-use p2p_sync_daemon::configured::Reloader;
 use tokio::signal::unix::{Signal, SignalKind, signal};
+
+use super::Reloader;
 
 /// SIGTERM and SIGINT stop the daemon, SIGHUP has it read its configuration anew; SIGXFSZ is caught so that a file that
 /// grows beyond the system's limit for it is an error at that file and not the daemon's end.
-pub(crate) struct Signals {
+#[derive(Debug)]
+pub struct Signals {
     terminate: Signal,
     interrupt: Signal,
     /// `None`: whoever started the daemon had it ignored, as `nohup` does.
@@ -19,7 +21,7 @@ pub(crate) struct Signals {
 }
 
 impl Signals {
-    pub(crate) fn listen() -> io::Result<Self> {
+    pub fn listen() -> io::Result<Self> {
         let hangup = (!is_hangup_ignored()).then(|| signal(SignalKind::hangup()));
         Ok(Self {
             terminate: signal(SignalKind::terminate())?,
@@ -31,12 +33,12 @@ impl Signals {
     }
 
     /// Returns when the program is to stop. It has no configuration to reload, so SIGHUP ends it, too.
-    pub(crate) async fn wait_for_end(mut self) {
+    pub async fn wait_for_end(mut self) {
         self.next_is_hangup().await;
     }
 
     /// Returns when the daemon is to stop; until then reloads the configuration when asked to.
-    pub(crate) async fn wait(&mut self, reloader: &mut Reloader) {
+    pub async fn wait(&mut self, reloader: &mut Reloader) {
         while self.next_is_hangup().await {
             // The same signal says that the terminal was closed, and with it everything that runs there ends.
             if self.on_terminal && !has_terminal() {
@@ -47,7 +49,7 @@ impl Signals {
     }
 
     /// Waits for SIGTERM or SIGINT. A SIGHUP stays pending.
-    pub(crate) async fn wait_for_stop(&mut self) {
+    pub async fn wait_for_stop(&mut self) {
         tokio::select! {
             _ = self.terminate.recv() => {}
             _ = self.interrupt.recv() => {}

@@ -189,7 +189,7 @@ impl LedgerFile {
             Err(error) => Err(error),
         };
         if let Err(error) = checked {
-            tracing::warn!(error = %crate::error_chain(&error), "The database check failed");
+            tracing::warn!(error = %p2p_sync_folder::error_chain(&error), "The database check failed");
             self.lock.note_error(&error);
         }
     }

@@ -27,7 +27,7 @@ use super::codec::{read_dot_key, read_path_state};
 use super::lock::LockFile;
 use super::rows::{RowError, from_bits, optional, select_event, seq_column, stored_event};
 use super::schema::{Purpose, connect};
-use crate::ledger_query::{LedgerEvent, LedgerOrder, LedgerPage, LedgerPlace, LedgerQuery};
+use crate::store::query::{LedgerEvent, LedgerOrder, LedgerPage, LedgerPlace, LedgerQuery};
 pub use audit::{AuditEnd, AuditStep};
 pub use rows::LedgerEnd;
 

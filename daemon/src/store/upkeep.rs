@@ -74,7 +74,7 @@ impl Upkeep {
         };
         let bytes = backup.to_bytes();
         if std::fs::read(&self.backup).ok().as_ref() != Some(&bytes)
-            && let Err(error) = crate::word_file::write(&self.backup, bytes)
+            && let Err(error) = p2p_sync_folder::word_file::write(&self.backup, bytes)
         {
             warn!(%error, path = %self.backup.display(), "Cannot back up the settings");
         }
@@ -88,7 +88,9 @@ impl Upkeep {
         {
             match prune_manifests(c, is_kept) {
                 Ok(has_run) => self.pruned_at = has_run.then(Instant::now),
-                Err(error) => warn!(error = %crate::error_chain(&error), "Cannot delete unused manifests"),
+                Err(error) => {
+                    warn!(error = %p2p_sync_folder::error_chain(&error), "Cannot delete unused manifests")
+                }
             }
         }
         if let Err(error) = truncate_log(c) {

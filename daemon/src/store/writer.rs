@@ -26,7 +26,7 @@ use super::lock::LockFile;
 use super::schema::release_memory;
 use super::upkeep::{IsKept, Upkeep};
 use super::{StoreError, rows};
-use crate::memory::{REST_AFTER, give_back};
+use crate::support::memory::{REST_AFTER, give_back};
 
 /// Batches in one transaction; the more, the later the first of them is reported.
 const MAX_BATCHES: usize = 64;

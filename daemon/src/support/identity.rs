@@ -7,9 +7,9 @@ use std::io::{self, Read};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use crate::vfs::Handle;
-use crate::volume::Volume;
-use crate::word_file;
+use p2p_sync_folder::vfs::Handle;
+use p2p_sync_folder::volume::Volume;
+use p2p_sync_folder::word_file;
 
 /// Name of the file in the state directory.
 pub const FILE: &str = "identity.key";

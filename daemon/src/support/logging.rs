@@ -1,8 +1,10 @@
 //! Logging to standard error.
 //!
 //! A bare level, as in `log = "debug"`, applies to this program; libraries log only warnings. A full filter,
-//! as in `p2p_sync_daemon=info,libp2p_swarm=debug`, is used unchanged. If standard error is the systemd
+//! as in `p2p_sync_daemon=info,libp2p_swarm=debug`, sets a level per module. If standard error is the systemd
 //! journal, each line starts with its priority and omits the timestamp, which the journal adds.
+
+mod renamed;
 
 use std::io::{self, IsTerminal as _, Write};
 use std::os::fd::AsFd;
@@ -76,7 +78,7 @@ fn read(filter: &str) -> Result<EnvFilter, String> {
         ),
         // A name alone would be a target, and hide all others.
         Err(_) if filter.chars().all(|c| c.is_ascii_alphabetic()) => return Err(wrong()),
-        Err(_) => filter.to_owned(),
+        Err(_) => renamed::update(filter),
     };
     EnvFilter::builder().parse(text).map_err(|_| wrong())
 }

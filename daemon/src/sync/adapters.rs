@@ -13,13 +13,13 @@ use p2p_sync_core::ids::{ContentHash, DeviceId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Fingerprint, Installed};
 use p2p_sync_folder::file_set::find_snapshot;
+use p2p_sync_folder::installer::{Believed, Kept};
+use p2p_sync_folder::scanner::{DirWatch, InstalledIndex};
 use tokio::sync::watch;
 
-use crate::installer::{Believed, Kept};
 use crate::network::{self, Ends, Fused, StreamOpener};
-use crate::scanner::{DirWatch, InstalledIndex};
-use crate::speed_limits::{Limited, Limiter, is_near};
 use crate::store::{StoreView, StoreWriter};
+use crate::transfer::bandwidth::{Limited, Limiter, is_near};
 use crate::transfer::{BoxStream, ContentIndex, OpenError, StreamSource};
 use crate::watcher::FileWatcher;
 

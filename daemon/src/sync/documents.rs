@@ -1,7 +1,7 @@
 //! Locks a document while a local office program has it open, so that it becomes read-only on other devices
 //! before the first edit, not after the first save.
 //!
-//! Open documents are detected by their [lock files](crate::lock_files), which the watcher and full scans
+//! Open documents are detected by their [lock files](p2p_sync_folder::lock_files), which the watcher and full scans
 //! report. A document is checked before each action, and every minute while it has a lock file (`lookup`).
 //! The engine takes the lock ([`LockCommand::DocumentOpened`]) and records it in the ledger, so this module
 //! stores nothing: after a restart, all such locks are compared with the documents that are open.
@@ -18,14 +18,14 @@ use std::time::Duration;
 
 use p2p_sync_core::engine::{CommandError, LockCommand, LockReply, LockReport};
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::clock;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::debug;
 
 use self::lookup::{Look, document_of, look};
-use crate::backoff::next_wait;
-use crate::clock;
-use crate::control::{ControlCommand, ControlError};
+use crate::support::backoff::next_wait;
+use crate::sync::api::{ControlCommand, ControlError};
 
 /// The time between two looks at an open document, and the longest wait after a failure: voters may be back by then.
 const AGAIN: Duration = Duration::from_secs(60);

@@ -39,6 +39,7 @@ use std::sync::Arc;
 use std::sync::mpsc::Sender as StdSender;
 use std::time::Duration;
 
+use p2p_sync_core::engine::merging::MergeRecord;
 use p2p_sync_core::engine::scrub::{ScrubId, ScrubReport};
 use p2p_sync_core::engine::{
     BatchNo, Cause, CommandId, FolderState, Input, JoinChoice, LockReply, Notification, Output, OwnLogNotes,
@@ -49,6 +50,10 @@ use p2p_sync_core::lock::Resource;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::ticket::Ticket;
 use p2p_sync_core::time::Now;
+use p2p_sync_folder::clock;
+use p2p_sync_folder::ignore_rules::Rules;
+use p2p_sync_folder::installer::InstallToken;
+use p2p_sync_folder::journal::JournalService;
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tracing::trace;
 
@@ -58,22 +63,21 @@ use self::echoes::Echoes;
 use self::listening::Listening;
 pub(crate) use self::monitor::Monitor;
 use self::refreshing::Refreshing;
-use crate::content_index::StreamLimits;
-use crate::control::{ControlCommand, Joined, LoopRequest, ReplyTo, ScrubReply, StatusSnapshot, WhyAnswer};
-use crate::history::{Ask, History, Wanted};
-use crate::ignore_rules::Rules;
-use crate::install_task::{DiskCommand, DiskEvent};
-use crate::installer::InstallToken;
-use crate::journal::JournalService;
-use crate::ledger::{Judge, Ledger};
 use crate::network::{NetworkCommand, NetworkEvent, Slot};
-use crate::scan_task::{ScanCommand, ScanEvent};
-use crate::scrub_task::{Scrubbed, Scrubber};
 use crate::store::{StoreError, StoreView, StoreWriter};
+use crate::support::memory;
+use crate::sync::adapters::StreamLimits;
+use crate::sync::api::{
+    ControlCommand, Joined, LoopRequest, MergeText, ReplyTo, ScrubReply, StatusSnapshot, WhyAnswer,
+};
+use crate::sync::history::{Ask, History, Wanted};
+use crate::sync::ledger::{Judge, Ledger};
+use crate::sync::tasks::install::{DiskCommand, DiskEvent};
+use crate::sync::tasks::scan::{ScanCommand, ScanEvent};
+use crate::sync::tasks::scrub::{Scrubbed, Scrubber};
+use crate::sync::tasks::versions::OldVersions;
 use crate::transfer::{FetchEvent, FetchHandle, Provider, TransferStats};
-use crate::versions_task::OldVersions;
 use crate::watcher::{FileWatcher, Hint, Hints};
-use crate::{clock, memory};
 
 /// Local changes that may wait in the engine before the scanner is held back.
 const MAX_LOCAL_BACKLOG: usize = 8192;
@@ -123,6 +127,8 @@ pub(crate) struct Services {
     pub(crate) provider: Provider,
     pub(crate) limits: StreamLimits,
     pub(crate) history: Arc<History>,
+    /// Words a merge for the log.
+    pub(crate) describe_merge: fn(&MergeRecord, &StatusSnapshot) -> Option<MergeText>,
     pub(crate) versions: Arc<OldVersions>,
     pub(crate) ledger: Arc<Ledger>,
     pub(crate) stats: Arc<TransferStats>,
@@ -167,7 +173,7 @@ enum Waiting {
     Why(ReplyTo<WhyAnswer>),
     Cause(oneshot::Sender<Cause>),
     Leave(ReplyTo<GroupId>),
-    Departure(crate::control::devices::LeaveReply),
+    Departure(crate::sync::api::LeaveReply),
     Pair(pairing::WaitingPair),
     Undo(ReplyTo<RestoreReport>),
     AtStart,
@@ -292,7 +298,7 @@ impl EventLoop {
         let mut measure = tokio::time::interval(status::MEASURE_INTERVAL);
         measure.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut stale_progress = true;
-        let mut alive = crate::service_manager::alive_ticks();
+        let mut alive = crate::support::systemd::alive_ticks();
         let mut rest = tokio::time::interval(memory::REST_AFTER);
         let mut has_worked = false;
         let mut monitor = tokio::time::interval(monitor::INTERVAL);
@@ -306,7 +312,7 @@ impl EventLoop {
                 biased;
                 _ = channels.shutdown.changed() => return Ok(()),
                 _ = alive.tick() => {
-                    crate::service_manager::alive();
+                    crate::support::systemd::alive();
                     continue;
                 }
                 _ = monitor.tick() => {

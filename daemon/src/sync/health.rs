@@ -2,7 +2,6 @@
 //!
 //! The event loop publishes a [`Report`]; the control API and the metrics read it. Nothing here affects sync.
 
-mod dials;
 mod disks;
 mod presence;
 
@@ -12,13 +11,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use libp2p::Multiaddr;
-use libp2p::multiaddr::Protocol;
 use p2p_sync_core::ids::DeviceId;
+use p2p_sync_folder::free_space::Reserve;
 
-pub(crate) use self::dials::{DialFailure, DialLog, RelayHealth};
 pub(crate) use self::disks::{Disk, DiskSpace};
 pub(crate) use self::presence::{LogSizes, Presence, Sighting};
-use crate::free_space::Reserve;
+use crate::config::DEFAULT_ABSENT_AFTER;
+use crate::network::{DialFailure, RelayHealth, port_of};
 
 /// The code of the warning that no other member is connected.
 pub(crate) const ALL_PEERS_OFFLINE: &str = "ALL_PEERS_OFFLINE";
@@ -26,8 +25,6 @@ pub(crate) const ALL_PEERS_OFFLINE: &str = "ALL_PEERS_OFFLINE";
 pub(crate) const DEVICE_ABSENT: &str = "DEVICE_ABSENT";
 /// The code of the warning about a relay without a reservation.
 pub(crate) const RELAY_DOWN: &str = "RELAY_DOWN";
-/// The default of `notify.absent_after`: a long weekend does not reach it.
-pub(crate) const DEFAULT_ABSENT_AFTER: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// The event loop's latest observations.
 #[derive(Debug, Clone, Default)]
@@ -103,24 +100,5 @@ impl Health {
         let folder = Disk::measure("folder", folder, min_free);
         let state = Disk::measure("state", state_dir, Reserve::Bytes(disks::STATE_RESERVE));
         tokio::join!(folder, state).into()
-    }
-}
-
-pub(crate) fn port_of(address: &Multiaddr) -> Option<u16> {
-    address.iter().find_map(|part| match part {
-        Protocol::Tcp(port) => Some(port),
-        _ => None,
-    })
-}
-
-/// Formats a TCP multiaddress as `host:port`. For a relayed address, these are the relay's.
-pub(crate) fn host_port(address: &Multiaddr) -> String {
-    match (address.iter().next(), port_of(address)) {
-        (Some(Protocol::Ip4(ip)), Some(port)) => format!("{ip}:{port}"),
-        (Some(Protocol::Ip6(ip)), Some(port)) => format!("[{ip}]:{port}"),
-        (Some(Protocol::Dns(host) | Protocol::Dns4(host) | Protocol::Dns6(host)), Some(port)) => {
-            format!("{host}:{port}")
-        }
-        _ => address.to_string(),
     }
 }

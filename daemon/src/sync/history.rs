@@ -10,6 +10,7 @@
 //!
 //! A crash interrupts a restore between two files. Restored files stay, and the files they replaced are kept.
 
+pub(crate) mod ancestors;
 pub(crate) mod choice;
 mod conflicts;
 pub(crate) mod git;
@@ -37,17 +38,16 @@ use p2p_sync_core::engine::{Cause, FetchFailure, InstallJob, Response, Vouch};
 use p2p_sync_core::ids::{ContentHash, ShortId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
+use p2p_sync_folder::installer::{Installer, Kept, RestoreJob, RestoreOutcome};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use self::choice::SelectionAsk;
 pub(crate) use self::last_texts::LastTexts;
 pub(crate) use self::merge_program::Mergers;
 pub(crate) use self::merging::MergeAsk;
-use crate::control::versions::PurgeCommand;
-use crate::control::{ControlError, ReplyTo};
-use crate::history_query::{HistoryPage, PathVersion, Pick, VersionPart};
-use crate::installer::{Installer, Kept, RestoreJob, RestoreOutcome};
 use crate::store::{StoreView, StoreWriter};
+use crate::sync::api::history::{HistoryPage, PathVersion, Pick, VersionPart};
+use crate::sync::api::{ControlError, PurgeCommand, ReplyTo};
 
 /// Versions that are read at once; more wait.
 const MAX_READING: usize = 4;

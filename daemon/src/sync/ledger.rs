@@ -14,11 +14,11 @@ use p2p_sync_core::ledger::audit::Depth;
 use p2p_sync_core::ledger::proof::{self, MakeError};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
-use crate::control::{ControlError, LedgerCommand, ReplyTo};
-use crate::ledger_query::{
+use crate::store::{AuditEnd, LedgerFile, LedgerReader, StoreError};
+use crate::sync::api::ledger::{
     EventRef, FollowPart, JudgedEvent, LedgerEvent, LedgerPage, ProveTarget, Proven, VerifyStep,
 };
-use crate::store::{AuditEnd, LedgerFile, LedgerReader, StoreError};
+use crate::sync::api::{ControlError, LedgerCommand, ReplyTo};
 
 /// Pages, events and proofs that are read at once; more wait.
 const MAX_READING: usize = 4;
@@ -299,7 +299,7 @@ fn prove(reader: &LedgerReader, group: GroupId, target: &ProveTarget) -> Result<
         MakeError::Source(error) => unreadable(error),
         MakeError::NoSuchItem => ControlError::NoSuchEvent(error.to_string()),
         MakeError::NotAllowed | MakeError::Forked(_) => ControlError::NotProvable(error.to_string()),
-        other => ControlError::LedgerDamaged(crate::error_chain(&other)),
+        other => ControlError::LedgerDamaged(p2p_sync_folder::error_chain(&other)),
     })?;
     let event = reader.event(author, seq).map_err(unreadable)?;
     let event = event.ok_or_else(|| ControlError::NoSuchEvent("The event no longer exists".to_owned()))?;
@@ -312,5 +312,5 @@ fn prove(reader: &LedgerReader, group: GroupId, target: &ProveTarget) -> Result<
 }
 
 fn unreadable(error: StoreError) -> ControlError {
-    ControlError::Ledger(crate::error_chain(&error))
+    ControlError::Ledger(p2p_sync_folder::error_chain(&error))
 }

@@ -13,11 +13,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use p2p_sync_core::content::{CHUNK_SIZE, ChunkHash, chunk_count, chunk_len, hash_chunk};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::{OWN_DIR, RelPath};
+use p2p_sync_folder::free_space::{Reserve, SharedReserve};
+use p2p_sync_folder::root_dir::RootDir;
 use rustix::fs::{AtFlags, Mode, OFlags};
 
 use super::OpenFolderError;
-use crate::free_space::{Reserve, SharedReserve};
-use crate::root_dir::RootDir;
 
 /// Bytes of a chunk.
 pub(super) const CHUNK: usize = CHUNK_SIZE as usize;

@@ -32,6 +32,7 @@ use p2p_sync_core::content::CHUNK_SIZE;
 use p2p_sync_core::engine::{FetchFailure, FetchJob};
 use p2p_sync_core::ids::{ContentHash, DeviceId};
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::free_space::SharedReserve;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 
@@ -47,7 +48,6 @@ use super::pool::BufferPool;
 use super::prepare::{Prepared, Preparer};
 use super::wire::MAX_CHUNKS;
 use super::{ContentIndex, OpenFolderError, StreamSource, TransferStats};
-use crate::free_space::SharedReserve;
 
 /// Buffers of 1 MiB for all connections together: the memory that fetching may take.
 const MAX_BUFFERS: usize = 64;

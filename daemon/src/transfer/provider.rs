@@ -8,17 +8,18 @@ mod answer;
 mod pieces;
 
 use std::collections::{HashMap, VecDeque};
-use std::fmt;
-use std::io;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
+use std::{fmt, io};
 
 use futures::io::BufReader;
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::checksums::Checksums;
+use p2p_sync_folder::in_use::InUse;
 use tokio::sync::{mpsc, oneshot};
 
 use self::answer::{Answerer, Source};
@@ -27,8 +28,6 @@ use super::disk::Folder;
 use super::pool::{Buffer, BufferPool};
 use super::wire::{HEADER_LEN, HELLO, PREAMBLE, REQUEST_LEN, Request, Want, WireError, delta};
 use super::{ContentIndex, OpenFolderError, TransferStats};
-use crate::checksums::Checksums;
-use crate::in_use::InUse;
 
 /// Buffers of 1 MiB for all streams together: the memory that serving may take. A stream uses up to four.
 const MAX_BUFFERS: usize = 64;

@@ -63,7 +63,9 @@ impl FileWatcher {
 impl State {
     /// Records that a file vanished and that its hint is due after `delay`.
     pub(super) fn begin_gap(&mut self, path: &RelPath, delay: Duration) {
-        let end = crate::clock::now().boot.after(delay.saturating_sub(MARGIN));
+        let end = p2p_sync_folder::clock::now()
+            .boot
+            .after(delay.saturating_sub(MARGIN));
         self.gaps.insert(path.clone(), end);
     }
 
@@ -96,7 +98,7 @@ mod tests {
         let (watcher, _hints) = FileWatcher::start(dir.path());
         watcher.watch(Path::new(""), 1);
         watcher.watch(Path::new("d"), 2);
-        let start = crate::clock::now().boot;
+        let start = p2p_sync_folder::clock::now().boot;
         fs::remove_file(path("db")).unwrap();
         fs::rename(path("renamed"), path("renamed~")).unwrap();
         fs::remove_dir_all(path("d")).unwrap();
@@ -112,7 +114,7 @@ mod tests {
             early.iter().map(ToString::to_string).collect::<Vec<_>>()
         };
         assert_eq!(early(start), ["db", "renamed"]);
-        assert!(early(crate::clock::now().boot.after(GONE_DELAY)).is_empty());
+        assert!(early(p2p_sync_folder::clock::now().boot.after(GONE_DELAY)).is_empty());
         assert!(watcher.shared.lock().drains > 0, "the kernel reports the mark");
     }
 }

@@ -14,9 +14,9 @@ use p2p_sync_core::ledger::{Body, EventKind, Header, Item, LogState, Seen, Signe
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::time::Hlc;
 use p2p_sync_core::tree::Entry;
-use p2p_sync_daemon::identity;
 use p2p_sync_daemon::network::{NetworkCommand, NetworkConfig, NetworkEvent, NetworkService, StreamOpener};
 use p2p_sync_daemon::store::{Store, StoreView};
+use p2p_sync_daemon::support::identity;
 use p2p_sync_tests::harness::{Device, PATIENCE, wait_until};
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc::Sender;

@@ -6,11 +6,10 @@
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
+use p2p_sync_folder::vfs::{ROOT_ID, Root};
+use p2p_sync_folder::word_file;
 use p2p_sync_proto::socket_path::folder_hash;
 use rustix::fs::{AtFlags, StatxFlags};
-
-use crate::vfs::{ROOT_ID, Root};
-use crate::word_file;
 
 /// The file that identifies the folder's directory.
 const DIRECTORY: &str = "folder-directory";

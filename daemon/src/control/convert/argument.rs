@@ -10,9 +10,9 @@ use p2p_sync_core::ticket::Ticket;
 use p2p_sync_proto::{reason, v1};
 use tonic::Status;
 
-use crate::control::MAX_INVITE_USES;
 use crate::control::status::invalid;
-use crate::typed_address::parse_address;
+use crate::support::address::parse_address;
+use crate::sync::api::MAX_INVITE_USES;
 
 /// Bytes of a multiaddress as text; far more than any that can be dialled.
 const MAX_ADDRESS_LEN: usize = 1_024;

@@ -6,7 +6,8 @@ use p2p_sync_proto::v1;
 
 use super::device::{device, peer_device};
 use super::role_to_proto;
-use crate::control::{StatusSnapshot, pairing};
+use crate::control::pairing;
+use crate::sync::api::StatusSnapshot;
 
 /// Returns a notification as a message; `names` are the devices' names.
 pub(in crate::control) fn change(event: Notification, names: &StatusSnapshot) -> v1::watch_response::Change {

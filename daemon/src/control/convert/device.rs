@@ -9,7 +9,7 @@ use p2p_sync_core::ledger::Person;
 use p2p_sync_proto::v1;
 
 use super::{person_to_proto, role_to_proto};
-use crate::control::StatusSnapshot;
+use crate::sync::api::StatusSnapshot;
 
 /// Returns the devices of a snapshot, this device first.
 pub(in crate::control) fn peers(snapshot: &StatusSnapshot) -> Vec<v1::Peer> {

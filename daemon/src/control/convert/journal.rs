@@ -4,11 +4,11 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
+use p2p_sync_folder::in_use::Purpose;
 use p2p_sync_proto::v1;
 
 use super::path_bytes;
-use crate::control::JournalSummary;
-use crate::in_use::Purpose;
+use crate::sync::api::JournalSummary;
 
 /// Paths in one journal answer; at 4 KiB each they stay below tonic's message limit of 4 MiB.
 const MAX_JOURNAL_PATHS: usize = 1_000;

@@ -4,13 +4,13 @@ use libp2p::identity::ed25519;
 use p2p_sync_core::access::{Role, Scopes};
 use p2p_sync_core::engine::{FolderState, Notification, PeerStatus};
 use p2p_sync_core::ids::{DeviceId, GroupId};
+use p2p_sync_folder::in_use::Purpose;
 use p2p_sync_proto::v1;
 
 use super::argument::InviteTerms;
 use super::status::{folder, warnings};
 use super::*;
-use crate::control::{JournalSummary, StatusSnapshot, Warning};
-use crate::in_use::Purpose;
+use crate::sync::api::{JournalSummary, StatusSnapshot, Warning};
 
 fn snapshot() -> StatusSnapshot {
     let mut snapshot = StatusSnapshot::starting("atlas".into(), "/srv/sync".into(), SystemTime::UNIX_EPOCH);

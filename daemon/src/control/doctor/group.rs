@@ -6,9 +6,10 @@ use p2p_sync_proto::v1::{self, Finding, PeerState, RelayState};
 use p2p_sync_proto::words::{counted, device_text, listed, span};
 
 use super::{Check, split_advice};
-use crate::control::StatusSnapshot;
 use crate::control::locks::named;
-use crate::health::{ALL_PEERS_OFFLINE, DEVICE_ABSENT, RELAY_DOWN, Report, host_port};
+use crate::network::host_port;
+use crate::sync::api::StatusSnapshot;
+use crate::sync::health::{ALL_PEERS_OFFLINE, DEVICE_ABSENT, RELAY_DOWN, Report};
 
 /// A smaller difference between clocks is not worth reporting.
 const MAX_CLOCK_LEAD: Duration = Duration::from_secs(5 * 60);

@@ -5,8 +5,8 @@ use std::time::UNIX_EPOCH;
 use p2p_sync_core::ids::DeviceId;
 
 use super::*;
-use crate::control::StatusSnapshot;
-use crate::health::{DeviceHealth, Disk, DiskSpace, Report};
+use crate::sync::api::StatusSnapshot;
+use crate::sync::health::{DeviceHealth, Disk, DiskSpace, Report};
 
 fn verdict(finding: &Finding) -> String {
     assert_eq!(finding.fix.is_empty(), finding.code.is_empty(), "{finding:?}");

@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use p2p_sync_core::ids::Dot;
 use p2p_sync_core::ledger::{EventKind, Header};
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::error_chain;
 use p2p_sync_proto::v1;
 
-use crate::control::{StatusSnapshot, convert, history};
-use crate::error_chain;
-use crate::ledger_query::{FollowPart, JudgedEvent, VerifyStep};
+use crate::control::{convert, history};
+use crate::sync::api::StatusSnapshot;
+use crate::sync::api::ledger::{FollowPart, JudgedEvent, VerifyStep};
 
 /// The parts of an event that are shown.
 #[derive(Debug, Clone)]
@@ -132,7 +133,7 @@ pub(super) mod token {
     use data_encoding::BASE64URL_NOPAD;
     use p2p_sync_core::ids::EventId;
 
-    use crate::ledger_query::{LedgerOrder, LedgerPlace, LedgerQuery};
+    use crate::sync::api::ledger::{LedgerOrder, LedgerPlace, LedgerQuery};
 
     /// Bytes of the hash of a question.
     const BOUND: usize = 8;

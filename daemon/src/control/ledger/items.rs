@@ -13,8 +13,9 @@ use p2p_sync_proto::words::device_text;
 use super::LedgerCommand;
 use super::convert::Shown;
 use crate::control::service::Rpcs;
-use crate::control::{ControlCommand, StatusSnapshot, convert, history, merges};
-use crate::ledger_query::{EventRef, JudgedEvent};
+use crate::control::{convert, history, merges};
+use crate::sync::api::ledger::{EventRef, JudgedEvent};
+use crate::sync::api::{ControlCommand, StatusSnapshot};
 
 const TAG_CAPABILITIES: u64 = 24;
 const TAG_DIR_MOVE: u64 = 25;

@@ -2,7 +2,7 @@ use p2p_sync_core::engine::{PeerStatus, Status as EngineStatus};
 use p2p_sync_core::ids::EventId;
 
 use super::*;
-use crate::ledger_query::LedgerPlace;
+use crate::sync::api::ledger::LedgerPlace;
 
 fn names() -> StatusSnapshot {
     let mut names = StatusSnapshot::starting("atlas".into(), "/srv/sync".into(), SystemTime::UNIX_EPOCH);

@@ -11,8 +11,9 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
-use crate::control::{StatusSnapshot, peer_list};
-use crate::health::{Disk, DiskSpace, Report};
+use crate::control::health::peer_list;
+use crate::sync::api::StatusSnapshot;
+use crate::sync::health::{Disk, DiskSpace, Report};
 
 const PREFIX: &str = "p2psync";
 const STATES: [FolderState; 7] = [

@@ -56,7 +56,7 @@ impl Listener {
             }
             Err(error) if !self.has_warned => {
                 tracing::warn!(
-                    error = crate::error_chain(error),
+                    error = p2p_sync_folder::error_chain(error),
                     "Cannot recreate the deleted control socket"
                 );
             }

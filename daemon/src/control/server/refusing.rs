@@ -111,8 +111,8 @@ mod tests {
     use tonic_types::StatusExt as _;
 
     use super::*;
+    use crate::config::paths::SocketPlace;
     use crate::control::Access;
-    use crate::paths::SocketPlace;
 
     #[tokio::test]
     async fn waiting_callers_receive_the_reason_and_without_any_it_ends_at_once() {

@@ -14,8 +14,8 @@ use tonic::codegen::http::{Request, Response};
 use tonic::service::Routes;
 use tower::Service;
 
-use crate::control::ControlError;
 use crate::control::status::from_error;
+use crate::sync::api::ControlError;
 
 /// The prefix of the calls that concern no single folder.
 const DEVICE_SERVICE: &str = "/p2psync.v1.FolderService/";

@@ -25,10 +25,11 @@ use tokio::task::JoinHandle;
 use tonic::Code;
 use tonic::transport::{Channel, Endpoint};
 
-use super::super::{ControlCommand, ControlError, Joined, JournalSummary, LimitsReport, StatusSnapshot};
 use super::*;
-use crate::history_query::{HistoryPage, Pick, RestoreStep, VersionPart};
-use crate::paths::SocketPlace;
+use crate::config::paths::SocketPlace;
+use crate::sync::api::history::{HistoryPage, Pick, RestoreStep, VersionPart};
+use crate::sync::api::{ControlCommand, ControlError, Joined, JournalSummary, StatusSnapshot};
+use crate::transfer::bandwidth::Report as LimitsReport;
 
 struct Running {
     _dir: TempDir,

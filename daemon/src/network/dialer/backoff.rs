@@ -5,7 +5,7 @@ use std::time::Duration;
 use libp2p::PeerId;
 use tokio::time::Instant;
 
-use crate::backoff::next_wait;
+use crate::support::backoff::next_wait;
 
 /// The first wait between two attempts.
 pub(super) const BACKOFF_MIN: Duration = Duration::from_secs(1);

@@ -6,10 +6,10 @@ use std::collections::BTreeSet;
 use std::io;
 
 use libp2p::Multiaddr;
+use p2p_sync_folder::word_file;
 
 use super::HostConfig;
 use crate::network::port::{self, PortClaim, socket_of, with_port};
-use crate::word_file;
 
 /// Attempts to find a port that is free for all addresses.
 const ATTEMPTS: usize = 8;

@@ -241,5 +241,5 @@ fn run<T>(both: impl Future<Output = T>, wires: &[Wire<'_>; 2]) -> T {
 
 #[test]
 fn the_corpus_and_its_mutations_pass() {
-    crate::fuzz_corpus::run("tls", 60, check);
+    crate::support::fuzz_corpus::run("tls", 60, check);
 }

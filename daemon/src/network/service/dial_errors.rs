@@ -6,8 +6,8 @@ use libp2p::swarm::DialError;
 use libp2p::{Multiaddr, PeerId, TransportError};
 
 use super::NetworkService;
-use crate::health::{DialLog, host_port};
 use crate::network::address::{Reach, is_relayed};
+use crate::network::{DialLog, host_port};
 
 /// Addresses that one error names.
 const MAX_ADDRESSES: usize = 2;

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use super::NetworkService;
 use crate::network::address::is_relayed;
 use crate::network::dialer::{Attempt, peer_in};
-use crate::typed_address::parse_address;
+use crate::support::address::parse_address;
 
 /// How long the system may take to resolve a name; after that the attempt has failed.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);

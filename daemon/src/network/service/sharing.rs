@@ -13,10 +13,10 @@ use libp2p::{Multiaddr, PeerId};
 use tokio::time::Instant;
 
 use super::NetworkService;
-use crate::backoff::next_wait;
 use crate::network::address::can_be_dialled;
 use crate::network::codec::{MAX_SHARED_ADDRESSES, MAX_SHARED_MEMBERS, MemberAddresses};
 use crate::network::port;
+use crate::support::backoff::next_wait;
 
 /// The shortest time between two messages to one member; changes in between are sent together.
 const SHARE_INTERVAL: Duration = Duration::from_secs(5);

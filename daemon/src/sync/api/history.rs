@@ -1,5 +1,4 @@
-//! History and quarantine requests and responses, shared by the control API and `history`, which answers
-//! them.
+//! Requests and responses about versions, conflicts and the quarantine.
 
 use std::collections::BTreeSet;
 use std::time::SystemTime;

@@ -1,4 +1,4 @@
-//! Selective sync requests and responses, shared by the control API and `history`, which answers them.
+//! Selective sync requests and responses.
 
 use p2p_sync_core::rel_path::RelPath;
 

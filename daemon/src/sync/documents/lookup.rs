@@ -13,12 +13,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::clock;
 use p2p_sync_folder::file_set::is_locked;
+use p2p_sync_folder::lock_files::{self, lock_files_of};
 use p2p_sync_folder::vfs::Root;
 
 use self::libre_office::{is_of_here, is_open_in_one};
-use crate::clock;
-use crate::lock_files::{self, lock_files_of};
 
 /// How long a lock file counts of whose program nothing can be seen, as on a network share. LibreOffice makes it anew with each
 /// save.

@@ -8,11 +8,11 @@ use std::path::PathBuf;
 use p2p_sync_core::ids::Dot;
 use p2p_sync_core::lock::Resource;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::in_use::{InUse, Purpose, Using};
 
 use super::EventLoop;
-use crate::control::JournalSummary;
-use crate::in_use::{InUse, Purpose, Using};
-use crate::install_task::DiskCommand;
+use crate::sync::api::JournalSummary;
+use crate::sync::tasks::install::DiskCommand;
 
 /// See the module.
 pub(crate) struct Activity {

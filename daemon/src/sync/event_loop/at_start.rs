@@ -8,7 +8,7 @@ use p2p_sync_core::ticket::Ticket;
 use tracing::{error, info};
 
 use super::{EventLoop, LoopError, Waiting};
-use crate::control::{ControlError, error_text};
+use crate::sync::api::{ControlError, error_text};
 
 impl EventLoop {
     /// Has a ticket redeemed as soon as nothing else is joined.

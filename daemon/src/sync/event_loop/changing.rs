@@ -6,19 +6,18 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::Sender as StdSender;
 
 use p2p_sync_core::ids::DeviceId;
+use p2p_sync_folder::free_space::{Reserve, SharedReserve};
+use p2p_sync_folder::ignore_rules::RuleSource;
+use p2p_sync_folder::installer::Retention;
 use tokio::sync::{mpsc, oneshot};
 
 use super::EventLoop;
-use crate::control::{ControlError, ReplyTo};
-use crate::daemon::Options;
-use crate::free_space::{Reserve, SharedReserve};
-use crate::ignore_rules::RuleSource;
-use crate::installer::Retention;
 use crate::network::NetworkCommand;
-use crate::scan_task::ScanCommand;
-use crate::speed_limits::{Choice, Limits, Report};
+use crate::sync::api::{ControlError, ReplyTo};
+use crate::sync::tasks::scan::ScanCommand;
+use crate::transfer::bandwidth::{Choice, Limits, Report};
 
-/// Settings that can change while the daemon runs; each as in [`Options`].
+/// Settings that can change while the daemon runs; each as in the `Options` that it started with.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Changeable {
     /// Addresses to keep dialling.
@@ -50,39 +49,6 @@ pub(crate) struct Change {
 
 /// The loop's end of a [`Changer`].
 pub(crate) type Changes = mpsc::Receiver<Change>;
-
-impl Options {
-    /// Replaces the options that can change while the daemon runs.
-    pub(crate) fn set_changeable(&mut self, to: Changeable) {
-        Changeable {
-            peers: self.peers,
-            lan_pairing: self.lan_pairing,
-            ignore: self.ignore,
-            retention: self.retention,
-            min_free: self.min_free,
-            author_quota: self.author_quota,
-            automatic_locks: self.automatic_locks,
-            document_locks: self.document_locks,
-            speed_limits: self.speed_limits,
-        } = to;
-    }
-
-    /// Returns the part of the options that can change while the daemon runs.
-    #[must_use]
-    pub fn changeable(&self) -> Changeable {
-        Changeable {
-            peers: self.peers.clone(),
-            lan_pairing: self.lan_pairing,
-            ignore: self.ignore.clone(),
-            retention: self.retention,
-            min_free: self.min_free,
-            author_quota: self.author_quota,
-            automatic_locks: self.automatic_locks,
-            document_locks: self.document_locks,
-            speed_limits: self.speed_limits.clone(),
-        }
-    }
-}
 
 /// Changes settings of a running daemon.
 #[derive(Debug, Clone)]

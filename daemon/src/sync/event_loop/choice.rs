@@ -6,14 +6,14 @@ use p2p_sync_core::engine::{
     Command, CommandError, CommandId, FolderMode, SelectionError, StateView as _, Vouch,
 };
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::ignore_rules::pattern_of;
 use tokio::sync::oneshot;
 
 use super::{EventLoop, LoopError, Waiting};
-use crate::control::{ChoiceCommand, ControlError, ReplyTo, Warning};
-use crate::history::choice::{Selection, SelectionAsk};
-use crate::ignore_rules::pattern_of;
 use crate::network::NetworkCommand;
-use crate::progress::LOCAL_ONLY_WARNING;
+use crate::sync::api::{ChoiceCommand, ControlError, ReplyTo, Warning};
+use crate::sync::history::choice::{Selection, SelectionAsk};
+use crate::sync::progress::LOCAL_ONLY_WARNING;
 
 /// The number of local-only files that the warning names.
 const MAX_LISTED: usize = 20;

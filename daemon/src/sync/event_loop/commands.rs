@@ -5,15 +5,15 @@ use p2p_sync_core::engine::{
 };
 use p2p_sync_core::ids::GroupId;
 use p2p_sync_core::ticket::Ticket;
+use p2p_sync_folder::clock;
 use tracing::{debug, info, trace, warn};
 
 use super::{EventLoop, LoopError, Waiting};
-use crate::clock;
-use crate::control::{
+use crate::network::NetworkCommand;
+use crate::sync::api::{
     ControlCommand, ControlError, Joined, LedgerCommand, PairingCommand, ReplyTo, own_reply,
 };
-use crate::ledger::Judge;
-use crate::network::NetworkCommand;
+use crate::sync::ledger::Judge;
 
 /// Takes the answer to a command out of what the engine made of it.
 pub(super) fn answer<T>(
@@ -52,7 +52,7 @@ impl EventLoop {
     /// Directs the folder's connections to the group of a ticket, if the engine is about to redeem it.
     pub(super) fn direct_to(&self, ticket: &Ticket) -> Result<(), ControlError> {
         let status = self.engine.status();
-        let is_shared = crate::control::other_members(&status).next().is_some();
+        let is_shared = crate::sync::api::other_members(&status).next().is_some();
         if self.engine.is_joining() || (is_shared && status.group != Some(ticket.group)) {
             return Ok(());
         }
@@ -134,7 +134,7 @@ impl EventLoop {
                 person,
                 reply,
             } => {
-                let Ok(secret) = crate::identity::random32() else {
+                let Ok(secret) = crate::support::identity::random32() else {
                     let error = ControlError::Internal("cannot get random bytes from the operating system");
                     let _ = reply.send(Err(error));
                     return Ok(());

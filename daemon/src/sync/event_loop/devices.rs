@@ -3,12 +3,11 @@
 use std::time::Duration;
 
 use p2p_sync_core::engine::{BrokenLock, CommandError, CommandId, Reply};
+use p2p_sync_folder::clock;
 use p2p_sync_proto::words::escape;
 
 use super::{EventLoop, LoopError, Waiting};
-use crate::clock;
-use crate::control::Warning;
-use crate::control::devices::{DeviceCommand, LeaveReply, missing_voters};
+use crate::sync::api::{DeviceCommand, LeaveReply, Warning, missing_voters};
 
 /// How long a member must have been online to become an automatic lock voter: longer than a brief visit.
 pub(crate) const VOTER_PROBATION: Duration = Duration::from_secs(90);

@@ -52,8 +52,8 @@ impl EventLoop {
 
     fn note_failed_end(&mut self, result: Result<(), LoopError>) {
         if let Err(error) = result {
-            error!(error = %crate::error_chain(&error), "Cannot finish pending work before shutdown");
-            self.fatal = Some(crate::error_chain(&error));
+            error!(error = %p2p_sync_folder::error_chain(&error), "Cannot finish pending work before shutdown");
+            self.fatal = Some(p2p_sync_folder::error_chain(&error));
         }
     }
 }

@@ -10,8 +10,8 @@ use std::time::Duration;
 use tracing::error;
 
 use super::{Channels, EventLoop, LoopError};
-use crate::control::ControlCommand;
 use crate::network::NetworkEvent;
+use crate::sync::api::ControlCommand;
 
 /// The instructions at the end of a failure's text.
 const AFTER_CRASH: &str =
@@ -47,16 +47,16 @@ impl EventLoop {
 
     /// Reports the failure until shutdown is requested.
     pub(crate) async fn run_failed(&mut self, channels: &mut Channels, error: &LoopError) {
-        let why = format!("{}; {}", crate::error_chain(error), error.next_step());
+        let why = format!("{}; {}", p2p_sync_folder::error_chain(error), error.next_step());
         error!(error = %why, "Sync stopped");
         self.stand_still(&why);
         let mut status = tokio::time::interval(FAILED_STATUS_INTERVAL);
-        let mut alive = crate::service_manager::alive_ticks();
+        let mut alive = crate::support::systemd::alive_ticks();
         loop {
             tokio::select! {
                 biased;
                 _ = channels.shutdown.changed() => return,
-                _ = alive.tick() => crate::service_manager::alive(),
+                _ = alive.tick() => crate::support::systemd::alive(),
                 _ = status.tick() => self.publish_status(),
                 Some(command) = channels.control.recv() => self.answer_failed(command),
                 Some(question) = channels.judges.recv() => self.judge(question),

@@ -6,9 +6,9 @@ use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 
 use super::{EventLoop, LoopError, Waiting};
-use crate::control::{ConflictCommand, ControlError, QuarantineCommand};
-use crate::history::Ask;
-use crate::install_task::DiskCommand;
+use crate::sync::api::{ConflictCommand, ControlError, QuarantineCommand};
+use crate::sync::history::Ask;
+use crate::sync::tasks::install::DiskCommand;
 
 impl EventLoop {
     pub(super) fn ask(&mut self, ask: Ask) -> Result<(), LoopError> {

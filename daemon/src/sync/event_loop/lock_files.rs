@@ -2,9 +2,9 @@
 
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::lock_files::is_lock_file;
 
 use super::EventLoop;
-use crate::lock_files::is_lock_file;
 
 impl EventLoop {
     /// Hands on which lock files may have come or gone. Those that are synced say nothing of this device.

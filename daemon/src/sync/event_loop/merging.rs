@@ -3,11 +3,11 @@
 use std::sync::{Arc, Weak};
 
 use p2p_sync_core::engine::CommandId;
+use p2p_sync_folder::clock;
 
 use super::{EventLoop, LoopError, Waiting};
-use crate::clock;
-use crate::control::merges::{self, MergeBackend};
-use crate::history::{History, MergeAsk};
+use crate::sync::api::MergeBackend;
+use crate::sync::history::{History, MergeAsk};
 
 impl EventLoop {
     pub(crate) fn merge_backend(&self) -> Weak<dyn MergeBackend> {
@@ -20,8 +20,8 @@ impl EventLoop {
             self.services.history.start_merge(plan);
         }
         while let Some(record) = self.engine.poll_merge_notice() {
-            if let Some(merge) = merges::message(&record, &self.services.status.borrow()) {
-                tracing::info!("Merge: {}", merge.sentence());
+            if let Some(merge) = (self.services.describe_merge)(&record, &self.services.status.borrow()) {
+                tracing::info!("Merge: {}", merge.sentence);
                 tracing::debug!(path = %record.note.path, version = merge.version, "Path of the merge");
             }
         }

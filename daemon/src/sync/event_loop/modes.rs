@@ -5,7 +5,7 @@ use p2p_sync_proto::words::counted;
 use tokio::sync::oneshot;
 
 use super::{EventLoop, LoopError, Waiting};
-use crate::control::{ControlError, ReplyTo, Warning};
+use crate::sync::api::{ControlError, ReplyTo, Warning};
 
 impl EventLoop {
     /// Previews or runs an override. A caller that has gone needs no answer.

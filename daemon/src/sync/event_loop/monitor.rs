@@ -8,15 +8,14 @@ use std::time::{Duration, Instant, SystemTime};
 use p2p_sync_core::engine::{BatchNo, Cause, PeerStatus, StateView as _, Status, WhyReport};
 use p2p_sync_core::ids::{DeviceId, ShortId};
 use p2p_sync_core::time::BootInstant;
-use p2p_sync_proto::v1::RelayState;
+use p2p_sync_folder::{clock, word_file};
 use tokio::task::JoinHandle;
 use tracing::warn;
 
 use super::EventLoop;
-use crate::control::Warning;
-use crate::health::{self, DeviceHealth, DialLog, Health, LogSizes, Presence, Report, Sighting, host_port};
-use crate::network::peer_of;
-use crate::{clock, word_file};
+use crate::network::{DialLog, RelayState, host_port, peer_of};
+use crate::sync::api::Warning;
+use crate::sync::health::{self, DeviceHealth, Health, LogSizes, Presence, Report, Sighting};
 
 /// The longest time between two status snapshots: dials fail and devices become absent without any input to the engine.
 pub(super) const INTERVAL: Duration = Duration::from_secs(5);

@@ -5,8 +5,7 @@ use p2p_sync_core::ids::DeviceId;
 use tracing::{debug, info, warn};
 
 use super::{EventLoop, LoopError};
-use crate::health::host_port;
-use crate::network::NetworkEvent;
+use crate::network::{NetworkEvent, host_port};
 
 impl EventLoop {
     pub(super) fn network(&mut self, event: NetworkEvent) -> Result<(), LoopError> {
@@ -69,7 +68,7 @@ impl EventLoop {
         let stream = self.services.limits.put_around(from, stream);
         tokio::spawn(async move {
             if let Err(error) = provider.serve(from, stream).await {
-                debug!(device = %from.short(), error = %crate::error_chain(&error), "A content stream ended");
+                debug!(device = %from.short(), error = %p2p_sync_folder::error_chain(&error), "A content stream ended");
             }
         });
     }

@@ -1,8 +1,9 @@
 //! Records the length of this device's log, to detect a store restored from a backup.
 
+use p2p_sync_folder::journal::OwnLog;
+
 use super::EventLoop;
-use crate::install_task::DiskCommand;
-use crate::journal::OwnLog;
+use crate::sync::tasks::install::DiskCommand;
 
 impl EventLoop {
     /// Has the journal remember how long the own log is.

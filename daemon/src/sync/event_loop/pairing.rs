@@ -7,7 +7,7 @@ use tokio::sync::mpsc;
 
 use super::commands::{answer, joined};
 use super::{EventLoop, LoopError, Waiting};
-use crate::control::{Approved, ControlError, JoinStep, PairingCommand, ReplyTo};
+use crate::sync::api::{Approved, ControlError, JoinStep, PairingCommand, ReplyTo};
 
 /// A command about pairing that the engine has not answered yet.
 pub(super) enum WaitingPair {

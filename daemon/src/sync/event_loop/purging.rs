@@ -6,9 +6,8 @@ use p2p_sync_core::engine::CommandId;
 use p2p_sync_proto::words::counted;
 
 use super::{EventLoop, LoopError, Waiting};
-use crate::control::versions::{PurgeCommand, VersionsBackend};
-use crate::control::{ControlError, ReplyTo, Warning};
-use crate::versions_task::OldVersions;
+use crate::sync::api::{ControlError, PurgeCommand, ReplyTo, VersionsBackend, Warning};
+use crate::sync::tasks::versions::OldVersions;
 
 impl EventLoop {
     pub(crate) fn versions_backend(&self) -> Weak<dyn VersionsBackend> {

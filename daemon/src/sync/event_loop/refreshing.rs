@@ -2,8 +2,8 @@
 //! `cp file folder && syncctl wait --for others && systemctl suspend`.
 
 use super::{EventLoop, LoopError};
-use crate::control::ReplyTo;
-use crate::scan_task::ScanCommand;
+use crate::sync::api::ReplyTo;
+use crate::sync::tasks::scan::ScanCommand;
 
 /// Callers that wait for a snapshot.
 #[derive(Debug, Default)]

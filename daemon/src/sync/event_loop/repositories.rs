@@ -10,8 +10,8 @@ use p2p_sync_core::file_set::git::GitDir;
 use tokio::task::{JoinHandle, spawn_blocking};
 
 use super::EventLoop;
-use crate::control::Warning;
-use crate::history::git::{CheckError, Depth, UserLocks};
+use crate::sync::api::Warning;
+use crate::sync::history::git::{CheckError, Depth, UserLocks};
 
 /// The quiet before a check, since the files of one git command may arrive in several events. Doubles with each failed attempt.
 const QUIET: Duration = Duration::from_millis(200);

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use p2p_sync_core::engine::Input;
 use p2p_sync_core::ignore::MovedPattern;
+use p2p_sync_folder::ignore_rules::{GROUP_FILE, Rules};
 use tokio::sync::watch;
 
 use super::{EventLoop, LoopError};
-use crate::control::Warning;
-use crate::history::group_rules::CurrentRules;
-use crate::ignore_rules::{GROUP_FILE, Rules};
-use crate::scan_task::ScanCommand;
+use crate::sync::api::Warning;
+use crate::sync::history::group_rules::CurrentRules;
+use crate::sync::tasks::scan::ScanCommand;
 
 /// The number of moved patterns that get a warning each.
 const MAX_WARNINGS: usize = 20;

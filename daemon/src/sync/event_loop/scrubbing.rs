@@ -1,13 +1,13 @@
 //! Passes scrubs between the control service, the engine and the scrubber, and reports damage.
 
 use p2p_sync_core::engine::scrub::{DamageKind, DamageState};
+use p2p_sync_folder::clock;
 use p2p_sync_proto::words::counted;
 use tracing::{info, warn};
 
 use super::{EventLoop, LoopError};
-use crate::clock;
-use crate::control::{ScrubCommand, Warning};
-use crate::scrub_task::Scrubbed;
+use crate::sync::api::{ScrubCommand, Warning};
+use crate::sync::tasks::scrub::Scrubbed;
 
 impl EventLoop {
     /// A caller that has gone needs no reply.

@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use p2p_sync_core::engine::{FolderState, Input, StateView as _};
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::clock;
 use p2p_sync_folder::file_set::is_unsent_database;
 use tracing::info;
 
 use super::{EventLoop, LoopError};
-use crate::clock;
-use crate::control::{StatusSnapshot, Warning};
-use crate::progress::{DeviceSample, FileSample, Progress, Sample, Tracker};
+use crate::sync::api::{StatusSnapshot, Warning};
+use crate::sync::progress::{DeviceSample, FileSample, Progress, Sample, Tracker};
 
 /// The time between two measurements of the progress, while anything moves.
 pub(super) const MEASURE_INTERVAL: Duration = Duration::from_secs(1);
@@ -130,7 +130,8 @@ impl EventLoop {
             limits: self.services.limits.limiter.now(),
             ..StatusSnapshot::clone(&self.services.status.borrow())
         };
-        let questions = crate::control::mass_change_warnings(&next, |device| self.engine.mass_counts(device));
+        let questions =
+            crate::sync::api::mass_change_warnings(&next, |device| self.engine.mass_counts(device));
         next.warnings.splice(..0, questions);
         self.services.status.send_if_modified(|current| {
             let changed = **current != next;

@@ -8,7 +8,7 @@ use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 
 use super::{EventLoop, LoopError, Waiting};
-use crate::control::{FetchState, LoopRequest};
+use crate::sync::api::{FetchState, LoopRequest};
 
 /// Who cancelled a fetch. The engine and the tasks of `history` share the fetcher, and neither may take the other's cancellation
 /// for a failure.

@@ -6,7 +6,7 @@ use p2p_sync_core::engine::{
 use p2p_sync_core::ids::DeviceId;
 
 use super::{EventLoop, LoopError, Waiting};
-use crate::control::{ControlError, ReplyTo, UndoCommand};
+use crate::sync::api::{ControlError, ReplyTo, UndoCommand};
 
 impl EventLoop {
     pub(super) fn undo(&mut self, command: UndoCommand) -> Result<(), LoopError> {

@@ -7,11 +7,11 @@ use std::path::Path;
 use p2p_sync_core::engine::{Cause, CommandError, Reply};
 use p2p_sync_core::ignore::IgnoreRules;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::vfs::Root;
 
 use super::EventLoop;
 use super::commands::answer;
-use crate::control::{Obstacle, ReplyTo, WhyAnswer};
-use crate::vfs::Root;
+use crate::sync::api::{Obstacle, ReplyTo, WhyAnswer};
 
 /// Names listed of a directory whose content blocks its removal.
 const MAX_BLOCKERS: usize = 20;

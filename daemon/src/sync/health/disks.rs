@@ -4,9 +4,8 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use p2p_sync_folder::free_space::Reserve;
 use rustix::fs::StatVfsMountFlags;
-
-use crate::free_space::Reserve;
 
 /// The free space that the database needs to reopen after a failure.
 pub(super) const STATE_RESERVE: u64 = 4 << 20;

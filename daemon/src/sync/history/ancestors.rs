@@ -9,7 +9,7 @@ use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::{Instant, sleep_until};
 
-use crate::history::History;
+use crate::sync::history::History;
 
 /// Files written within this time are copied in one batch.
 const GATHER: Duration = Duration::from_millis(20);

@@ -11,15 +11,15 @@ use p2p_sync_core::engine::{EvictionReport, ExcludeRequest};
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Installed;
+use p2p_sync_folder::ignore_rules::{self, IGNORE_FILE, RuleSource, Rules};
+use p2p_sync_folder::installer::{KnownFile, Survey};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
 use super::{Ask, History, parts};
-use crate::choice_query::{LeaveStep, MAX_NAMED, Obstacle, Parts, TakenIn};
-use crate::control::{ControlError, ReplyTo};
-use crate::ignore_rules::{self, IGNORE_FILE, RuleSource, Rules};
-use crate::installer::{KnownFile, Survey};
+use crate::sync::api::selection::{LeaveStep, MAX_NAMED, Obstacle, Parts, TakenIn};
+use crate::sync::api::{ControlError, ReplyTo};
 
 /// Paths of one directory that are removed at once: they are kept in memory, at about 300 bytes each.
 const MAX_PATHS: usize = 1 << 20;
@@ -216,7 +216,7 @@ impl History {
             let rules = selection
                 .source
                 .read()
-                .map_err(|e| ControlError::Read(crate::error_chain(&e)))?;
+                .map_err(|e| ControlError::Read(p2p_sync_folder::error_chain(&e)))?;
             let ignored = dirs.iter().filter(|dir| rules.is_ignored(dir, true));
             let is_below = |out: &&RelPath| !dirs.contains(out) && dirs.iter().any(|dir| out.is_below(dir));
             taken.still_out = ignored
@@ -278,7 +278,7 @@ impl History {
         tokio::spawn(async move {
             let Ok(Ok(())) = stored.await else { return };
             let remove = move |this: &Self| {
-                let root = crate::vfs::Root::open(this.installer.folder());
+                let root = p2p_sync_folder::vfs::Root::open(this.installer.folder());
                 dirs.retain(|dir| {
                     root.as_ref()
                         .is_ok_and(|root| matches!(root.lstat(dir), Ok(None)))
@@ -286,7 +286,7 @@ impl History {
                 this.remove_patterns(&dirs)
             };
             if let Err(error) = this.blocking(remove).await {
-                warn!(error = %crate::error_chain(&error), "Cannot remove the ignore patterns of excluded directories");
+                warn!(error = %p2p_sync_folder::error_chain(&error), "Cannot remove the ignore patterns of excluded directories");
             }
         });
     }

@@ -17,18 +17,18 @@ use p2p_sync_core::fold::{PathState, Version};
 use p2p_sync_core::ids::{ContentHash, Dot};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Fingerprint, Node};
+use p2p_sync_folder::installer::{Installer, Kept, RestoreOutcome};
 use p2p_sync_proto::conflict::split_name;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
 use super::settling::{ASK_AGAIN, PATIENCE};
 use super::{Ask, History, TRIES, lookup};
-use crate::control::{ControlError, ReplyTo};
-use crate::history_query::{
+use crate::store::StoreView;
+use crate::sync::api::history::{
     Conflict, ConflictChoice, ConflictPage, ConflictVersion, ConflictsWanted, NewFile, OwnFile,
 };
-use crate::installer::{Installer, Kept, RestoreOutcome};
-use crate::store::StoreView;
+use crate::sync::api::{ControlError, ReplyTo};
 
 /// Names that are tried for a copy that becomes a file of its own.
 const MAX_NAMES: u32 = 1_000;

@@ -21,16 +21,16 @@ use p2p_sync_core::file_set::git::{GitDir, role_of};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Node};
+use p2p_sync_folder::clock;
+use p2p_sync_folder::ignore_rules::register_git_dir;
+use p2p_sync_folder::installer::{RestoreOutcome, removal};
 use tokio::sync::oneshot;
 
 use self::objects::ObjectStore;
 use self::survey::{Row, Survey};
 use super::choice::SelectionAsk;
 use super::{Ask, History};
-use crate::clock;
-use crate::control::ControlError;
-use crate::ignore_rules::register_git_dir;
-use crate::installer::{RestoreOutcome, removal};
+use crate::sync::api::ControlError;
 
 /// The most bytes held in memory for a repository's files, and for one output of git.
 const MAX_BYTES: u64 = 256 << 20;

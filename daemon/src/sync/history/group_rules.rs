@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use p2p_sync_core::ids::ContentHash;
+use p2p_sync_folder::ignore_rules::GroupVersions;
 use tokio::sync::watch;
 
 use super::choice::SelectionAsk;
 use super::{Ask, History};
-use crate::backoff::next_wait;
-use crate::control::ControlError;
-use crate::ignore_rules::GroupVersions;
+use crate::support::backoff::next_wait;
+use crate::sync::api::ControlError;
 
 /// The first and the longest delay before a missing version is requested again.
 const RETRY_MIN: Duration = Duration::from_millis(200);
@@ -39,7 +39,7 @@ impl History {
                 prunes &= !current.has_changed().unwrap_or(true);
                 let CurrentRules { versions, keeps_old } = current.borrow_and_update().clone();
                 let failure = this.store_versions(versions, prunes).await.err();
-                let reason = failure.as_ref().map(|error| crate::error_chain(error));
+                let reason = failure.as_ref().map(|error| p2p_sync_folder::error_chain(error));
                 // The loop is gone only at shutdown.
                 let _ = this.ask(Ask::Selection(SelectionAsk::GroupRulesMissing(reason)));
                 drop(this);

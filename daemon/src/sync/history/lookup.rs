@@ -14,13 +14,13 @@ use p2p_sync_core::ids::{ContentHash, Dot};
 use p2p_sync_core::ledger::{Item, Put};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Node};
+use p2p_sync_folder::installer::{Kept, KeptFile};
 
 use super::quarantine::Events;
 use super::renames::path_then;
-use crate::control::ControlError;
-use crate::history_query::{AtHand, HistoryPage, PathVersion, Pick};
-use crate::installer::{Kept, KeptFile};
 use crate::store::StoreView;
+use crate::sync::api::ControlError;
+use crate::sync::api::history::{AtHand, HistoryPage, PathVersion, Pick};
 
 /// A version, and where it is known from.
 struct Row {

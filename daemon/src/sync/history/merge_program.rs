@@ -19,11 +19,11 @@ use std::time::{Duration, SystemTime};
 
 use p2p_sync_core::engine::merging::{MergeDriver, MergeRules};
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::ignore_rules::{IgnoreError, Rules};
 use p2p_sync_proto::conflict::{MAX_CONTENT, split_name};
 use tempfile::TempDir;
 
-use crate::ignore_rules::{IgnoreError, Rules};
-use crate::user_program;
+use crate::support::user_program;
 
 /// Name of the directory with the copies.
 const DIR: &str = "merging";

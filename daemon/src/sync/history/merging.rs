@@ -8,6 +8,7 @@ use p2p_sync_core::engine::{InstallJob, StateView as _};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Entry;
+use p2p_sync_folder::error_chain;
 use p2p_sync_texts::is_text;
 use tokio::sync::oneshot;
 
@@ -15,9 +16,8 @@ use super::conflicts::check;
 use super::last_texts::{MAX_FILE, MAX_TEXT};
 use super::merge_program::{Program, Sides};
 use super::{Ask, History, lookup, read_part};
-use crate::control::{ControlError, ReplyTo};
-use crate::error_chain;
-use crate::history_query::{ConflictChoice, NewFile};
+use crate::sync::api::history::{ConflictChoice, NewFile};
+use crate::sync::api::{ControlError, ReplyTo};
 
 /// A merge task's request to the engine.
 #[derive(Debug)]

@@ -8,11 +8,11 @@ use p2p_sync_core::engine::StateView as _;
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
+use p2p_sync_folder::free_space;
 
 use super::choice::Selection;
-use crate::choice_query::{Amount, Held, Part, Parts};
-use crate::free_space;
 use crate::store::StoreView;
+use crate::sync::api::selection::{Amount, Held, Part, Parts};
 
 /// Returns what lies in a directory; `None` if it is none of the group's.
 pub(super) fn list(

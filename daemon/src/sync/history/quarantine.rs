@@ -14,15 +14,15 @@ use p2p_sync_core::fold::Version;
 use p2p_sync_core::ids::{ContentHash, Dot, ShortId};
 use p2p_sync_core::ledger::VerifiedEvent;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::error_chain;
+use p2p_sync_folder::installer::{Kept, KeptFile, RestoreJob};
 
 use super::{History, lookup, settling};
-use crate::control::{ControlError, ReplyTo};
-use crate::error_chain;
-use crate::history_query::{
+use crate::store::StoreView;
+use crate::sync::api::history::{
     Accepted, Dropped, PathVersion, QuarantinePage, QuarantinePlace, Quarantined, RestoreStep,
 };
-use crate::installer::{Kept, KeptFile, RestoreJob};
-use crate::store::StoreView;
+use crate::sync::api::{ControlError, ReplyTo};
 
 /// Mentions read at once.
 const ROWS: usize = 256;

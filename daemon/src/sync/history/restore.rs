@@ -10,14 +10,14 @@ use p2p_sync_core::file_set::IN_USE;
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Node};
+use p2p_sync_folder::installer::{Installer, RestoreJob, RestoreOutcome};
 use tokio::sync::{mpsc, oneshot};
 
 use super::renames::Scope;
 use super::{Ask, Held, History, TRIES, lookup};
-use crate::control::ControlError;
-use crate::history_query::{Pick, RestoreProblem, RestoreStep};
-use crate::installer::{Installer, RestoreJob, RestoreOutcome};
 use crate::store::StoreView;
+use crate::sync::api::ControlError;
+use crate::sync::api::history::{Pick, RestoreProblem, RestoreStep};
 
 /// Paths restored at once.
 const BATCH_PATHS: usize = 256;
@@ -211,7 +211,9 @@ impl History {
         for job in lost {
             let error = job.entry.node.content().and_then(|content| missing.get(&content));
             let not_at_hand = matches!(error, Some(ControlError::NotAtHand));
-            let why = error.map(|error| crate::error_chain(error)).unwrap_or_default();
+            let why = error
+                .map(|error| p2p_sync_folder::error_chain(error))
+                .unwrap_or_default();
             fail(total, job.path, not_at_hand, why);
         }
         Ok(held)

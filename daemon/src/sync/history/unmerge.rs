@@ -2,15 +2,15 @@
 
 use std::sync::{Arc, PoisonError};
 
+use futures::future::BoxFuture;
 use p2p_sync_core::engine::merging::{MergeRecord, Unmerge, merges_of};
 use p2p_sync_core::rel_path::RelPath;
 
 use super::conflicts::{free_name, put};
 use super::merging::refusal;
 use super::{Ask, History, MergeAsk, lookup};
-use crate::control::ControlError;
-use crate::control::merges::{MergeBackend, NameFor, Unmerged};
-use crate::history_query::OwnFile;
+use crate::sync::api::history::OwnFile;
+use crate::sync::api::{ControlError, MergeBackend, NameFor, Unmerged};
 
 impl History {
     pub(crate) fn set_recent_merges(&self, merges: Vec<MergeRecord>) {
@@ -58,23 +58,8 @@ impl History {
             Ok((plan, files.into_iter().map(|file| file.path).collect()))
         })
     }
-}
 
-#[tonic::async_trait]
-impl MergeBackend for History {
-    fn recent(&self) -> Vec<MergeRecord> {
-        self.recent_merges
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
-    }
-
-    async fn merges_of(self: Arc<Self>, path: RelPath) -> Result<Vec<MergeRecord>, ControlError> {
-        self.blocking(move |this| this.read(|view| Ok(merges_of(view, &path))))
-            .await
-    }
-
-    async fn unmerge(
+    async fn undo_merge(
         self: Arc<Self>,
         path: Option<RelPath>,
         version: String,
@@ -124,5 +109,33 @@ impl MergeBackend for History {
             is_restored,
             files,
         })
+    }
+}
+
+impl MergeBackend for History {
+    fn recent(&self) -> Vec<MergeRecord> {
+        self.recent_merges
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+    }
+
+    fn merges_of(
+        self: Arc<Self>,
+        path: RelPath,
+    ) -> BoxFuture<'static, Result<Vec<MergeRecord>, ControlError>> {
+        Box::pin(async move {
+            self.blocking(move |this| this.read(|view| Ok(merges_of(view, &path))))
+                .await
+        })
+    }
+
+    fn unmerge(
+        self: Arc<Self>,
+        path: Option<RelPath>,
+        version: String,
+        name_for: NameFor,
+    ) -> BoxFuture<'static, Result<Unmerged, ControlError>> {
+        Box::pin(self.undo_merge(path, version, name_for))
     }
 }

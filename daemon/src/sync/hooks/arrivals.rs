@@ -18,7 +18,7 @@ use tokio::sync::broadcast;
 use tokio::time::{Instant, sleep_until};
 
 use crate::config::PATHS;
-use crate::user_program::{self, Running};
+use crate::support::user_program::{self, Running};
 
 /// A list ends when nothing arrived for so long.
 const PAUSE: Duration = Duration::from_secs(2);

@@ -13,9 +13,9 @@ use p2p_sync_proto::words::escape_line;
 use tokio::sync::watch;
 
 use crate::config::NOTICE;
-use crate::control::{StatusSnapshot, Warning};
-use crate::health::DEVICE_ABSENT;
-use crate::user_program;
+use crate::support::user_program;
+use crate::sync::api::{StatusSnapshot, Warning};
+use crate::sync::health::DEVICE_ABSENT;
 
 /// The warnings that are worth a notice.
 const WORTH: &[&str] = &[

@@ -11,12 +11,11 @@ use std::time::{Duration, Instant};
 use p2p_sync_core::engine::{InstallJob, InstallResult, OwnLogSize};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::installer::{InstallToken, Installer, RestoreJob, RestoreOutcome};
+use p2p_sync_folder::journal::{OwnLog, Renewal};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 use tracing::{debug, error, warn};
-
-use crate::installer::{InstallToken, Installer, RestoreJob, RestoreOutcome};
-use crate::journal::{OwnLog, Renewal};
 
 /// The time between two checks of old inodes that a program may still be writing to, or that could not be moved away
 /// yet.
@@ -117,39 +116,39 @@ fn run(
             }
             Ok(DiskCommand::Finish(token)) => {
                 if let Err(error) = installer.finish(token) {
-                    error!(error = %crate::error_chain(&error), "Cannot record a finished install");
+                    error!(error = %p2p_sync_folder::error_chain(&error), "Cannot record a finished install");
                 }
             }
             Ok(DiskCommand::Restore { jobs, reply }) => {
                 let outcomes = installer
                     .restore(&jobs)
-                    .map_err(|error| crate::error_chain(&error));
+                    .map_err(|error| p2p_sync_folder::error_chain(&error));
                 // The caller may have gone; the result stays.
                 let _ = reply.send(outcomes);
             }
             Ok(DiskCommand::Change { jobs, reply }) => {
                 let outcomes = installer.change_for_user(&jobs);
-                let _ = reply.send(outcomes.map_err(|error| crate::error_chain(&error)));
+                let _ = reply.send(outcomes.map_err(|error| p2p_sync_folder::error_chain(&error)));
             }
             Ok(DiskCommand::Drop(contents)) => {
                 for content in contents {
                     if let Err(error) = installer.drop_content(&content) {
-                        warn!(error = %crate::error_chain(&error), "Cannot remove a temporary file");
+                        warn!(error = %p2p_sync_folder::error_chain(&error), "Cannot remove a temporary file");
                     }
                 }
             }
             Ok(DiskCommand::OwnLog(log, size)) => {
                 stamp.changed();
                 if let Err(error) = installer.note_own_log(log, size) {
-                    error!(error = %crate::error_chain(&error), "Cannot record this device's event count");
+                    error!(error = %p2p_sync_folder::error_chain(&error), "Cannot record this device's event count");
                 }
             }
             Ok(DiskCommand::EndRecovery) => {
                 if let Err(error) = installer.end_recovery() {
-                    debug!(error = %crate::error_chain(&error), "Cannot clear the list of paths in use; they will be rescanned at the next start");
+                    debug!(error = %p2p_sync_folder::error_chain(&error), "Cannot clear the list of paths in use; they will be rescanned at the next start");
                 }
             }
-            Err(RecvTimeoutError::Timeout) => crate::memory::give_back_now_and_then(),
+            Err(RecvTimeoutError::Timeout) => crate::support::memory::give_back_now_and_then(),
             Err(RecvTimeoutError::Disconnected) => return,
         }
         if installer.journal_failed() {
@@ -157,7 +156,7 @@ fn run(
         }
         look_after(installer, &mut noted, events);
         if let Err(error) = stamp.renew(Instant::now()) {
-            warn!(error = %crate::error_chain(&error), "Cannot update the folder's stamp; a restore from backup may go undetected");
+            warn!(error = %p2p_sync_folder::error_chain(&error), "Cannot update the folder's stamp; a restore from backup may go undetected");
         }
     }
 }
@@ -168,14 +167,14 @@ fn look_after(installer: &Installer, noted: &mut Instant, events: &UnboundedSend
     if now.duration_since(*noted) >= NOTE_INTERVAL {
         *noted = now;
         if let Err(error) = installer.note_in_use(now) {
-            debug!(error = %crate::error_chain(&error), "Cannot record the paths in use");
+            debug!(error = %p2p_sync_folder::error_chain(&error), "Cannot record the paths in use");
         }
     }
     if let Err(error) = installer.finish_late(now) {
-        warn!(error = %crate::error_chain(&error), "Cannot save replaced files as old versions yet");
+        warn!(error = %p2p_sync_folder::error_chain(&error), "Cannot save replaced files as old versions yet");
     }
     let displaced = installer.check_displaced(Instant::now()).unwrap_or_else(|error| {
-        error!(error = %crate::error_chain(&error), "Cannot check replaced files");
+        error!(error = %p2p_sync_folder::error_chain(&error), "Cannot check replaced files");
         Vec::new()
     });
     if !displaced.is_empty() {
@@ -188,11 +187,11 @@ fn look_after(installer: &Installer, noted: &mut Instant, events: &UnboundedSend
 mod tests {
     use p2p_sync_core::engine::{InstallAction, InstallOutcome};
     use p2p_sync_core::tree::{Entry, Node};
+    use p2p_sync_folder::journal::{FolderStamp, JournalService};
+    use p2p_sync_folder::vfs::Modes;
     use tokio::sync::mpsc::unbounded_channel;
 
     use super::*;
-    use crate::journal::{FolderStamp, JournalService};
-    use crate::vfs::Modes;
 
     #[test]
     fn a_failed_journal_is_reported_before_the_installs_that_it_failed() {

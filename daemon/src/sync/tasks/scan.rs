@@ -25,16 +25,16 @@ use std::time::{Duration, Instant};
 use p2p_sync_core::engine::{FoundBy, LocalChange, LookNo, ScanNo};
 use p2p_sync_core::ignore::MovedPattern;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::ignore_rules::{GROUP_FILE, RuleSource, Rules};
+use p2p_sync_folder::scanner::{Below, ScanError, ScanReport, Scanner};
 use tokio::sync::mpsc;
 use tracing::{debug, error, trace};
 
 use self::full::BETWEEN;
 use self::outlet::Outlet;
 use self::problems::Problems;
-use crate::backoff::next_wait;
-use crate::ignore_rules::{GROUP_FILE, RuleSource, Rules};
-use crate::memory::{REST_AFTER, give_back};
-use crate::scanner::{Below, ScanError, ScanReport, Scanner};
+use crate::support::backoff::next_wait;
+use crate::support::memory::{REST_AFTER, give_back};
 use crate::watcher::{FileWatcher, GONE_DELAY};
 
 /// Batches of changes under way to the engine.
@@ -366,7 +366,7 @@ impl ScanWorker {
     /// Reports once that the folder cannot be scanned, and tries again soon: it may be mounted again by then.
     fn failed(&mut self, error: &ScanError) {
         self.root_lost = matches!(error, ScanError::RootChanged | ScanError::OwnDirGone);
-        let text = crate::error_chain(error);
+        let text = p2p_sync_folder::error_chain(error);
         if self.failed {
             debug!(error = %text, "Still cannot scan the folder");
         } else {

@@ -6,9 +6,8 @@ use std::time::{Duration, Instant};
 
 use p2p_sync_core::engine::scrub::{Check, ScrubJob};
 use p2p_sync_folder::scrub::check;
+use p2p_sync_folder::vfs::Root;
 use tokio::sync::mpsc;
-
-use crate::vfs::Root;
 
 /// A scheduled scrub rests for this long whenever it has read for as long, which leaves half of the disk's time to others.
 const SLICE: Duration = Duration::from_millis(100);

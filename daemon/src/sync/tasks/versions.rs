@@ -13,16 +13,14 @@ use p2p_sync_core::engine::StateView as _;
 use p2p_sync_core::engine::purging::{PurgeJob, PurgeOutcome};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_proto::v1;
+use p2p_sync_folder::free_space::SharedReserve;
+use p2p_sync_folder::installer::{Installer, Maintenance, Prune, Purged, Retention, Usage};
 use tokio::sync::mpsc::UnboundedSender;
 use tracing::{info, warn};
 
-use crate::control::ControlError;
-use crate::control::versions::{PurgeCommand, VersionsBackend};
-use crate::free_space::SharedReserve;
-use crate::history::{Ask, LastTexts};
-use crate::installer::{Installer, Maintenance, Prune, Purged, Retention};
 use crate::store::StoreView;
+use crate::sync::api::{ControlError, PurgeCommand, VersionsBackend};
+use crate::sync::history::{Ask, LastTexts};
 
 /// The maximum time between two passes.
 const PASS_INTERVAL: Duration = Duration::from_secs(3600);
@@ -233,49 +231,22 @@ impl OldVersions {
 }
 
 impl VersionsBackend for OldVersions {
-    fn usage(&self) -> Result<v1::GetVersionUsageResponse, ControlError> {
+    fn usage(&self) -> Result<(Usage, Duration), ControlError> {
         let retention = self.settings().retention;
         let usage = self
             .installer
             .kept()
             .usage(retention.max_size, &|path| self.history(path));
-        let usage = usage.map_err(|error| self.error(error))?;
-        let largest = usage.largest.iter().map(|(path, used)| v1::FileVersionUsage {
-            path: path.as_bytes().to_vec(),
-            amount: Some(amount(*used)),
-        });
-        Ok(v1::GetVersionUsageResponse {
-            intermediate: Some(amount(usage.intermediate)),
-            previous: Some(amount(usage.previous)),
-            last_copies: Some(amount(usage.last_copies)),
-            original_bytes: usage.original_bytes,
-            max_bytes: usage.limit,
-            keep_seconds: retention.keep.as_secs(),
-            largest: largest.collect(),
-        })
+        Ok((usage.map_err(|error| self.error(error))?, retention.keep))
     }
 
-    fn prune(
-        &self,
-        path: Option<RelPath>,
-        request: &v1::PruneVersionsRequest,
-    ) -> Result<v1::VersionAmount, ControlError> {
-        let mut prune = Prune::default();
-        (prune.path, prune.all, prune.dry_run) = (path, request.all, request.dry_run);
-        prune.older_than = Duration::from_secs(request.older_than_seconds);
-        let pruned = self.installer.kept().prune(&prune, &|path| self.history(path));
-        pruned.map(amount).map_err(|error| self.error(error))
+    fn prune(&self, prune: &Prune) -> Result<Purged, ControlError> {
+        let pruned = self.installer.kept().prune(prune, &|path| self.history(path));
+        pruned.map_err(|error| self.error(error))
     }
 
     fn send(&self, command: PurgeCommand) {
         // A command that cannot be sent drops its reply channel.
         let _ = self.asks.send(Ask::Purge(command));
-    }
-}
-
-const fn amount(used: Purged) -> v1::VersionAmount {
-    v1::VersionAmount {
-        versions: used.files,
-        disk_bytes: used.bytes,
     }
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use jiff::ZonedDateTime;
 use p2p_sync_core::ids::DeviceId;
+use p2p_sync_folder::word_file;
 use tokio::time::Instant;
 
 use super::report::{LimitsNow, Report};
@@ -15,7 +16,6 @@ use super::rule::{Rule, WeekMinute};
 use super::settings::{Both, Direction, Limits, Sources, Whom};
 use super::stream::Limited;
 use super::turns::{Slice, StreamId, Turns};
-use crate::word_file;
 
 /// The file in the state directory.
 const FILE: &str = "limits";

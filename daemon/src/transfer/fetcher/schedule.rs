@@ -323,10 +323,10 @@ mod tests {
 
     use futures::FutureExt;
     use futures::future::BoxFuture;
+    use p2p_sync_folder::free_space::Reserve;
     use tempfile::TempDir;
 
     use super::*;
-    use crate::free_space::Reserve;
     use crate::transfer::tests::{Known, manifest_of};
     use crate::transfer::{BoxStream, FetchTiming, StreamSource};
 

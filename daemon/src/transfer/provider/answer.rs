@@ -9,9 +9,9 @@ use p2p_sync_core::content::{ChunkHash, Manifest, chunk_count};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Installed;
+use p2p_sync_folder::checksums::Checksums;
+use p2p_sync_folder::in_use::{InUse, Purpose, Using};
 
-use crate::checksums::Checksums;
-use crate::in_use::{InUse, Purpose, Using};
 use crate::transfer::ContentIndex;
 use crate::transfer::disk::{Folder, TempKind, is_zero, read_unchecked};
 use crate::transfer::local_copy::LocalCopy;

@@ -8,13 +8,13 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use p2p_sync_core::engine::{FetchFailure, FetchJob};
 use p2p_sync_core::ids::{ContentHash, DeviceId};
+use p2p_sync_folder::checksums::Checksums;
+use p2p_sync_folder::free_space::Reserve;
 use tempfile::TempDir;
 use tokio::sync::{Notify, mpsc};
 use tokio_util::compat::TokioAsyncReadCompatExt;
 
 use super::{Known, MIB, manifest_of};
-use crate::checksums::Checksums;
-use crate::free_space::Reserve;
 use crate::transfer::{
     BoxStream, FetchEvent, FetchHandle, FetchTiming, Fetcher, OpenError, Provider, StreamSource,
     TransferStats,

@@ -7,8 +7,8 @@ use p2p_sync_proto::v1::settle_conflict_request::File;
 
 use super::versions::version;
 use super::{Reach, channel, start};
-use crate::control::ConflictCommand;
-use crate::history_query::{
+use crate::sync::api::ConflictCommand;
+use crate::sync::api::history::{
     Conflict, ConflictChoice, ConflictPage, ConflictVersion, ConflictsWanted, NewFile, OwnFile,
 };
 

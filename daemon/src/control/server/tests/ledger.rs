@@ -6,8 +6,8 @@ use p2p_sync_proto::v1::ledger_service_client::LedgerServiceClient;
 use tonic::Code;
 
 use super::{Reach, channel, start};
-use crate::control::{ControlError, LedgerCommand};
-use crate::ledger_query::{FollowPart, LedgerPage, VerifyStep};
+use crate::sync::api::ledger::{FollowPart, LedgerPage, VerifyStep};
+use crate::sync::api::{ControlError, LedgerCommand};
 
 /// Answers as a daemon with an empty ledger would, which one caller reads already.
 pub(super) async fn answer(command: LedgerCommand) {

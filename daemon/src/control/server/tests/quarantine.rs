@@ -10,8 +10,8 @@ use tonic_types::StatusExt as _;
 
 use super::versions::version;
 use super::{Reach, channel, start};
-use crate::control::{ControlError, QuarantineCommand};
-use crate::history_query::{Accepted, Dropped, QuarantinePage, Quarantined};
+use crate::sync::api::history::{Accepted, Dropped, QuarantinePage, Quarantined};
+use crate::sync::api::{ControlError, QuarantineCommand};
 
 fn rel(text: &str) -> RelPath {
     RelPath::parse(text).unwrap()

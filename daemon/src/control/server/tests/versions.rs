@@ -7,7 +7,7 @@ use p2p_sync_proto::v1;
 use tonic::Code;
 
 use super::{Reach, client, start};
-use crate::history_query::{AtHand, PathVersion};
+use crate::sync::api::history::{AtHand, PathVersion};
 
 pub(super) fn version() -> PathVersion {
     PathVersion {

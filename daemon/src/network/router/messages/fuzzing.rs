@@ -42,5 +42,5 @@ pub(in crate::network) fn check(bytes: &[u8]) {
 
 #[test]
 fn the_corpus_and_its_mutations_pass() {
-    crate::fuzz_corpus::run("pcp", 5_000, check);
+    crate::support::fuzz_corpus::run("pcp", 5_000, check);
 }

@@ -1,9 +1,8 @@
-//! Warnings for a device that is alone though it should be in another group.
+//! Warnings about joining: requests to approve, and a device that is alone though it should be in another group.
 
-use p2p_sync_core::engine::{CommandError, Status};
+use p2p_sync_core::engine::{CommandError, JoinRequest, Status};
 
-use super::status::error_text;
-use super::{ControlError, Warning};
+use crate::sync::api::{ControlError, Warning, error_text};
 
 /// The hint for joining the group again.
 const NEW_TICKET: &str =
@@ -11,7 +10,7 @@ const NEW_TICKET: &str =
 /// The hint for staying alone.
 const STAY: &str = "to stop sharing this folder instead, run: syncctl leave --yes";
 
-/// Returns the warnings for it.
+/// Returns the warnings for a device that should be in another group.
 pub(super) fn warnings(engine: &Status) -> impl Iterator<Item = Warning> {
     let refused = engine.refused.as_ref().map(refused);
     let former = engine.former_group.map(|group| Warning {
@@ -62,9 +61,25 @@ fn refused(error: &CommandError) -> Warning {
     }
 }
 
+/// Returns what a person should do about devices that ask to be let in. The digits are left out: they prove something only
+/// if they are read from the joining device.
+pub(super) fn requests(requests: &[JoinRequest]) -> impl Iterator<Item = Warning> {
+    requests.iter().map(|JoinRequest { device, name, .. }| {
+        let id = device.short().label();
+        Warning {
+            code: "JOIN_REQUESTED",
+            message: format!(
+                "Device {name} ({id}) wants to join; approve it with the six digits on its screen: syncctl \
+                 approve {id} DIGITS"
+            ),
+        }
+    })
+}
+
 #[cfg(test)]
 mod tests {
-    use p2p_sync_core::engine::RefuseReason;
+    use p2p_sync_core::engine::{PairCode, RefuseReason};
+    use p2p_sync_core::ids::DeviceId;
 
     use super::*;
 
@@ -87,5 +102,22 @@ mod tests {
         );
         assert_eq!(of(CommandError::Unreachable).code, "JOIN_WAITING");
         assert_eq!(warnings(&Status::default()).count(), 0);
+    }
+
+    #[test]
+    fn a_join_request_is_a_warning_with_the_command_to_approve_it() {
+        let pending = [JoinRequest {
+            device: DeviceId::new([0x1a; 32]),
+            name: "ben".into(),
+            code: PairCode::parse("012345").unwrap(),
+        }];
+        let warning = requests(&pending).next().unwrap();
+        assert_eq!(warning.code, "JOIN_REQUESTED");
+        assert!(
+            warning.message.ends_with("syncctl approve 1a1a1a1a DIGITS")
+                && !warning.message.contains("012345"),
+            "{}",
+            warning.message
+        );
     }
 }

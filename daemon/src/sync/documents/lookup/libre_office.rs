@@ -73,7 +73,7 @@ mod tests {
         assert!(has_open(me, file));
         drop(open);
         assert!(!has_open(me, file));
-        let now_ms = crate::clock::now().boot.as_millis();
+        let now_ms = p2p_sync_folder::clock::now().boot.as_millis();
         let started_ms = started_ticks(me).unwrap() * TICK_MS;
         assert!(started_ms <= now_ms && now_ms - started_ms < 3_600_000);
     }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::control::Warning;
-use crate::event_loop::EventLoop;
+use crate::sync::api::Warning;
+use crate::sync::event_loop::EventLoop;
 
 /// How long a rebuild is reported, unless the user deletes the damaged file.
 const REPORT_FOR: Duration = Duration::from_secs(24 * 3600);

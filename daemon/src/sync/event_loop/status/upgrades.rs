@@ -3,7 +3,7 @@
 use p2p_sync_core::engine::{Status, UpgradeStatus};
 use p2p_sync_core::ids::DeviceId;
 
-use crate::control::Warning;
+use crate::sync::api::Warning;
 
 /// Returns why synchronisation has stopped, if this device must be upgraded.
 pub(super) fn failure(upgrades: &UpgradeStatus, status: &Status) -> Option<String> {

@@ -9,10 +9,10 @@ use p2p_sync_core::file_set::git::{GitDir, MERGE_MARKS, role_of};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Installed;
+use p2p_sync_folder::installer::Installer;
 use p2p_sync_folder::vfs::Root;
 
 use super::{CheckError, MAX_BYTES, UserLocks};
-use crate::installer::Installer;
 use crate::store::StoreView;
 
 /// A path with its installed entry.

@@ -9,8 +9,8 @@ use p2p_sync_core::tree::{Entry, Node};
 use tokio::runtime::Handle;
 
 use super::CheckError;
-use crate::control::ControlError;
-use crate::history::{Held, History};
+use crate::sync::api::ControlError;
+use crate::sync::history::{Held, History};
 
 /// The number of files that are fetched before they are written.
 const BATCH: usize = 128;

@@ -9,15 +9,15 @@ use p2p_sync_core::ids::{ContentHash, DeviceId, GroupId};
 use p2p_sync_core::ledger::{Body, EventKind, Header, Item, Put, PutFlags, SignedEvent};
 use p2p_sync_core::time::Hlc;
 use p2p_sync_core::tree::{Entry, Fingerprint, Installed, Node};
+use p2p_sync_folder::installer::Installer;
+use p2p_sync_folder::journal::JournalService;
+use p2p_sync_folder::vfs::Modes;
 use tokio::sync::{mpsc, oneshot};
 
 use super::*;
-use crate::history::{Ask, LastTexts};
-use crate::history_query::{AtHand, Pick};
-use crate::installer::Installer;
-use crate::journal::JournalService;
 use crate::store::{Store, StoreError, StoreWriter};
-use crate::vfs::Modes;
+use crate::sync::api::history::{AtHand, Pick};
+use crate::sync::history::{Ask, LastTexts};
 
 fn nothing_kept() -> LastTexts {
     LastTexts::new("/nowhere".into())

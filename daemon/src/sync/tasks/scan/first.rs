@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use p2p_sync_core::engine::FoundBy;
+use p2p_sync_folder::scanner::Below;
 use tracing::info;
 
 use super::{ScanError, ScanWorker, Scanner, send};
-use crate::scanner::Below;
 
 impl ScanWorker {
     /// Begins a full scan with these paths. Their changes are reported as those of the scan, since the watcher did not
@@ -40,19 +40,20 @@ impl ScanWorker {
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
+    use std::fs;
+    use std::path::Path;
     use std::sync::mpsc::channel;
     use std::time::{Duration, SystemTime};
-    use std::{fs, path::Path};
 
     use p2p_sync_core::rel_path::RelPath;
+    use p2p_sync_folder::ignore_rules::RuleSource;
+    use p2p_sync_folder::scanner::DirWatch;
+    use p2p_sync_folder::vfs::Modes;
     use tokio::sync::mpsc;
 
     use super::super::full::tests::Unknown;
     use super::*;
-    use crate::ignore_rules::RuleSource;
-    use crate::scan_task::ScanEvent;
-    use crate::scanner::DirWatch;
-    use crate::vfs::Modes;
+    use crate::sync::tasks::scan::ScanEvent;
 
     struct Unwatched;
 

@@ -118,7 +118,7 @@ impl ScanWorker {
                 let _ = self.events.blocking_send(ScanEvent::Rules(self.rules.clone()));
                 None
             }
-            Err(error) => Some(crate::error_chain(&error)),
+            Err(error) => Some(p2p_sync_folder::error_chain(&error)),
         };
         if failed != self.rules_failed {
             self.rules_failed.clone_from(&failed);
@@ -137,14 +137,14 @@ pub(super) mod tests {
 
     use p2p_sync_core::engine::LookNo;
     use p2p_sync_core::tree::Installed;
+    use p2p_sync_folder::ignore_rules::RuleSource;
+    use p2p_sync_folder::scanner::{DirWatch, InstalledIndex};
+    use p2p_sync_folder::vfs::Modes;
     use tokio::sync::mpsc;
 
     use super::*;
-    use crate::ignore_rules::RuleSource;
-    use crate::scanner::{DirWatch, InstalledIndex};
-    use crate::vfs::Modes;
 
-    pub(in crate::scan_task) struct Unknown;
+    pub(in crate::sync::tasks::scan) struct Unknown;
 
     impl InstalledIndex for Unknown {
         fn installed(&self, _path: &RelPath) -> Option<Installed> {

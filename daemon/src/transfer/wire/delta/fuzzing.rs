@@ -61,5 +61,5 @@ fn check_pieces(request: &Request, payload: &[u8]) {
 
 #[test]
 fn the_corpus_and_its_mutations_pass() {
-    crate::fuzz_corpus::run("delta", 5_000, check);
+    crate::support::fuzz_corpus::run("delta", 5_000, check);
 }

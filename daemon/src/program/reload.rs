@@ -1,0 +1,106 @@
+//! Reloads the configuration.
+//!
+//! A reload is all or nothing. After an error nothing changes, and the log and `systemctl status` show the reason.
+//! Otherwise all settings that can change in a running daemon take effect, and the keys that need a restart are listed.
+
+use std::sync::Arc;
+
+use p2p_sync_folder::error_chain;
+use tracing::{error, info, warn};
+
+use crate::config::{CHANGEABLE, Cli, Settings};
+use crate::daemon::Changer;
+use crate::daemon::settings::changeable;
+use crate::device::Device;
+use crate::support::logging::Log;
+use crate::support::systemd;
+
+/// Reads the configuration anew for a running daemon.
+#[derive(Debug)]
+pub struct Reloader {
+    cli: Cli,
+    /// What the daemon was started with: what needs a restart still holds.
+    started: Settings,
+    now: Settings,
+    log: Log,
+    target: Target,
+}
+
+#[derive(Debug)]
+enum Target {
+    Daemon(Changer),
+    Device(Arc<Device>),
+}
+
+impl Reloader {
+    /// Takes what the daemon was started with.
+    #[must_use]
+    pub fn new(cli: Cli, settings: Settings, log: Log, changer: Changer) -> Self {
+        Self::of(cli, settings, log, Target::Daemon(changer))
+    }
+
+    pub(crate) fn of_device(cli: Cli, settings: Settings, log: Log, device: Arc<Device>) -> Self {
+        Self::of(cli, settings, log, Target::Device(device))
+    }
+
+    fn of(cli: Cli, settings: Settings, log: Log, target: Target) -> Self {
+        Self {
+            cli,
+            started: settings.clone(),
+            now: settings,
+            log,
+            target,
+        }
+    }
+
+    /// Reads and applies the configuration, and reports the outcome to the log and the service manager.
+    pub async fn reload(&mut self) {
+        systemd::reloading();
+        let remark = match self.read().await {
+            Ok(()) => {
+                let waiting = self.needing_restart();
+                if !waiting.is_empty() {
+                    warn!("Restart the daemon to apply these settings: {waiting}");
+                }
+                Some(format!("needs a restart for {waiting}")).filter(|_| !waiting.is_empty())
+            }
+            Err(why) => {
+                error!("Cannot reload the configuration; keeping the previous settings: {why}");
+                Some(format!("configuration not reloaded: {why}"))
+            }
+        };
+        systemd::remark(remark);
+        systemd::ready();
+    }
+
+    async fn read(&mut self) -> Result<(), String> {
+        let next = Settings::resolve(&self.cli).map_err(|error| error_chain(&error))?;
+        // A wrong value may come from the daemon's environment, which cannot change while it runs.
+        let known = &self.started.passed_over;
+        let wrong = next.passed_over.iter().filter(|wrong| !known.contains(wrong));
+        let wrong: Vec<&str> = wrong.map(String::as_str).collect();
+        if !wrong.is_empty() {
+            return Err(wrong.join("\n"));
+        }
+        match &self.target {
+            Target::Device(device) => device.reload(&next).await?,
+            Target::Daemon(changer) => {
+                if !changer.change(changeable(&self.started.reloaded(&next))?).await {
+                    return Err("sync has stopped; see the daemon's log".to_owned());
+                }
+            }
+        }
+        self.log.show(&next.log);
+        let mut changed = next.differences(&self.now);
+        changed.retain(|key| CHANGEABLE.contains(key));
+        info!(changed = changed.join(" "), "The configuration was reloaded");
+        self.now = next;
+        Ok(())
+    }
+
+    fn needing_restart(&self) -> String {
+        let mut keys = self.now.differences(&self.started);
+        keys.retain(|key| !CHANGEABLE.contains(key));
+        keys.join(", ")
+    }
+}

@@ -1,0 +1,33 @@
+//! The interface of a running folder: commands, their answers and errors, and the status snapshot.
+//!
+//! It consists of plain types and channels. The [`control`](crate::control) module translates them to gRPC.
+
+mod backend;
+mod command;
+mod error;
+pub mod history;
+pub mod ledger;
+mod request;
+pub mod selection;
+mod status;
+mod warnings;
+
+use tokio::sync::oneshot;
+
+pub use self::backend::{Backend, COMMAND_QUEUE, NOTIFICATION_QUEUE};
+pub(crate) use self::backend::{MergeBackend, MergeText, NameFor, Unmerged, VersionsBackend};
+pub use self::command::{
+    Approved, ChoiceCommand, ConflictCommand, ControlCommand, JoinStep, Joined, JournalSummary,
+    LedgerCommand, MAX_INVITE_USES, Obstacle, PairingCommand, QuarantineCommand, WhyAnswer,
+};
+pub use self::error::ControlError;
+pub(crate) use self::error::{error_text, own_reply};
+pub(crate) use self::request::{
+    DeviceCommand, FetchState, LeaveReply, LoopRequest, PurgeCommand, ScrubCommand, ScrubReply, UndoCommand,
+};
+pub(crate) use self::status::other_members;
+pub use self::status::{StatusSnapshot, Warning};
+pub(crate) use self::warnings::{mass_change_warnings, missing_voters};
+
+/// The sender of a command's answer. A closed receiver means that the caller has gone, which is no error.
+pub type ReplyTo<T> = oneshot::Sender<Result<T, ControlError>>;

@@ -1,0 +1,97 @@
+//! Requests to the event loop that are not part of the public API.
+
+use p2p_sync_core::engine::purging::{PurgePreview, PurgeReport};
+use p2p_sync_core::engine::scrub::{ScrubError, ScrubReport};
+use p2p_sync_core::engine::{
+    FolderMode, LeaveError, LeaveReport, LockReply, LockStatus, OverrideReport, Remaining, RestoreReport,
+};
+use p2p_sync_core::ids::{DeviceId, EventId};
+use p2p_sync_core::rel_path::RelPath;
+use tokio::sync::oneshot;
+
+use super::ReplyTo;
+
+/// A request to the event loop that is not part of the public [`ControlCommand`](super::ControlCommand).
+#[derive(Debug)]
+pub(crate) enum LoopRequest {
+    Undo(UndoCommand),
+    Device(DeviceCommand),
+    Scrub(ScrubCommand),
+    /// Pause until this time, in milliseconds since 1970.
+    PauseUntil(u64, ReplyTo<()>),
+    /// Report the end of a timed pause.
+    PauseEnd(ReplyTo<Option<u64>>),
+    Fetch(RelPath, ReplyTo<FetchState>),
+}
+
+/// The state of a path that a user wants first.
+#[derive(Debug)]
+pub(crate) enum FetchState {
+    Known(Remaining),
+    Excluded,
+    Ignored,
+    Unknown,
+    Paused,
+}
+
+/// A request to undo changes.
+#[derive(Debug)]
+pub(crate) enum UndoCommand {
+    /// Restore files.
+    Restore {
+        /// The device that made the mass change; `None` for the deletions held by the local guard.
+        device: Option<DeviceId>,
+        dry_run: bool,
+        reply: ReplyTo<RestoreReport>,
+    },
+    /// Make the group's folder equal to this send-only one.
+    Override {
+        dry_run: bool,
+        reply: ReplyTo<OverrideReport>,
+    },
+    /// Report the folder's mode.
+    Mode(ReplyTo<FolderMode>),
+}
+
+pub(crate) type LeaveReply = oneshot::Sender<Result<LeaveReport, LeaveError>>;
+
+/// A request about leaving the group or about the lock voters.
+#[derive(Debug)]
+pub(crate) enum DeviceCommand {
+    /// Hand over and leave. Dropping the receiver cancels it.
+    Leave {
+        successor: Option<DeviceId>,
+        reply: LeaveReply,
+    },
+    AutomateVoters {
+        is_forced: bool,
+        reply: ReplyTo<LockReply>,
+    },
+    LockStatus(oneshot::Sender<LockStatus>),
+}
+
+/// Takes the answer to a [`ScrubCommand`].
+pub(crate) type ScrubReply<T> = oneshot::Sender<Result<T, ScrubError>>;
+
+/// A request about scrubbing.
+#[derive(Debug)]
+pub(crate) enum ScrubCommand {
+    /// Scrub these paths, or the whole folder.
+    Scrub(Vec<RelPath>, ScrubReply<ScrubReport>),
+    /// Publish the suspect bytes at a path.
+    Accept(RelPath, ScrubReply<()>),
+}
+
+/// A request about purges, for the engine.
+#[derive(Debug)]
+pub(crate) enum PurgeCommand {
+    /// Replies `None` while the file has unpublished changes.
+    Preview(RelPath, ReplyTo<Option<PurgePreview>>),
+    Order(RelPath, ReplyTo<()>),
+    List(ReplyTo<Vec<PurgeReport>>),
+    Review {
+        ids: Vec<EventId>,
+        approve: bool,
+        reply: ReplyTo<()>,
+    },
+}

@@ -1,0 +1,125 @@
+//! The warnings that are derived from a status snapshot.
+
+mod joining;
+mod mass_changes;
+mod members;
+
+use std::time::Duration;
+
+use p2p_sync_core::engine::{LockStatus, VoterStatus};
+use p2p_sync_proto::words::counted;
+
+pub(crate) use self::mass_changes::warnings as mass_change_warnings;
+use super::{StatusSnapshot, Warning};
+
+/// How long after the start there is a warning that the folder was restored or reset.
+const RESET_WARNING: Duration = Duration::from_secs(24 * 3600);
+
+impl StatusSnapshot {
+    /// Returns everything that needs the user's attention.
+    #[must_use]
+    pub fn all_warnings(&self) -> Vec<Warning> {
+        all_warnings(self)
+    }
+}
+
+fn all_warnings(snapshot: &StatusSnapshot) -> Vec<Warning> {
+    let engine = &snapshot.engine;
+    let mut list = Vec::new();
+    let mut warn = |code, message| list.push(Warning { code, message });
+    let is_rebuilding = snapshot
+        .warnings
+        .iter()
+        .any(|warning| warning.code == "DATABASE_REBUILDING");
+    if engine.own_events_missing > 0 && !is_rebuilding && !joining::is_lost(engine) {
+        let missing = counted(engine.own_events_missing, "event", "events");
+        warn(
+            "STATE_OLD",
+            format!(
+                "This device's database is an old copy and is missing {missing}. Local changes will not \
+                 sync until an up-to-date member connects. If there is none, start the daemon once with \
+                 --rebind"
+            ),
+        );
+    }
+    let age = snapshot.started_at.elapsed().unwrap_or_default();
+    if snapshot.was_put_back && age < RESET_WARNING {
+        warn(
+            "FOLDER_PUT_BACK",
+            "The folder was restored from a backup or snapshot. Newer versions will be downloaded again; \
+             missing files will not be deleted on other devices"
+                .to_owned(),
+        );
+    }
+    if snapshot.was_bare && age < RESET_WARNING {
+        warn(
+            "FOLDER_RESET",
+            "The directory .p2p-sync was deleted, along with the old versions in it. All files were checked \
+             against the group's versions"
+                .to_owned(),
+        );
+    }
+    list.extend(joining::warnings(engine).filter(|warning| !is_rebuilding || warning.code != "STATE_LOST"));
+    list.extend(joining::requests(&engine.join_requests));
+    let mut warn = |code, message| list.push(Warning { code, message });
+    if engine.join_held > 0 {
+        let held = counted(engine.join_held, "local file differs", "local files differ");
+        warn(
+            "JOIN_HELD",
+            format!(
+                "{held} from the group's version; choose with: syncctl join --keep-both or --prefer-group"
+            ),
+        );
+    }
+    if engine.deletions_held > 0 {
+        let held = counted(engine.deletions_held, "entry is", "entries are");
+        warn(
+            "DELETIONS_HELD",
+            format!(
+                "Deletions are paused: {held} unexpectedly missing. To restore the files: syncctl \
+                 confirm-deletes --restore. To delete them on all devices: syncctl confirm-deletes"
+            ),
+        );
+    }
+    if engine.conflicts > 0 {
+        warn(
+            "CONFLICTS",
+            format!(
+                "{}; to resolve, run: syncctl conflict",
+                counted(engine.conflicts, "conflict", "conflicts")
+            ),
+        );
+    }
+    let stuck = engine.stuck_count + snapshot.unreadable_count;
+    if stuck > 0 {
+        let stuck = counted(stuck, "path", "paths");
+        warn("PATH_STUCK", format!("{stuck} cannot be synced"));
+    }
+    if let Some(why) = &snapshot.watcher_degraded {
+        warn("WATCHER_DEGRADED", format!("Changes may be detected late: {why}"));
+    }
+    // The event loop words a warning itself if the folder's mode is the cause.
+    let is_new = |warning: &Warning| snapshot.warnings.iter().all(|known| known.code != warning.code);
+    list.extend(members::warnings(engine).into_iter().filter(is_new));
+    list.extend(members::over_quota(snapshot));
+    list.extend(snapshot.warnings.iter().cloned());
+    list
+}
+
+/// Names the voters that are missing for a majority.
+pub(crate) fn missing_voters(locks: &LockStatus) -> String {
+    let describe = |voter: &VoterStatus| {
+        let state = if voter.is_member {
+            "offline"
+        } else {
+            "no longer a member"
+        };
+        format!("{} is {state}", voter.name)
+    };
+    let missing = locks.voters.iter().filter(|voter| !voter.is_online);
+    let missing = missing.map(describe).collect::<Vec<_>>().join(", ");
+    match locks.voters.len() {
+        1 => format!("the lock voter {missing}"),
+        all => format!("{} of {all} lock voters are needed, but {missing}", locks.needed),
+    }
+}
