@@ -1,4 +1,4 @@
-//! Checks the dependency rules between crates, core modules and daemon services.
+//! Checks the dependency rules between crates and between modules.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -112,50 +112,40 @@ const CORE_ORDER: [&str; 18] = [
     "engine",
 ];
 
-/// The daemon's services: none may import another.
-const SERVICES: [&str; 9] = [
-    "control",
-    "journal",
-    "network",
-    "scanner",
-    "service_manager",
-    "store",
-    "transfer",
-    "watcher",
-    "installer",
+/// Modules in rows, from the bottom up. A module uses only those in earlier rows.
+type Layers = &'static [&'static [&'static str]];
+
+/// The daemon's top-level modules.
+const DAEMON_LAYERS: Layers = &[
+    &["support", "lock"],
+    &["network", "transfer", "store", "watcher"],
+    &["config"],
+    &["sync"],
+    &["control"],
+    &["daemon"],
+    &["device"],
+    &["program", "node"],
+    &["compat"],
+    &["lib", "main"],
 ];
 
-/// The one exception: an install is its intent, its rename and its note that it is done, one act over both.
+/// The modules of the daemon's `sync`.
+const SYNC_LAYERS: Layers = &[
+    &["progress", "health", "adapters"],
+    &["api"],
+    &["history", "ledger", "documents", "hooks"],
+    &["tasks"],
+    &["event_loop"],
+];
+
+/// The daemon's modules that may name gRPC types.
+const GRPC_USERS: [&str; 2] = ["daemon/src/control", "daemon/src/device"];
+
+/// The services of the `folder` crate: no other module of it may import them.
+const FOLDER_SERVICES: [&str; 3] = ["installer", "journal", "scanner"];
+
+/// The one exception: an install writes its intent and its completion to the journal.
 const SERVICE_MAY_USE: (&str, &str) = ("installer", "journal");
-
-/// What wires the services together and may import all of them; no service may import it.
-const WIRING: &[&str] = &[
-    "arrivals",
-    "configured",
-    "content_index",
-    "daemon",
-    "demo",
-    "device",
-    "node",
-    "service",
-    "relay",
-    "event_loop",
-    "history",
-    "install_task",
-    "ledger",
-    "lib",
-    "main",
-    "manual",
-    "merging",
-    "metrics",
-    "notices",
-    "open_documents",
-    "salvage",
-    "scan_task",
-    "scrub_task",
-    "sync",
-    "versions_task",
-];
 
 #[test]
 fn crates_depend_only_along_the_arrows() -> Result<()> {
@@ -234,7 +224,7 @@ fn core_names_no_file_socket_clock_or_runtime() -> Result<()> {
 fn core_modules_use_only_those_before_them() -> Result<()> {
     let rank = |name: &str| CORE_ORDER.iter().position(|module| *module == name);
     let mut findings = Vec::new();
-    for edge in edges("core/src")? {
+    for edge in edges("core/src", "crate::")? {
         let (Some(from), Some(to)) = (rank(&edge.from), rank(&edge.to)) else {
             continue;
         };
@@ -259,35 +249,76 @@ fn core_order_names_all_modules() -> Result<()> {
 }
 
 #[test]
-fn services_do_not_import_each_other() -> Result<()> {
-    let is_service = |name: &str| SERVICES.contains(&name);
+fn daemon_modules_use_only_lower_layers() -> Result<()> {
+    let findings = layer_violations("daemon/src", "crate::", DAEMON_LAYERS)?;
+    none("Violations of DAEMON_LAYERS", &findings)
+}
+
+#[test]
+fn sync_modules_use_only_lower_layers() -> Result<()> {
+    let findings = layer_violations("daemon/src/sync", "crate::sync::", SYNC_LAYERS)?;
+    none("Violations of SYNC_LAYERS", &findings)
+}
+
+#[test]
+fn only_control_and_device_name_grpc_types() -> Result<()> {
     let mut findings = Vec::new();
-    for edge in edges("daemon/src")?.into_iter().chain(edges("folder/src")?) {
-        if (edge.from.as_str(), edge.to.as_str()) == SERVICE_MAY_USE {
+    for path in source::rust_files("daemon/src")? {
+        let module = path.with_extension("");
+        if GRPC_USERS.iter().any(|user| module.starts_with(user)) {
             continue;
         }
-        let crosses = is_service(&edge.from) && edge.to != edge.from;
-        if crosses && (is_service(&edge.to) || WIRING.contains(&edge.to.as_str())) {
-            findings.push(format!("{}: {} uses {}", edge.place, edge.from, edge.to));
-        }
-        let shared = !is_service(&edge.from) && !WIRING.contains(&edge.from.as_str());
-        if shared && (is_service(&edge.to) || WIRING.contains(&edge.to.as_str())) {
-            findings.push(format!(
-                "{}: shared module {} uses {}",
-                edge.place, edge.from, edge.to
-            ));
+        let text = source::read(&path)?;
+        let uses_messages = imported(&text, "p2p_sync_proto::")
+            .iter()
+            .any(|(_, name)| name == "v1");
+        if uses_messages || !imported(&text, "tonic::").is_empty() {
+            findings.push(path.display().to_string());
         }
     }
     none(
-        "Services do not know each other; daemon.rs and event_loop.rs wire them",
+        "Use the types of sync::api, and convert them in control",
         &findings,
     )
 }
 
 #[test]
+fn folder_services_are_independent() -> Result<()> {
+    let mut findings = Vec::new();
+    for Edge { from, to, place } in edges("folder/src", "crate::")? {
+        let is_allowed = from == to || (from.as_str(), to.as_str()) == SERVICE_MAY_USE;
+        if FOLDER_SERVICES.contains(&to.as_str()) && !is_allowed {
+            findings.push(format!("{place}: {from} uses {to}"));
+        }
+    }
+    none("Only the daemon connects the folder's services", &findings)
+}
+
+/// Returns the differences between `layers` and the modules in `src`, and the imports that do not point to a lower layer.
+/// Aliases for earlier releases are in no layer, so importing one is a violation.
+fn layer_violations(src: &str, prefix: &str, layers: Layers) -> Result<Vec<String>> {
+    let listed: BTreeSet<String> = layers.concat().into_iter().map(str::to_owned).collect();
+    let mut findings: Vec<String> = listed
+        .symmetric_difference(&modules(src)?)
+        .map(|name| format!("{name} must be both in {src} and in the table"))
+        .collect();
+    let layer = |name: &str| layers.iter().position(|row| row.contains(&name));
+    for Edge { from, to, place } in edges(src, prefix)? {
+        let points_down = layer(&to).is_some() && layer(&to) < layer(&from);
+        if from != to && !points_down {
+            findings.push(format!("{place}: {from} uses {to}"));
+        }
+    }
+    Ok(findings)
+}
+
+#[test]
 fn imports_are_found_in_all_their_forms() {
     let check = |text: &str, expected: &[&str]| {
-        let found: Vec<String> = imported(text).into_iter().map(|(_, name)| name).collect();
+        let found: Vec<String> = imported(text, "crate::")
+            .into_iter()
+            .map(|(_, name)| name)
+            .collect();
         assert_eq!(found, expected, "{text}");
     };
     check("use crate::store::Store;", &["store"]);
@@ -311,12 +342,9 @@ struct Edge {
     place: String,
 }
 
-/// Returns the uses `crate::NAME` of all files of a crate, by the top-level modules they stand in.
-fn edges(src: &str) -> Result<Vec<Edge>> {
+/// Returns the names that follow `prefix` in the files below `src`, with the modules that use them.
+fn edges(src: &str, prefix: &str) -> Result<Vec<Edge>> {
     let mut edges = Vec::new();
-    let mut known = modules(src)?;
-    // The daemon has the folder's by names of its own.
-    known.extend(SERVICES.map(str::to_owned));
     for path in source::rust_files(src)? {
         let below = path
             .strip_prefix(src)
@@ -328,15 +356,11 @@ fn edges(src: &str) -> Result<Vec<Edge>> {
             .to_string_lossy();
         let from = first.trim_end_matches(".rs").to_owned();
         let text = source::read(&path)?;
-        for (line, to) in imported(&text) {
-            if known.contains(&to) {
-                edges.push(Edge {
-                    from: from.clone(),
-                    to,
-                    place: format!("{}:{line}", path.display()),
-                });
-            }
-        }
+        edges.extend(imported(&text, prefix).into_iter().map(|(line, to)| Edge {
+            from: from.clone(),
+            to,
+            place: format!("{}:{line}", path.display()),
+        }));
     }
     Ok(edges)
 }
@@ -353,20 +377,20 @@ fn modules(src: &str) -> Result<BTreeSet<String>> {
         .collect())
 }
 
-/// Returns the names that follow `crate::`, groups in braces taken apart, with their lines.
-fn imported(text: &str) -> Vec<(usize, String)> {
+/// Returns the names that follow `prefix`, groups in braces taken apart, with their lines.
+fn imported(text: &str, prefix: &str) -> Vec<(usize, String)> {
     let code: String = text
         .lines()
         .map(|line| format!("{}\n", source::code(line)))
         .collect();
     let mut found = Vec::new();
-    for (at, _) in code.match_indices("crate::") {
+    for (at, _) in code.match_indices(prefix) {
         let before = code[..at].chars().next_back();
         if before.is_some_and(|c| c.is_alphanumeric() || c == '_' || c == '$') {
             continue;
         }
         let line = code[..at].matches('\n').count() + 1;
-        let rest = &code[at + "crate::".len()..];
+        let rest = &code[at + prefix.len()..];
         let names = if let Some(group) = rest.strip_prefix('{') {
             group_heads(group)
         } else {
