@@ -12,6 +12,7 @@ mod layer;
 mod ledger;
 mod limit;
 mod merge_with;
+mod mistakes;
 mod monitoring;
 mod notify;
 pub mod paths;
@@ -37,11 +38,12 @@ pub use cli::{Cli, Subcommand};
 pub use folders::Folders;
 pub(crate) use hooks::PATHS;
 pub use layer::{Layer, Modes};
+use mistakes::Mistakes;
 pub(crate) use monitoring::DEFAULT_ABSENT_AFTER;
 pub(crate) use notify::NOTICE;
 pub use retention::MaxSize;
 pub(crate) use scrub::DEFAULT as DEFAULT_SCRUB_INTERVAL;
-use values::{Mistakes, Values};
+use values::Values;
 
 /// The exit code for a configuration error (EX_CONFIG); systemd does not start the daemon again after it.
 pub const EXIT_CONFIG: u8 = 78;

@@ -17,7 +17,6 @@ mod convert;
 mod deadline;
 mod devices;
 mod doctor;
-mod guards;
 mod health;
 mod history;
 mod ignoring;

@@ -2,7 +2,7 @@
 
 use super::ConfigError;
 use super::layer::Limit;
-use super::values::Mistakes;
+use super::mistakes::Mistakes;
 use crate::transfer::bandwidth::{Both, Limits, Rule};
 
 /// Reads the section; without a key there is no limit.

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use libp2p::multiaddr::Protocol;
 use p2p_sync_folder::free_space::Reserve;
-use p2p_sync_folder::{error_chain, ignore_rules};
+use p2p_sync_folder::ignore_rules;
 
 use super::merge_with::{self, Programs};
+use super::mistakes::Mistakes;
 use super::retention::{self, MaxSize};
 use super::{ConfigError, Layer, ledger, limit, monitoring, notify, scrub};
 use crate::config::paths::Environment;
@@ -18,28 +19,6 @@ use crate::transfer::bandwidth::Limits;
 const DEFAULT_SCAN_INTERVAL: &str = "10s";
 /// Bytes a device's name may have; the engine's limit.
 const MAX_NAME_LEN: usize = 256;
-
-/// What is wrong, so that all of it is shown at once.
-#[derive(Debug, Default)]
-pub(super) struct Mistakes(Vec<ConfigError>);
-
-impl Mistakes {
-    /// Returns what was read, or notes why it cannot be.
-    pub(super) fn take<T>(&mut self, read: Result<T, ConfigError>) -> Option<T> {
-        read.map_err(|error| self.0.push(error)).ok()
-    }
-
-    /// Returns the one mistake, or all of them.
-    pub(super) fn into_error(mut self) -> ConfigError {
-        match self.0.pop() {
-            Some(only) if self.0.is_empty() => only,
-            last => {
-                let all = self.0.iter().chain(&last);
-                ConfigError::Mistakes(all.map(|error| error_chain(error)).collect())
-            }
-        }
-    }
-}
 
 /// The values as they are meant.
 #[derive(Debug)]

@@ -8,9 +8,7 @@ use super::service::Rpcs;
 use super::status::invalid;
 use super::{convert, naming};
 use crate::sync::api::{ControlCommand, StatusSnapshot};
-use crate::transfer::bandwidth::{
-    Both, Choice, Direction, Held, LimitsNow, Named, Report, Rule, Speed, Whom,
-};
+use crate::transfer::bandwidth::{Both, Choice, Direction, Held, Named, Report, Rule, Speed, Whom};
 
 #[tonic::async_trait]
 impl LimitService for Rpcs {
@@ -100,13 +98,4 @@ fn limits_of(device: Option<v1::Device>, rules: Both<Option<Held>>) -> v1::Limit
         upload: rules.upload.map(limit),
         download: rules.download.map(limit),
     }
-}
-
-/// Returns the speeds in force as a message; `None` if there are none.
-pub(super) fn now(limits: LimitsNow) -> Option<v1::LimitsNow> {
-    (limits != LimitsNow::default()).then(|| v1::LimitsNow {
-        upload: limits.all.upload.map(Speed::bytes),
-        download: limits.all.download.map(Speed::bytes),
-        of_devices: limits.of_devices,
-    })
 }

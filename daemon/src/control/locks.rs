@@ -11,12 +11,13 @@ use p2p_sync_proto::{reason, v1};
 use tokio::sync::oneshot;
 use tonic::{Response, Status};
 
+use super::convert::{self, named};
 use super::devices::{blame_voters, name_former_members};
+use super::naming;
 use super::permission::Requirement;
 use super::request::{self, LockRequest, Policies, Request};
 use super::service::{REPLY_TIMEOUT, Rpcs};
 use super::status::{from_error, invalid, refused, with_message};
-use super::{convert, naming};
 use crate::sync::api::{ControlCommand, ControlError, StatusSnapshot, own_reply};
 
 /// The longest wait for a lock.
@@ -87,7 +88,10 @@ impl LockService for Rpcs {
         let (locks, voters) = self.on_locks(request::list_locks(), REPLY_TIMEOUT).await?;
         let names = self.backend.status.borrow().clone();
         Ok(Response::new(v1::ListLocksResponse {
-            locks: locks.into_iter().map(|lock| to_proto(lock, &names)).collect(),
+            locks: locks
+                .into_iter()
+                .map(|lock| convert::lock(lock, &names))
+                .collect(),
             voters: voters.iter().map(|voter| voter_to_proto(voter, &names)).collect(),
         }))
     }
@@ -214,7 +218,7 @@ impl Rpcs {
     }
 
     fn lock(&self, lock: LockReport) -> v1::Lock {
-        to_proto(lock, &self.backend.status.borrow())
+        convert::lock(lock, &self.backend.status.borrow())
     }
 
     /// Returns the status for an error, with a message that names the device in the way.
@@ -298,30 +302,6 @@ fn device_text(device: &v1::Device) -> String {
         short
     } else {
         format!("{} ({short})", device.name)
-    }
-}
-
-/// Returns a device as a message, with the name that members know it by.
-pub(super) fn named(device: DeviceId, names: &StatusSnapshot) -> v1::Device {
-    let known = names.engine.peers.iter().find(|peer| peer.device == device);
-    convert::device(device, known.map_or("", |peer| peer.name.as_str()))
-}
-
-pub(super) fn to_proto(lock: LockReport, names: &StatusSnapshot) -> v1::Lock {
-    let path = |resource: Resource| v1::LockedPath {
-        path: resource.path().as_bytes().to_vec(),
-        directory: resource.is_subtree(),
-    };
-    v1::Lock {
-        paths: lock.resources.into_iter().map(path).collect(),
-        holder: Some(named(lock.holder, names)),
-        epoch: lock.token.epoch,
-        number: lock.token.n,
-        since: Some(time(lock.since_ms).into()),
-        until: lock.until_ms.map(|ms| time(ms).into()),
-        note: lock.note,
-        mine: lock.is_own,
-        confirmed: lock.is_confirmed,
     }
 }
 

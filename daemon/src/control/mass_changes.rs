@@ -1,28 +1,11 @@
-//! Converts mass changes to messages, and finds the mass change that an answer refers to.
+//! Finds the mass change that an answer refers to.
 
 use p2p_sync_core::engine::Status as Engine;
 use p2p_sync_core::ids::DeviceId;
-use p2p_sync_proto::{reason, v1};
+use p2p_sync_proto::reason;
 use tonic::Status;
 
-use super::locks::named;
 use super::status::invalid;
-use crate::sync::api::StatusSnapshot;
-
-/// Returns the devices that made mass changes.
-pub(super) fn to_proto(snapshot: &StatusSnapshot) -> Vec<v1::MassChange> {
-    let changes = snapshot.engine.mass_changes.iter();
-    let message = changes.map(|change| v1::MassChange {
-        device: Some(named(change.device, snapshot)),
-        count: change.count,
-        examples: change
-            .examples
-            .iter()
-            .map(|path| path.as_bytes().to_vec())
-            .collect(),
-    });
-    message.collect()
-}
 
 /// Returns the device whose mass changes an answer without a name is about; `None` if it is about held deletions.
 ///

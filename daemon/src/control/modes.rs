@@ -1,6 +1,6 @@
 //! The parts of the control API that depend on the folder's mode.
 
-use p2p_sync_core::engine::{FolderMode, OverrideOutcome, RECEIVE_ONLY_LOCAL, SEND_ONLY_DIFFERS};
+use p2p_sync_core::engine::{FolderMode, OverrideOutcome};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::v1;
 
@@ -18,15 +18,6 @@ impl Rpcs {
         } else {
             requested
         }
-    }
-}
-
-/// Returns the hint for a reason that `why` gives; empty unless the mode is the cause.
-pub(super) fn hint(reason: &str) -> &'static str {
-    match reason {
-        SEND_ONLY_DIFFERS => "to undo the other devices' changes: syncctl override",
-        RECEIVE_ONLY_LOCAL => "move it out of the folder, or change the mode to send-receive",
-        _ => "",
     }
 }
 

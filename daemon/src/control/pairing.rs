@@ -1,10 +1,10 @@
 //! Pairing by name: its commands, and the conversions of their answers.
 
 use p2p_sync_core::access::Role;
-use p2p_sync_core::engine::{JoinChoice, JoinRequest, LanDevice, PairError};
+use p2p_sync_core::engine::{JoinChoice, LanDevice};
 use p2p_sync_proto::{reason, v1};
 use tokio::sync::mpsc;
-use tonic::{Code, Status};
+use tonic::Status;
 
 use super::convert;
 use super::history::{Reply, STREAM_QUEUE, stream};
@@ -92,14 +92,6 @@ pub(super) fn lan_device(found: LanDevice) -> v1::LanDevice {
     }
 }
 
-/// Returns a request to be let in as a message.
-pub(super) fn request(request: &JoinRequest) -> v1::JoinRequested {
-    v1::JoinRequested {
-        device: Some(convert::device(request.device, &request.name)),
-        code: request.code.to_string(),
-    }
-}
-
 /// Returns a device that was let in as a message.
 pub(super) fn approved(approved: &Approved) -> v1::ApproveJoinResponse {
     v1::ApproveJoinResponse {
@@ -122,21 +114,6 @@ pub(super) fn newcomers_role(code: i32) -> Result<Role, Status> {
     }
 }
 
-/// Chooses code and reason for a join or an approval that came to nothing.
-pub(super) const fn of_error(error: &PairError) -> (Code, &'static str) {
-    match error {
-        PairError::NoSuchName { .. } => (Code::NotFound, reason::NO_SUCH_NAME),
-        PairError::Ambiguous { .. } => (Code::InvalidArgument, reason::NAME_AMBIGUOUS),
-        PairError::MayNotAdmit => (Code::FailedPrecondition, reason::INVITER_MAY_NOT_ADMIT),
-        PairError::Busy => (Code::Aborted, reason::BUSY),
-        PairError::TurnedDown | PairError::BadAnswer => (Code::FailedPrecondition, reason::JOIN_TURNED_DOWN),
-        PairError::TimeIsUp => (Code::DeadlineExceeded, reason::NOT_APPROVED),
-        PairError::GivenUp => (Code::Cancelled, reason::NOT_APPROVED),
-        PairError::NoSuchRequest | PairError::NotUnique => (Code::NotFound, reason::NO_SUCH_REQUEST),
-        PairError::WrongCode { .. } => (Code::PermissionDenied, reason::WRONG_CODE),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
@@ -146,6 +123,7 @@ mod tests {
     use p2p_sync_core::ids::{DeviceId, GroupId};
     use tokio::sync::{broadcast, watch};
     use tokio_stream::StreamExt as _;
+    use tonic::Code;
 
     use super::*;
 

@@ -9,7 +9,7 @@ use p2p_sync_core::lock::LockError;
 use p2p_sync_proto::words::device_text;
 use tonic::Status;
 
-use super::locks;
+use super::convert;
 use super::status::{from_error, with_message};
 use crate::sync::api::{ControlCommand, ControlError, PairingCommand, StatusSnapshot};
 
@@ -45,7 +45,7 @@ impl Requirement {
     }
 
     fn of_members(command: &MembersCommand, names: &StatusSnapshot) -> Self {
-        let name = |device: &DeviceId| device_text(&locks::named(*device, names));
+        let name = |device: &DeviceId| device_text(&convert::named(*device, names));
         match command {
             MembersCommand::ChangeRole { device, wanted, .. } => {
                 let action = format!("give {} the {} role", name(device), wanted.role);

@@ -12,7 +12,7 @@ use tonic::{Request, Response, Status};
 
 use super::permission::Requirement;
 use super::status::{from_error, invalid};
-use super::{convert, guards, history, naming, pairing, ticket_addresses, watch};
+use super::{convert, history, naming, pairing, ticket_addresses, watch};
 use crate::sync::api::history::Pick;
 use crate::sync::api::{
     Backend, ControlCommand, ControlError, LoopRequest, MergeBackend, PairingCommand, ReplyTo,
@@ -207,7 +207,12 @@ impl ControlService for Rpcs {
         _: Request<v1::ListJoinRequestsRequest>,
     ) -> Result<Response<v1::ListJoinRequestsResponse>, Status> {
         let status = self.backend.status.borrow().clone();
-        let requests = status.engine.join_requests.iter().map(pairing::request).collect();
+        let requests = status
+            .engine
+            .join_requests
+            .iter()
+            .map(convert::join_request)
+            .collect();
         Ok(Response::new(v1::ListJoinRequestsResponse { requests }))
     }
 
@@ -351,7 +356,7 @@ impl ControlService for Rpcs {
         };
         let merge = self.merges_of(path.clone()).await?.pop();
         let answer = self.ask(|reply| ControlCommand::Why { path, reply }).await?;
-        let mut response = guards::why(answer, &self.backend.status.borrow());
+        let mut response = convert::why(answer, &self.backend.status.borrow());
         response.merge = merge;
         Ok(Response::new(response))
     }
@@ -391,7 +396,7 @@ impl Rpcs {
     /// Returns the counts of files that a join found.
     fn counted(&self) -> Result<Response<v1::JoinResponse>, Status> {
         let counts = self.backend.status.borrow().engine.join;
-        let Some(counts) = counts.map(guards::join_counts) else {
+        let Some(counts) = counts.map(convert::join_counts) else {
             let text = "No files await a choice; differences can be listed only after joining the group";
             return Err(invalid(reason::INVALID_ARGUMENT, text));
         };

@@ -1,12 +1,11 @@
 //! Every error of the control service as a gRPC status; the one place where codes and reasons are chosen.
 
-use p2p_sync_core::engine::{CommandError, RefuseReason, VotersError};
+use p2p_sync_core::engine::{CommandError, PairError, RefuseReason, VotersError};
 use p2p_sync_core::lock::LockError;
 use p2p_sync_proto::reason;
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
-use super::pairing;
 use crate::sync::api::{ControlError, error_text};
 
 /// Returns the status for a command that was not done.
@@ -104,7 +103,7 @@ fn of_command(error: &CommandError) -> (Code, &'static str) {
         CommandError::Busy | CommandError::CatchingUp => (Code::Aborted, reason::BUSY),
         CommandError::OwnEventsMissing => (Code::FailedPrecondition, reason::STATE_OLD),
         CommandError::Refused(by) => of_refusal(*by),
-        CommandError::Pair(error) => pairing::of_error(error),
+        CommandError::Pair(error) => of_pairing(error),
         CommandError::Lock(error) => of_lock(error),
         CommandError::Voters(error) => of_voters(error),
         CommandError::Locked(_) => (Code::FailedPrecondition, reason::LOCKED),
@@ -155,6 +154,21 @@ fn of_refusal(by: RefuseReason) -> (Code, &'static str) {
 pub(crate) fn with_reason(code: Code, reason: &'static str, message: impl Into<String>) -> Status {
     let details = ErrorDetails::with_error_info(reason, reason::DOMAIN, std::collections::HashMap::new());
     Status::with_error_details(code, message, details)
+}
+
+/// Chooses code and reason for a join or an approval that came to nothing.
+const fn of_pairing(error: &PairError) -> (Code, &'static str) {
+    match error {
+        PairError::NoSuchName { .. } => (Code::NotFound, reason::NO_SUCH_NAME),
+        PairError::Ambiguous { .. } => (Code::InvalidArgument, reason::NAME_AMBIGUOUS),
+        PairError::MayNotAdmit => (Code::FailedPrecondition, reason::INVITER_MAY_NOT_ADMIT),
+        PairError::Busy => (Code::Aborted, reason::BUSY),
+        PairError::TurnedDown | PairError::BadAnswer => (Code::FailedPrecondition, reason::JOIN_TURNED_DOWN),
+        PairError::TimeIsUp => (Code::DeadlineExceeded, reason::NOT_APPROVED),
+        PairError::GivenUp => (Code::Cancelled, reason::NOT_APPROVED),
+        PairError::NoSuchRequest | PairError::NotUnique => (Code::NotFound, reason::NO_SUCH_REQUEST),
+        PairError::WrongCode { .. } => (Code::PermissionDenied, reason::WRONG_CODE),
+    }
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use p2p_sync_proto::v1::guard_service_server::GuardService;
 use p2p_sync_proto::v1::{self, UndoOutcome};
 use tonic::{Request, Response, Status};
 
-use super::locks::named;
+use super::convert::named;
 use super::permission::Requirement;
 use super::service::Rpcs;
 use super::{history, mass_changes, modes, naming};

@@ -14,8 +14,7 @@ use p2p_sync_proto::{reason, v1};
 use tokio::sync::oneshot;
 use tonic::{Request, Response, Status};
 
-use super::convert;
-use super::locks::named;
+use super::convert::{self, named};
 use super::permission::Requirement;
 use super::service::Rpcs;
 use super::status::{from_error, invalid};

@@ -5,8 +5,6 @@ use std::net::IpAddr;
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
 
-use super::port;
-
 /// The reach of an address, the widest first; where one address must be chosen, it is the first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Reach {
@@ -52,7 +50,7 @@ pub(super) fn can_be_dialled(address: &Multiaddr, seen_at: &Multiaddr) -> bool {
         parts.as_slice(),
         [Protocol::Ip4(_) | Protocol::Ip6(_), Protocol::Tcp(1..)]
     );
-    let is_here = port::is_loopback(address) && port::is_loopback(seen_at);
+    let is_here = is_loopback(address) && is_loopback(seen_at);
     is_plain && (is_here || Reach::of(address).is_some())
 }
 
@@ -108,9 +106,15 @@ pub(crate) fn ip_of(address: &Multiaddr) -> Option<IpAddr> {
     }
 }
 
+/// Returns whether an address is of this machine alone.
+pub(super) fn is_loopback(address: &Multiaddr) -> bool {
+    ip_of(address).is_some_and(|ip| ip.is_loopback())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::network::port;
 
     #[test]
     fn an_address_that_reaches_farther_comes_first() {

@@ -78,11 +78,6 @@ pub(super) fn is_local(address: &Multiaddr) -> bool {
     }
 }
 
-/// Returns whether an address is of this machine alone.
-pub(super) fn is_loopback(address: &Multiaddr) -> bool {
-    ip_of(address).is_some_and(|ip| ip.is_loopback())
-}
-
 /// Returns whether an address can be dialled as it is: an IP address and a TCP port.
 pub(super) fn is_dialable(address: &Multiaddr) -> bool {
     socket_of(address).is_some_and(|socket| socket.port() != 0 && !socket.ip().is_unspecified())

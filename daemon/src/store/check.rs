@@ -12,7 +12,7 @@ use rusqlite::{Connection, ErrorCode, InterruptHandle, Row};
 use super::codec::{
     CodecError, dot_key, prefix, read_dot_key, read_installed, read_path_state, read_version,
 };
-use super::rows::{RowError, all, from_bits, optional, path_column};
+use super::rows::{RowError, all, blob, from_bits, optional, path_column};
 use super::{AuditEnd, LedgerFile, LedgerReader, StoreError, upkeep};
 
 /// The time from the start to the first background check, which leaves the disk to the first scan.
@@ -56,10 +56,6 @@ pub(super) fn manifest(row: &Row<'_>) -> Result<Manifest, RowError> {
         from_bits(row.get(1)?),
         chunks,
     )?)
-}
-
-pub(super) fn blob<'r>(row: &'r Row<'_>, index: usize) -> Result<&'r [u8], RowError> {
-    Ok(row.get_ref(index)?.as_blob()?)
 }
 
 fn require(is_consistent: bool) -> Result<(), RowError> {

@@ -106,3 +106,7 @@ pub(super) fn all<T, C: FromIterator<T>>(
     }
     Ok(values.into_iter().collect())
 }
+
+pub(super) fn blob<'r>(row: &'r Row<'_>, index: usize) -> Result<&'r [u8], RowError> {
+    Ok(row.get_ref(index)?.as_blob()?)
+}

@@ -12,10 +12,10 @@ use p2p_sync_core::ledger::{LogState, SignedEvent};
 use rusqlite::{Connection, OpenFlags, Row};
 
 use super::apply::{apply, put_manifest, settle};
-use super::check::{SELECT_MANIFESTS, blob, manifest};
+use super::check::{SELECT_MANIFESTS, manifest};
 use super::codec::{read_dot_key, read_log};
 use super::lock::LockFile;
-use super::rows::{RowError, path_column, select_event, stored_event};
+use super::rows::{RowError, blob, path_column, select_event, stored_event};
 use super::{Store, StoreError, sync_parent, upkeep};
 
 /// The bytes of events that are replayed in one transaction.

@@ -11,9 +11,8 @@ use p2p_sync_core::ids::ContentHash;
 use rusqlite::Connection;
 use tracing::warn;
 
-use super::check::blob;
 use super::codec::{prefix, read_log};
-use super::rows::{RowError, all};
+use super::rows::{RowError, all, blob};
 use super::schema::BUSY_WAIT;
 
 /// The time without a transaction after which the database is idle, and by which the backup's log sizes may lag.

@@ -13,6 +13,7 @@
 pub(crate) mod ancestors;
 pub(crate) mod choice;
 mod conflicts;
+mod events;
 pub(crate) mod git;
 pub(crate) mod group_rules;
 mod last_texts;

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use p2p_sync_core::file_set::sqlite::Sidecar;
 use p2p_sync_core::rel_path::RelPath;
 
-use super::open_files::{Filled, OpenFiles};
+use super::open_files::{Filled, OpenFiles, WAIT_MAX};
 
 /// A file's first write and close follow its making within microseconds, unless it is copied slowly.
 pub(super) const NEW_DELAY: Duration = Duration::from_millis(10);
@@ -30,8 +30,6 @@ pub(super) const RENAME_DELAY: Duration = Duration::from_millis(25);
 pub(super) const QUIET_MIN: Duration = Duration::from_millis(100);
 /// Longest quiet asked of a hot file.
 pub(super) const QUIET_MAX: Duration = Duration::from_secs(2);
-/// Longest wait of a file that is never quiet.
-pub(super) const WAIT_MAX: Duration = Duration::from_secs(300);
 /// Longest wait of a database's log or journal: the scanner finds a committed state even if the writer never rests.
 const SIDECAR_WAIT: Duration = Duration::from_secs(3);
 /// A path has cooled down after this many times the quiet asked of it: 400 ms after a first look, so that two saves in

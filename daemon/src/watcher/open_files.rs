@@ -13,8 +13,8 @@ use std::time::{Duration, Instant};
 use p2p_sync_core::rel_path::RelPath;
 use rustix::fs::{OFlags, SeekFrom, seek};
 
-use super::coalesce::WAIT_MAX;
-
+/// Longest wait of a file that is never quiet.
+pub(super) const WAIT_MAX: Duration = Duration::from_secs(300);
 /// Time without a write after which a new file that is still open counts as finished: a copy may rest for a moment.
 pub(super) const OPEN_QUIET: Duration = Duration::from_secs(10);
 /// Files remembered; with more, new ones count as finished.

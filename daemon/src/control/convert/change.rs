@@ -6,7 +6,6 @@ use p2p_sync_proto::v1;
 
 use super::device::{device, peer_device};
 use super::role_to_proto;
-use crate::control::pairing;
 use crate::sync::api::StatusSnapshot;
 
 /// Returns a notification as a message; `names` are the devices' names.
@@ -42,7 +41,7 @@ pub(in crate::control) fn change(event: Notification, names: &StatusSnapshot) ->
             device: Some(device(id, &name)),
             role: role_to_proto(role).into(),
         }),
-        Notification::JoinRequested(request) => Change::JoinRequested(pairing::request(&request)),
+        Notification::JoinRequested(request) => Change::JoinRequested(super::join_request(&request)),
         Notification::MemberRemoved { device: id, name } => Change::MemberRemoved(v1::MemberRemoved {
             device: Some(device(id, &name)),
         }),

@@ -3,7 +3,7 @@
 use libp2p::PeerId;
 use libp2p::identity::{PublicKey, ed25519};
 use p2p_sync_core::access::Role;
-use p2p_sync_core::engine::{FolderState, PeerStatus};
+use p2p_sync_core::engine::{FolderState, JoinRequest, PeerStatus};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::ledger::Person;
 use p2p_sync_proto::v1;
@@ -86,4 +86,18 @@ fn peer_id(id: DeviceId) -> Option<String> {
 
 pub(super) fn optional_role(role: Option<Role>) -> v1::Role {
     role.map_or(v1::Role::Unspecified, role_to_proto)
+}
+
+/// Returns a device as a message, with the name that members know it by.
+pub(in crate::control) fn named(id: DeviceId, names: &StatusSnapshot) -> v1::Device {
+    let known = names.engine.peers.iter().find(|peer| peer.device == id);
+    device(id, known.map_or("", |peer| peer.name.as_str()))
+}
+
+/// Returns a request to be let in as a message.
+pub(in crate::control) fn join_request(request: &JoinRequest) -> v1::JoinRequested {
+    v1::JoinRequested {
+        device: Some(device(request.device, &request.name)),
+        code: request.code.to_string(),
+    }
 }

@@ -3,10 +3,10 @@
 use p2p_sync_core::engine::FolderState;
 use p2p_sync_proto::v1;
 
-use super::device::{optional_role, own_device};
-use super::path_bytes;
-use crate::control::{guards, limits, mass_changes};
+use super::device::{named, optional_role, own_device};
+use super::{path_bytes, why};
 use crate::sync::api::StatusSnapshot;
+use crate::transfer::bandwidth::{LimitsNow, Speed};
 
 /// Returns a snapshot as a message.
 pub(in crate::control) fn status(snapshot: &StatusSnapshot) -> v1::Status {
@@ -31,7 +31,7 @@ pub(in crate::control) fn status(snapshot: &StatusSnapshot) -> v1::Status {
         events: engine.events,
         bytes_in: snapshot.bytes_in,
         bytes_out: snapshot.bytes_out,
-        limits: limits::now(snapshot.limits),
+        limits: limits(snapshot.limits),
     }
 }
 
@@ -64,7 +64,7 @@ pub(in crate::control) fn folder_state(snapshot: &StatusSnapshot) -> v1::FolderS
 
 pub(super) fn folder(snapshot: &StatusSnapshot) -> v1::FolderStatus {
     let engine = &snapshot.engine;
-    let (stuck, stuck_total) = guards::stuck(snapshot);
+    let (stuck, stuck_total) = why::stuck(snapshot);
     v1::FolderStatus {
         path: path_bytes(&snapshot.folder),
         state: folder_state(snapshot).into(),
@@ -78,9 +78,9 @@ pub(super) fn folder(snapshot: &StatusSnapshot) -> v1::FolderStatus {
         stuck,
         stuck_total,
         paused_until: None,
-        join: engine.join.map(guards::join_counts),
+        join: engine.join.map(why::join_counts),
         rejected: engine.rejected,
-        mass_changes: mass_changes::to_proto(snapshot),
+        mass_changes: mass_changes(snapshot),
         left_out: snapshot
             .left_out
             .iter()
@@ -114,4 +114,28 @@ pub(crate) fn summary(snapshot: &StatusSnapshot) -> String {
         peers: Some(peer_counts(snapshot)),
         ..v1::Status::default()
     })
+}
+
+/// Returns the speeds in force as a message; `None` if there are none.
+fn limits(limits: LimitsNow) -> Option<v1::LimitsNow> {
+    (limits != LimitsNow::default()).then(|| v1::LimitsNow {
+        upload: limits.all.upload.map(Speed::bytes),
+        download: limits.all.download.map(Speed::bytes),
+        of_devices: limits.of_devices,
+    })
+}
+
+/// Returns the devices that made mass changes.
+fn mass_changes(snapshot: &StatusSnapshot) -> Vec<v1::MassChange> {
+    let changes = snapshot.engine.mass_changes.iter();
+    let message = changes.map(|change| v1::MassChange {
+        device: Some(named(change.device, snapshot)),
+        count: change.count,
+        examples: change
+            .examples
+            .iter()
+            .map(|path| path.as_bytes().to_vec())
+            .collect(),
+    });
+    message.collect()
 }

@@ -10,12 +10,11 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::event_item::What;
 use p2p_sync_proto::words::device_text;
 
-use super::LedgerCommand;
 use super::convert::Shown;
 use crate::control::service::Rpcs;
 use crate::control::{convert, history, merges};
 use crate::sync::api::ledger::{EventRef, JudgedEvent};
-use crate::sync::api::{ControlCommand, StatusSnapshot};
+use crate::sync::api::{ControlCommand, LedgerCommand, StatusSnapshot};
 
 const TAG_CAPABILITIES: u64 = 24;
 const TAG_DIR_MOVE: u64 = 25;

@@ -13,9 +13,8 @@ use libp2p::{Multiaddr, PeerId};
 use tokio::time::Instant;
 
 use super::NetworkService;
-use crate::network::address::can_be_dialled;
+use crate::network::address::{can_be_dialled, is_loopback};
 use crate::network::codec::{MAX_SHARED_ADDRESSES, MAX_SHARED_MEMBERS, MemberAddresses};
-use crate::network::port;
 use crate::support::backoff::next_wait;
 
 /// The shortest time between two messages to one member; changes in between are sent together.
@@ -175,7 +174,7 @@ impl NetworkService {
 /// Returns the addresses for one member: those of the others, with loopback addresses only if it is on this machine,
 /// too.
 fn addresses_for(known: &MemberAddresses, to: &PeerId, seen_at: &Multiaddr) -> MemberAddresses {
-    let is_good = |address: &&Multiaddr| !port::is_loopback(address) || port::is_loopback(seen_at);
+    let is_good = |address: &&Multiaddr| !is_loopback(address) || is_loopback(seen_at);
     let others = known.iter().filter(|(peer, _)| peer != to);
     let sent = others.map(|(peer, addresses)| {
         let good = addresses.iter().filter(is_good).take(MAX_SHARED_ADDRESSES);

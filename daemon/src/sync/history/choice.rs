@@ -11,12 +11,13 @@ use p2p_sync_core::engine::{EvictionReport, ExcludeRequest};
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Installed;
-use p2p_sync_folder::ignore_rules::{self, IGNORE_FILE, RuleSource, Rules};
+use p2p_sync_folder::ignore_rules::{self, IGNORE_FILE};
 use p2p_sync_folder::installer::{KnownFile, Survey};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
+pub(crate) use super::parts::Selection;
 use super::{Ask, History, parts};
 use crate::sync::api::selection::{LeaveStep, MAX_NAMED, Obstacle, Parts, TakenIn};
 use crate::sync::api::{ControlError, ReplyTo};
@@ -43,15 +44,6 @@ pub(crate) enum SelectionAsk {
     ReloadRules,
     /// Show why a version of the group's ignore file is missing; `None` if all are stored.
     GroupRulesMissing(Option<String>),
-}
-
-/// A snapshot of what this device does not download.
-#[derive(Debug)]
-pub(crate) struct Selection {
-    /// The excluded directories, and those that a pattern of this device ignores by name.
-    pub(crate) dirs: BTreeSet<RelPath>,
-    pub(crate) rules: Arc<Rules>,
-    pub(crate) source: RuleSource,
 }
 
 impl History {

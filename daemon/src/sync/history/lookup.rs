@@ -16,7 +16,7 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Node};
 use p2p_sync_folder::installer::{Kept, KeptFile};
 
-use super::quarantine::Events;
+use super::events::Events;
 use super::renames::path_then;
 use crate::store::StoreView;
 use crate::sync::api::ControlError;

@@ -1,18 +1,28 @@
 //! The group's folder as the ledger knows it, with the size of each directory.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::path::Path;
+use std::sync::Arc;
 
 use p2p_sync_core::engine::StateView as _;
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
 use p2p_sync_folder::free_space;
+use p2p_sync_folder::ignore_rules::{RuleSource, Rules};
 
-use super::choice::Selection;
 use crate::store::StoreView;
 use crate::sync::api::selection::{Amount, Held, Part, Parts};
+
+/// A snapshot of what this device does not download.
+#[derive(Debug)]
+pub(crate) struct Selection {
+    /// The excluded directories, and those that a pattern of this device ignores by name.
+    pub(crate) dirs: BTreeSet<RelPath>,
+    pub(crate) rules: Arc<Rules>,
+    pub(crate) source: RuleSource,
+}
 
 /// Returns what lies in a directory; `None` if it is none of the group's.
 pub(super) fn list(

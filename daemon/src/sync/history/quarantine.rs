@@ -6,17 +6,17 @@
 //!
 //! A crash may lose the decision after the bytes were deleted or published; repeating the command fixes that.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use p2p_sync_core::engine::{StateView as _, version_of};
+use p2p_sync_core::engine::StateView as _;
 use p2p_sync_core::fold::Version;
-use p2p_sync_core::ids::{ContentHash, Dot, ShortId};
-use p2p_sync_core::ledger::VerifiedEvent;
+use p2p_sync_core::ids::{ContentHash, Dot};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::error_chain;
 use p2p_sync_folder::installer::{Kept, KeptFile, RestoreJob};
 
+use super::events::Events;
 use super::{History, lookup, settling};
 use crate::store::StoreView;
 use crate::sync::api::history::{
@@ -28,35 +28,6 @@ use crate::sync::api::{ControlError, ReplyTo};
 const ROWS: usize = 256;
 /// Mentions read for one page; after that the page ends with what was found.
 const MAX_LOOKED_AT: usize = 10_000;
-/// Events kept while their items are looked at, at most 1 MiB each: those of one change lie side by side as a rule.
-const MAX_EVENTS: usize = 16;
-
-/// Reads events, each once as long as those in use are few.
-#[derive(Debug, Default)]
-pub(super) struct Events(BTreeMap<(ShortId, u64), Option<Arc<VerifiedEvent>>>);
-
-impl Events {
-    fn get(&mut self, view: &StoreView, log: ShortId, seq: u64) -> Option<Arc<VerifiedEvent>> {
-        if let Some(known) = self.0.get(&(log, seq)) {
-            return known.clone();
-        }
-        if self.0.len() >= MAX_EVENTS {
-            self.0.clear();
-        }
-        let stored = view.event(log, seq);
-        let event = stored.and_then(|stored| stored.event.read_stored().ok());
-        let event = event.map(Arc::new);
-        self.0.insert((log, seq), event.clone());
-        event
-    }
-
-    /// Returns the version that a mention would be if its author had had the right to it; `None` if it is none.
-    pub(super) fn version(&mut self, view: &StoreView, dot: Dot) -> Option<Version> {
-        let event = self.get(view, dot.device, dot.seq)?;
-        let item = event.body.items.get(usize::try_from(dot.item).ok()?)?;
-        version_of(&event, dot, item)
-    }
-}
 
 impl History {
     /// Answers what is in quarantine.

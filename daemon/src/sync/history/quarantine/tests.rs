@@ -1,3 +1,4 @@
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 use std::sync::Mutex;
@@ -5,7 +6,7 @@ use std::sync::mpsc::{Receiver, channel};
 
 use ed25519_dalek::SigningKey;
 use p2p_sync_core::engine::{Batch, BatchNo, Cause, StoredEvent, Write};
-use p2p_sync_core::ids::{ContentHash, DeviceId, GroupId};
+use p2p_sync_core::ids::{ContentHash, DeviceId, GroupId, ShortId};
 use p2p_sync_core::ledger::{Body, EventKind, Header, Item, Put, PutFlags, SignedEvent};
 use p2p_sync_core::time::Hlc;
 use p2p_sync_core::tree::{Entry, Fingerprint, Installed, Node};

@@ -2,19 +2,19 @@
 
 use std::time::Duration;
 
-use p2p_sync_core::engine::{Cause, JoinCounts, LOCAL_ONLY, RECEIVE_ONLY_LOCAL};
+use p2p_sync_core::engine::{Cause, JoinCounts, LOCAL_ONLY, RECEIVE_ONLY_LOCAL, SEND_ONLY_DIFFERS};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::v1;
 
-use super::locks::{named, to_proto};
+use super::device::named;
 use crate::sync::api::{Obstacle, StatusSnapshot, WhyAnswer};
 
 /// Stuck paths in one status; at 4 KiB each they stay below tonic's message limit of 4 MiB.
 const MAX_STUCK: usize = 100;
 
 /// Returns stuck and unreadable paths as messages, each once, and how many there are.
-pub(super) fn stuck(snapshot: &StatusSnapshot) -> (Vec<v1::StuckPath>, u64) {
+pub(in crate::control) fn stuck(snapshot: &StatusSnapshot) -> (Vec<v1::StuckPath>, u64) {
     let engine = &snapshot.engine;
     let all = engine.stuck.iter().chain(&snapshot.unreadable);
     let list = all.take(MAX_STUCK).map(|(path, reason)| v1::StuckPath {
@@ -25,7 +25,7 @@ pub(super) fn stuck(snapshot: &StatusSnapshot) -> (Vec<v1::StuckPath>, u64) {
 }
 
 /// Returns what a joiner's files turned out to be as a message.
-pub(super) const fn join_counts(counts: JoinCounts) -> v1::JoinCounts {
+pub(in crate::control) const fn join_counts(counts: JoinCounts) -> v1::JoinCounts {
     v1::JoinCounts {
         same: counts.same,
         old: counts.old,
@@ -35,7 +35,7 @@ pub(super) const fn join_counts(counts: JoinCounts) -> v1::JoinCounts {
 }
 
 /// Returns what is known about a path as a message; `names` are the devices' names.
-pub(super) fn why(answer: WhyAnswer, names: &StatusSnapshot) -> v1::WhyResponse {
+pub(in crate::control) fn why(answer: WhyAnswer, names: &StatusSnapshot) -> v1::WhyResponse {
     let WhyAnswer {
         report,
         obstacle,
@@ -44,7 +44,7 @@ pub(super) fn why(answer: WhyAnswer, names: &StatusSnapshot) -> v1::WhyResponse 
     let named = |device| named(device, names);
     let devices = |ids: Vec<DeviceId>| ids.into_iter().map(named).collect();
     let bytes = |paths: Vec<RelPath>| paths.iter().map(|path| path.as_bytes().to_vec()).collect();
-    let locks = report.locks.into_iter().map(|lock| to_proto(lock, names));
+    let locks = report.locks.into_iter().map(|lock| super::lock(lock, names));
     let is_offline = |device: &DeviceId| {
         names
             .engine
@@ -130,12 +130,21 @@ pub(super) fn why(answer: WhyAnswer, names: &StatusSnapshot) -> v1::WhyResponse 
         (None, Cause::JoinHeld) => v1::PathCause::JoinHeld,
     };
     response.cause = cause.into();
-    response.hint = super::modes::hint(&response.reason).to_owned();
+    response.hint = mode_hint(&response.reason).to_owned();
     response
 }
 
 fn duration(time: Duration) -> Option<prost_types::Duration> {
     time.try_into().ok()
+}
+
+/// Returns the hint for a reason that `why` gives; empty unless the mode is the cause.
+fn mode_hint(reason: &str) -> &'static str {
+    match reason {
+        SEND_ONLY_DIFFERS => "to undo the other devices' changes: syncctl override",
+        RECEIVE_ONLY_LOCAL => "move it out of the folder, or change the mode to send-receive",
+        _ => "",
+    }
 }
 
 #[cfg(test)]

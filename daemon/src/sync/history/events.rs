@@ -1,0 +1,41 @@
+//! A small cache of parsed events, for versions that are not in the fold.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use p2p_sync_core::engine::{StateView as _, version_of};
+use p2p_sync_core::fold::Version;
+use p2p_sync_core::ids::{Dot, ShortId};
+use p2p_sync_core::ledger::VerifiedEvent;
+
+use crate::store::StoreView;
+
+/// Events kept while their items are looked at, at most 1 MiB each: those of one change lie side by side as a rule.
+const MAX_EVENTS: usize = 16;
+
+/// Reads events, each once as long as those in use are few.
+#[derive(Debug, Default)]
+pub(super) struct Events(BTreeMap<(ShortId, u64), Option<Arc<VerifiedEvent>>>);
+
+impl Events {
+    fn get(&mut self, view: &StoreView, log: ShortId, seq: u64) -> Option<Arc<VerifiedEvent>> {
+        if let Some(known) = self.0.get(&(log, seq)) {
+            return known.clone();
+        }
+        if self.0.len() >= MAX_EVENTS {
+            self.0.clear();
+        }
+        let stored = view.event(log, seq);
+        let event = stored.and_then(|stored| stored.event.read_stored().ok());
+        let event = event.map(Arc::new);
+        self.0.insert((log, seq), event.clone());
+        event
+    }
+
+    /// Returns the version that a mention would be if its author had had the right to it; `None` if it is none.
+    pub(super) fn version(&mut self, view: &StoreView, dot: Dot) -> Option<Version> {
+        let event = self.get(view, dot.device, dot.seq)?;
+        let item = event.body.items.get(usize::try_from(dot.item).ok()?)?;
+        version_of(&event, dot, item)
+    }
+}
