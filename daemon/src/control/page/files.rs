@@ -10,10 +10,10 @@ use axum::http::{HeaderValue, Response, StatusCode};
 use futures::StreamExt as _;
 use maud::{Markup, html};
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_proto::v1;
+use p2p_sync_folder::vfs::Root;
 use p2p_sync_proto::v1::control_service_server::ControlService as _;
 use p2p_sync_proto::v1::read_version_response::Part;
-use p2p_sync_proto::v1::{read_version_request, restore_request};
+use p2p_sync_proto::v1::{self, read_version_request, restore_request};
 use p2p_sync_proto::words::{device_text, escape, role, size};
 use tonic::{Request, Status};
 
@@ -23,7 +23,6 @@ use super::query::{Query, encoded, link};
 use super::sessions::Visitor;
 use super::{Site, differences, frame, parts, time};
 use crate::control::convert;
-use crate::vfs::Root;
 
 /// Names on one page.
 const PAGE: usize = 500;

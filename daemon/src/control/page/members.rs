@@ -14,7 +14,7 @@ use tonic::{Request, Status};
 use super::query::Query;
 use super::sessions::Visitor;
 use super::{Site, questions, time};
-use crate::health::host_port;
+use crate::network::host_port;
 
 /// How long an invite of this page is good.
 const INVITE_LIFE: Duration = Duration::from_secs(24 * 3_600);

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use blake3::Hash;
 use data_encoding::HEXLOWER;
 
-use crate::identity::random32;
+use crate::support::identity::random32;
 
 /// How long an address opens the page: enough to copy it into a browser by hand.
 pub(super) const TOKEN_LIFE: Duration = Duration::from_secs(300);
@@ -51,7 +51,7 @@ pub(super) struct Visitor {
 
 /// Returns 256 random bits as text.
 pub(super) fn secret() -> io::Result<String> {
-    let bytes = random32().map_err(|error| io::Error::other(crate::error_chain(&error)))?;
+    let bytes = random32().map_err(|error| io::Error::other(p2p_sync_folder::error_chain(&error)))?;
     Ok(HEXLOWER.encode(&bytes))
 }
 
