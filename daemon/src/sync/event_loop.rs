@@ -27,6 +27,7 @@ mod refreshing;
 mod repositories;
 mod rules;
 mod scrubbing;
+mod services;
 mod status;
 mod time_zone;
 mod transfers;
@@ -36,10 +37,8 @@ mod why;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
-use std::sync::mpsc::Sender as StdSender;
 use std::time::Duration;
 
-use p2p_sync_core::engine::merging::MergeRecord;
 use p2p_sync_core::engine::scrub::{ScrubId, ScrubReport};
 use p2p_sync_core::engine::{
     BatchNo, Cause, CommandId, FolderState, Input, JoinChoice, LockReply, Notification, Output, OwnLogNotes,
@@ -53,8 +52,7 @@ use p2p_sync_core::time::Now;
 use p2p_sync_folder::clock;
 use p2p_sync_folder::ignore_rules::Rules;
 use p2p_sync_folder::installer::InstallToken;
-use p2p_sync_folder::journal::JournalService;
-use tokio::sync::{broadcast, mpsc, oneshot, watch};
+use tokio::sync::oneshot;
 use tracing::trace;
 
 pub(crate) use self::activity::Activity;
@@ -63,88 +61,21 @@ use self::echoes::Echoes;
 use self::listening::Listening;
 pub(crate) use self::monitor::Monitor;
 use self::refreshing::Refreshing;
-use crate::network::{NetworkCommand, NetworkEvent, Slot};
-use crate::store::{StoreError, StoreView, StoreWriter};
+pub(crate) use self::services::{Channels, Services};
+use crate::network::NetworkCommand;
+use crate::store::StoreError;
 use crate::support::memory;
-use crate::sync::adapters::StreamLimits;
-use crate::sync::api::{
-    ControlCommand, Joined, LoopRequest, MergeText, ReplyTo, ScrubReply, StatusSnapshot, WhyAnswer,
-};
-use crate::sync::history::{Ask, History, Wanted};
-use crate::sync::ledger::{Judge, Ledger};
+use crate::sync::api::{Joined, ReplyTo, ScrubReply, WhyAnswer};
+use crate::sync::history::Wanted;
 use crate::sync::tasks::install::{DiskCommand, DiskEvent};
 use crate::sync::tasks::scan::{ScanCommand, ScanEvent};
-use crate::sync::tasks::scrub::{Scrubbed, Scrubber};
-use crate::sync::tasks::versions::OldVersions;
-use crate::transfer::{FetchEvent, FetchHandle, Provider, TransferStats};
-use crate::watcher::{FileWatcher, Hint, Hints};
+use crate::transfer::FetchEvent;
+use crate::watcher::Hint;
 
 /// Local changes that may wait in the engine before the scanner is held back.
 const MAX_LOCAL_BACKLOG: usize = 8192;
 /// The time between two snapshots for `status`.
 const STATUS_INTERVAL: Duration = Duration::from_millis(100);
-
-/// The loop's ends of all channels.
-#[derive(Debug)]
-pub(crate) struct Channels {
-    pub(crate) persisted: mpsc::UnboundedReceiver<Result<BatchNo, StoreError>>,
-    pub(crate) disk: mpsc::UnboundedReceiver<DiskEvent>,
-    pub(crate) scan: mpsc::Receiver<ScanEvent>,
-    pub(crate) hints: Hints,
-    pub(crate) network: mpsc::Receiver<NetworkEvent>,
-    pub(crate) fetch: mpsc::Receiver<FetchEvent>,
-    pub(crate) stale: mpsc::UnboundedReceiver<RelPath>,
-    pub(crate) control: mpsc::Receiver<ControlCommand>,
-    pub(crate) requests: mpsc::Receiver<LoopRequest>,
-    pub(crate) scrubbed: mpsc::UnboundedReceiver<Scrubbed>,
-    pub(crate) asks: mpsc::UnboundedReceiver<Ask>,
-    pub(crate) judges: mpsc::UnboundedReceiver<Judge>,
-    pub(crate) changes: changing::Changes,
-    pub(crate) shutdown: watch::Receiver<bool>,
-}
-
-/// The services that the loop drives.
-pub(crate) struct Services {
-    pub(crate) view: StoreView,
-    /// The database that was set aside as damaged, and when.
-    pub(crate) damaged_copy: Option<(std::path::PathBuf, std::time::SystemTime)>,
-    pub(crate) writer: Arc<StoreWriter>,
-    pub(crate) journal: Arc<JournalService>,
-    pub(crate) activity: Activity,
-    pub(crate) disk: StdSender<DiskCommand>,
-    pub(crate) scan: StdSender<ScanCommand>,
-    pub(crate) scrubber: Scrubber,
-    pub(crate) watcher: Arc<FileWatcher>,
-    pub(crate) network: mpsc::UnboundedSender<NetworkCommand>,
-    /// The folder's place at the device's port.
-    pub(crate) slot: Slot,
-    pub(crate) peer_id: String,
-    /// Members that a newcomer can reach.
-    pub(crate) doors: watch::Receiver<Vec<libp2p::Multiaddr>>,
-    pub(crate) monitor: Monitor,
-    pub(crate) changing: changing::Changing,
-    pub(crate) fetcher: FetchHandle,
-    pub(crate) provider: Provider,
-    pub(crate) limits: StreamLimits,
-    pub(crate) history: Arc<History>,
-    /// Words a merge for the log.
-    pub(crate) describe_merge: fn(&MergeRecord, &StatusSnapshot) -> Option<MergeText>,
-    pub(crate) versions: Arc<OldVersions>,
-    pub(crate) ledger: Arc<Ledger>,
-    pub(crate) stats: Arc<TransferStats>,
-    pub(crate) status: watch::Sender<Arc<StatusSnapshot>>,
-    pub(crate) notifications: broadcast::Sender<Notification>,
-    pub(crate) is_shared: bool,
-    pub(crate) degraded: Arc<dyn Fn() -> Option<String> + Send + Sync>,
-    /// Returns whether a program is still writing a new file.
-    pub(crate) is_unfinished: Arc<dyn Fn(&RelPath) -> bool + Send + Sync>,
-    /// Takes lock files of office programs that came or went.
-    pub(crate) lock_files: mpsc::UnboundedSender<Vec<RelPath>>,
-    /// Changed paths that have not been scanned yet.
-    pub(crate) unseen: Arc<dyn Fn() -> usize + Send + Sync>,
-    /// Asks the watcher for a hint when it has caught up; returns whether there will be one.
-    pub(crate) catch_up: Arc<dyn Fn() -> bool + Send + Sync>,
-}
 
 /// The error that ended the loop.
 #[derive(Debug, thiserror::Error)]
