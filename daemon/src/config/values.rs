@@ -4,41 +4,21 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use libp2p::multiaddr::Protocol;
+use p2p_sync_folder::free_space::Reserve;
+use p2p_sync_folder::ignore_rules;
 
 use super::merge_with::{self, Programs};
+use super::mistakes::Mistakes;
 use super::retention::{self, MaxSize};
 use super::{ConfigError, Layer, ledger, limit, monitoring, notify, scrub};
-use crate::free_space::Reserve;
-use crate::paths::Environment;
-use crate::speed_limits::Limits;
-use crate::{error_chain, ignore_rules, typed_address};
+use crate::config::paths::Environment;
+use crate::support::address;
+use crate::transfer::bandwidth::Limits;
 
 /// Between two scans where changes may go unheard, by default.
 const DEFAULT_SCAN_INTERVAL: &str = "10s";
 /// Bytes a device's name may have; the engine's limit.
 const MAX_NAME_LEN: usize = 256;
-
-/// What is wrong, so that all of it is shown at once.
-#[derive(Debug, Default)]
-pub(super) struct Mistakes(Vec<ConfigError>);
-
-impl Mistakes {
-    /// Returns what was read, or notes why it cannot be.
-    pub(super) fn take<T>(&mut self, read: Result<T, ConfigError>) -> Option<T> {
-        read.map_err(|error| self.0.push(error)).ok()
-    }
-
-    /// Returns the one mistake, or all of them.
-    pub(super) fn into_error(mut self) -> ConfigError {
-        match self.0.pop() {
-            Some(only) if self.0.is_empty() => only,
-            last => {
-                let all = self.0.iter().chain(&last);
-                ConfigError::Mistakes(all.map(|error| error_chain(error)).collect())
-            }
-        }
-    }
-}
 
 /// The values as they are meant.
 #[derive(Debug)]
@@ -169,7 +149,7 @@ fn min_free(text: Option<&str>) -> Result<Reserve, ConfigError> {
 
 /// Returns what the user typed as multiaddresses.
 fn peers(list: &[String]) -> Result<Vec<String>, ConfigError> {
-    let address = |text: &String| match typed_address::parse_address(text) {
+    let address = |text: &String| match address::parse_address(text) {
         Ok(address) => Ok(address.to_string()),
         Err(error) => Err(ConfigError::Value {
             key: "network.peers",
@@ -181,7 +161,7 @@ fn peers(list: &[String]) -> Result<Vec<String>, ConfigError> {
 
 fn relays(list: &[String]) -> Result<Vec<String>, ConfigError> {
     let relay = |text: &String| {
-        let address = typed_address::parse_address(text).map_err(|error| error.to_string())?;
+        let address = address::parse_address(text).map_err(|error| error.to_string())?;
         let is_named = address.iter().any(|part| matches!(part, Protocol::P2p(_)));
         let unnamed = || {
             format!(

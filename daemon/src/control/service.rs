@@ -12,11 +12,12 @@ use tonic::{Request, Response, Status};
 
 use super::permission::Requirement;
 use super::status::{from_error, invalid};
-use super::{
-    Backend, ControlCommand, ControlError, PairingCommand, ReplyTo, convert, guards, history, naming,
-    pairing, ticket_addresses, watch,
+use super::{convert, history, naming, pairing, ticket_addresses, watch};
+use crate::sync::api::history::Pick;
+use crate::sync::api::{
+    Backend, ControlCommand, ControlError, LoopRequest, MergeBackend, PairingCommand, ReplyTo,
+    VersionsBackend,
 };
-use crate::history_query::Pick;
 
 /// How long a command may take. A join dials every address of the ticket; nothing else takes more than moments.
 pub(super) const REPLY_TIMEOUT: Duration = Duration::from_secs(120);
@@ -27,11 +28,11 @@ const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone)]
 pub(super) struct Rpcs {
     pub(super) backend: Backend,
-    pub(super) merges: Option<std::sync::Weak<dyn super::merges::MergeBackend>>,
-    pub(super) versions: Option<std::sync::Weak<dyn super::versions::VersionsBackend>>,
-    pub(super) health: Option<crate::health::Health>,
+    pub(super) merges: Option<std::sync::Weak<dyn MergeBackend>>,
+    pub(super) versions: Option<std::sync::Weak<dyn VersionsBackend>>,
+    pub(super) health: Option<crate::sync::health::Health>,
     /// Takes requests to the event loop; `None` if the service runs without a daemon.
-    pub(super) requests: Option<mpsc::Sender<super::LoopRequest>>,
+    pub(super) requests: Option<mpsc::Sender<LoopRequest>>,
     /// Becomes true when the daemon stops; ends the watchers.
     pub(super) stopping: latest::Receiver<bool>,
 }
@@ -206,7 +207,12 @@ impl ControlService for Rpcs {
         _: Request<v1::ListJoinRequestsRequest>,
     ) -> Result<Response<v1::ListJoinRequestsResponse>, Status> {
         let status = self.backend.status.borrow().clone();
-        let requests = status.engine.join_requests.iter().map(pairing::request).collect();
+        let requests = status
+            .engine
+            .join_requests
+            .iter()
+            .map(convert::join_request)
+            .collect();
         Ok(Response::new(v1::ListJoinRequestsResponse { requests }))
     }
 
@@ -350,7 +356,7 @@ impl ControlService for Rpcs {
         };
         let merge = self.merges_of(path.clone()).await?.pop();
         let answer = self.ask(|reply| ControlCommand::Why { path, reply }).await?;
-        let mut response = guards::why(answer, &self.backend.status.borrow());
+        let mut response = convert::why(answer, &self.backend.status.borrow());
         response.merge = merge;
         Ok(Response::new(response))
     }
@@ -390,7 +396,7 @@ impl Rpcs {
     /// Returns the counts of files that a join found.
     fn counted(&self) -> Result<Response<v1::JoinResponse>, Status> {
         let counts = self.backend.status.borrow().engine.join;
-        let Some(counts) = counts.map(guards::join_counts) else {
+        let Some(counts) = counts.map(convert::join_counts) else {
             let text = "No files await a choice; differences can be listed only after joining the group";
             return Err(invalid(reason::INVALID_ARGUMENT, text));
         };

@@ -11,9 +11,8 @@ use p2p_sync_core::ids::ContentHash;
 use rusqlite::Connection;
 use tracing::warn;
 
-use super::check::blob;
 use super::codec::{prefix, read_log};
-use super::rows::{RowError, all};
+use super::rows::{RowError, all, blob};
 use super::schema::BUSY_WAIT;
 
 /// The time without a transaction after which the database is idle, and by which the backup's log sizes may lag.
@@ -74,7 +73,7 @@ impl Upkeep {
         };
         let bytes = backup.to_bytes();
         if std::fs::read(&self.backup).ok().as_ref() != Some(&bytes)
-            && let Err(error) = crate::word_file::write(&self.backup, bytes)
+            && let Err(error) = p2p_sync_folder::word_file::write(&self.backup, bytes)
         {
             warn!(%error, path = %self.backup.display(), "Cannot back up the settings");
         }
@@ -88,7 +87,9 @@ impl Upkeep {
         {
             match prune_manifests(c, is_kept) {
                 Ok(has_run) => self.pruned_at = has_run.then(Instant::now),
-                Err(error) => warn!(error = %crate::error_chain(&error), "Cannot delete unused manifests"),
+                Err(error) => {
+                    warn!(error = %p2p_sync_folder::error_chain(&error), "Cannot delete unused manifests")
+                }
             }
         }
         if let Err(error) = truncate_log(c) {

@@ -1,0 +1,72 @@
+//! Converts the configuration to the options of one folder.
+
+use p2p_sync_folder::ignore_rules::RuleSource;
+use p2p_sync_folder::installer::{Retention, SizeLimit};
+use p2p_sync_folder::{error_chain, root_dir};
+
+use super::{Changeable, Options};
+use crate::config::{self, MaxSize, Settings};
+
+/// Returns how to set up the daemon for these settings.
+///
+/// # Errors
+/// An address to listen on is none.
+pub fn options(settings: &Settings, rebind: bool) -> Result<Options, libp2p::multiaddr::Error> {
+    let parse = |addresses: &[String]| -> Result<Vec<libp2p::Multiaddr>, _> {
+        addresses.iter().map(|address| address.parse()).collect()
+    };
+    let listen = parse(&settings.listen)?;
+    let relays = parse(&settings.relays)?;
+    Ok(Options {
+        folder: settings.folder.clone(),
+        state_dir: settings.state_dir.clone(),
+        socket: Some(settings.socket.clone()),
+        control_group: settings.group.clone(),
+        control_read_only_group: settings.read_only_group.clone(),
+        listen,
+        fallback_port: settings.listen_is_default,
+        peers: settings.peers.clone(),
+        name: settings.name.clone(),
+        join: settings.join.clone(),
+        mdns: settings.mdns,
+        lan_pairing: settings.lan_pairing,
+        trust_lan: settings.trust_lan,
+        relay: settings.relay,
+        map_port: settings.map_port,
+        relays,
+        ignore: RuleSource::new(
+            settings.default_ignores,
+            settings.ignore.clone(),
+            &settings.folder,
+        ),
+        retention: Retention {
+            keep: settings.keep_versions,
+            max_size: match settings.max_versions {
+                MaxSize::Bytes(bytes) => SizeLimit::Bytes(bytes),
+                MaxSize::Percent(percent) => SizeLimit::Percent(percent),
+            },
+        },
+        min_free: settings.min_free,
+        author_quota: settings.author_quota,
+        rebind,
+        delete_guard: settings.delete_guard,
+        merge_texts: settings.merge_texts,
+        merge_with: settings.merge_with.clone(),
+        keep_deleted: settings.keep_deleted,
+        scan_interval: settings.scan_interval,
+        automatic_locks: settings.automatic_locks,
+        document_locks: settings.automatic_locks && settings.document_locks,
+        speed_limits: settings.speed_limits.clone(),
+        modes: match settings.modes {
+            config::Modes::Full => root_dir::Modes::Full,
+            config::Modes::Exec => root_dir::Modes::Exec,
+        },
+    })
+}
+
+/// Returns the part of the settings that a running folder can take, after checking its ignore patterns.
+pub(crate) fn changeable(settings: &Settings) -> Result<Changeable, String> {
+    let options = options(settings, false).map_err(|error| error_chain(&error))?;
+    options.ignore.read().map_err(|error| error_chain(&error))?;
+    Ok(options.changeable())
+}

@@ -1,0 +1,533 @@
+//! The task that owns the engine: it converts service events to inputs and executes the outputs.
+//!
+//! Priority order: shutdown, store commits, install results, timers, commands, transfers, the network, the
+//! scanner. The scanner comes last and is throttled while many changes are queued, since the disk can always
+//! be rescanned. This task never waits for a service; services wait for it.
+
+mod activity;
+mod at_start;
+pub(crate) mod changing;
+mod choice;
+mod commands;
+mod devices;
+mod echoes;
+mod ending;
+mod failed;
+mod history;
+mod listening;
+mod lock_files;
+mod merging;
+mod modes;
+mod monitor;
+mod network;
+mod own_log;
+mod pairing;
+mod purging;
+mod refreshing;
+mod repositories;
+mod rules;
+mod scrubbing;
+mod services;
+mod status;
+mod time_zone;
+mod transfers;
+mod undo;
+mod unfinished;
+mod why;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use p2p_sync_core::engine::scrub::{ScrubId, ScrubReport};
+use p2p_sync_core::engine::{
+    BatchNo, Cause, CommandId, FolderState, Input, JoinChoice, LockReply, Notification, Output, OwnLogNotes,
+    Reply, RestoreReport, ScanNo, StateView, SyncEngine,
+};
+use p2p_sync_core::ids::{ContentHash, GroupId};
+use p2p_sync_core::lock::Resource;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::ticket::Ticket;
+use p2p_sync_core::time::Now;
+use p2p_sync_folder::clock;
+use p2p_sync_folder::ignore_rules::Rules;
+use p2p_sync_folder::installer::InstallToken;
+use tokio::sync::oneshot;
+use tracing::trace;
+
+pub(crate) use self::activity::Activity;
+pub(crate) use self::devices::VOTER_PROBATION;
+use self::echoes::Echoes;
+use self::listening::Listening;
+pub(crate) use self::monitor::Monitor;
+use self::refreshing::Refreshing;
+pub(crate) use self::services::{Channels, Services};
+use crate::network::NetworkCommand;
+use crate::store::StoreError;
+use crate::support::memory;
+use crate::sync::api::{Joined, ReplyTo, ScrubReply, WhyAnswer};
+use crate::sync::history::Wanted;
+use crate::sync::tasks::install::{DiskCommand, DiskEvent};
+use crate::sync::tasks::scan::{ScanCommand, ScanEvent};
+use crate::transfer::FetchEvent;
+use crate::watcher::Hint;
+
+/// Local changes that may wait in the engine before the scanner is held back.
+const MAX_LOCAL_BACKLOG: usize = 8192;
+/// The time between two snapshots for `status`.
+const STATUS_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The error that ended the loop.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum LoopError {
+    /// The store failed; nothing can be recorded any more.
+    #[error("The database failed")]
+    Store(#[source] StoreError),
+    /// The store can no longer be read.
+    #[error("The database can no longer be read")]
+    View,
+    /// The journal failed; nothing can be installed any more.
+    #[error("The journal failed: {0}")]
+    Journal(String),
+    /// A service ended by itself.
+    #[error("The {0} service stopped unexpectedly")]
+    ServiceEnded(&'static str),
+}
+
+/// A command of a user's that the engine has not answered yet.
+enum Waiting {
+    Invite(ReplyTo<Ticket>),
+    Join(ReplyTo<Joined>, Option<JoinChoice>),
+    Done(ReplyTo<()>),
+    Members(ReplyTo<Reply>),
+    Lock(ReplyTo<LockReply>),
+    Why(ReplyTo<WhyAnswer>),
+    Cause(oneshot::Sender<Cause>),
+    Leave(ReplyTo<GroupId>),
+    Departure(crate::sync::api::LeaveReply),
+    Pair(pairing::WaitingPair),
+    Undo(ReplyTo<RestoreReport>),
+    AtStart,
+}
+
+/// See the module.
+pub(crate) struct EventLoop {
+    engine: SyncEngine,
+    services: Services,
+    waiting: BTreeMap<CommandId, Waiting>,
+    scrubs: BTreeMap<ScrubId, ScrubReply<ScrubReport>>,
+    refreshing: Refreshing,
+    repositories: repositories::Repositories,
+    next_command: u64,
+    /// Locks whose requester has gone; they are released.
+    given_back: Vec<Resource>,
+    submitted: BatchNo,
+    durable: BatchNo,
+    /// Finished groups whose record is not durable yet.
+    tokens: VecDeque<(BatchNo, InstallToken)>,
+    echoes: Echoes,
+    listening: Listening,
+    /// The ticket that the daemon was started with, until it is settled.
+    ticket: Option<Ticket>,
+    /// The choice for differing files once a join has found them.
+    join_choice: Option<JoinChoice>,
+    scan_problems: Vec<(RelPath, String)>,
+    /// The newest files that a program went on writing to after they were replaced.
+    displaced: Vec<RelPath>,
+    /// New files that a program was still writing when they were looked at last.
+    unfinished: BTreeSet<RelPath>,
+    /// Ignore patterns that were left out, with the reason.
+    rule_problems: Vec<String>,
+    /// The error of the last attempt to reload the ignore patterns.
+    rules_failed: Option<String>,
+    /// The ignore patterns that hold.
+    rules: Option<Arc<Rules>>,
+    rule_feed: rules::RuleFeed,
+    failure: Option<String>,
+    /// The failure after which nothing is processed until the next start.
+    fatal: Option<String>,
+    own_notes: OwnLogNotes,
+    /// The newest full scan that the engine has asked for.
+    scan_asked: ScanNo,
+    last_state: Option<FolderState>,
+    /// Contents that an earlier run had fetched, or begun to: dropped once nothing is needed any more.
+    left: Vec<ContentHash>,
+    /// Contents that are wanted to read or restore old versions.
+    wanted: Wanted,
+    cancelled: transfers::Cancelled,
+    /// The progress.
+    progress: status::Measured,
+}
+
+impl EventLoop {
+    /// Makes the loop; `left` are contents that an earlier run had fetched, or begun to.
+    pub(crate) fn new(engine: SyncEngine, services: Services, left: Vec<ContentHash>) -> Self {
+        let own_log = engine.own_log_name();
+        let listening = Listening::new(services.peer_id.clone());
+        Self {
+            engine,
+            services,
+            waiting: BTreeMap::new(),
+            scrubs: BTreeMap::new(),
+            refreshing: Refreshing::default(),
+            repositories: repositories::Repositories::default(),
+            next_command: 0,
+            given_back: Vec::new(),
+            submitted: BatchNo(0),
+            durable: BatchNo(0),
+            tokens: VecDeque::new(),
+            echoes: Echoes::default(),
+            listening,
+            ticket: None,
+            join_choice: None,
+            scan_problems: Vec::new(),
+            displaced: Vec::new(),
+            unfinished: BTreeSet::new(),
+            rule_problems: Vec::new(),
+            rules_failed: None,
+            rules: None,
+            rule_feed: rules::RuleFeed::default(),
+            failure: None,
+            fatal: None,
+            own_notes: OwnLogNotes::new(own_log),
+            scan_asked: ScanNo::default(),
+            last_state: None,
+            left,
+            wanted: Wanted::default(),
+            cancelled: transfers::Cancelled::new(),
+            progress: status::Measured::default(),
+        }
+    }
+
+    /// Gives the engine its first inputs: the ignore rules, and `first`; `token` stands for the installs that recovery found.
+    ///
+    /// # Errors
+    /// One of [`LoopError`].
+    pub(crate) fn begin(
+        &mut self,
+        rules: Arc<Rules>,
+        first: Input,
+        token: InstallToken,
+    ) -> Result<(), LoopError> {
+        self.engine.track_group_rules();
+        self.scan(ScanEvent::Rules(rules))?;
+        self.input(first)?;
+        self.migrate_exclusions()?;
+        self.tokens.push_back((self.submitted, token));
+        self.finish_installs();
+        Ok(())
+    }
+
+    /// Runs until shutdown is asked for or the store fails.
+    ///
+    /// # Errors
+    /// One of [`LoopError`].
+    pub(crate) async fn run(&mut self, channels: &mut Channels) -> Result<(), LoopError> {
+        let mut status = tokio::time::interval(STATUS_INTERVAL);
+        status.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut stale_status = true;
+        let mut measure = tokio::time::interval(status::MEASURE_INTERVAL);
+        measure.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut stale_progress = true;
+        let mut alive = crate::support::systemd::alive_ticks();
+        let mut rest = tokio::time::interval(memory::REST_AFTER);
+        let mut has_worked = false;
+        let mut monitor = tokio::time::interval(monitor::INTERVAL);
+        monitor.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        loop {
+            let deadline = self.sleep_until();
+            let may_scan =
+                self.engine.local_backlog() < MAX_LOCAL_BACKLOG && !self.services.writer.is_behind();
+            let may_listen = !self.services.writer.is_behind();
+            tokio::select! {
+                biased;
+                _ = channels.shutdown.changed() => return Ok(()),
+                _ = alive.tick() => {
+                    crate::support::systemd::alive();
+                    continue;
+                }
+                _ = monitor.tick() => {
+                    stale_status = true;
+                    continue;
+                }
+                Some(result) = channels.persisted.recv() => self.persisted(result)?,
+                Some(event) = channels.disk.recv() => self.disk(event)?,
+                () = tokio::time::sleep(deadline) => self.timeout()?,
+                _ = measure.tick(), if stale_progress => {
+                    stale_progress = self.measure()?;
+                    stale_status = true;
+                    continue;
+                }
+                _ = status.tick(), if stale_status => {
+                    self.redeem_ticket()?;
+                    stale_status = self.check_repositories();
+                    self.publish_status();
+                    continue;
+                }
+                Some(command) = channels.control.recv() => self.control(command)?,
+                Some(request) = channels.requests.recv() => self.request(request)?,
+                Some(change) = channels.changes.recv() => self.change(change),
+                Some(ask) = channels.asks.recv() => self.ask(ask)?,
+                Some(question) = channels.judges.recv() => self.judge(question),
+                event = channels.fetch.recv() => {
+                    let Some(event) = event else { return Err(LoopError::ServiceEnded("content")) };
+                    self.fetch(event)?;
+                }
+                Some(path) = channels.stale.recv() => self.to_scan(ScanCommand::Doubt(vec![path])),
+                event = channels.network.recv(), if may_listen => {
+                    let Some(event) = event else { return Err(LoopError::ServiceEnded("network")) };
+                    self.network(event)?;
+                }
+                hint = channels.hints.next() => self.hint(hint)?,
+                Some(event) = channels.scan.recv(), if may_scan => self.scan(event)?,
+                Some(done) = channels.scrubbed.recv() => self.scrubbed(done)?,
+                _ = rest.tick(), if has_worked => {
+                    memory::give_back();
+                    has_worked = false;
+                    continue;
+                }
+            }
+            if !std::mem::replace(&mut has_worked, true) {
+                rest.reset();
+            }
+            (stale_status, stale_progress) = (true, true);
+        }
+    }
+
+    fn sleep_until(&self) -> Duration {
+        let Some((at, reason)) = self.engine.poll_timeout() else {
+            return Duration::from_secs(3600);
+        };
+        let wait = at.since(clock::now().boot);
+        trace!(reason, ms = wait.as_millis(), "Next deadline");
+        wait
+    }
+
+    fn input(&mut self, input: Input) -> Result<(), LoopError> {
+        self.with_engine(|engine, now, view| engine.handle_input(input, now, view))
+    }
+
+    fn timeout(&mut self) -> Result<(), LoopError> {
+        self.with_engine(SyncEngine::handle_timeout)
+    }
+
+    /// Has the engine do something, for which it reads one state of the store, and carries out what it wants done.
+    fn with_engine(
+        &mut self,
+        act: impl FnOnce(&mut SyncEngine, Now, &dyn StateView),
+    ) -> Result<(), LoopError> {
+        let engine = &mut self.engine;
+        (self.services.view).together(|view| act(engine, clock::now(), view));
+        self.drain()
+    }
+
+    /// Carries out what the engine wants done.
+    fn drain(&mut self) -> Result<(), LoopError> {
+        if self.services.view.any_failed() {
+            return Err(LoopError::View);
+        }
+        self.feed_rules();
+        while let Some(output) = self.engine.poll_output() {
+            self.output(output)?;
+        }
+        self.steer_transfers();
+        self.drain_merges();
+        self.drain_scrubs();
+        if let Some(job) = self.engine.poll_purge() {
+            self.services.versions.start_purge(job);
+        }
+        self.give_back()
+    }
+
+    fn output(&mut self, output: Output) -> Result<(), LoopError> {
+        match output {
+            Output::Persist(batch) => {
+                self.own_notes.issued(batch.no, &self.engine);
+                self.submitted = batch.no;
+                self.services.writer.submit(batch).map_err(LoopError::Store)?;
+            }
+            Output::Request { to, id, request } => self.send(NetworkCommand::Request { to, id, request }),
+            Output::Respond { id, response } => self.send(NetworkCommand::Respond { id, response }),
+            Output::Gossip(message) => self.send(NetworkCommand::Gossip(message)),
+            Output::Members(members) => {
+                self.services.slot.set_group(self.engine.status().group);
+                self.send(NetworkCommand::Members(members));
+            }
+            Output::SeekLan => self.send(NetworkCommand::SeekLan),
+            Output::Announce { group } => self.send(NetworkCommand::Announce { group }),
+            Output::Dial { address } => self.send(NetworkCommand::Dial { address }),
+            Output::Undial { address } => self.send(NetworkCommand::Forget { address }),
+            Output::Fetch(jobs) => self.services.fetcher.fetch(jobs),
+            Output::DropContent(contents) => self.drop_content(contents),
+            Output::Install(jobs) => {
+                self.echoes.begin(&jobs);
+                self.to_disk(DiskCommand::Install(jobs));
+            }
+            Output::Scan(no) => {
+                self.scan_asked = no;
+                self.to_scan(ScanCommand::Full(no));
+            }
+            Output::Rescan(paths) => self.rescan(paths),
+            Output::Vouch(vouch) => self.vouch(vouch),
+            Output::Look { no, paths } => self.to_scan(ScanCommand::Look(no, paths)),
+            Output::Reply { id, reply } => self.reply(id, reply),
+            Output::Notify(notification) => {
+                self.note_repository(&notification);
+                self.notify(notification);
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends to the network in order; what its inbox has no room for waits here.
+    fn send(&self, command: NetworkCommand) {
+        // The task ends only after this loop; its end is noticed by its events ending.
+        let _ = self.services.network.send(command);
+    }
+
+    fn drop_content(&self, mut contents: Vec<ContentHash>) {
+        contents.retain(|content| !self.wanted.contains(content));
+        contents
+            .iter()
+            .for_each(|content| self.services.writer.clear_partial(*content));
+        self.to_disk(DiskCommand::Drop(contents));
+    }
+
+    fn to_disk(&self, command: DiskCommand) {
+        // The thread ends only after this loop.
+        let _ = self.services.disk.send(command);
+    }
+
+    fn to_scan(&self, command: ScanCommand) {
+        let _ = self.services.scan.send(command);
+    }
+
+    fn rescan(&self, paths: Vec<RelPath>) {
+        self.to_scan(ScanCommand::Paths(paths));
+    }
+
+    fn persisted(&mut self, result: Result<BatchNo, StoreError>) -> Result<(), LoopError> {
+        let no = result.map_err(LoopError::Store)?;
+        self.durable = no;
+        self.finish_installs();
+        self.note_own_log();
+        self.services.ledger.grown();
+        self.input(Input::Persisted(no))
+    }
+
+    fn finish_installs(&mut self) {
+        while self.tokens.front().is_some_and(|(no, _)| *no <= self.durable) {
+            if let Some((_, token)) = self.tokens.pop_front() {
+                self.to_disk(DiskCommand::Finish(token));
+            }
+        }
+        let hinted = self.echoes.durable(self.durable);
+        if !hinted.is_empty() {
+            self.look_at(hinted);
+        }
+    }
+
+    fn disk(&mut self, event: DiskEvent) -> Result<(), LoopError> {
+        match event {
+            DiskEvent::Installed { results, token } => {
+                self.input(Input::Installed(results))?;
+                self.tokens.push_back((self.submitted, token));
+                self.echoes.installed(self.submitted);
+                self.finish_installs();
+                Ok(())
+            }
+            DiskEvent::Displaced(paths) => {
+                self.note_displaced(&paths);
+                self.rescan(paths);
+                Ok(())
+            }
+            DiskEvent::JournalFailed => self.check_journal(),
+        }
+    }
+
+    fn scan(&mut self, event: ScanEvent) -> Result<(), LoopError> {
+        match event {
+            ScanEvent::Changes(changes) => self.changed(changes),
+            ScanEvent::Rules(rules) => self.new_rules(rules),
+            ScanEvent::RulesFailed(reason) => {
+                self.rules_failed = reason;
+                Ok(())
+            }
+            ScanEvent::LockFiles(paths) => {
+                self.tell_of_lock_files(&paths);
+                Ok(())
+            }
+            ScanEvent::Problems(problems) => {
+                self.scan_problems = problems;
+                Ok(())
+            }
+            ScanEvent::Finished(no) => {
+                self.failure = None;
+                self.end_recovery();
+                self.input(Input::ScanFinished(no))?;
+                self.choose_held()
+            }
+            ScanEvent::Looked(no) => self.input(Input::Looked(no)),
+            ScanEvent::Rested(no) => {
+                self.progress.looks_ended(no);
+                self.drop_unfinished()
+            }
+            ScanEvent::Failed(reason) => {
+                self.failure = Some(reason);
+                self.input(Input::ScanFailed)
+            }
+        }
+    }
+
+    fn hint(&mut self, hint: Hint) -> Result<(), LoopError> {
+        match hint {
+            Hint::CaughtUp => return self.caught_up(),
+            Hint::Paths(paths) => {
+                self.tell_of_lock_files(&paths);
+                let paths = self.echoes.keep(paths);
+                if !paths.is_empty() {
+                    self.look_at(paths);
+                }
+            }
+            Hint::Overflow => {
+                self.to_scan(ScanCommand::Full(self.scan_asked));
+                self.begin_look();
+            }
+        }
+        Ok(())
+    }
+
+    fn look_at(&mut self, hinted: Vec<RelPath>) {
+        self.to_scan(ScanCommand::Hint(hinted));
+        self.begin_look();
+    }
+
+    /// Asks to be told when all that was hinted at is looked at.
+    fn begin_look(&mut self) {
+        let no = self.progress.looks_begin();
+        self.to_scan(ScanCommand::Rest(no));
+    }
+
+    /// Returns whether something that changed in the folder is still to be looked at.
+    fn is_looking(&self) -> bool {
+        (self.services.unseen)() > 0 || self.progress.is_looking() || self.echoes.is_any_waiting()
+    }
+
+    fn fetch(&mut self, event: FetchEvent) -> Result<(), LoopError> {
+        match event {
+            FetchEvent::Fetched(contents) => {
+                let contents = self.came(contents);
+                self.input(Input::Fetched(contents))
+            }
+            FetchEvent::Failed { content, reason } => self.fetch_failed(content, reason),
+            FetchEvent::Misbehaved { device, reason } => {
+                self.notify(Notification::PeerMisbehaved { device, reason });
+                Ok(())
+            }
+            FetchEvent::Stale(path) => {
+                self.to_scan(ScanCommand::Doubt(vec![path]));
+                Ok(())
+            }
+        }
+    }
+}

@@ -1,0 +1,150 @@
+//! Selective sync, and files that exist only on this device.
+
+use std::collections::BTreeSet;
+
+use p2p_sync_core::engine::{
+    Command, CommandError, CommandId, FolderMode, SelectionError, StateView as _, Vouch,
+};
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::ignore_rules::pattern_of;
+use tokio::sync::oneshot;
+
+use super::{EventLoop, LoopError, Waiting};
+use crate::network::NetworkCommand;
+use crate::sync::api::{ChoiceCommand, ControlError, ReplyTo, Warning};
+use crate::sync::history::choice::{Selection, SelectionAsk};
+use crate::sync::progress::LOCAL_ONLY_WARNING;
+
+/// The number of local-only files that the warning names.
+const MAX_LISTED: usize = 20;
+
+fn refusal(error: SelectionError) -> ControlError {
+    match error {
+        SelectionError::Busy => ControlError::Choosing,
+        SelectionError::NoDirectory(path) => ControlError::NoDirectory { path: Some(path) },
+        SelectionError::ExcludedAbove { path, above } => ControlError::LeftOutAbove { path, above },
+        SelectionError::TooMany => {
+            CommandError::Invalid("Too many excluded directories; exclude their parent instead").into()
+        }
+        _ => ControlError::NotReady,
+    }
+}
+
+impl EventLoop {
+    /// Starts the task for a `syncctl choose` command. A caller that has gone needs no answer.
+    pub(super) fn choose(&self, command: ChoiceCommand) {
+        let history = &self.services.history;
+        let selection = self.rules.clone().map(|rules| Selection {
+            dirs: self.unheld_dirs(),
+            rules,
+            source: self.services.changing.now.ignore.clone(),
+        });
+        match (command, selection) {
+            (ChoiceCommand::List(dir, reply), Some(selection)) => history.list_parts(dir, selection, reply),
+            (ChoiceCommand::List(_, reply), None) => drop(reply.send(Err(ControlError::NotReady))),
+            (ChoiceCommand::TakeIn(dirs, reply), Some(selection)) => history.take_in(dirs, selection, reply),
+            (ChoiceCommand::TakeIn(_, reply), None) => drop(reply.send(Err(ControlError::NotReady))),
+            (ChoiceCommand::LeaveOut(dirs, steps), _) => match self.may_not_choose() {
+                // The queue is empty, so there is room.
+                Some(error) => drop(steps.try_send(Err(error))),
+                None => history.leave_out(dirs, steps),
+            },
+        }
+    }
+
+    pub(super) fn selection_asked(&mut self, ask: SelectionAsk) -> Result<(), LoopError> {
+        let mut result = Ok(());
+        match ask {
+            SelectionAsk::Exclude(request, reply) => {
+                self.next_command += 1;
+                let id = CommandId(self.next_command);
+                self.waiting.insert(id, Waiting::Done(reply));
+                self.with_engine(|engine, now, view| result = engine.exclude(id, request, now, view))?;
+                if let Err(error) = result
+                    && let Some(Waiting::Done(reply)) = self.waiting.remove(&id)
+                {
+                    let _ = reply.send(Err(refusal(error)));
+                }
+            }
+            SelectionAsk::Include(dirs, reply) => {
+                let patterns: Vec<String> = dirs.iter().filter_map(pattern_of).collect();
+                self.with_engine(|engine, now, view| {
+                    result = engine
+                        .include(&dirs, now, view)
+                        .map(|()| engine.drop_moved_patterns(&patterns, now, view));
+                })?;
+                match result {
+                    Ok(()) => self.rescan_when_stored(reply)?,
+                    Err(error) => drop(reply.send(Err(refusal(error)))),
+                }
+            }
+            SelectionAsk::Report(reply) => drop(reply.send(self.engine.take_eviction_report())),
+            SelectionAsk::ReloadRules => self.reload_rules(),
+            SelectionAsk::GroupRulesMissing(reason) => self.rule_feed.missing = reason,
+        }
+        Ok(())
+    }
+
+    /// Requests a full scan; like every reply of the engine, `reply` follows once all earlier writes are durable.
+    fn rescan_when_stored(&mut self, reply: ReplyTo<()>) -> Result<(), LoopError> {
+        self.do_for_task(Command::Rescan { path: None }, Some(Waiting::Done(reply)))
+    }
+
+    /// Converts the ignore patterns that an earlier release wrote for `syncctl choose without`.
+    pub(super) fn migrate_exclusions(&mut self) -> Result<(), LoopError> {
+        let named = self.rules.iter().flat_map(|rules| rules.whole_dirs()).collect();
+        let mut dirs = Vec::new();
+        self.with_engine(|engine, now, view| dirs = engine.migrate_exclusions(named, now, view))?;
+        if dirs.is_empty() {
+            return Ok(());
+        }
+        let (reply, stored) = oneshot::channel();
+        self.services.history.finish_migration(dirs, stored);
+        self.rescan_when_stored(reply)
+    }
+
+    fn unheld_dirs(&self) -> BTreeSet<RelPath> {
+        let ignored = self.rules.iter().flat_map(|rules| rules.whole_dirs());
+        ignored
+            .chain(self.engine.excluded_dirs().iter().cloned())
+            .collect()
+    }
+
+    /// Returns the non-empty directories of the group's folder that this device does not download.
+    pub(super) fn left_out(&self) -> Vec<RelPath> {
+        let has_entries = |dir: &RelPath| self.services.view.next_live_below(Some(dir), None).is_some();
+        self.unheld_dirs().into_iter().filter(has_entries).collect()
+    }
+
+    pub(super) fn local_only_warning(&self) -> Option<Warning> {
+        let count = self.engine.local_only().count();
+        let subject = match count {
+            0 => return None,
+            1 => "1 file exists".to_owned(),
+            _ => format!("{count} files exist"),
+        };
+        let mut names: Vec<String> = self
+            .engine
+            .local_only()
+            .take(MAX_LISTED)
+            .map(ToString::to_string)
+            .collect();
+        names.extend((count > MAX_LISTED).then(|| format!("and {} more", count - MAX_LISTED)));
+        let why = match self.engine.mode() {
+            FolderMode::ReceiveOnly => "whose folder is receive-only",
+            FolderMode::SendReceive | FolderMode::SendOnly => "which has no write access there",
+        };
+        Some(Warning {
+            code: LOCAL_ONLY_WARNING,
+            message: format!("{subject} only on this device, {why}: {}", names.join(", ")),
+        })
+    }
+
+    pub(super) fn vouch(&self, vouch: Vouch) {
+        let (id, network) = (vouch.id, self.services.network.clone());
+        self.services.history.vouch(vouch, move |response| {
+            // The task ends only after this loop.
+            let _ = network.send(NetworkCommand::Respond { id, response });
+        });
+    }
+}

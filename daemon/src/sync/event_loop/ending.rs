@@ -1,0 +1,59 @@
+//! Event loop shutdown: finishes pending work and delivers this device's last events to its peers.
+
+use std::time::{Duration, SystemTime};
+
+use p2p_sync_core::engine::Input;
+use tracing::{error, info, warn};
+
+use super::{Channels, EventLoop, LoopError};
+
+/// How long a daemon that stops waits for its peers to have its last events.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+/// The time-out of installs and writes under way.
+const END_LIMIT: Duration = Duration::from_secs(3);
+
+impl EventLoop {
+    /// Ends the locks of saves, and waits for installs and writes under way, so that a stop is clean.
+    pub(crate) async fn wind_down(&mut self, channels: &mut Channels, started: SystemTime) {
+        if self.fatal.is_none() {
+            let stopped = self.input(Input::Stop);
+            self.note_failed_end(stopped);
+        }
+        if tokio::time::timeout(END_LIMIT, self.end(channels)).await.is_err() {
+            warn!("Some file updates are unfinished; they will resume at the next start");
+        }
+        let _slow_disk = tokio::time::timeout(ANSWER_TIMEOUT, self.save_presence()).await;
+        let up = started.elapsed().unwrap_or_default().as_secs();
+        info!(up_s = up, "Stopping");
+    }
+
+    async fn end(&mut self, channels: &mut Channels) {
+        let mut patience = std::pin::pin!(tokio::time::sleep(ANSWER_TIMEOUT));
+        let mut is_patient = true;
+        while self.fatal.is_none() {
+            let is_telling = is_patient && self.engine.is_telling();
+            let is_writing = self.durable < self.submitted || !self.tokens.is_empty();
+            if !is_telling && !is_writing && !self.engine.is_installing() {
+                return;
+            }
+            let result = tokio::select! {
+                Some(result) = channels.persisted.recv() => self.persisted(result),
+                Some(event) = channels.disk.recv() => self.disk(event),
+                Some(event) = channels.network.recv(), if is_telling => self.network(event),
+                () = &mut patience, if is_patient => {
+                    is_patient = false;
+                    Ok(())
+                }
+                else => return,
+            };
+            self.note_failed_end(result);
+        }
+    }
+
+    fn note_failed_end(&mut self, result: Result<(), LoopError>) {
+        if let Err(error) = result {
+            error!(error = %p2p_sync_folder::error_chain(&error), "Cannot finish pending work before shutdown");
+            self.fatal = Some(p2p_sync_folder::error_chain(&error));
+        }
+    }
+}

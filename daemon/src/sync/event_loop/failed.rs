@@ -1,0 +1,101 @@
+//! Operation after a failure of the store, the journal or a service such as the network.
+//!
+//! Nothing is written, installed, published or acknowledged any more, and no failed write is ever tried again
+//! as if it might succeed: pending outputs of the engine are discarded. The process keeps running, so that
+//! `status` can show the reason and peers can still read contents; those are checked against their hashes
+//! when they are read. The next start resumes from the durable state, as after a crash.
+
+use std::time::Duration;
+
+use tracing::error;
+
+use super::{Channels, EventLoop, LoopError};
+use crate::network::NetworkEvent;
+use crate::sync::api::ControlCommand;
+
+/// The instructions at the end of a failure's text.
+const AFTER_CRASH: &str =
+    "sync has stopped and resumes automatically. This is a bug; the log has the details";
+const AFTER_STORAGE_FAILURE: &str =
+    "sync has stopped and resumes automatically. If this lasts, free disk space or check the disk";
+
+/// The time between two snapshots for `status`: little changes any more.
+const FAILED_STATUS_INTERVAL: Duration = Duration::from_secs(1);
+
+impl LoopError {
+    const fn next_step(&self) -> &'static str {
+        match self {
+            Self::Store(_) | Self::View | Self::Journal(_) => AFTER_STORAGE_FAILURE,
+            Self::ServiceEnded(_) => AFTER_CRASH,
+        }
+    }
+}
+
+impl EventLoop {
+    /// Returns whether something that had to be durable is not.
+    pub(crate) const fn has_failed(&self) -> bool {
+        self.fatal.is_some()
+    }
+
+    /// Fails if the journal accepts nothing any more.
+    pub(super) fn check_journal(&self) -> Result<(), LoopError> {
+        self.services
+            .journal
+            .failure()
+            .map_or(Ok(()), |why| Err(LoopError::Journal(why)))
+    }
+
+    /// Reports the failure until shutdown is requested.
+    pub(crate) async fn run_failed(&mut self, channels: &mut Channels, error: &LoopError) {
+        let why = format!("{}; {}", p2p_sync_folder::error_chain(error), error.next_step());
+        error!(error = %why, "Sync stopped");
+        self.stand_still(&why);
+        let mut status = tokio::time::interval(FAILED_STATUS_INTERVAL);
+        let mut alive = crate::support::systemd::alive_ticks();
+        loop {
+            tokio::select! {
+                biased;
+                _ = channels.shutdown.changed() => return,
+                _ = alive.tick() => crate::support::systemd::alive(),
+                _ = status.tick() => self.publish_status(),
+                Some(command) = channels.control.recv() => self.answer_failed(command),
+                Some(question) = channels.judges.recv() => self.judge(question),
+                Some(event) = channels.network.recv() => self.serve_only(event),
+                Some(_) = channels.fetch.recv() => {}
+                Some(_) = channels.requests.recv() => {}
+                Some(_) = channels.disk.recv() => {}
+                Some(_) = channels.persisted.recv() => {}
+                Some(_) = channels.changes.recv() => {}
+            }
+        }
+    }
+
+    fn stand_still(&mut self, why: &str) {
+        self.services.journal.refuse(why);
+        self.services.writer.refuse();
+        self.services.fetcher.cancel_all();
+        self.fatal = Some(why.to_owned());
+        self.publish_status();
+        // Callers that wait find the reason in the status.
+        self.waiting.clear();
+        self.scrubs.clear();
+        self.refreshing.clear();
+    }
+
+    /// Answers what needs no more than the journal or the ledger as it is stored; all else is dropped, and the caller
+    /// finds the reason in the status.
+    fn answer_failed(&self, command: ControlCommand) {
+        match command {
+            ControlCommand::GetJournal { reply } => drop(reply.send(Ok(self.journal_summary()))),
+            ControlCommand::Ledger(command) => self.read_ledger(command),
+            _ => {}
+        }
+    }
+
+    /// Gives contents to those who ask; all else is left unanswered, since what is believed may not be durable.
+    fn serve_only(&self, event: NetworkEvent) {
+        if let NetworkEvent::Stream { from, stream } = event {
+            self.serve(from, stream);
+        }
+    }
+}

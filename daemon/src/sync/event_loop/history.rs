@@ -1,0 +1,162 @@
+//! Handles requests from the tasks that read and restore versions.
+
+use p2p_sync_core::engine::{Command, CommandError, CommandId, FolderState, Input, StateView as _};
+use p2p_sync_core::ids::ContentHash;
+use p2p_sync_core::ignore::IgnoreRules as _;
+use p2p_sync_core::rel_path::RelPath;
+
+use super::{EventLoop, LoopError, Waiting};
+use crate::sync::api::{ConflictCommand, ControlError, QuarantineCommand};
+use crate::sync::history::Ask;
+use crate::sync::tasks::install::DiskCommand;
+
+impl EventLoop {
+    pub(super) fn ask(&mut self, ask: Ask) -> Result<(), LoopError> {
+        match ask {
+            Ask::Get { content, size, reply } => {
+                self.wanted.add(content, reply);
+                self.fetch_for_task(content, size);
+            }
+            Ask::Purge(command) => return self.purge_command(command),
+            Ask::Purged(job, outcome) => {
+                return self.with_engine(|engine, now, view| engine.finish_purge(&job, outcome, now, view));
+            }
+            Ask::Merge(ask) => return self.answer_merge(*ask),
+            Ask::Release(content) => {
+                let is_awaited = self.wanted.is_awaited(&content);
+                if self.wanted.release(&content) && !self.engine.uses_content(&content) {
+                    if is_awaited {
+                        self.cancel_for_task(content);
+                    } else {
+                        self.drop_content(vec![content]);
+                    }
+                }
+            }
+            Ask::Drop(content) if self.engine.uses_content(&content) => {}
+            Ask::Drop(content) => self.drop_content(vec![content]),
+            Ask::Restore { jobs, reply } => self.to_disk(DiskCommand::Restore { jobs, reply }),
+            Ask::Change { jobs, reply } => self.to_disk(DiskCommand::Change { jobs, reply }),
+            Ask::Rescan(paths) => self.rescan(paths),
+            Ask::Selection(ask) => return self.selection_asked(ask),
+            Ask::Roles { events, reply } => {
+                let role = |(log, seq)| self.engine.role_at(log, seq);
+                // A task that went away wants no answer.
+                let _ = reply.send(events.into_iter().map(role).collect());
+            }
+            Ask::Cause { path, reply } => {
+                return self.do_for_task(Command::Why { path }, Some(Waiting::Cause(reply)));
+            }
+        }
+        Ok(())
+    }
+
+    /// Has the engine do something for a task, which may wait for the reply.
+    pub(super) fn do_for_task(
+        &mut self,
+        command: Command,
+        waiting: Option<Waiting>,
+    ) -> Result<(), LoopError> {
+        self.next_command += 1;
+        let id = CommandId(self.next_command);
+        self.waiting.extend(waiting.map(|waiting| (id, waiting)));
+        self.input(Input::Command { id, command })
+    }
+
+    /// Returns why versions cannot be restored on this device; `None` if they can.
+    pub(super) fn may_not_restore(&self) -> Option<ControlError> {
+        if let Err(error) = self.engine.mode().check_sends() {
+            return Some(error.into());
+        }
+        let status = self.engine.status();
+        match status.role {
+            None => Some(CommandError::NoGroup.into()),
+            Some(role) if !role.may_write() => Some(CommandError::NotAllowed.into()),
+            // Until the first scan is over a change could be taken for an old copy.
+            Some(_) if matches!(status.state, FolderState::Starting | FolderState::Scanning) => {
+                Some(ControlError::NotReady)
+            }
+            Some(_) => None,
+        }
+    }
+
+    /// Returns why directories cannot be left out now; `None` if they can.
+    pub(super) fn may_not_choose(&self) -> Option<ControlError> {
+        let status = self.engine.status();
+        match status.state {
+            _ if status.role.is_none() => Some(CommandError::NoGroup.into()),
+            FolderState::Starting | FolderState::Scanning => Some(ControlError::NotReady),
+            _ => None,
+        }
+    }
+
+    /// Hands on what is asked about the quarantine.
+    pub(super) fn quarantine(&self, command: QuarantineCommand) {
+        let history = &self.services.history;
+        match command {
+            QuarantineCommand::List { after, limit, reply } => history.quarantined(after, limit, reply),
+            QuarantineCommand::Accept { path, version, reply } => match self.may_not_accept(&path) {
+                // The caller may have gone.
+                Some(error) => drop(reply.send(Err(error))),
+                None => history.accept(path, version, reply),
+            },
+            QuarantineCommand::Drop { path, version, reply } => {
+                history.drop_quarantined(path, version, reply);
+            }
+        }
+    }
+
+    /// Hands on what is asked about conflicts.
+    pub(super) fn conflict(&self, command: ConflictCommand) {
+        let history = &self.services.history;
+        match command {
+            ConflictCommand::List(wanted, reply) => history.conflicts(wanted, reply),
+            ConflictCommand::Merge(path, reply) => match self.may_not_accept(&path) {
+                // The caller may have gone.
+                Some(error) => drop(reply.send(Err(error))),
+                None => history.merge_with_program(path, reply),
+            },
+            ConflictCommand::Settle(choice, reply) => {
+                let mut places = std::iter::once(&choice.path).chain(choice.own.iter().map(|own| &own.path));
+                match places.find_map(|path| self.may_not_accept(path)) {
+                    // The caller may have gone.
+                    Some(error) => drop(reply.send(Err(error))),
+                    None => history.settle_conflict(choice, reply),
+                }
+            }
+        }
+    }
+
+    /// Returns why a change of a path would not be published; `None` if it would.
+    pub(super) fn may_not_accept(&self, path: &RelPath) -> Option<ControlError> {
+        if let Err(error) = self.engine.mode().check_sends() {
+            return Some(error.into());
+        }
+        let (path, role) = (path.clone(), self.engine.status().role);
+        if role.is_some() && !self.engine.may_write(&path) {
+            return Some(ControlError::MayNotWrite { path, role });
+        }
+        let rules = self.rules.as_ref();
+        if self.engine.is_excluded(&path) && self.services.view.installed(&path).is_none() {
+            let excluded = path
+                .ancestors()
+                .find(|dir| self.engine.excluded_dirs().contains(dir));
+            let above = excluded.unwrap_or_else(|| path.clone());
+            return Some(ControlError::LeftOutAbove { path, above });
+        }
+        if rules.is_some_and(|rules| rules.is_ignored(&path, false)) {
+            return Some(ControlError::Ignored { path });
+        }
+        self.may_not_restore()
+    }
+
+    /// Notifies tasks of the contents that arrived; returns those that are for the engine.
+    pub(super) fn came(&mut self, mut contents: Vec<ContentHash>) -> Vec<ContentHash> {
+        contents.retain(|content| {
+            self.cancelled.remove(content);
+            let wanted = self.wanted.contains(content);
+            self.wanted.answer(content, &Ok(()));
+            !wanted || self.engine.is_fetching(content)
+        });
+        contents
+    }
+}

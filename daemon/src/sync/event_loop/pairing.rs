@@ -1,0 +1,117 @@
+//! Pairing by name: from a user's command to the engine, and back.
+
+use p2p_sync_core::engine::{
+    Command, CommandError, CommandId, Input, JoinChoice, LanDevice, PairCommand, PairReply, Reply,
+};
+use tokio::sync::mpsc;
+
+use super::commands::{answer, joined};
+use super::{EventLoop, LoopError, Waiting};
+use crate::sync::api::{Approved, ControlError, JoinStep, PairingCommand, ReplyTo};
+
+/// A command about pairing that the engine has not answered yet.
+pub(super) enum WaitingPair {
+    List(ReplyTo<Vec<LanDevice>>),
+    Join(mpsc::Sender<Result<JoinStep, ControlError>>, Option<JoinChoice>),
+    Approve(ReplyTo<Approved>),
+    Refuse(ReplyTo<()>),
+}
+
+impl EventLoop {
+    pub(super) fn pairing(&mut self, command: PairingCommand) -> Result<(), LoopError> {
+        let (command, waiting) = match command {
+            PairingCommand::List { reply } => (PairCommand::List, WaitingPair::List(reply)),
+            PairingCommand::Join { name, choice, steps } => {
+                (PairCommand::Join { name }, WaitingPair::Join(steps, choice))
+            }
+            PairingCommand::GivenUp => return self.give_up_joins(),
+            PairingCommand::Approve {
+                device,
+                code,
+                role,
+                person,
+                reply,
+            } => (
+                PairCommand::Approve {
+                    device,
+                    code,
+                    role,
+                    person,
+                },
+                WaitingPair::Approve(reply),
+            ),
+            PairingCommand::Refuse { device, reply } => {
+                (PairCommand::Refuse { device }, WaitingPair::Refuse(reply))
+            }
+        };
+        self.next_command += 1;
+        let id = CommandId(self.next_command);
+        self.waiting.insert(id, Waiting::Pair(waiting));
+        let command = Command::Pair(command);
+        self.input(Input::Command { id, command })
+    }
+
+    /// Gives up the joins, and looks at the local network, whose callers are gone.
+    fn give_up_joins(&mut self) -> Result<(), LoopError> {
+        let is_gone = |waiting: &Waiting| match waiting {
+            Waiting::Pair(WaitingPair::Join(steps, _)) => steps.is_closed(),
+            Waiting::Pair(WaitingPair::List(reply)) => reply.is_closed(),
+            _ => false,
+        };
+        let gone: Vec<CommandId> = self
+            .waiting
+            .iter()
+            .filter(|(_, waiting)| is_gone(waiting))
+            .map(|(id, _)| *id)
+            .collect();
+        for join in gone {
+            self.next_command += 1;
+            let id = CommandId(self.next_command);
+            let command = Command::Pair(PairCommand::Cancel { join });
+            self.input(Input::Command { id, command })?;
+        }
+        Ok(())
+    }
+
+    /// Passes the engine's reply on; a join stays pending while it has only its six digits.
+    pub(super) fn answer_pairing(
+        &mut self,
+        id: CommandId,
+        waiting: WaitingPair,
+        reply: Result<Reply, CommandError>,
+    ) {
+        match waiting {
+            WaitingPair::List(to) => {
+                let _ = to.send(answer(reply, |reply| match reply {
+                    Reply::Pair(PairReply::Found(devices)) => Some(devices),
+                    _ => None,
+                }));
+            }
+            WaitingPair::Approve(to) => {
+                let _ = to.send(answer(reply, |reply| match reply {
+                    Reply::Pair(PairReply::Approved { device, name, role }) => {
+                        Some(Approved { device, name, role })
+                    }
+                    _ => None,
+                }));
+            }
+            WaitingPair::Refuse(to) => {
+                let _ = to.send(answer(reply, |reply| matches!(reply, Reply::Done).then_some(())));
+            }
+            // There is room for both steps of a join.
+            WaitingPair::Join(steps, choice) => {
+                if let Ok(Reply::Pair(PairReply::Code { asked, code })) = reply {
+                    let _ = steps.try_send(Ok(JoinStep::Code { asked, code }));
+                    let waiting = Waiting::Pair(WaitingPair::Join(steps, choice));
+                    self.waiting.insert(id, waiting);
+                    return;
+                }
+                let joined = answer(reply, joined);
+                if joined.is_ok() {
+                    self.join_choice = choice;
+                }
+                let _ = steps.try_send(joined.map(JoinStep::Joined));
+            }
+        }
+    }
+}

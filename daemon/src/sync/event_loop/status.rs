@@ -1,0 +1,239 @@
+//! Publishes the daemon's status and progress.
+
+mod healing;
+mod upgrades;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use p2p_sync_core::engine::{FolderState, Input, StateView as _};
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::clock;
+use p2p_sync_folder::file_set::is_unsent_database;
+use tracing::info;
+
+use super::{EventLoop, LoopError};
+use crate::sync::api::{StatusSnapshot, Warning};
+use crate::sync::progress::{DeviceSample, FileSample, Progress, Sample, Tracker};
+
+/// The time between two measurements of the progress, while anything moves.
+pub(super) const MEASURE_INTERVAL: Duration = Duration::from_secs(1);
+/// Paths that could not be looked at which a snapshot names.
+const MAX_UNREADABLE: usize = 100;
+/// Displaced files that the status names.
+const MAX_DISPLACED: usize = 10;
+
+/// The warning about file systems that other machines change, too.
+fn shared() -> Warning {
+    Warning {
+        code: "FOLDER_SHARED",
+        message: "This file system (a network share or FUSE) does not report remote changes; they are found \
+            by periodic scans (folder.scan_interval)"
+            .to_owned(),
+    }
+}
+
+/// The progress at the last measurement.
+#[derive(Debug, Default)]
+pub(super) struct Measured {
+    tracker: Tracker,
+    newest: Arc<Progress>,
+    /// Looks at what changed in the folder: the newest that began, and the newest that is over.
+    looks: (u64, u64),
+}
+
+impl Measured {
+    /// Returns the number of a look that begins.
+    pub(super) const fn looks_begin(&mut self) -> u64 {
+        self.looks.0 += 1;
+        self.looks.0
+    }
+
+    pub(super) const fn is_looking(&self) -> bool {
+        self.looks.0 != self.looks.1
+    }
+
+    /// Records that all looks up to this one are over.
+    pub(super) const fn looks_ended(&mut self, no: u64) {
+        self.looks.1 = no;
+    }
+}
+
+impl EventLoop {
+    /// Publishes what `status` and `peers` show.
+    pub(super) fn publish_status(&mut self) {
+        self.note_locks();
+        self.cancel_abandoned_leave();
+        self.publish_merges();
+        self.services
+            .versions
+            .set_frozen(self.fatal.is_some() || self.engine.needs_all_versions());
+        let mut engine = self.engine.status();
+        let has_unsent = self.scan_problems.iter().any(|(_, why)| is_unsent_database(why));
+        if engine.state == FolderState::InSync && (has_unsent || self.repositories.is_unchecked()) {
+            engine.state = FolderState::Syncing;
+        }
+        if self.fatal.is_none() && engine.state == FolderState::InSync && !self.left.is_empty() {
+            let left = std::mem::take(&mut self.left);
+            self.drop_content(left);
+        }
+        if self.fatal.is_none() && self.last_state != Some(engine.state) {
+            self.last_state = Some(engine.state);
+            let (files, needed, conflicts) = (engine.files_total, engine.files_needed, engine.conflicts);
+            info!(state = ?engine.state, files, needed, conflicts, "Folder state changed");
+        }
+        let unreadable = self.scan_problems.iter().take(MAX_UNREADABLE).cloned().collect();
+        let releases = self.engine.upgrade_status();
+        let failure = self.fatal.as_ref().or(self.failure.as_ref()).cloned();
+        let failure = failure.or_else(|| upgrades::failure(&releases, &engine));
+        let connections = self.update_health(&engine);
+        let warnings = self
+            .rule_warnings()
+            .chain(self.rule_feed.warnings(self.engine.waits_for_group_rules()))
+            .chain(self.mode_warning(&engine))
+            .chain(self.local_only_warning())
+            .chain(self.repositories.warnings())
+            .chain(self.displaced_warnings())
+            .chain(self.purge_warning())
+            .chain(self.healing_warnings())
+            .chain(self.device_warnings())
+            .chain(self.damage_warnings())
+            .chain(connections)
+            .chain(self.services.is_shared.then(shared))
+            .chain(upgrades::warnings(&releases, &engine))
+            .collect();
+        let author_bytes = match &self.fatal {
+            None => self.services.view.author_bytes(),
+            Some(_) => self.services.status.borrow().author_bytes.clone(),
+        };
+        let progress = match &self.fatal {
+            None => self.progress.newest.clone(),
+            Some(_) => Arc::default(),
+        };
+        let mut next = StatusSnapshot {
+            name: self.engine.name().to_owned(),
+            engine,
+            progress,
+            author_bytes,
+            listen: self.listening.all(),
+            watcher_degraded: (self.services.degraded)(),
+            failure,
+            warnings,
+            left_out: match &self.fatal {
+                None => self.left_out(),
+                Some(_) => Vec::new(),
+            },
+            unreadable,
+            unreadable_count: self.scan_problems.len() as u64,
+            bytes_in: self.services.stats.bytes_in(),
+            bytes_out: self.services.stats.bytes_out(),
+            limits: self.services.limits.limiter.now(),
+            ..StatusSnapshot::clone(&self.services.status.borrow())
+        };
+        let questions =
+            crate::sync::api::mass_change_warnings(&next, |device| self.engine.mass_counts(device));
+        next.warnings.splice(..0, questions);
+        self.services.status.send_if_modified(|current| {
+            let changed = **current != next;
+            if changed {
+                *current = Arc::new(next);
+            }
+            changed
+        });
+    }
+
+    pub(super) fn note_displaced(&mut self, paths: &[RelPath]) {
+        self.displaced = paths
+            .iter()
+            .chain(&self.displaced)
+            .take(MAX_DISPLACED)
+            .cloned()
+            .collect();
+    }
+
+    fn displaced_warnings(&self) -> impl Iterator<Item = Warning> {
+        let exists =
+            move |path: &&RelPath| self.fatal.is_none() && self.services.view.installed(path).is_some();
+        self.displaced.iter().filter(exists).map(|path| Warning {
+            code: "FILE_DISPLACED",
+            message: format!(
+                "A program kept writing to a replaced file; its data is in {path}. Rename or delete that file"
+            ),
+        })
+    }
+
+    fn rule_warnings(&self) -> impl Iterator<Item = Warning> {
+        let bad = self.rule_problems.iter().take(20);
+        let bad = bad.map(|why| format!("Skipped an ignore pattern: {why}"));
+        let failed = self.rules_failed.iter();
+        let failed =
+            failed.map(|why| format!("Cannot reload the ignore patterns; keeping the previous ones: {why}"));
+        bad.chain(failed).map(|message| Warning {
+            code: "BAD_PATTERN",
+            message,
+        })
+    }
+
+    /// Looks how far everything is; returns whether anything is still to be done, here or on a connected device.
+    pub(super) fn measure(&mut self) -> Result<bool, LoopError> {
+        let stats = self.services.stats.clone();
+        stats.keep_coming(|content| self.engine.paths_lacking(content).next().is_some());
+        let parts = stats.coming().into_iter().map(|(content, it)| (content, it.here));
+        self.input(Input::Parts(parts.collect()))?;
+        let sample = self.sample();
+        let progress = self.progress.tracker.take(sample);
+        stats.keep_going(|(device, content)| self.progress.tracker.is_going(*device, *content));
+        let is_moving = progress.is_moving();
+        self.progress.newest = Arc::new(progress);
+        Ok(is_moving)
+    }
+
+    fn sample(&self) -> Sample {
+        let status = self.engine.status();
+        let others = status.peers.iter();
+        let others = others.filter(|peer| peer.role.is_some() && Some(peer.device) != status.device);
+        let devices = others.map(|peer| DeviceSample {
+            device: peer.device,
+            is_connected: peer.connected,
+            has_all: peer.in_sync,
+            leaves_out: peer.leaves_out,
+            lacks: self.engine.lacked_by(&peer.device),
+        });
+        Sample {
+            at: clock::now().boot,
+            is_known: self.failure.is_none()
+                && matches!(status.state, FolderState::Syncing | FolderState::InSync),
+            lacks: self.engine.lacking(),
+            content_in: self.services.stats.content_in(),
+            unpublished: self.engine.local_backlog() as u64,
+            is_looking: self.is_looking() || self.engine.has_unpublished_files(),
+            has_local_only: self.engine.local_only().next().is_some(),
+            held: status.join_held,
+            files: self.files_under_way(),
+            devices: devices.collect(),
+        }
+    }
+
+    fn files_under_way(&self) -> Vec<FileSample> {
+        let stats = &self.services.stats;
+        let coming = stats.coming().into_iter().filter_map(|(content, it)| {
+            Some(FileSample {
+                content,
+                to: None,
+                path: self.engine.paths_lacking(&content).next()?.clone(),
+                size: it.size,
+                done: it.here,
+            })
+        });
+        let going = stats.going().into_iter().filter_map(|((device, content), it)| {
+            Some(FileSample {
+                content,
+                to: Some(device),
+                path: self.services.view.path_with_content(&content)?,
+                size: it.size,
+                done: it.reached,
+            })
+        });
+        coming.chain(going).collect()
+    }
+}

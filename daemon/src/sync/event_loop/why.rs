@@ -1,0 +1,91 @@
+//! Completes the engine's explanation of a path: whether it is scanned, and a directory's entries.
+
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::Path;
+
+use p2p_sync_core::engine::{Cause, CommandError, Reply};
+use p2p_sync_core::ignore::IgnoreRules;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::vfs::Root;
+
+use super::EventLoop;
+use super::commands::answer;
+use crate::sync::api::{Obstacle, ReplyTo, WhyAnswer};
+
+/// Names listed of a directory whose content blocks its removal.
+const MAX_BLOCKERS: usize = 20;
+
+impl EventLoop {
+    /// Completes the engine's report about a path. The directory is read by another thread: its disk may be slow.
+    pub(super) fn answer_why(&self, to: ReplyTo<WhyAnswer>, reply: Result<Reply, CommandError>) {
+        let report = answer(reply, |reply| match reply {
+            Reply::Why(report) => Some(*report),
+            _ => None,
+        });
+        let mut report = match report {
+            Ok(report) => report,
+            Err(error) => return drop(to.send(Err(error))),
+        };
+        let offline = self.offline_without(&report);
+        report.behind.extend(offline);
+        let unreadable = self.unreadable(&report.path);
+        let is_excluded =
+            report.cause == Cause::InSync && !report.present && self.engine.is_excluded(&report.path);
+        let rules = self.rules.clone();
+        let folder = self.services.status.borrow().folder.clone();
+        tokio::task::spawn_blocking(move || {
+            let obstacle = match rules {
+                Some(rules) if rules.is_ignored(&report.path, is_dir(&folder, &report.path)) => {
+                    Some(Obstacle::Ignored)
+                }
+                _ if is_excluded => Some(Obstacle::Ignored),
+                _ => unreadable,
+            };
+            let blockers = if report.removal {
+                names_in(&folder, &report.path)
+            } else {
+                Vec::new()
+            };
+            let answer = WhyAnswer {
+                report,
+                obstacle,
+                blockers,
+            };
+            // The caller may have gone.
+            let _ = to.send(Ok(answer));
+        });
+    }
+
+    /// Returns why a path cannot be scanned; the reason of a directory applies to everything below it.
+    fn unreadable(&self, path: &RelPath) -> Option<Obstacle> {
+        let problem = |at: &RelPath| {
+            let mut problems = self.scan_problems.iter();
+            problems
+                .find(|(problem, _)| problem == at)
+                .map(|(_, why)| why.clone())
+        };
+        std::iter::once(path.clone())
+            .chain(path.ancestors())
+            .find_map(|at| problem(&at).map(Obstacle::Unreadable))
+    }
+}
+
+fn is_dir(folder: &Path, path: &RelPath) -> bool {
+    let path = folder.join(OsStr::from_bytes(path.as_bytes()));
+    path.symlink_metadata().is_ok_and(|meta| meta.is_dir())
+}
+
+/// Returns what lies in a directory of the folder; nothing if it is none, or cannot be read.
+fn names_in(folder: &Path, dir: &RelPath) -> Vec<RelPath> {
+    let names = Root::open(folder)
+        .ok()
+        .and_then(|root| root.open_dir(Some(dir)).ok()?.names().ok());
+    let names = names.unwrap_or_default().into_iter();
+    let mut paths: Vec<RelPath> = names
+        .filter_map(|name| dir.join(&name).ok())
+        .take(MAX_BLOCKERS)
+        .collect();
+    paths.sort();
+    paths
+}

@@ -1,0 +1,285 @@
+//! The disk work of `syncctl choose`. The engine decides what is excluded and which files are removed.
+//!
+//! A removed file is kept as an old version long enough to detect programs that still write to it; then its
+//! space is freed. The operation continues if the caller disconnects.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use p2p_sync_core::engine::{EvictionReport, ExcludeRequest};
+use p2p_sync_core::ignore::IgnoreRules as _;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::tree::Installed;
+use p2p_sync_folder::ignore_rules::{self, IGNORE_FILE};
+use p2p_sync_folder::installer::{KnownFile, Survey};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{sleep, timeout};
+use tracing::warn;
+
+pub(crate) use super::parts::Selection;
+use super::{Ask, History, parts};
+use crate::sync::api::selection::{LeaveStep, MAX_NAMED, Obstacle, Parts, TakenIn};
+use crate::sync::api::{ControlError, ReplyTo};
+
+/// Paths of one directory that are removed at once: they are kept in memory, at about 300 bytes each.
+const MAX_PATHS: usize = 1 << 20;
+/// The time between two progress reports.
+const REPORT_INTERVAL: Duration = Duration::from_millis(250);
+/// How long a removed file is kept for programs that still write to it: longer than until the installer looks first.
+const PAUSE: Duration = Duration::from_millis(2_500);
+
+type Steps = mpsc::Sender<Result<LeaveStep, ControlError>>;
+
+/// A request to the event loop about selective sync or the ignore rules.
+#[derive(Debug)]
+pub(crate) enum SelectionAsk {
+    /// Exclude directories; answered when the eviction has ended.
+    Exclude(ExcludeRequest, ReplyTo<()>),
+    /// Return the eviction's results since the last such request.
+    Report(oneshot::Sender<EvictionReport>),
+    /// End exclusions; answered when that is durable.
+    Include(Vec<RelPath>, ReplyTo<()>),
+    /// Read the ignore patterns again.
+    ReloadRules,
+    /// Show why a version of the group's ignore file is missing; `None` if all are stored.
+    GroupRulesMissing(Option<String>),
+}
+
+impl History {
+    /// Lists a directory of the group's folder.
+    pub(crate) fn list_parts(
+        self: &Arc<Self>,
+        dir: Option<RelPath>,
+        selection: Selection,
+        reply: ReplyTo<Parts>,
+    ) {
+        let this = Arc::clone(self);
+        tokio::spawn(async move {
+            let list = move |this: &Self| {
+                let parts = this.read(|view| {
+                    Ok(parts::list(
+                        view,
+                        &selection,
+                        this.installer.folder(),
+                        dir.as_ref(),
+                    ))
+                })?;
+                parts.ok_or(ControlError::NoDirectory { path: dir })
+            };
+            let _ = reply.send(this.blocking(list).await);
+        });
+    }
+
+    /// Excludes directories and reports the progress of their removal.
+    pub(crate) fn leave_out(self: &Arc<Self>, dirs: Vec<RelPath>, steps: Steps) {
+        let this = Arc::clone(self);
+        tokio::spawn(async move {
+            let result = this.run_leave_out(dirs, &steps).await;
+            let last = result.map(|step| LeaveStep { done: true, ..step });
+            let _ = steps.send(last).await;
+        });
+    }
+
+    async fn run_leave_out(
+        self: &Arc<Self>,
+        dirs: Vec<RelPath>,
+        steps: &Steps,
+    ) -> Result<LeaveStep, ControlError> {
+        let _permit = self.choosing.try_acquire().map_err(|_| ControlError::Choosing)?;
+        let surveyed = dirs.clone();
+        let request = self.blocking(move |this| this.exclude_request(surveyed)).await?;
+        let (mut total, removed) = self.evict(request, steps).await?;
+        if total.obstacles_total > 0 {
+            let explain = move |this: &Self| {
+                for Obstacle { path, reason } in &mut total.obstacles {
+                    *reason = this.installer.database_obstacle(path).unwrap_or(*reason);
+                }
+                Ok(total)
+            };
+            return self.blocking(explain).await;
+        }
+        sleep(PAUSE).await;
+        self.blocking(move |this| {
+            let freed = this.installer.free(&removed);
+            total.freed = freed.map_err(|e| ControlError::Read(e.to_string()))?.bytes;
+            for dir in &dirs {
+                total.stayed.extend(this.survey(dir, BTreeMap::new())?.strange);
+            }
+            total.stayed_total = total.stayed.len() as u64;
+            total.stayed.truncate(MAX_NAMED);
+            Ok(total)
+        })
+        .await
+    }
+
+    /// Compares the directories with the store.
+    fn exclude_request(&self, dirs: Vec<RelPath>) -> Result<ExcludeRequest, ControlError> {
+        let mut request = ExcludeRequest::default();
+        for dir in dirs {
+            let (is_dir, rows) =
+                self.read(|view| Ok((parts::is_dir(view, &dir), view.installed_in(&dir, MAX_PATHS))))?;
+            if !is_dir {
+                return Err(ControlError::NoDirectory { path: Some(dir) });
+            }
+            let rows = rows.ok_or_else(|| ControlError::TooMany { path: dir.clone() })?;
+            let survey = self.survey(&dir, rows)?;
+            let files = survey.known.into_iter().map(|file| (file.path, file.fingerprint));
+            request.verified.extend(files.chain(survey.dirs));
+            request.changed.extend(survey.changed);
+            request.dirs.push(dir);
+        }
+        Ok(request)
+    }
+
+    fn survey(&self, dir: &RelPath, rows: BTreeMap<RelPath, Installed>) -> Result<Survey, ControlError> {
+        self.installer
+            .survey(dir, rows)
+            .map_err(|source| ControlError::Io {
+                path: self.installer.folder().join(dir.to_string()),
+                source,
+            })
+    }
+
+    /// Runs the engine's eviction to its end; returns the totals and the removed files.
+    async fn evict(
+        &self,
+        request: ExcludeRequest,
+        steps: &Steps,
+    ) -> Result<(LeaveStep, Vec<KnownFile>), ControlError> {
+        let (reply, mut ended) = oneshot::channel();
+        self.ask(Ask::Selection(SelectionAsk::Exclude(request, reply)))?;
+        let (mut total, mut removed) = (LeaveStep::default(), Vec::new());
+        loop {
+            let end = timeout(REPORT_INTERVAL, &mut ended).await;
+            let (reply, report) = oneshot::channel();
+            self.ask(Ask::Selection(SelectionAsk::Report(reply)))?;
+            let report = report.await.map_err(|_| ControlError::Stopping)?;
+            for (path, node, fingerprint) in report.removed {
+                total.removed.add(fingerprint.size);
+                removed.push(KnownFile {
+                    path,
+                    content: node.content(),
+                    fingerprint,
+                });
+            }
+            total.obstacles_total += report.obstacles.len() as u64;
+            let named = report.obstacles.into_iter().take(MAX_NAMED);
+            total
+                .obstacles
+                .extend(named.map(|(path, reason)| Obstacle { path, reason }));
+            if let Ok(end) = end {
+                end.map_err(|_| ControlError::Stopping)??;
+                return Ok((total, removed));
+            }
+            // The caller may have gone, or be slow.
+            let _ = steps.try_send(Ok(total.clone()));
+        }
+    }
+
+    /// Includes directories again.
+    pub(crate) fn take_in(
+        self: &Arc<Self>,
+        dirs: Vec<RelPath>,
+        selection: Selection,
+        reply: ReplyTo<TakenIn>,
+    ) {
+        let this = Arc::clone(self);
+        tokio::spawn(async move {
+            let _ = reply.send(this.run_take_in(dirs, selection).await);
+        });
+    }
+
+    async fn run_take_in(
+        self: &Arc<Self>,
+        dirs: Vec<RelPath>,
+        selection: Selection,
+    ) -> Result<TakenIn, ControlError> {
+        let _permit = self.choosing.try_acquire().map_err(|_| ControlError::Choosing)?;
+        let (named, out) = (dirs.clone(), selection.dirs.clone());
+        let mut taken = self
+            .blocking(move |this| this.measure_included(&named, &out))
+            .await?;
+        let (reply, stored) = oneshot::channel();
+        self.ask(Ask::Selection(SelectionAsk::Include(dirs.clone(), reply)))?;
+        stored.await.map_err(|_| ControlError::Stopping)??;
+        self.blocking(move |this| {
+            this.remove_patterns(&dirs)?;
+            let rules = selection
+                .source
+                .read()
+                .map_err(|e| ControlError::Read(p2p_sync_folder::error_chain(&e)))?;
+            let ignored = dirs.iter().filter(|dir| rules.is_ignored(dir, true));
+            let is_below = |out: &&RelPath| !dirs.contains(out) && dirs.iter().any(|dir| out.is_below(dir));
+            taken.still_out = ignored
+                .chain(selection.dirs.iter().filter(is_below))
+                .take(MAX_NAMED)
+                .cloned()
+                .collect();
+            Ok(taken)
+        })
+        .await
+    }
+
+    /// Checks the directories to include and adds up their sizes.
+    fn measure_included(&self, dirs: &[RelPath], out: &BTreeSet<RelPath>) -> Result<TakenIn, ControlError> {
+        let mut taken = TakenIn {
+            free: parts::free(self.installer.folder()),
+            ..TakenIn::default()
+        };
+        self.read(|view| {
+            for dir in dirs {
+                let path = dir.clone();
+                if let Some(above) = dir
+                    .ancestors()
+                    .find(|above| out.contains(above) && !dirs.contains(above))
+                {
+                    return Err(ControlError::LeftOutAbove { path, above });
+                }
+                if !parts::is_dir(view, dir) && !out.contains(dir) {
+                    return Err(ControlError::NoDirectory { path: Some(path) });
+                }
+                let amount = parts::amount(view, dir);
+                taken.amount.files += amount.files;
+                taken.amount.bytes += amount.bytes;
+            }
+            Ok(taken)
+        })
+    }
+
+    /// Removes this device's patterns that name these directories.
+    fn remove_patterns(&self, dirs: &[RelPath]) -> Result<(), ControlError> {
+        let patterns: Vec<String> = dirs.iter().filter_map(ignore_rules::pattern_of).collect();
+        let folder = self.installer.folder();
+        ignore_rules::change(folder, false, &[], &patterns).map_err(|source| ControlError::Write {
+            path: folder.join(IGNORE_FILE),
+            source,
+        })?;
+        self.ask(Ask::Selection(SelectionAsk::ReloadRules))
+    }
+
+    /// Removes the patterns by which an earlier release excluded directories, once the engine has `stored` the exclusions.
+    ///
+    /// A hand-written pattern looks the same. So the pattern of a directory that exists here stays: it may cover private files.
+    pub(crate) fn finish_migration(
+        self: &Arc<Self>,
+        mut dirs: Vec<RelPath>,
+        stored: oneshot::Receiver<Result<(), ControlError>>,
+    ) {
+        let this = Arc::clone(self);
+        tokio::spawn(async move {
+            let Ok(Ok(())) = stored.await else { return };
+            let remove = move |this: &Self| {
+                let root = p2p_sync_folder::vfs::Root::open(this.installer.folder());
+                dirs.retain(|dir| {
+                    root.as_ref()
+                        .is_ok_and(|root| matches!(root.lstat(dir), Ok(None)))
+                });
+                this.remove_patterns(&dirs)
+            };
+            if let Err(error) = this.blocking(remove).await {
+                warn!(error = %p2p_sync_folder::error_chain(&error), "Cannot remove the ignore patterns of excluded directories");
+            }
+        });
+    }
+}

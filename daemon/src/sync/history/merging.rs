@@ -1,0 +1,271 @@
+//! Carries out the merges that the engine plans: reads the versions, runs programs, and writes the result.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+
+use p2p_sync_core::engine::merging::{MergeChange, MergeError, MergePlan, MergeWrite};
+use p2p_sync_core::engine::{InstallJob, StateView as _};
+use p2p_sync_core::ids::ContentHash;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::tree::Entry;
+use p2p_sync_folder::error_chain;
+use p2p_sync_texts::is_text;
+use tokio::sync::oneshot;
+
+use super::conflicts::check;
+use super::last_texts::{MAX_FILE, MAX_TEXT};
+use super::merge_program::{Program, Sides};
+use super::{Ask, History, lookup, read_part};
+use crate::sync::api::history::{ConflictChoice, NewFile};
+use crate::sync::api::{ControlError, ReplyTo};
+
+/// A merge task's request to the engine.
+#[derive(Debug)]
+pub(crate) enum MergeAsk {
+    /// Approve a change; `durable` is answered when it may be written.
+    Begin {
+        change: MergeChange,
+        reply: oneshot::Sender<Result<MergeWrite, MergeError>>,
+        durable: ReplyTo<()>,
+    },
+    /// The approved change of this file was not written.
+    Cancel(RelPath),
+    /// An automatic merge has ended.
+    Finish(MergePlan, Result<(), MergeError>),
+    /// Return the file of the merge with this version id.
+    PathOf(String, oneshot::Sender<Option<RelPath>>),
+    /// Check that a change of this file would be published.
+    MayWrite(RelPath, ReplyTo<()>),
+}
+
+impl History {
+    /// Keeps copies of the files at these paths that can be put together, if they were changed before: such a file is worked on.
+    pub(crate) async fn keep_texts(
+        self: &Arc<Self>,
+        mut paths: BTreeSet<RelPath>,
+    ) -> Result<(), ControlError> {
+        self.blocking(move |this| {
+            this.read(|view| {
+                view.together(|view| paths.retain(|path| view.has_several_versions(path)));
+                Ok(())
+            })?;
+            for path in paths {
+                let has_program = this.mergers.program(&path).is_some();
+                if !this.mergers.lines && this.mergers.rules.driver(&path).is_none() {
+                    continue;
+                }
+                let max_size = if has_program { MAX_FILE } else { MAX_TEXT };
+                let have = this.read(|view| Ok(view.installed(&path)))?;
+                let fits = have.is_some_and(|have| (1..=max_size).contains(&have.entry.node.size()));
+                if fits && let Err(error) = this.keep_text(&path, max_size, has_program) {
+                    tracing::debug!(%path, %error, "Cannot save a merge ancestor");
+                }
+            }
+            Ok(())
+        })
+        .await
+    }
+
+    fn keep_text(&self, path: &RelPath, max_size: u64, has_program: bool) -> std::io::Result<()> {
+        let text = self.installer.read_up_to(path, max_size + 1)?;
+        if text.len() as u64 <= max_size && (has_program || is_text(&text)) {
+            self.last_texts.keep(&text)?;
+        }
+        Ok(())
+    }
+
+    /// Carries out an automatic merge in a task of its own.
+    pub(crate) fn start_merge(self: &Arc<Self>, plan: MergePlan) {
+        let this = Arc::clone(self);
+        tokio::spawn(async move {
+            let result = this.run_merge(&plan).await.unwrap_or_else(|error| {
+                tracing::debug!(path = %plan.path(), %error, "Cannot carry out a merge");
+                Err(MergeError::Unavailable)
+            });
+            if let Err(reason) = result {
+                tracing::debug!(path = %plan.path(), %reason, "A conflict was not merged");
+            }
+            // The event loop is gone only at shutdown.
+            let _ = this.ask(Ask::Merge(Box::new(MergeAsk::Finish(plan, result))));
+        });
+    }
+
+    /// The inner error is a verdict on the versions; the outer one may not recur.
+    async fn run_merge(self: &Arc<Self>, plan: &MergePlan) -> Result<Result<(), MergeError>, ControlError> {
+        let merged = if let Some(program) = self.mergers.program(plan.path()) {
+            match self.run_program(program, plan).await {
+                Err(error @ ControlError::NotMerged { .. }) => {
+                    tracing::warn!(%error, "A merge program failed; see: syncctl conflict");
+                    Err(MergeError::Rejected)
+                }
+                merged => Ok(merged?),
+            }
+        } else {
+            let (contents, plan) = (self.read_versions(plan).await?, plan.clone());
+            self.blocking(move |_| Ok(plan.merge_lines(&contents))).await?
+        };
+        match merged {
+            Ok(bytes) => self
+                .write_merge(plan.change(&bytes), Some(bytes.into()), Vec::new())
+                .await
+                .map(Ok),
+            Err(reason) => Ok(Err(reason)),
+        }
+    }
+
+    /// Runs the file's merge program for a user. Answers with its name and the choice that resolves the conflict; `None` if
+    /// the file has no program, or not all versions are available files.
+    pub(crate) fn merge_with_program(
+        self: &Arc<Self>,
+        path: RelPath,
+        mut reply: ReplyTo<Option<(String, ConflictChoice)>>,
+    ) {
+        let this = Arc::clone(self);
+        tokio::spawn(async move {
+            let result = tokio::select! {
+                // The program ends when its caller has gone.
+                () = reply.closed() => return,
+                result = this.choose_by_program(path) => result,
+            };
+            let _ = reply.send(result);
+        });
+    }
+
+    async fn choose_by_program(
+        self: &Arc<Self>,
+        path: RelPath,
+    ) -> Result<Option<(String, ConflictChoice)>, ControlError> {
+        let Some(program) = self.mergers.program(&path) else {
+            return Ok(None);
+        };
+        let file = path.clone();
+        let plan =
+            self.blocking(move |this| this.read(|view| Ok(MergePlan::new(view, &file, &this.mergers.rules))));
+        let plan = match plan.await? {
+            Ok(plan) => plan,
+            Err(error @ MergeError::NoAncestor) => return Err(refusal(&path, error)),
+            Err(_) => return Ok(None),
+        };
+        let merged = match self.run_program(program, &plan).await {
+            Err(ControlError::NotAtHand) => return Ok(None),
+            merged => merged?,
+        };
+        let ids = plan.parents().iter().copied().map(lookup::id_of);
+        let choice = ConflictChoice {
+            path,
+            seen: ids.clone().collect(),
+            file: NewFile::Content(merged),
+            give_up: ids.skip(1).collect(),
+            own: Vec::new(),
+        };
+        Ok(Some((program.name().to_owned(), choice)))
+    }
+
+    async fn run_program(
+        self: &Arc<Self>,
+        program: &Arc<Program>,
+        plan: &MergePlan,
+    ) -> Result<Vec<u8>, ControlError> {
+        let contents = self.read_versions(plan).await?;
+        let bytes = |entry: &Entry| contents.get(&entry.node.content()?).cloned();
+        let mut ours = bytes(plan.file()).ok_or(ControlError::NotAtHand)?;
+        for step in plan.steps() {
+            let base = step.base.as_ref().and_then(bytes).unwrap_or_default();
+            let theirs = bytes(&step.theirs).ok_or(ControlError::NotAtHand)?;
+            let merged = tokio::select! {
+                () = self.asks.closed() => return Err(ControlError::Stopping),
+                merged = Arc::clone(program).merge(plan.path(), Sides { base, ours, theirs }) => merged,
+            };
+            ours = merged.map_err(|error| ControlError::NotMerged {
+                program: program.name().to_owned(),
+                why: error_chain(&error),
+            })?;
+        }
+        Ok(ours)
+    }
+
+    /// Returns the contents of a plan that this device or a connected one has.
+    async fn read_versions(
+        self: &Arc<Self>,
+        plan: &MergePlan,
+    ) -> Result<BTreeMap<ContentHash, Vec<u8>>, ControlError> {
+        let mut contents = BTreeMap::new();
+        for (content, size) in plan.contents() {
+            if size == 0 {
+                contents.insert(content, Vec::new());
+                continue;
+            }
+            let (file, _, _held) = match self.open(content, size).await {
+                Err(ControlError::NotAtHand) => continue,
+                opened => opened?,
+            };
+            let bytes = self.blocking(move |_| {
+                let bytes = read_part(&Mutex::new(file), usize::try_from(size).unwrap_or_default());
+                bytes.map_err(|error| ControlError::Read(error.to_string()))
+            });
+            contents.insert(content, bytes.await?);
+        }
+        Ok(contents)
+    }
+
+    /// Has the engine approve a change, creates the files in `first`, and writes the change. `bytes` are its contents, unless
+    /// they are those of an existing version.
+    pub(super) async fn write_merge(
+        self: &Arc<Self>,
+        change: MergeChange,
+        bytes: Option<Arc<[u8]>>,
+        first: Vec<InstallJob>,
+    ) -> Result<(), ControlError> {
+        let path = change.path().clone();
+        let (durable, is_durable) = oneshot::channel();
+        let write = self
+            .ask_engine(|reply| MergeAsk::Begin {
+                change,
+                reply,
+                durable,
+            })
+            .await?;
+        let MergeWrite { copies, job, .. } = write.map_err(|error| refusal(&path, error))?;
+        is_durable.await.map_err(|_| ControlError::Stopping)??;
+        let written = async {
+            let unchanged = move |this: &Self| {
+                copies
+                    .iter()
+                    .try_for_each(|(copy, seen)| check(&this.installer, copy, seen))
+            };
+            self.blocking(unchanged).await?;
+            self.put_files(None, first).await?;
+            self.put_files(bytes, vec![job]).await
+        };
+        let written = written.await;
+        // After these two errors the file may have been written all the same.
+        if !matches!(
+            written,
+            Ok(()) | Err(ControlError::Stopping | ControlError::Read(_))
+        ) {
+            self.ask(Ask::Merge(Box::new(MergeAsk::Cancel(path.clone()))))?;
+        }
+        self.ask(Ask::Rescan(vec![path]))?;
+        written
+    }
+
+    pub(super) async fn ask_engine<T>(
+        &self,
+        ask: impl FnOnce(oneshot::Sender<T>) -> MergeAsk,
+    ) -> Result<T, ControlError> {
+        let (reply, answer) = oneshot::channel();
+        self.ask(Ask::Merge(Box::new(ask(reply))))?;
+        answer.await.map_err(|_| ControlError::Stopping)
+    }
+}
+
+/// Returns the error for a user whose merge or undo the engine refused.
+pub(super) fn refusal(path: &RelPath, error: MergeError) -> ControlError {
+    match error {
+        MergeError::Busy => ControlError::Changed { path: path.clone() },
+        _ => ControlError::NotMerged {
+            program: format!("Cannot change {path}:"),
+            why: error.to_string(),
+        },
+    }
+}

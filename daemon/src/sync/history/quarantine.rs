@@ -1,0 +1,368 @@
+//! The quarantine: unauthorized writes whose bytes may still be on this device.
+//!
+//! It has no storage of its own. Unauthorized items are among their path's mentions. The install that
+//! reverted a write kept its bytes as an old version, which expires like any other. Accepting a write
+//! restores it. The user's decision is stored with the mention, so a re-evaluated mention is listed again.
+//!
+//! A crash may lose the decision after the bytes were deleted or published; repeating the command fixes that.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use p2p_sync_core::engine::StateView as _;
+use p2p_sync_core::fold::Version;
+use p2p_sync_core::ids::{ContentHash, Dot};
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::error_chain;
+use p2p_sync_folder::installer::{Kept, KeptFile, RestoreJob};
+
+use super::events::Events;
+use super::{History, lookup, settling};
+use crate::store::StoreView;
+use crate::sync::api::history::{
+    Accepted, Dropped, PathVersion, QuarantinePage, QuarantinePlace, Quarantined, RestoreStep,
+};
+use crate::sync::api::{ControlError, ReplyTo};
+
+/// Mentions read at once.
+const ROWS: usize = 256;
+/// Mentions read for one page; after that the page ends with what was found.
+const MAX_LOOKED_AT: usize = 10_000;
+
+impl History {
+    /// Answers what is in quarantine.
+    pub(crate) fn quarantined(
+        self: &Arc<Self>,
+        after: Option<QuarantinePlace>,
+        limit: usize,
+        reply: ReplyTo<QuarantinePage>,
+    ) {
+        let this = Arc::clone(self);
+        tokio::spawn(async move {
+            let page = this
+                .blocking(move |this| this.read(|view| Ok(page(view, &this.old_versions, after, limit))))
+                .await;
+            // The caller may have gone.
+            let _ = reply.send(page);
+        });
+    }
+
+    /// Restores a version in quarantine, and lists it no more.
+    pub(crate) fn accept(
+        self: &Arc<Self>,
+        path: RelPath,
+        wanted: Option<String>,
+        mut reply: ReplyTo<Accepted>,
+    ) {
+        let this = Arc::clone(self);
+        tokio::spawn(async move {
+            let result = tokio::select! {
+                () = reply.closed() => return,
+                result = this.run_accept(path, wanted) => result,
+            };
+            let _ = reply.send(result);
+        });
+    }
+
+    async fn run_accept(
+        self: &Arc<Self>,
+        path: RelPath,
+        wanted: Option<String>,
+    ) -> Result<Accepted, ControlError> {
+        self.undone(&path).await?;
+        let _permit = self
+            .restoring
+            .try_acquire()
+            .map_err(|_| ControlError::Restoring)?;
+        let (version, settled) = {
+            let path = path.clone();
+            self.blocking(move |this| {
+                this.read(|view| chosen(view, &this.old_versions, &path, wanted.as_deref()))
+            })
+            .await?
+        };
+        let Some(entry) = version.entry.clone() else {
+            return Err(nothing(&path));
+        };
+        let job = RestoreJob {
+            path: path.clone(),
+            entry,
+        };
+        let mut total = RestoreStep::default();
+        let unchanged = self.stands(&job).await?;
+        if !unchanged {
+            self.restore_batch(vec![job], &mut total).await?;
+        }
+        if let Some(problem) = total.problems.pop() {
+            return Err(if problem.not_at_hand {
+                ControlError::NotAtHand
+            } else {
+                ControlError::Read(problem.reason)
+            });
+        }
+        self.settle(path, settled).await?;
+        Ok(Accepted { version, unchanged })
+    }
+
+    /// Waits until the folder has none of the bytes in quarantine of a path any more: what is accepted or dropped before
+    /// would be undone, or kept, after it.
+    async fn undone(self: &Arc<Self>, path: &RelPath) -> Result<(), ControlError> {
+        let of = path.clone();
+        let (versions, places) = self
+            .blocking(move |this| {
+                this.read(|view| {
+                    let versions = of_path(view, &of);
+                    let places = settling::places(view, &of, &versions);
+                    Ok((versions, places))
+                })
+            })
+            .await?;
+        if versions.is_empty() {
+            return Err(nothing(path));
+        }
+        if self.settled(places.clone()).await? {
+            return Ok(());
+        }
+        let stands = move |this: &Self| this.read(|view| Ok(stand(view, &places, &versions)));
+        if self.blocking(stands).await? {
+            return Err(ControlError::Changing { path: path.clone() });
+        }
+        Ok(())
+    }
+
+    async fn settle(self: &Arc<Self>, path: RelPath, dots: Vec<Dot>) -> Result<(), ControlError> {
+        self.blocking(move |this| {
+            let settled = this.writer.settle(path, dots);
+            settled.map_err(|error| ControlError::Failed(error_chain(&error)))
+        })
+        .await
+    }
+
+    /// Forgets the bytes of versions in quarantine, and lists them no more.
+    pub(crate) fn drop_quarantined(
+        self: &Arc<Self>,
+        path: RelPath,
+        wanted: Option<String>,
+        reply: ReplyTo<Dropped>,
+    ) {
+        let this = Arc::clone(self);
+        tokio::spawn(async move {
+            let result = this.run_drop(path, wanted).await;
+            let _ = reply.send(result);
+        });
+    }
+
+    async fn run_drop(
+        self: &Arc<Self>,
+        path: RelPath,
+        wanted: Option<String>,
+    ) -> Result<Dropped, ControlError> {
+        self.undone(&path).await?;
+        let (dropped, dots) = {
+            let path = path.clone();
+            self.blocking(move |this| {
+                this.read(|view| forget(view, &this.old_versions, &path, wanted.as_deref()))
+            })
+            .await?
+        };
+        self.settle(path, dots).await?;
+        Ok(dropped)
+    }
+}
+
+/// Returns what is in quarantine after a place.
+pub(super) fn page(
+    view: &StoreView,
+    old_versions: &Kept,
+    after: Option<QuarantinePlace>,
+    limit: usize,
+) -> QuarantinePage {
+    let mut page = QuarantinePage {
+        next: after,
+        ..QuarantinePage::default()
+    };
+    let mut events = Events::default();
+    let mut looked_at = 0;
+    loop {
+        let rows = view.unsettled(page.next.as_ref(), ROWS);
+        if rows.is_empty() {
+            page.next = None;
+            return page;
+        }
+        for (path, dot) in rows {
+            if let Some(version) = put(view, &mut events, &path, dot) {
+                page.items.push(Quarantined {
+                    version: lookup::void_row(view, old_versions, &version),
+                    event: version.event,
+                    path: path.clone(),
+                });
+            }
+            page.next = Some((path, dot));
+            looked_at += 1;
+            if page.items.len() >= limit || looked_at >= MAX_LOOKED_AT {
+                return page;
+            }
+        }
+    }
+}
+
+/// Returns the Put that a mention is; `None` if it is none, or if the same was published since by a device that may.
+fn put(view: &StoreView, events: &mut Events, path: &RelPath, dot: Dot) -> Option<Version> {
+    let version = events.version(view, dot)?;
+    let node = version.node()?;
+    let again = |same: Dot| {
+        let same = view.version(path, same);
+        same.is_some_and(|same| same.entry == version.entry && same.order() > version.order())
+    };
+    let is_republished = view.versions_with(path, node).into_iter().any(again);
+    (!is_republished).then_some(version)
+}
+
+/// Returns whether the bytes of one of these versions stand at one of these places.
+fn stand(view: &StoreView, places: &BTreeSet<RelPath>, versions: &[Version]) -> bool {
+    let contents: BTreeSet<ContentHash> = versions
+        .iter()
+        .filter_map(|version| version.node()?.content())
+        .collect();
+    let installed = places.iter().filter_map(|place| view.installed(place));
+    let mut found = installed.filter_map(|installed| installed.entry.node.content());
+    found.any(|content| contents.contains(&content))
+}
+
+/// Returns what is in quarantine of a path, newest first.
+fn of_path(view: &StoreView, path: &RelPath) -> Vec<Version> {
+    let mut events = Events::default();
+    let dots = view.unsettled_of(path);
+    let mut versions: Vec<Version> = dots
+        .into_iter()
+        .filter_map(|dot| put(view, &mut events, path, dot))
+        .collect();
+    versions.sort_by_key(|version| std::cmp::Reverse((version.order(), version.dot)));
+    versions
+}
+
+/// Returns the place of the version that is meant by an id, or the beginning of one.
+fn by_id(versions: &[Version], path: &RelPath, id: &str) -> Result<usize, ControlError> {
+    let ids: Vec<String> = versions
+        .iter()
+        .map(|version| lookup::id_of(version.dot))
+        .collect();
+    lookup::named(ids.iter().map(String::as_str), id).ok_or_else(|| {
+        ControlError::NoVersion(format!(
+            "Quarantined version {id} of {path} is unknown or ambiguous"
+        ))
+    })
+}
+
+fn nothing(path: &RelPath) -> ControlError {
+    ControlError::NoVersion(format!("{path} has no quarantined versions"))
+}
+
+/// Returns the version that is meant, and what is decided with it: the versions it replaced, too.
+fn chosen(
+    view: &StoreView,
+    old_versions: &Kept,
+    path: &RelPath,
+    wanted: Option<&str>,
+) -> Result<(PathVersion, Vec<Dot>), ControlError> {
+    let versions = of_path(view, path);
+    let at = wanted.map_or(Ok(0), |id| by_id(&versions, path, id))?;
+    let version = versions.get(at).ok_or_else(|| nothing(path))?;
+    Ok((
+        lookup::void_row(view, old_versions, version),
+        lineage(view, path, version),
+    ))
+}
+
+/// Returns a version and those without authority that it replaced, one after another.
+fn lineage(view: &StoreView, path: &RelPath, version: &Version) -> Vec<Dot> {
+    let unsettled: BTreeSet<Dot> = view.unsettled_of(path).into_iter().collect();
+    let mut events = Events::default();
+    let mut found = BTreeSet::from([version.dot]);
+    let mut next = version.base.clone();
+    while let Some(dot) = next.pop() {
+        if unsettled.contains(&dot) && found.insert(dot) {
+            let before = events.version(view, dot);
+            next.extend(before.map(|version| version.base).unwrap_or_default());
+        }
+    }
+    found.into_iter().collect()
+}
+
+/// Removes the kept files of versions in quarantine; returns what went, and what is decided with it.
+fn forget(
+    view: &StoreView,
+    old_versions: &Kept,
+    path: &RelPath,
+    wanted: Option<&str>,
+) -> Result<(Dropped, Vec<Dot>), ControlError> {
+    let mut versions = of_path(view, path);
+    if let Some(id) = wanted {
+        let at = by_id(&versions, path, id)?;
+        versions.swap(0, at);
+        let others = versions.split_off(1);
+        let dropped = &versions[0];
+        // What another one in quarantine is, too, is still wanted.
+        if others.iter().any(|other| other.node() == dropped.node()) {
+            let row = lookup::void_row(view, old_versions, dropped);
+            let dots = vec![dropped.dot];
+            let versions = vec![row];
+            return Ok((
+                Dropped {
+                    versions,
+                    ..Dropped::default()
+                },
+                dots,
+            ));
+        }
+    }
+    if versions.is_empty() {
+        return Err(nothing(path));
+    }
+    let rows = versions
+        .iter()
+        .map(|version| lookup::void_row(view, old_versions, version));
+    let rows: Vec<PathVersion> = rows.collect();
+    let io = |source| ControlError::Io {
+        path: old_versions.path().to_owned(),
+        source,
+    };
+    let files = old_versions.all().map_err(io)?;
+    let files = files_of(view, old_versions, path, &versions, files);
+    let purged = old_versions.forget(&files).map_err(io)?;
+    let dropped = Dropped {
+        versions: rows,
+        files: purged.files,
+        bytes: purged.bytes,
+    };
+    Ok((dropped, versions.iter().map(|version| version.dot).collect()))
+}
+
+/// Returns those of the kept files that hold one of these versions, at the path or as a conflict copy, and nothing that
+/// counts.
+fn files_of(
+    view: &StoreView,
+    old_versions: &Kept,
+    path: &RelPath,
+    versions: &[Version],
+    mut files: Vec<KeptFile>,
+) -> Vec<KeptFile> {
+    let copies = versions
+        .iter()
+        .flat_map(|version| lookup::copy_names(view, path, version));
+    let places: BTreeSet<RelPath> = copies.chain([path.clone()]).collect();
+    files.retain(|file| {
+        if !file.path.as_ref().is_some_and(|at| places.contains(at)) {
+            return false;
+        }
+        let Some(node) = lookup::entry_of(old_versions, file).map(|entry| entry.node) else {
+            return false;
+        };
+        let counts = !view.versions_with(path, &node).is_empty();
+        !counts && versions.iter().any(|version| version.node() == Some(&node))
+    });
+    files
+}
+
+#[cfg(test)]
+mod tests;

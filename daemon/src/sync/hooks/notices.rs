@@ -1,0 +1,227 @@
+//! Runs the notification hook for conflicts, join requests, stuck or held changes, a failed folder and absent devices.
+//!
+//! Notices are derived from the status after a short delay, so a hundred conflicts produce one notice. Only
+//! one hook runs at a time: the next notice waits, and a hook that hangs is killed.
+
+use std::collections::BTreeSet;
+use std::ffi::OsStr;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use p2p_sync_core::engine::FolderState;
+use p2p_sync_proto::words::escape_line;
+use tokio::sync::watch;
+
+use crate::config::NOTICE;
+use crate::support::user_program;
+use crate::sync::api::{StatusSnapshot, Warning};
+use crate::sync::health::DEVICE_ABSENT;
+
+/// The warnings that are worth a notice.
+const WORTH: &[&str] = &[
+    "DAMAGE_REPAIRED",
+    "DAMAGE_SUSPECTED",
+    "DAMAGE_UNREPAIRED",
+    "DATABASE_REBUILDING",
+    "DATABASE_REBUILT",
+    CONFLICTS,
+    "JOIN_REQUESTED",
+    "JOIN_HELD",
+    "DELETIONS_HELD",
+    "LOCK_BROKEN",
+    DEVICE_ABSENT,
+    "MASS_CHANGES",
+    "PURGES_HELD",
+    "PATH_STUCK",
+];
+const CONFLICTS: &str = "CONFLICTS";
+/// What comes within this time is one notice.
+const SETTLE: Duration = Duration::from_secs(2);
+/// How long the program may run.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Tells what comes up, until the daemon has stopped. `command` is the program and its arguments.
+pub async fn tell(status: watch::Receiver<Arc<StatusSnapshot>>, command: Vec<String>) {
+    Notifier::new(command).run(status, || None).await;
+}
+
+/// The notify hook. Clones share the record of past notices, so a daemon that is started again repeats none.
+#[derive(Debug, Clone)]
+pub(crate) struct Notifier {
+    command: Vec<String>,
+    told: Arc<Mutex<Told>>,
+}
+
+impl Notifier {
+    /// Takes the program and its arguments; an empty command disables the hook.
+    pub(crate) fn new(command: Vec<String>) -> Self {
+        Self {
+            command,
+            told: Arc::default(),
+        }
+    }
+
+    /// Runs the hook for each notice until the folder has stopped. `label` returns the folder's name if there are several.
+    pub(crate) async fn run(
+        self,
+        mut status: watch::Receiver<Arc<StatusSnapshot>>,
+        label: impl Fn() -> Option<String>,
+    ) {
+        status.mark_changed();
+        while !self.command.is_empty() && status.changed().await.is_ok() {
+            tokio::time::sleep(SETTLE).await;
+            let snapshot = status.borrow_and_update().clone();
+            for mut notice in self.notices(&snapshot) {
+                if let Some(name) = label() {
+                    notice.message = format!("folder {name}: {}", notice.message);
+                }
+                run(&self.command, notice).await;
+            }
+        }
+    }
+
+    fn notices(&self, snapshot: &StatusSnapshot) -> Vec<Warning> {
+        let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
+        let engine = &snapshot.engine;
+        let Some(why) = &snapshot.failure else {
+            told.has_failed &= engine.state != FolderState::InSync;
+            return told.news(engine.state, engine.conflicts, snapshot.all_warnings());
+        };
+        if std::mem::replace(&mut told.has_failed, true) {
+            return Vec::new();
+        }
+        vec![Warning {
+            code: "FOLDER_FAILED",
+            message: format!("Cannot sync {}: {why}", snapshot.folder.display()),
+        }]
+    }
+}
+
+/// What the user has been told.
+#[derive(Debug, Default)]
+struct Told {
+    /// `None` until the folder was looked at: the copies that lay there at the start are no news.
+    conflicts: Option<u64>,
+    warnings: BTreeSet<String>,
+    /// Whether a failure was reported since the folder was last in sync.
+    has_failed: bool,
+}
+
+impl Told {
+    /// Returns the warnings that are news. One that was told is news again only after it was gone.
+    fn news(&mut self, state: FolderState, conflicts: u64, warnings: Vec<Warning>) -> Vec<Warning> {
+        let is_known = !matches!(state, FolderState::Starting | FolderState::Scanning);
+        let has_more = self.conflicts.is_some_and(|before| conflicts > before);
+        if is_known {
+            self.conflicts = Some(conflicts);
+        }
+        let worth = warnings
+            .into_iter()
+            .filter(|warning| WORTH.contains(&warning.code));
+        let before = std::mem::take(&mut self.warnings);
+        let mut news = Vec::new();
+        for warning in worth {
+            // Requests, repairs and absences are tracked one by one; of the others the numbers may change.
+            let name = match warning.code {
+                "JOIN_REQUESTED" | "DAMAGE_REPAIRED" | DEVICE_ABSENT => warning.message.clone(),
+                code => code.to_owned(),
+            };
+            let is_news = match warning.code {
+                CONFLICTS => is_known && has_more,
+                _ => !before.contains(&name),
+            };
+            self.warnings.insert(name);
+            if is_news {
+                news.push(warning);
+            }
+        }
+        // When this device is cut off, all others become absent at once.
+        news.dedup_by(|next, first| {
+            let is_merged = first.code == DEVICE_ABSENT && next.code == DEVICE_ABSENT;
+            if is_merged {
+                first.message = format!("{}. {}", first.message, next.message);
+            }
+            is_merged
+        });
+        news
+    }
+}
+
+/// Returns one line that begins with fixed words. Others choose the names in a warning, and programs take a leading `-` or `~`
+/// for an option or a command.
+fn text_of(notice: &Warning) -> String {
+    format!("Action needed: {}", escape_line(notice.message.as_bytes()))
+}
+
+/// Runs the program. A notice that cannot be given is worth a line in the log.
+pub(crate) async fn run(line: &[String], notice: Warning) {
+    let message = text_of(&notice);
+    let text = [(NOTICE, OsStr::new(&message))];
+    let (Some(program), Some(mut command)) = (line.first(), user_program::command(line, &text)) else {
+        return;
+    };
+    command.env("NOTICE", notice.code);
+    let input = format!("{message}\n").into_bytes();
+    let ended = user_program::run(command, input, PATIENCE).await;
+    user_program::log_failure("notify.command", program, &ended);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn warning(code: &'static str, message: &str) -> Warning {
+        Warning {
+            code,
+            message: message.to_owned(),
+        }
+    }
+
+    fn codes(news: &[Warning]) -> Vec<&str> {
+        news.iter().map(|warning| warning.code).collect()
+    }
+
+    #[test]
+    fn conflicts_of_earlier_runs_are_no_news_and_each_new_one_is() {
+        let mut told = Told::default();
+        let some = || vec![warning(CONFLICTS, "some")];
+        assert!(told.news(FolderState::Scanning, 0, vec![]).is_empty());
+        assert!(told.news(FolderState::InSync, 2, some()).is_empty());
+        assert_eq!(codes(&told.news(FolderState::Syncing, 3, some())), [CONFLICTS]);
+        assert!(told.news(FolderState::InSync, 3, some()).is_empty());
+        assert!(told.news(FolderState::InSync, 1, some()).is_empty());
+        assert_eq!(codes(&told.news(FolderState::InSync, 2, some())), [CONFLICTS]);
+    }
+
+    #[test]
+    fn what_is_held_is_told_once_and_each_request_to_join_by_itself() {
+        let mut told = Told::default();
+        let held = |count: &str| warning("DELETIONS_HELD", count);
+        let request = |name: &str| warning("JOIN_REQUESTED", name);
+        let mut news = |warnings| told.news(FolderState::InSync, 0, warnings);
+        assert_eq!(news(vec![held("200"), warning("RECOVERY_UNREAD", "")]).len(), 1);
+        assert!(news(vec![held("201")]).is_empty());
+        assert_eq!(news(vec![held("201"), request("anna"), request("ben")]).len(), 2);
+        assert_eq!(news(vec![request("ben"), request("carl")]).len(), 1);
+        assert_eq!(news(vec![held("3"), request("ben")]).len(), 1);
+    }
+
+    #[test]
+    fn each_absence_is_reported_once_and_simultaneous_ones_together() {
+        let mut told = Told::default();
+        let mut news = |names: &[&str]| {
+            let warnings = names.iter().map(|name| warning(DEVICE_ABSENT, name)).collect();
+            let news = told.news(FolderState::InSync, 0, warnings).into_iter();
+            news.map(|notice| notice.message).collect::<Vec<_>>()
+        };
+        assert_eq!(news(&["anna", "ben"]), ["anna. ben"]);
+        assert!(news(&["ben"]).is_empty());
+        assert_eq!(news(&["ben", "carl"]), ["carl"]);
+    }
+
+    #[test]
+    fn a_name_never_begins_a_line_of_a_notice() {
+        let text = text_of(&warning("MASS_CHANGES", "--laptop\n~x deleted files"));
+        assert_eq!(text, r"Action needed: --laptop\x0a~x deleted files");
+    }
+}

@@ -1,0 +1,612 @@
+//! The scanner thread: runs full scans hourly and on request, and scans the paths that the watcher reports.
+//! If part of the folder is unwatched or unreadable, full scans run as often as their cost allows.
+//!
+//! Paths that cannot be synced are tracked (`problems`) and reported until they are fixed.
+//!
+//! The first full scan starts with the paths that a crash may have affected (`first`).
+//!
+//! Hints that arrive during a full scan are processed between two directories (`full`), so that a save need not wait
+//! for the whole scan.
+//!
+//! Changes go out in batches over a bounded channel, so that a scan waits for the engine and not the other way round.
+
+mod first;
+mod full;
+mod outlet;
+mod problems;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use p2p_sync_core::engine::{FoundBy, LocalChange, LookNo, ScanNo};
+use p2p_sync_core::ignore::MovedPattern;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::ignore_rules::{GROUP_FILE, RuleSource, Rules};
+use p2p_sync_folder::scanner::{Below, ScanError, ScanReport, Scanner};
+use tokio::sync::mpsc;
+use tracing::{debug, error, trace};
+
+use self::full::BETWEEN;
+use self::outlet::Outlet;
+use self::problems::Problems;
+use crate::support::backoff::next_wait;
+use crate::support::memory::{REST_AFTER, give_back};
+use crate::watcher::{FileWatcher, GONE_DELAY};
+
+/// Batches of changes under way to the engine.
+pub(crate) const CHANGE_BATCHES: usize = 4;
+/// The time between two periodic full scans.
+const FULL_SCAN_INTERVAL: Duration = Duration::from_secs(3600);
+/// The shortest time between two full scans, in lengths of such a scan, while the watcher is incomplete or the last
+/// scan lacked descriptors or memory: they take a twentieth of one processor at most.
+const UNWATCHED_LENGTHS: u32 = 20;
+/// The time until a folder that could not be scanned is tried again: it may be mounted again by then.
+const FAILED_SCAN_INTERVAL: Duration = Duration::from_secs(5);
+/// The time between two checks that the folder is there: a scan would notice, but an idle folder is not scanned.
+const ROOT_INTERVAL: Duration = Duration::from_secs(30);
+/// The first wait before a file is scanned again that changed while, or just before, it was read; it doubles each time.
+const RETRY_AFTER: Duration = Duration::from_millis(60);
+/// Longest wait for a file that changes all the time.
+const RETRY_MAX: Duration = Duration::from_secs(60);
+/// Longest remaining wait for such a file when `syncctl wait` starts; its writer may have stopped.
+const RETRY_AWAITED: Duration = Duration::from_secs(1);
+/// Commands taken together.
+const MAX_COMMANDS: usize = 1024;
+/// Paths that one command may name before a full scan is cheaper.
+const MAX_PATHS: usize = 10_000;
+
+/// A command for the thread.
+#[derive(Debug)]
+pub(crate) enum ScanCommand {
+    /// Everything; answered by [`ScanEvent::Finished`], with the newest of those numbers that came before it began.
+    Full(ScanNo),
+    /// Scan these paths, and everything below new ones. All of the folder, if the group's ignore patterns are among them.
+    Hint(Vec<RelPath>),
+    /// Nothing; answered by [`ScanEvent::Rested`] once all that was hinted at or asked for before was looked at, and nothing
+    /// is to be looked at again. Of several only the newest is answered.
+    Rest(u64),
+    /// Retry postponed files soon, because a user is waiting.
+    Hasten,
+    /// Scan these paths and everything below them.
+    Paths(Vec<RelPath>),
+    /// Read these files, though they look unchanged: other bytes were read from them than the index has.
+    Doubt(Vec<RelPath>),
+    /// The same, answered by [`ScanEvent::Looked`] once nothing of it is to be looked at again.
+    Look(LookNo, Vec<RelPath>),
+    /// Everything, by ignore patterns that come from there from now on.
+    Rules(RuleSource),
+    /// Read the ignore patterns again and add these. The engine requests a scan if the result differs.
+    ReloadRules(Vec<MovedPattern>),
+}
+
+/// Events of the thread.
+#[derive(Debug)]
+pub(crate) enum ScanEvent {
+    /// These paths differ from the index.
+    Changes(Vec<LocalChange>),
+    /// From now on these are the ignore rules.
+    Rules(Arc<Rules>),
+    /// The file of ignore patterns cannot be read, so the rules that hold stay; `None`: it can be read again.
+    RulesFailed(Option<String>),
+    /// A full scan is over that began after this one was asked for.
+    Finished(ScanNo),
+    /// These paths were scanned, and none of them is to be scanned again.
+    Looked(LookNo),
+    /// Changes before this request have been reported.
+    Rested(u64),
+    /// Ignored files that say that a document is open.
+    LockFiles(Vec<RelPath>),
+    /// From now on these paths cannot be synced or looked at, with the reasons.
+    Problems(Vec<(RelPath, String)>),
+    /// The folder itself cannot be scanned.
+    Failed(String),
+}
+
+/// The thread's handles.
+#[derive(Debug)]
+pub(crate) struct ScanTask {
+    /// Commands; dropped to end the thread.
+    pub(crate) commands: Sender<ScanCommand>,
+    /// Set to make a scan end early.
+    pub(crate) stop: Arc<AtomicBool>,
+    /// The thread.
+    pub(crate) thread: JoinHandle<()>,
+}
+
+/// Starts the thread.
+///
+/// `source` is where the scanner's ignore `rules` come from; they are read again before each full scan. The first of those
+/// begins with the paths `first`. Where changes may go unheard there is one every `unwatched`, or as often as is cheap.
+pub(crate) fn spawn(
+    scanner: Scanner,
+    watcher: Arc<FileWatcher>,
+    source: RuleSource,
+    rules: Arc<Rules>,
+    first: Vec<RelPath>,
+    unwatched: Duration,
+    events: mpsc::Sender<ScanEvent>,
+) -> std::io::Result<ScanTask> {
+    let (commands, inbox) = channel();
+    let stop = Arc::new(AtomicBool::new(false));
+    let mut worker = ScanWorker::new(source, rules, events, stop.clone());
+    worker.first = first;
+    worker.watcher = Some(watcher);
+    worker.unwatched = unwatched;
+    let thread = std::thread::Builder::new()
+        .name("scan".to_owned())
+        .spawn(move || worker.run(scanner, &inbox))?;
+    Ok(ScanTask {
+        commands,
+        stop,
+        thread,
+    })
+}
+
+struct ScanWorker {
+    source: RuleSource,
+    rules: Arc<Rules>,
+    rules_failed: Option<String>,
+    moved: Vec<MovedPattern>,
+    events: mpsc::Sender<ScanEvent>,
+    stop: Arc<AtomicBool>,
+    watcher: Option<Arc<FileWatcher>>,
+    again: Again,
+    /// Paths that a crash may have left incomplete, until they are scanned.
+    first: Vec<RelPath>,
+    /// Requests that are answered once none of their paths is to be scanned again.
+    looks: Vec<(LookNo, Vec<RelPath>)>,
+    /// Requests that are answered once no path at all is to be scanned again.
+    rest: Option<u64>,
+    /// The newest full scan that was asked for.
+    asked: ScanNo,
+    /// Paths scanned since the current full scan began; `None` without one.
+    between: Option<Vec<RelPath>>,
+    /// The time between two checks for hints during a full scan.
+    between_every: Duration,
+    /// The last look came to nothing.
+    failed: bool,
+    problems: Problems,
+    full_at: Instant,
+    /// When the last full scan ended, and how long it took.
+    scanned: Option<(Instant, Duration)>,
+    /// Something could not be looked at for want of descriptors or memory.
+    lacks: bool,
+    /// The shortest time between two full scans while the watcher is incomplete.
+    unwatched: Duration,
+    /// When to see whether the folder is still there.
+    root_at: Instant,
+    root_lost: bool,
+}
+
+/// The combined requests of several commands.
+#[derive(Debug, Default)]
+struct Asked {
+    full: bool,
+    /// Paths with an observed change.
+    hints: BTreeSet<RelPath>,
+    /// To be looked at with everything below.
+    paths: BTreeSet<RelPath>,
+    /// Files to be read though they look unchanged.
+    doubted: BTreeSet<RelPath>,
+}
+
+/// Files to look at again. Each waits longer the more often it was found unfit, and none waits for another.
+#[derive(Debug, Default)]
+struct Again {
+    due: BTreeSet<(Instant, RelPath)>,
+    /// The last wait of each recent path, and when it is due.
+    waits: BTreeMap<RelPath, (Duration, Instant)>,
+}
+
+impl Again {
+    fn add(&mut self, path: RelPath, now: Instant) {
+        let before = self.waits.get(&path).copied();
+        if let Some((_, due)) = before
+            && !self.due.insert((due, path.clone()))
+        {
+            return;
+        }
+        let wait = before.map_or(RETRY_AFTER, |(wait, due)| {
+            self.due.remove(&(due, path.clone()));
+            if now.saturating_duration_since(due) > RETRY_MAX {
+                RETRY_AFTER
+            } else {
+                next_wait(wait, RETRY_MAX)
+            }
+        });
+        let at = now + wait;
+        self.due.insert((at, path.clone()));
+        self.waits.insert(path, (wait, at));
+    }
+
+    /// Brings later retries forward to this time, once.
+    fn hasten(&mut self, latest: Instant) {
+        for (path, (_, due)) in &mut self.waits {
+            if *due > latest && self.due.remove(&(*due, path.clone())) {
+                *due = latest;
+                self.due.insert((latest, path.clone()));
+            }
+        }
+    }
+
+    fn next(&self) -> Option<Instant> {
+        self.due.first().map(|(at, _)| *at)
+    }
+
+    /// Returns whether one of these paths, or something below one, is to be looked at again.
+    fn waits_in(&self, paths: &[RelPath]) -> bool {
+        let mut due = self.due.iter().map(|(_, path)| path);
+        due.any(|path| paths.iter().any(|above| path == above || path.is_below(above)))
+    }
+
+    fn take_due(&mut self, now: Instant) -> BTreeSet<RelPath> {
+        let mut paths = BTreeSet::new();
+        while let Some((at, path)) = self.due.pop_first() {
+            if at > now {
+                self.due.insert((at, path));
+                break;
+            }
+            paths.insert(path);
+        }
+        self.waits
+            .retain(|_, (_, due)| now.saturating_duration_since(*due) <= RETRY_MAX);
+        paths
+    }
+}
+
+impl ScanWorker {
+    fn new(
+        source: RuleSource,
+        rules: Arc<Rules>,
+        events: mpsc::Sender<ScanEvent>,
+        stop: Arc<AtomicBool>,
+    ) -> Self {
+        Self {
+            source,
+            rules,
+            rules_failed: None,
+            moved: Vec::new(),
+            events,
+            stop,
+            watcher: None,
+            again: Again::default(),
+            first: Vec::new(),
+            looks: Vec::new(),
+            rest: None,
+            asked: ScanNo::default(),
+            between: None,
+            between_every: BETWEEN,
+            failed: false,
+            problems: Problems::default(),
+            full_at: Instant::now() + FULL_SCAN_INTERVAL,
+            scanned: None,
+            lacks: false,
+            unwatched: FULL_SCAN_INTERVAL,
+            root_at: Instant::now() + ROOT_INTERVAL,
+            root_lost: false,
+        }
+    }
+
+    fn run(mut self, mut scanner: Scanner, inbox: &Receiver<ScanCommand>) {
+        let mut rest_at: Option<Instant> = None;
+        while !self.stop.load(Ordering::Relaxed) {
+            let now = Instant::now();
+            if let Some((ended, took)) = self.scanned.filter(|_| self.lacks || !scanner.is_watched()) {
+                self.full_at = self.full_at.min(ended + self.unwatched_interval(took));
+            }
+            let due = self.full_at.min(self.root_at);
+            let due = self.again.next().map_or(due, |at| at.min(due));
+            let due = rest_at.map_or(due, |at| due.min(at));
+            match inbox.recv_timeout(due.saturating_duration_since(now)) {
+                Ok(command) => {
+                    let asked =
+                        self.gather(std::iter::once(command).chain(inbox.try_iter().take(MAX_COMMANDS)));
+                    if asked.full || asked.paths.len() + asked.hints.len() > MAX_PATHS {
+                        self.full(&mut scanner, &asked.hints, inbox);
+                        self.read_again(&scanner, asked.doubted);
+                    } else {
+                        self.look_at(&scanner, asked, FoundBy::Watcher);
+                    }
+                    rest_at = Some(Instant::now() + REST_AFTER);
+                }
+                Err(RecvTimeoutError::Disconnected) => return,
+                Err(RecvTimeoutError::Timeout) => {}
+            }
+            if rest_at.take_if(|at| *at <= Instant::now()).is_some() {
+                give_back();
+            }
+            self.look_again(&scanner);
+            self.report_looked();
+            if self.root_at <= Instant::now() {
+                self.check_root(&scanner);
+                scanner.expire_snapshots();
+            }
+            if self.full_at <= Instant::now() {
+                self.full(&mut scanner, &BTreeSet::new(), inbox);
+            }
+        }
+    }
+
+    /// Looks at files again whose wait is over.
+    fn look_again(&mut self, scanner: &Scanner) {
+        let again = self.again.take_due(Instant::now());
+        self.paths(scanner, again, Below::Changed, FoundBy::Look);
+    }
+
+    /// Reports the requests that are complete.
+    fn report_looked(&mut self) {
+        if self.failed {
+            return;
+        }
+        let again = &self.again;
+        for (no, _) in self.looks.extract_if(.., |(_, paths)| !again.waits_in(paths)) {
+            let _ = self.events.blocking_send(ScanEvent::Looked(no));
+        }
+        if again.due.is_empty()
+            && let Some(no) = self.rest.take()
+        {
+            let _ = self.events.blocking_send(ScanEvent::Rested(no));
+        }
+    }
+
+    /// Reports a missing folder; once it is back, all of it is scanned.
+    fn check_root(&mut self, scanner: &Scanner) {
+        self.root_at = Instant::now() + ROOT_INTERVAL;
+        match scanner.check_root() {
+            Ok(()) if self.root_lost => self.full_at = Instant::now(),
+            Err(error) if !self.root_lost => self.failed(&error),
+            Ok(()) | Err(_) => {}
+        }
+    }
+
+    /// Reports once that the folder cannot be scanned, and tries again soon: it may be mounted again by then.
+    fn failed(&mut self, error: &ScanError) {
+        self.root_lost = matches!(error, ScanError::RootChanged | ScanError::OwnDirGone);
+        let text = p2p_sync_folder::error_chain(error);
+        if self.failed {
+            debug!(error = %text, "Still cannot scan the folder");
+        } else {
+            error!(error = %text, "Cannot scan the folder");
+        }
+        self.failed = true;
+        self.full_at = Instant::now() + FAILED_SCAN_INTERVAL;
+        let _ = self.events.blocking_send(ScanEvent::Failed(text));
+    }
+
+    /// Puts together what is asked for, so that many hints become one look.
+    fn gather(&mut self, commands: impl Iterator<Item = ScanCommand>) -> Asked {
+        let mut asked = Asked::default();
+        for command in commands {
+            match command {
+                ScanCommand::Full(number) => {
+                    self.asked = self.asked.max(number);
+                    asked.full = true;
+                }
+                ScanCommand::Rules(source) => {
+                    self.source = source;
+                    asked.full = true;
+                }
+                ScanCommand::ReloadRules(moved) => {
+                    self.moved = moved;
+                    self.refresh_rules();
+                }
+                ScanCommand::Hint(more) => {
+                    asked.full |= more.iter().any(|path| path.as_bytes() == GROUP_FILE.as_bytes());
+                    asked.hints.extend(more);
+                }
+                ScanCommand::Paths(more) => asked.paths.extend(more),
+                ScanCommand::Doubt(more) => asked.doubted.extend(more),
+                ScanCommand::Look(no, more) => {
+                    asked.paths.extend(more.iter().cloned());
+                    self.looks.push((no, more));
+                }
+                ScanCommand::Rest(no) => self.rest = Some(no),
+                ScanCommand::Hasten => self.again.hasten(Instant::now() + RETRY_AWAITED),
+            }
+        }
+        asked
+    }
+
+    /// Scans the requested paths, without a full scan; `hinted` is how changes at hints count as found.
+    fn look_at(&mut self, scanner: &Scanner, mut asked: Asked, hinted: FoundBy) {
+        self.paths(scanner, asked.hints, Below::Changed, hinted);
+        // A file that is missing where another device's version was to be installed may just have been renamed. The
+        // watcher reports both ends of that in a moment; a deletion reported before would turn it into a copy.
+        let due = Instant::now() + GONE_DELAY;
+        let is_answered = |path: &RelPath| self.looks.iter().any(|(_, paths)| paths.contains(path));
+        let is_renamed = |path: &RelPath| !is_answered(path) && scanner.is_gone(path);
+        for path in asked.paths.extract_if(.., |path| is_renamed(path)) {
+            self.again.add(path, due);
+        }
+        self.paths(scanner, asked.paths, Below::All, FoundBy::Look);
+        self.read_again(scanner, asked.doubted);
+    }
+
+    fn read_again(&mut self, scanner: &Scanner, paths: BTreeSet<RelPath>) {
+        if paths.is_empty() {
+            return;
+        }
+        let paths: Vec<RelPath> = paths.into_iter().collect();
+        let mut outlet = Outlet::of(self);
+        let result = scanner.read_again(&paths, &self.stop, &mut |changes| outlet.send(changes));
+        if let Some(report) = self.report(result.map(|report| outlet.finish(report))) {
+            self.problems.replace(&paths, report.problems);
+            self.report_problems();
+        }
+    }
+
+    fn paths(&mut self, scanner: &Scanner, paths: BTreeSet<RelPath>, below: Below, found_by: FoundBy) {
+        if paths.is_empty() {
+            return;
+        }
+        let hints = match found_by {
+            FoundBy::Watcher => paths.clone(),
+            FoundBy::Look | FoundBy::Scan => BTreeSet::new(),
+        };
+        let paths: Vec<RelPath> = paths.into_iter().collect();
+        debug!(paths = paths.len(), "Scanning paths");
+        for path in &paths {
+            trace!(%path, "Scanning a path");
+        }
+        if let Some(between) = &mut self.between {
+            between.extend(paths.iter().cloned());
+        }
+        let suspects = self.problems.at_or_below(&paths);
+        let Some(found) = self.look(scanner, &paths, below, &hints) else {
+            return;
+        };
+        let known = if suspects.is_empty() {
+            Some(Vec::new())
+        } else {
+            self.look(scanner, &suspects, Below::All, &hints)
+        };
+        if let Some(known) = known {
+            self.problems.replace(&suspects, found.into_iter().chain(known));
+            self.report_problems();
+        }
+    }
+
+    /// Looks at paths and returns the problems there; `None` if not all were looked at.
+    fn look(
+        &mut self,
+        scanner: &Scanner,
+        paths: &[RelPath],
+        below: Below,
+        hints: &BTreeSet<RelPath>,
+    ) -> Option<Vec<(RelPath, String)>> {
+        let mut outlet = Outlet::of(self);
+        let result = scanner.scan_paths(paths, below, &self.stop, &mut |changes| {
+            outlet.send(witnessed(changes, hints));
+        });
+        let result = result.map(|report| outlet.finish(report));
+        if let Ok(report) = &result {
+            // A retry that has backed off would delay `syncctl wait` long after the writer has stopped.
+            for path in paths.iter().filter(|path| hints.contains(*path)) {
+                if let Some((_, due)) = self.again.waits.get(path)
+                    && !report.retry.contains(path)
+                {
+                    self.again.due.remove(&(*due, path.clone()));
+                }
+            }
+        }
+        let report = self.report(result)?;
+        (!report.stopped).then_some(report.problems)
+    }
+
+    /// Returns the time between full scans of such a length while the watcher is incomplete.
+    fn unwatched_interval(&self, took: Duration) -> Duration {
+        let interval = took.saturating_mul(UNWATCHED_LENGTHS);
+        interval.clamp(self.unwatched, FULL_SCAN_INTERVAL)
+    }
+
+    fn report_problems(&mut self) {
+        if let Some(problems) = self.problems.news() {
+            let _ = self.events.blocking_send(ScanEvent::Problems(problems));
+        }
+    }
+
+    fn report(&mut self, result: Result<ScanReport, ScanError>) -> Option<ScanReport> {
+        match result {
+            Ok(mut report) => {
+                self.failed = false;
+                self.lacks |= report.lacks;
+                if !report.lock_files.is_empty() {
+                    let lock_files = std::mem::take(&mut report.lock_files);
+                    let _ = self.events.blocking_send(ScanEvent::LockFiles(lock_files));
+                }
+                for path in &report.retry {
+                    trace!(%path, "Queued for a rescan");
+                }
+                let now = Instant::now();
+                std::mem::take(&mut report.retry)
+                    .into_iter()
+                    .for_each(|path| self.again.add(path, now));
+                Some(report)
+            }
+            Err(error) => {
+                self.failed(&error);
+                None
+            }
+        }
+    }
+}
+
+/// Marks changes that the watcher hinted at, there or above.
+fn witnessed(mut changes: Vec<LocalChange>, hints: &BTreeSet<RelPath>) -> Vec<LocalChange> {
+    if !hints.is_empty() {
+        for change in &mut changes {
+            let hinted = |path: &RelPath| hints.contains(path);
+            if hinted(&change.path) || change.path.ancestors().any(|above| hinted(&above)) {
+                change.found_by = FoundBy::Watcher;
+            }
+        }
+    }
+    changes
+}
+
+fn send(events: &mpsc::Sender<ScanEvent>, changes: Vec<LocalChange>) {
+    for change in &changes {
+        trace!(path = %change.path, gone = change.after.is_none(), "Found a change");
+    }
+    // Fails only at shutdown, when the changes are not needed: the next start finds them again.
+    let _ = events.blocking_send(ScanEvent::Changes(changes));
+}
+
+#[cfg(test)]
+mod tests {
+    use p2p_sync_core::time::BootInstant;
+
+    use super::*;
+
+    #[test]
+    fn scans_of_an_unwatched_folder_are_frequent_but_leave_the_machine_alone() {
+        let rules = Arc::new(RuleSource::new(false, Vec::new(), "/".as_ref()).read().unwrap());
+        let source = RuleSource::new(false, Vec::new(), "/".as_ref());
+        let mut worker = ScanWorker::new(source, rules, mpsc::channel(1).0, Arc::default());
+        worker.unwatched = Duration::from_secs(10);
+        let after = |ms| worker.unwatched_interval(Duration::from_millis(ms)).as_secs();
+        assert_eq!([0, 500, 3_000, 1_000_000].map(after), [10, 10, 60, 3600]);
+    }
+
+    #[test]
+    fn what_the_watcher_hinted_at_was_seen_to_happen_though_a_full_scan_finds_it() {
+        let rel = |s: &str| RelPath::parse(s).unwrap();
+        let found = |path| LocalChange {
+            path: rel(path),
+            seen_at: BootInstant::default(),
+            after: None,
+            found_by: FoundBy::Scan,
+        };
+        let changes: Vec<_> = ["a", "d/e/f", "other"].map(found).into();
+        let reported = witnessed(changes, &BTreeSet::from([rel("a"), rel("d")]));
+        let found_by: Vec<FoundBy> = reported.iter().map(|change| change.found_by).collect();
+        assert_eq!(found_by, [FoundBy::Watcher, FoundBy::Watcher, FoundBy::Scan]);
+    }
+
+    #[test]
+    fn a_file_that_never_rests_waits_longer_and_keeps_no_other_waiting() {
+        let (hot, calm) = (RelPath::parse("hot").unwrap(), RelPath::parse("calm").unwrap());
+        let mut again = Again::default();
+        let mut now = Instant::now();
+        let mut waits = Vec::new();
+        for _ in 0..12 {
+            again.add(hot.clone(), now);
+            again.add(hot.clone(), now);
+            waits.push(again.next().unwrap() - now);
+            now = again.next().unwrap();
+            assert_eq!(again.take_due(now), BTreeSet::from([hot.clone()]));
+        }
+        assert!(waits.windows(2).all(|pair| pair[0] <= pair[1]), "{waits:?}");
+        assert_eq!((waits[0], waits[11]), (RETRY_AFTER, RETRY_MAX));
+        again.add(hot, now);
+        again.add(calm.clone(), now);
+        assert_eq!(again.next(), Some(now + RETRY_AFTER));
+        assert_eq!(again.take_due(now + RETRY_AFTER), BTreeSet::from([calm]));
+        again.hasten(now + RETRY_AWAITED);
+        assert_eq!(again.next(), Some(now + RETRY_AWAITED));
+    }
+}
