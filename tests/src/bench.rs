@@ -3,6 +3,7 @@
 
 mod changes;
 mod contender;
+mod folders;
 mod locks;
 mod p2p_sync;
 mod picture;
@@ -32,7 +33,7 @@ pub struct Options {
     /// Do less: 1 GiB, 20 000 files, 20 rounds, instead of 4 GiB, 50 000 files, 200 rounds
     #[arg(long)]
     pub quick: bool,
-    /// Measure only this; can be given more than once. `tiny`, `start`, `locks` and `together` are measured only if they are given
+    /// Measure only this; can be given more than once. `tiny`, `start`, `locks`, `together` and `folders` are measured only if they are given
     #[arg(long, value_enum, value_name = "WORK")]
     pub work: Vec<Work>,
     /// Measure so many times, with the programs in turns, and show the run with the median time
@@ -87,6 +88,8 @@ pub enum Work {
     Locks,
     /// One large file for four devices at once
     Together,
+    /// Twenty folders on two devices, and their memory when idle
+    Folders,
 }
 
 /// What is measured if nothing is named.
@@ -145,6 +148,7 @@ pub fn run(options: &Options) -> Result<Report> {
                 Work::Together => {
                     together::rows(&binaries, &below, scale.large_bytes).context("One file for several")?
                 }
+                Work::Folders => folders::rows(&binaries, &below).context("Many folders")?,
                 Work::Start => tiny::from_the_start(&binaries, &below, scale).context("A full folder")?,
                 _ => in_turns(*work, scale, options, &binaries, &below)?,
             });
@@ -191,7 +195,7 @@ fn measure(mut contender: impl Contender, work: Work, scale: Scale) -> Result<Ve
         Work::Tiny => tiny::moved_in(&mut contender, &folders, scale),
         Work::Latency if contender.is_continuous() => latency(&mut contender, &folders, scale),
         Work::Changes => return changes::rows(&mut contender, &folders).context(name),
-        Work::Latency | Work::Start | Work::Locks | Work::Together => return Ok(Vec::new()),
+        Work::Latency | Work::Start | Work::Locks | Work::Together | Work::Folders => return Ok(Vec::new()),
     };
     let mut row = row.context(name)?;
     if matches!(work, Work::Tree | Work::Tiny) && contender.is_continuous() {

@@ -92,7 +92,7 @@ fn wait_in_sync(device: &Device) -> Result<()> {
 }
 
 /// Measures work during which daemons may start.
-fn step(
+pub(super) fn step(
     devices: &mut [Device; 2],
     (name, bytes, files): (&str, u64, usize),
     work: impl FnOnce(&mut [Device; 2]) -> Result<()>,
