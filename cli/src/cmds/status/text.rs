@@ -71,8 +71,11 @@ pub(super) fn render(
     rows.add("Warning", &warnings(status));
     rows.add("Stuck", &stuck(&folder));
     rows.add("Merged", &merges(&status.merges));
-    let files = counted(folder.files_total, "item", "items");
-    rows.add("Folder", &[format!("{}, {files}", escape(&folder.path))]);
+    let mut place = escape(&folder.path);
+    if is_loaded(status) {
+        let _ = write!(place, ", {}", counted(folder.files_total, "item", "items"));
+    }
+    rows.add("Folder", &[place]);
     rows.add(
         "Excluded",
         &left_out(&folder.left_out).into_iter().collect::<Vec<_>>(),
@@ -255,7 +258,16 @@ fn at_most(mut lines: Vec<String>, what: &str) -> Vec<String> {
     lines
 }
 
+/// Returns `false` if the folder failed to start, so that its group and contents are unknown.
+fn is_loaded(status: &v1::Status) -> bool {
+    let is_failed = |folder: &v1::FolderStatus| folder.state() == FolderState::Failed;
+    !status.group_id.is_empty() || !status.folder.as_ref().is_some_and(is_failed)
+}
+
 fn group(status: &v1::Status) -> String {
+    if !is_loaded(status) {
+        return "unknown until the folder has started".to_owned();
+    }
     if status.group_id.is_empty() {
         return "none yet; join one: syncctl join TICKET".to_owned();
     }
