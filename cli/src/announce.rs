@@ -49,7 +49,11 @@ async fn reads_default_of_several(command: Option<&Command>, session: &Session<'
     let needs_no_folder = matches!(
         command,
         None | Some(
-            Command::Status | Command::Version | Command::Completions { .. } | Command::Manual { .. }
+            Command::Status
+                | Command::Open { .. }
+                | Command::Version
+                | Command::Completions { .. }
+                | Command::Manual { .. }
         )
     );
     if needs_no_folder || ambiguity(command) == Ambiguity::Fail {

@@ -70,6 +70,7 @@ pub use conflicts::ConflictCommand;
 pub(crate) use health::peer_list;
 pub use ledger::LedgerCommand;
 pub(crate) use mass_changes::warnings as mass_change_warnings;
+pub(crate) use page::{FolderSource, Pages, WebUi};
 pub use pairing::{Approved, JoinStep, PairingCommand};
 pub use quarantine::QuarantineCommand;
 pub(crate) use request::own_reply;

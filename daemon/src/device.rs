@@ -61,6 +61,7 @@ pub(crate) struct Device {
     runtime: tokio::runtime::Handle,
     stopping: watch::Sender<bool>,
     servers: Mutex<Vec<JoinHandle<()>>>,
+    web_ui: crate::control::WebUi,
 }
 
 /// No invariant spans a panic under these locks.
@@ -95,6 +96,7 @@ impl Device {
             runtime: tokio::runtime::Handle::current(),
             stopping: watch::Sender::new(false),
             servers: Mutex::default(),
+            web_ui: crate::control::WebUi::default(),
         });
         device.publish_retired();
         // All get their place at the port before the first one runs.

@@ -8,15 +8,15 @@ use p2p_sync_tests::harness::{Ctl, Device, DeviceOptions, PATIENCE, wait_until};
 use serde_json::Value;
 
 /// Returns a directory beside the device's first folder, which is named `folder`.
-fn dir(device: &Device, name: &str) -> PathBuf {
+pub(crate) fn dir(device: &Device, name: &str) -> PathBuf {
     device.folder().with_file_name(name)
 }
 
-fn text(path: &Path) -> &str {
+pub(crate) fn text(path: &Path) -> &str {
     path.to_str().unwrap_or_default()
 }
 
-fn add(device: &Device, name: &str) -> Result<PathBuf> {
+pub(crate) fn add(device: &Device, name: &str) -> Result<PathBuf> {
     let path = dir(device, name);
     device.ctl_ok(["folder", "add", text(&path)])?;
     Ok(path)
@@ -30,23 +30,23 @@ fn invite(device: &Device, name: &str) -> Result<String> {
 }
 
 /// Has `guest` sync the folder `name` of `host` under the same name.
-fn share(host: &Device, guest: &Device, name: &str) -> Result<()> {
+pub(crate) fn share(host: &Device, guest: &Device, name: &str) -> Result<()> {
     guest.ctl_ok(["join", &invite(host, name)?, "--path", text(&dir(guest, name))])?;
     Ok(())
 }
 
-fn status(device: &Device, name: &str) -> Result<Value> {
+pub(crate) fn status(device: &Device, name: &str) -> Result<Value> {
     device.ctl_json(["--folder", name, "status", "--json"])
 }
 
-fn until(what: &str, mut is_met: impl FnMut() -> Result<bool>) -> Result<()> {
+pub(crate) fn until(what: &str, mut is_met: impl FnMut() -> Result<bool>) -> Result<()> {
     wait_until(what, PATIENCE, || {
         Ok(is_met()?.then_some(()).ok_or_else(|| "not yet".to_owned()))
     })
 }
 
 /// Writes a file in the folder `name` of one device, and waits for it on the other.
-fn arrives(from: &Device, to: &Device, name: &str, file: &str) -> Result<()> {
+pub(crate) fn arrives(from: &Device, to: &Device, name: &str, file: &str) -> Result<()> {
     let content = format!("{name}/{file} from {}", from.name);
     fs::write(dir(from, name).join(file), &content)?;
     let path = dir(to, name).join(file);
@@ -65,7 +65,7 @@ fn refused<'a>(device: &Device, args: impl IntoIterator<Item = &'a str>, words: 
     Ok(ctl)
 }
 
-fn names(device: &Device) -> Result<Vec<String>> {
+pub(crate) fn names(device: &Device) -> Result<Vec<String>> {
     let list = device.ctl_json(["folder", "list", "--json"])?;
     let folders = list["folders"].as_array().context("folders")?.iter();
     Ok(folders

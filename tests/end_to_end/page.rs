@@ -1,5 +1,7 @@
 //! The web UI (`syncctl open`).
 
+mod folders;
+
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 

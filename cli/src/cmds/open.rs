@@ -5,11 +5,11 @@ use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::page_service_client::PageServiceClient;
+use p2p_sync_proto::{reason, v1};
 use serde::Serialize;
 
-use crate::client::Channel;
+use crate::client::Ambiguity;
 use crate::output::{Stop, escape};
 use crate::{CALL_TIMEOUT, Session};
 
@@ -28,11 +28,19 @@ struct Json<'a> {
 }
 
 pub(crate) async fn run(session: &mut Session<'_>, print: bool) -> Result<(), Stop> {
-    let call = async |channel: Channel| {
+    let call = async {
+        // A request that names no folder opens the overview of all folders.
+        let channel = match session.connect(Ambiguity::List).await {
+            Err(failure) if failure.reason == reason::FOLDER_AMBIGUOUS => session.device_channel().await?,
+            selected => selected?,
+        };
         let request = v1::OpenPageRequest {};
-        PageServiceClient::new(channel).open_page(request).await
+        Ok(PageServiceClient::new(channel)
+            .open_page(request)
+            .await?
+            .into_inner())
     };
-    let page = session.call_on(CALL_TIMEOUT, call).await?;
+    let page = session.in_time(CALL_TIMEOUT, call).await?;
     let json = Json {
         schema: "p2psync.open/1",
         url: &page.url,

@@ -1,8 +1,8 @@
 //! The web UI, for browsers on this machine.
 //!
-//! It is off until `OpenPage` is called (`syncctl open`). A server then listens on a free port of 127.0.0.1
-//! until the last session ends. All queries and actions are in-process RPCs ([`Rpcs`]). Its only state is the
-//! sessions and the throughput samples, which are not persisted.
+//! It is off until `OpenPage` is called (`syncctl open`). One server for all folders then listens on a free port of
+//! 127.0.0.1 until the last session ends. All queries and actions are in-process RPCs. Its only state is the sessions, and each
+//! folder's last status and throughput samples, which are not persisted.
 //!
 //! Any local user can connect to loopback, and browsers send the cookies of 127.0.0.1 to every port, so
 //! neither the login URL nor the cookie is sufficient. Each session is bound to one local user, and the
@@ -10,8 +10,11 @@
 //! sites in the same browser.
 
 mod conflicts;
+mod controls;
+mod dashboard;
 mod differences;
 mod files;
+mod folders;
 mod frame;
 mod guard;
 mod locks;
@@ -20,6 +23,7 @@ mod mass_change;
 mod members;
 mod merges;
 mod now;
+mod offers;
 mod owner;
 mod parts;
 mod query;
@@ -28,7 +32,9 @@ mod routes;
 mod samples;
 mod server;
 mod sessions;
+mod site;
 mod time;
+mod views;
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4};
@@ -36,33 +42,41 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use p2p_sync_proto::v1::page_service_server::PageService;
-use p2p_sync_proto::{reason, v1};
+use p2p_sync_proto::{FOLDER_METADATA, reason, v1};
+use tokio::sync::watch;
 use tonic::{Request, Response, Status};
 
-use self::samples::Samples;
+pub(crate) use self::folders::FolderSource;
+use self::folders::Folders;
 use self::sessions::{Sessions, TOKEN_LIFE};
+pub(super) use self::site::Site;
 use super::caller::Caller;
-use super::service::Rpcs;
 use super::status::{not_permitted, refused};
 
-/// Answers `OpenPage`.
+/// A daemon's web UI server while it runs. The server takes itself out under this lock, so that no token is issued for one
+/// that is ending.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct WebUi(Arc<Mutex<Option<Arc<Server>>>>);
+
+/// Answers `OpenPage` on one control socket.
 #[derive(Debug, Clone)]
-pub(super) struct Pages {
-    rpcs: Rpcs,
-    /// The page while it is served. Its server takes it away under this lock, so that no token is made for one that ends.
-    served: Arc<Mutex<Option<Arc<Site>>>>,
+pub(crate) struct Pages {
+    web_ui: WebUi,
+    folders: Folders,
+    /// The folder that the socket is named after.
+    bound: Option<String>,
+    stopping: watch::Receiver<bool>,
 }
 
-/// A page that is served.
+/// The state of a running server.
 #[derive(Debug)]
-struct Site {
-    rpcs: Rpcs,
+struct Server {
     address: SocketAddrV4,
+    folders: Folders,
     sessions: Mutex<Sessions>,
-    samples: Mutex<Samples>,
 }
 
-impl Site {
+impl Server {
     fn sessions(&self) -> MutexGuard<'_, Sessions> {
         locked(&self.sessions)
     }
@@ -74,40 +88,57 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Pages {
-    pub(super) fn new(rpcs: Rpcs) -> Self {
+    /// All sockets of a device pass the same `web_ui`.
+    pub(crate) fn of_device(
+        web_ui: WebUi,
+        folders: Arc<dyn FolderSource>,
+        bound: Option<String>,
+        stopping: watch::Receiver<bool>,
+    ) -> Self {
         Self {
-            rpcs,
-            served: Arc::default(),
+            web_ui,
+            folders: Folders::Device(folders),
+            bound,
+            stopping,
         }
     }
 
-    /// Returns an address that opens the page once, for browsers of this user.
-    fn open(&self, uid: u32) -> io::Result<String> {
-        let secret = sessions::secret()?;
-        let mut served = locked(&self.served);
-        let site = match &*served {
-            Some(site) => Arc::clone(site),
-            None => self.start(&mut served)?,
-        };
-        site.sessions().issue(&secret, uid, Instant::now());
-        Ok(format!("http://{}/open?token={secret}", site.address))
+    /// For a folder that runs without a device.
+    pub(super) fn of_folder(site: Arc<Site>) -> Self {
+        Self {
+            web_ui: WebUi::default(),
+            stopping: site.rpcs.stopping.clone(),
+            folders: Folders::Only(site),
+            bound: None,
+        }
     }
 
-    fn start(&self, served: &mut Option<Arc<Site>>) -> io::Result<Arc<Site>> {
+    /// Returns a single-use link, for browsers of this user, to the first page under `base`.
+    fn open(&self, uid: u32, base: &str) -> io::Result<String> {
+        let secret = sessions::secret()?;
+        let mut running = locked(&self.web_ui.0);
+        let server = match &*running {
+            Some(server) => Arc::clone(server),
+            None => Arc::clone(running.insert(self.start()?)),
+        };
+        server.sessions().issue(&secret, uid, Instant::now());
+        Ok(format!("http://{}{base}/open?token={secret}", server.address))
+    }
+
+    fn start(&self) -> io::Result<Arc<Server>> {
         let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         listener.set_nonblocking(true)?;
         let port = listener.local_addr()?.port();
-        let site = Arc::new(Site {
-            rpcs: self.rpcs.clone(),
+        let server = Arc::new(Server {
             address: SocketAddrV4::new(Ipv4Addr::LOCALHOST, port),
+            folders: self.folders.clone(),
             sessions: Mutex::default(),
-            samples: Mutex::default(),
         });
         let listener = tokio::net::TcpListener::from_std(listener)?;
-        tracing::info!(address = %site.address, "Web UI started");
-        *served = Some(Arc::clone(&site));
-        tokio::spawn(server::run(listener, Arc::clone(&site), Arc::clone(&self.served)));
-        Ok(site)
+        tracing::info!(address = %server.address, "Web UI started");
+        let (web_ui, stopping) = (self.web_ui.clone(), self.stopping.clone());
+        tokio::spawn(server::run(listener, Arc::clone(&server), web_ui, stopping));
+        Ok(server)
     }
 }
 
@@ -118,8 +149,15 @@ impl PageService for Pages {
         request: Request<v1::OpenPageRequest>,
     ) -> Result<Response<v1::OpenPageResponse>, Status> {
         let caller = request.extensions().get::<Caller>().ok_or_else(not_permitted)?;
+        let named = request.metadata().get(FOLDER_METADATA);
+        let named = named.map(|name| String::from_utf8_lossy(name.as_bytes()).into_owned());
+        let list = self.folders.list().await?;
+        let base = match (&self.folders, named.as_ref().or(self.bound.as_ref())) {
+            (Folders::Device(_), Some(name)) => list.base(list.find(name)?),
+            _ => String::new(),
+        };
         let url = self
-            .open(caller.uid)
+            .open(caller.uid, &base)
             .map_err(|error| refused(reason::IO, format!("Cannot start the web UI: {error}")))?;
         let valid_for = prost_types::Duration::try_from(TOKEN_LIFE).ok();
         Ok(Response::new(v1::OpenPageResponse { url, valid_for }))

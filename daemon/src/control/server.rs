@@ -51,7 +51,7 @@ use super::authority::FixAuthority;
 use super::caller::{Access, Caller, CheckLayer, Reach};
 use super::deadline::DeadlineLayer;
 use super::merges::MergeBackend;
-use super::page::Pages;
+use super::page::{Pages, Site};
 use super::service::Rpcs;
 use super::versions::VersionsBackend;
 use super::{Backend, ControlSocket, StatusSnapshot};
@@ -162,7 +162,8 @@ impl ControlService {
         let (stop, stopping) = latest::channel(false);
         let access = self.access.clone();
         let served = self.into_served(stopping);
-        let router = Router::new(Routes::default(), move |_| {
+        let pages = PageServiceServer::new(Pages::of_folder(Arc::clone(&served.site)));
+        let router = Router::new(Routes::new(pages), move |_| {
             std::future::ready(Ok(served.clone())).boxed()
         });
         let shutdown = async {
@@ -199,17 +200,18 @@ impl ControlService {
             .add_service(MemberServiceServer::new(rpcs.clone()))
             .add_service(MergeServiceServer::new(rpcs.clone()))
             .add_service(InviteServiceServer::new(rpcs.clone()))
-            .add_service(PageServiceServer::new(Pages::new(rpcs.clone())))
             .add_service(ProgressServiceServer::new(rpcs.clone()))
             .add_service(QuarantineServiceServer::new(rpcs.clone()))
             .add_service(ScrubServiceServer::new(rpcs.clone()))
             .add_service(TransferServiceServer::new(rpcs.clone()))
             .add_service(VersionServiceServer::new(rpcs.clone()))
-            .add_service(RecoveryServiceServer::new(rpcs))
+            .add_service(RecoveryServiceServer::new(rpcs.clone()))
             .add_service(health);
+        let runtime = tokio::runtime::Handle::current();
         Served {
             routes: routes.prepare(),
-            runtime: tokio::runtime::Handle::current(),
+            site: Arc::new(Site::new(rpcs, runtime.clone())),
+            runtime,
         }
     }
 }

@@ -5,13 +5,16 @@ use std::sync::{Arc, Weak};
 use futures::FutureExt as _;
 use p2p_sync_proto::socket_path::folder_socket_name;
 use p2p_sync_proto::v1::folder_service_server::FolderServiceServer;
+use p2p_sync_proto::v1::page_service_server::PageServiceServer;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tonic::service::Routes;
 
 use super::rpc::{FolderRpcs, status_of};
 use super::{Device, Folder, FolderError, locked};
-use crate::control::{Access, ControlError, ControlSocket, Router, Served, Target, serve_folders};
+use crate::control::{
+    Access, ControlError, ControlSocket, FolderSource, Pages, Router, Served, Target, serve_folders,
+};
 use crate::daemon::{DaemonError, bind_socket};
 use crate::error_chain;
 use crate::paths::SocketPlace;
@@ -95,7 +98,13 @@ impl Device {
             device: Weak::clone(&device),
             bound: bound.clone(),
         };
-        let router = Router::new(Routes::new(FolderServiceServer::new(rpcs)), move |target| {
+        let all = Arc::new(FolderRpcs {
+            device: Weak::clone(&device),
+            bound: None,
+        });
+        let pages = Pages::of_device(self.web_ui.clone(), all, bound.clone(), self.stopping.subscribe());
+        let routes = Routes::new(FolderServiceServer::new(rpcs)).add_service(PageServiceServer::new(pages));
+        let router = Router::new(routes, move |target| {
             let (device, bound) = (Weak::clone(&device), bound.clone());
             async move {
                 find(&device, bound, target)
@@ -110,6 +119,12 @@ impl Device {
                 tracing::error!(error = error_chain(&error), "The control socket failed");
             }
         })
+    }
+}
+
+impl FolderSource for FolderRpcs {
+    fn served(&self, name: &str) -> Option<Served> {
+        Some(self.device.upgrade()?.folder(name).ok()?.current()?.served)
     }
 }
 

@@ -33,7 +33,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
     let deadline = Instant::now() + PATIENCE;
     let mut changes = Vec::new();
     for conflict in &page.conflicts {
-        changes.push(differences::of_conflict(site, conflict, deadline).await);
+        changes.push(differences::of_conflict(site, visitor, conflict, deadline).await);
     }
     Ok(html! {
         @for (conflict, changes) in page.conflicts.iter().zip(&changes) { (question(visitor, conflict, changes)) }
@@ -63,7 +63,7 @@ fn question(visitor: &Visitor, conflict: &v1::Conflict, changes: &Markup) -> Mar
 
 fn line(visitor: &Visitor, conflict: &v1::Conflict, each: &v1::ConflictVersion, seen: &Markup) -> Markup {
     let version = each.version.clone().unwrap_or_default();
-    let at = link("/download", "path", &conflict.path);
+    let at = link(&visitor.at("/download"), "path", &conflict.path);
     html! {
         li {
             strong { (version.author.as_ref().map(device_text).unwrap_or_default()) }
@@ -180,10 +180,7 @@ mod tests {
 
     #[test]
     fn whatever_devices_are_called_is_text() {
-        let visitor = Visitor {
-            form: "f".into(),
-            uid: 0,
-        };
+        let visitor = Visitor::default();
         let shown = question(&visitor, &conflict(), &Markup::default()).0;
         assert!(shown.contains("&lt;2&gt;") && !shown.contains("<2>"), "{shown}");
     }

@@ -18,6 +18,7 @@ use tonic::{Request, Status};
 
 use super::guard::Refusal;
 use super::query::{Query, link};
+use super::sessions::Visitor;
 use super::{Site, files, time};
 
 /// The largest texts that are compared.
@@ -62,7 +63,12 @@ async fn read(site: &Site, path: &[u8], id: &str) -> Result<(v1::PathVersion, Op
 }
 
 /// Returns what each version of a conflict changed, as far as it can be read by then.
-pub(super) async fn of_conflict(site: &Site, conflict: &v1::Conflict, deadline: Instant) -> Markup {
+pub(super) async fn of_conflict(
+    site: &Site,
+    visitor: &Visitor,
+    conflict: &v1::Conflict,
+    deadline: Instant,
+) -> Markup {
     let mut texts = BTreeMap::new();
     let versions = conflict.versions.iter();
     let versions: Vec<_> = versions
@@ -84,7 +90,7 @@ pub(super) async fn of_conflict(site: &Site, conflict: &v1::Conflict, deadline: 
             (Some(before), Some(after)) => Some(compare(before, after).await),
             _ => None,
         };
-        shown.extend(hunks.map(|hunks| change(&conflict.path, &comparison, &hunks)));
+        shown.extend(hunks.map(|hunks| change(visitor, &conflict.path, &comparison, &hunks)));
     }
     html! {
         @for change in &shown { (change) }
@@ -106,7 +112,7 @@ fn who(version: &v1::PathVersion) -> String {
     format!("{author}, {time}")
 }
 
-fn change(path: &[u8], comparison: &Comparison, hunks: &[Hunk]) -> Markup {
+fn change(visitor: &Visitor, path: &[u8], comparison: &Comparison, hunks: &[Hunk]) -> Markup {
     let Comparison {
         from,
         to,
@@ -122,7 +128,7 @@ fn change(path: &[u8], comparison: &Comparison, hunks: &[Hunk]) -> Markup {
                 h2 { "How the version by " (author) " differs from the current file" }
                 p.faint { "The common ancestor is not available." }
             }
-            (lines(hunks, FEW, Some(&address(path, &from.id, &to.id))))
+            (lines(hunks, FEW, Some(&visitor.at(&address(path, &from.id, &to.id)))))
         }
     }
 }
@@ -176,7 +182,7 @@ fn line(stands: Stands, text: &[u8]) -> Markup {
 }
 
 /// Returns the view of the difference between two versions of a path.
-pub(super) async fn view(site: &Site, query: &Query) -> Result<Markup, Refusal> {
+pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Refusal> {
     let path = query.get("path").unwrap_or_default();
     let (from, to) = (query.text("from"), query.text("to"));
     let deadline = Instant::now() + PATIENCE;
@@ -195,14 +201,14 @@ pub(super) async fn view(site: &Site, query: &Query) -> Result<Markup, Refusal> 
     };
     Ok(html! {
         section {
-            (files::steps(path))
+            (files::steps(visitor, path))
             p { "From the version by " (who(&from)) " to " @if to.current { "the current version by " } @else { "the version by " } (who(&to)) "." }
             @match &hunks {
                 Some(hunks) => (lines(hunks, MOST, None)),
                 None => p { "Only text files of up to 1 MiB can be compared." },
             }
         }
-        p { a href=(link("/file", "path", path)) { "All versions" } }
+        p { a href=(link(&visitor.at("/file"), "path", path)) { "All versions" } }
     })
 }
 

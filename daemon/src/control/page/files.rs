@@ -99,16 +99,16 @@ pub(super) async fn directory(site: &Site, visitor: &Visitor, query: &Query) -> 
     let locks = Locks::held(site).await;
     let parts = parts::list(site, &path).await;
     let sizes: BTreeMap<&[u8], u64> = parts.parts.iter().map(|part| (&*part.path, part.bytes)).collect();
-    let here = link("/files", "path", &path);
+    let here = link(&visitor.at("/files"), "path", &path);
     let shown = skip + listed.entries.len();
     Ok(html! {
         section {
-            (steps(&path))
+            (steps(visitor, &path))
             @if listed.total == 0 { p { "This directory is empty." } }
             @else {
                 table {
                     thead { tr { th { "Name" } th.right { "Size" } th { "Modified" } } }
-                    tbody { @for entry in &listed.entries { (row(entry, &sizes, &locks)) } }
+                    tbody { @for entry in &listed.entries { (row(visitor, entry, &sizes, &locks)) } }
                 }
             }
             @if skip > 0 || shown < listed.total {
@@ -123,7 +123,7 @@ pub(super) async fn directory(site: &Site, visitor: &Visitor, query: &Query) -> 
         (parts::view(visitor, &parts))
         section {
             h2 { "Find a deleted file" }
-            form method="get" action="/file" {
+            form method="get" action=(visitor.at("/file")) {
                 label for="path" { "Path in the folder" }
                 input id="path" name="path" type="text" required autocomplete="off" spellcheck="false";
                 button { "Show versions" }
@@ -133,13 +133,13 @@ pub(super) async fn directory(site: &Site, visitor: &Visitor, query: &Query) -> 
 }
 
 /// Returns the line of a name; `sizes` are those of the group's directories, with all that is in them.
-fn row(entry: &Entry, sizes: &BTreeMap<&[u8], u64>, locks: &Locks) -> Markup {
+fn row(visitor: &Visitor, entry: &Entry, sizes: &BTreeMap<&[u8], u64>, locks: &Locks) -> Markup {
     let is_dir = entry.mode & KIND == DIRECTORY;
     let to = if is_dir { "/files" } else { "/file" };
     html! {
         tr {
             td {
-                a href=(link(to, "path", &entry.path)) { (escape(&entry.name)) @if is_dir { "/" } }
+                a href=(link(&visitor.at(to), "path", &entry.path)) { (escape(&entry.name)) @if is_dir { "/" } }
                 (locks.on(&entry.path))
             }
             td.right {
@@ -153,7 +153,7 @@ fn row(entry: &Entry, sizes: &BTreeMap<&[u8], u64>, locks: &Locks) -> Markup {
 }
 
 /// Returns the way down to a path, each step of which leads there.
-pub(super) fn steps(path: &[u8]) -> Markup {
+pub(super) fn steps(visitor: &Visitor, path: &[u8]) -> Markup {
     let mut end = 0;
     let names = path.split(|b| *b == b'/').filter(|name| !name.is_empty());
     let mut steps: Vec<(&[u8], &[u8])> = names
@@ -166,8 +166,8 @@ pub(super) fn steps(path: &[u8]) -> Markup {
     let last = steps.pop();
     html! {
         h1.steps {
-            a href="/files" { "Folder" }
-            @for (to, name) in steps { " / " a href=(link("/files", "path", to)) { (escape(name)) } }
+            a href=(visitor.at("/files")) { "Folder" }
+            @for (to, name) in steps { " / " a href=(link(&visitor.at("/files"), "path", to)) { (escape(name)) } }
             @if let Some((_, name)) = last { " / " (escape(name)) }
         }
     }
@@ -183,18 +183,19 @@ pub(super) async fn history(site: &Site, visitor: &Visitor, query: &Query) -> Re
         limit: VERSIONS,
     };
     let found = site.rpcs.get_history(Request::new(request)).await?.into_inner();
-    let here = link("/file", "path", &path);
+    let here = link(&visitor.at("/file"), "path", &path);
     let locks = Locks::held(site).await;
     let present = present(site, &path, skip, &found).await?;
     Ok(html! {
         section {
-            (steps(&path))
+            (steps(visitor, &path))
             (locks.on(&path))
+            (locks.button(visitor, &path, present.as_ref()))
             p.faint { "Restoring a version syncs it to all devices. The current file is kept as an old version." }
             ul.devices { @for version in &found.versions { (version_line(visitor, &path, version, present.as_ref())) } }
             @if found.more { p { a href={ (here) "&skip=" (skip.saturating_add(VERSIONS)) } { "Older versions" } } }
         }
-        p { a href=(link("/log", "path", &path)) { "Show in the log" } }
+        p { a href=(link(&visitor.at("/log"), "path", &path)) { "Show in the log" } }
     })
 }
 
@@ -259,9 +260,9 @@ fn version_line(
             @if let Some(merge) = &version.merge { p { (merge.summary()) } }
             div.acts {
                 @if let Some(merge) = &version.merge { (super::merges::undo_button(visitor, merge)) }
-                @if kind == v1::VersionKind::File { a href=(at("/download")) { "Download" } }
+                @if kind == v1::VersionKind::File { a href=(visitor.at(&at("/download"))) { "Download" } }
                 @if let Some(other) = other {
-                    a href=(differences::address(path, &version.id, &other.id)) { "Compare with current" }
+                    a href=(visitor.at(&differences::address(path, &version.id, &other.id))) { "Compare with current" }
                 }
                 @if !version.current && kind != v1::VersionKind::Deleted {
                     (visitor.form(&at("/restore"), &html! { button.quiet { "Restore" } }))
@@ -348,7 +349,15 @@ mod tests {
         assert_eq!(names, [&b"a"[..], b"b<i>", b"docs"]);
         assert_eq!(list(dir.path(), None, 2).unwrap().entries.len(), 1);
         let sizes = BTreeMap::from([(&b"docs"[..], 3 << 20)]);
-        let row = |at: usize| row(&listed.entries[at], &sizes, &Locks::default()).0;
+        let row = |at: usize| {
+            row(
+                &Visitor::default(),
+                &listed.entries[at],
+                &sizes,
+                &Locks::default(),
+            )
+            .0
+        };
         let file = row(1);
         assert!(file.contains("/file?path=b%3Ci%3E"), "{file}");
         assert!(file.contains("b&lt;i&gt;") && file.contains("4 B"), "{file}");
@@ -360,7 +369,7 @@ mod tests {
 
     #[test]
     fn each_step_of_a_path_leads_to_its_directory() {
-        let steps = steps(b"a b/c/<d>").0;
+        let steps = steps(&Visitor::default(), b"a b/c/<d>").0;
         assert!(
             steps.contains(r#"<a href="/files?path=a%20b">a b</a>"#),
             "{steps}"

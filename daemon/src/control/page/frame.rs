@@ -1,16 +1,24 @@
 //! The layout shared by all views.
 
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::Path;
+
 use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderValue, Response};
 use maud::{DOCTYPE, Markup, html};
+use p2p_sync_proto::socket_path::folder_hash;
+use p2p_sync_proto::v1;
 use p2p_sync_proto::words::escape;
 
+use super::dashboard::DASHBOARD;
+use super::folders::List;
 use super::guard::Refusal;
 use super::sessions::Visitor;
-use super::{Site, questions};
+use super::{Server, questions};
 
-/// The views that can be reached from everywhere.
+/// The views of a folder that can be reached from all others.
 const VIEWS: [(&str, &str); 5] = [
     ("/", "Overview"),
     ("/files", "Files"),
@@ -19,53 +27,148 @@ const VIEWS: [(&str, &str); 5] = [
     ("/log", "Log"),
 ];
 /// The one with a number beside its name.
-const QUESTIONS: &str = "/questions";
+pub(super) const QUESTIONS: &str = "/questions";
 
-/// Returns a whole page with a view in it, which is, or belongs to, the one at `place`.
-pub(super) fn around(
-    site: &Site,
-    visitor: &Visitor,
-    title: &str,
-    place: &str,
-    view: &Markup,
-) -> Response<Body> {
-    let device = escape(site.rpcs.backend.status.borrow().name.as_bytes());
-    let notice = site.sessions().told(visitor);
-    let questions = questions::count(site);
-    let page = html! {
-        (DOCTYPE)
-        html lang="en" {
-            (head(&format!("{title} \u{b7} {device}")))
-            body {
-                a.skip href="#main" { "Skip to content" }
-                header {
-                    p.device { (device) }
-                    nav aria-label="Views" {
-                        @for (to, name) in VIEWS {
-                            a href=(to) aria-current=[(to == place).then_some("page")] {
-                                (name)
-                                @if to == QUESTIONS && questions > 0 { " " span.count { (questions) } }
+/// The result of a view or an action.
+#[derive(Debug)]
+pub(super) enum Reply {
+    /// Content for the frame; `place` is the navigation entry that it belongs to.
+    View {
+        title: String,
+        place: &'static str,
+        view: Markup,
+    },
+    Raw(Response<Body>),
+    /// A redirect to the view that shows the notice.
+    Done {
+        back: String,
+        notice: String,
+    },
+}
+
+impl Reply {
+    pub(super) fn view(title: impl Into<String>, place: &'static str, view: Markup) -> Self {
+        let title = title.into();
+        Self::View { title, place, view }
+    }
+}
+
+/// The context of a page.
+#[derive(Debug)]
+pub(super) struct Frame<'a> {
+    pub(super) server: &'a Server,
+    pub(super) list: &'a List,
+    /// `None` on the pages about all folders.
+    pub(super) folder: Option<&'a v1::Folder>,
+    pub(super) visitor: &'a Visitor,
+}
+
+impl Frame<'_> {
+    /// Returns a whole page with a view in it, which is, or belongs to, the one at `place`.
+    pub(super) fn around(&self, title: &str, place: &str, view: &Markup) -> Response<Body> {
+        let site = |folder: &v1::Folder| self.server.folders.site(&folder.name);
+        let any = self.folder.into_iter().chain(&self.list.folders).find_map(site);
+        let device = any.map_or_else(
+            || "p2p-sync".to_owned(),
+            |site| escape(site.device_name().as_bytes()),
+        );
+        let suffix = match self.folder.filter(|_| !self.list.is_single()) {
+            Some(folder) => format!(" \u{b7} {} \u{b7} {device}", folder.name),
+            None => format!(" \u{b7} {device}"),
+        };
+        let notice = self.server.sessions().told(self.visitor);
+        let questions = self
+            .folder
+            .and_then(site)
+            .map_or(0, |site| questions::count(&site));
+        let offers = self.list.offers.len();
+        let has_switcher = !self.list.is_single() || offers > 0 || self.folder.is_none();
+        let page = html! {
+            (DOCTYPE)
+            html lang="en" {
+                (head(&format!("{title}{suffix}")))
+                body data-layout=(self.list.layout()) data-suffix=(suffix) {
+                    a.skip href="#main" { "Skip to content" }
+                    header {
+                        p.device { (device) }
+                        @if has_switcher { (self.switcher(place)) }
+                        @if self.folder.is_some() {
+                            nav aria-label="Views" {
+                                @for (to, name) in VIEWS {
+                                    a href=(self.visitor.at(to)) aria-current=[(to == place).then_some("page")] {
+                                        (name)
+                                        @if to == QUESTIONS { (count(questions)) }
+                                    }
+                                }
                             }
                         }
+                        (self.visitor.outside().form("/leave", &html! { button.quiet { "Sign out" } }))
                     }
-                    (visitor.form("/leave", &html! { button.quiet { "Sign out" } }))
+                    main id="main" {
+                        @if let Some(notice) = notice { p.notice role="status" { (notice) } }
+                        (view)
+                    }
                 }
-                main id="main" {
-                    @if let Some(notice) = notice { p.notice role="status" { (notice) } }
-                    (view)
+            }
+        };
+        page_of(&page)
+    }
+
+    /// Returns the menu that leads to the same view of another folder.
+    fn switcher(&self, place: &str) -> Markup {
+        let current = self.folder.map(|folder| &*folder.name);
+        let place = if current.is_some() { place } else { "/" };
+        let offers = count(self.list.offers.len());
+        html! {
+            details.switcher {
+                summary { (current.unwrap_or("All folders")) (offers) }
+                ul {
+                    li { a href=(DASHBOARD) aria-current=[current.is_none().then_some("true")] { "All folders" (offers) } }
+                    @for folder in &self.list.folders {
+                        li {
+                            a href={ (self.list.base(folder)) (place) }
+                                aria-current=[(current == Some(&*folder.name)).then_some("true")] { (folder.name) }
+                        }
+                    }
                 }
             }
         }
-    };
-    page_of(&page)
+    }
+}
+
+fn count(count: usize) -> Markup {
+    html! { @if count > 0 { " " span.count { (count) } } }
 }
 
 impl Visitor {
-    /// Returns a form that this visitor may send.
+    /// Returns this visitor on the pages of a folder, whose URL paths start with `base`.
+    pub(super) fn in_folder(&self, base: String, folder: &v1::Folder) -> Self {
+        Self {
+            base,
+            folder: Some(folder_hash(Path::new(OsStr::from_bytes(&folder.path)))),
+            ..self.clone()
+        }
+    }
+
+    fn outside(&self) -> Self {
+        Self {
+            base: String::new(),
+            folder: None,
+            ..self.clone()
+        }
+    }
+
+    /// Returns the URL path of a view or an action of the current folder.
+    pub(super) fn at(&self, path: &str) -> String {
+        format!("{}{path}", self.base)
+    }
+
+    /// Returns a form that this visitor may send to the current folder.
     pub(super) fn form(&self, action: &str, fields: &Markup) -> Markup {
         html! {
-            form method="post" action=(action) {
+            form method="post" action=(self.at(action)) {
                 input type="hidden" name="form" value=(self.form);
+                @if let Some(folder) = &self.folder { input type="hidden" name="folder" value=(folder); }
                 (fields)
             }
         }

@@ -46,6 +46,10 @@ impl Refusal {
             why: why.into(),
         }
     }
+
+    pub(super) fn not_found() -> Self {
+        Self::new(StatusCode::NOT_FOUND, "Page not found.")
+    }
 }
 
 impl From<tonic::Status> for Refusal {
@@ -97,6 +101,17 @@ pub(super) async fn form(
         Ok(form)
     } else {
         Err(foreign())
+    }
+}
+
+/// Refuses a form that was shown for another folder, which had the same URL at the time.
+pub(super) fn check_folder(form: &Query, visitor: &Visitor) -> Result<(), Refusal> {
+    match form.get("folder") {
+        Some(shown) if Some(shown) != visitor.folder.as_deref().map(str::as_bytes) => Err(Refusal::new(
+            StatusCode::CONFLICT,
+            "The folder of this page was moved or removed, so nothing was changed. Reload the page and try again.",
+        )),
+        _ => Ok(()),
     }
 }
 

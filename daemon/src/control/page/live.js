@@ -26,7 +26,7 @@
     }
     const titled = live.querySelector("[data-title]");
     if (titled) {
-      document.title = titled.dataset.title;
+      document.title = titled.dataset.title + document.body.dataset.suffix;
     }
   };
 
@@ -49,12 +49,20 @@
     if (!document.hidden && !isTyping) {
       try {
         const answer = await fetch(live.dataset.live, { cache: "no-store" });
+        const layout = answer.headers.get("p2p-sync-layout");
+        if (layout !== null && layout !== document.body.dataset.layout) {
+          // A folder or an offer was added or removed.
+          location.reload();
+          return;
+        }
         if (answer.ok) {
           show(await answer.text());
           say("");
         } else if (answer.status === 401) {
           say("You are signed out. To sign in again, run: syncctl open");
           return;
+        } else {
+          say("The folder is not available. This page may be out of date.");
         }
       } catch {
         say("The daemon is not responding. This page may be out of date.");

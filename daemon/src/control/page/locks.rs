@@ -1,12 +1,14 @@
-//! The locks view.
+//! Shows locks, and locks and unlocks a file.
 
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::lock_service_server::LockService as _;
 use p2p_sync_proto::words::{device_text, escape};
-use tonic::Request;
+use tonic::{Request, Status};
 
 use super::Site;
+use super::query::{Query, link};
+use super::sessions::Visitor;
 
 /// The locks that are held.
 #[derive(Debug, Default)]
@@ -19,16 +21,39 @@ impl Locks {
         Self(listed.map(|listed| listed.into_inner().locks).unwrap_or_default())
     }
 
-    /// Returns who has locked a path, and what for; nothing if nobody has.
-    pub(super) fn on(&self, path: &[u8]) -> Markup {
+    fn covering(&self, path: &[u8]) -> Option<&v1::Lock> {
         let covers = |locked: &v1::LockedPath| match path.strip_prefix(&locked.path[..]) {
             Some([]) => true,
             Some(below) => locked.directory && below.starts_with(b"/"),
             None => false,
         };
-        let lock = self.0.iter().find(|lock| lock.paths.iter().any(covers));
+        self.0.iter().find(|lock| lock.paths.iter().any(covers))
+    }
+
+    /// Returns the button that locks a file or releases this device's lock on it. `present` is its current version.
+    pub(super) fn button(&self, visitor: &Visitor, path: &[u8], present: Option<&v1::PathVersion>) -> Markup {
+        let form = |action: &str, fields: Markup| visitor.form(&link(action, "path", path), &fields);
+        match self.covering(path) {
+            Some(lock) if lock.mine && lock.paths.contains(&file(path)) => {
+                form("/unlock", html! { button.quiet { "Unlock" } })
+            }
+            None if present.is_some_and(|version| version.kind() == v1::VersionKind::File) => {
+                let fields = html! {
+                    div.acts {
+                        input name="note" type="text" aria-label="Lock note" placeholder="Note (optional)" autocomplete="off";
+                        button.quiet { "Lock" }
+                    }
+                };
+                form("/lock", fields)
+            }
+            _ => html! {},
+        }
+    }
+
+    /// Returns who has locked a path, and what for; nothing if nobody has.
+    pub(super) fn on(&self, path: &[u8]) -> Markup {
         html! {
-            @if let Some(lock) = lock {
+            @if let Some(lock) = self.covering(path) {
                 span.faint {
                     " locked by "
                     @if lock.mine { "this device" }
@@ -38,6 +63,38 @@ impl Locks {
             }
         }
     }
+}
+
+fn file(path: &[u8]) -> v1::LockedPath {
+    v1::LockedPath {
+        path: path.to_vec(),
+        directory: false,
+    }
+}
+
+pub(super) async fn lock(site: &Site, query: &Query, form: &Query) -> Result<String, Status> {
+    let path = query.get("path").unwrap_or_default();
+    let request = v1::AcquireLockRequest {
+        path: Some(file(path)),
+        note: form.text("note"),
+        ..Default::default()
+    };
+    site.rpcs.acquire_lock(Request::new(request)).await?;
+    Ok(format!("Locked {}.", escape(path)))
+}
+
+pub(super) async fn unlock(site: &Site, query: &Query) -> Result<String, Status> {
+    let path = query.get("path").unwrap_or_default();
+    let request = v1::ReleaseLockRequest {
+        path: Some(file(path)),
+    };
+    let released = site.rpcs.release_lock(Request::new(request)).await?.into_inner();
+    let delay = if released.by_majority {
+        ""
+    } else {
+        " Other devices can lock it once the lock voters learn of this."
+    };
+    Ok(format!("Unlocked {}.{delay}", escape(path)))
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use p2p_sync_proto::words::{counted, device_text, escape, role, size};
 use tonic::{Request, Status};
 
 use super::query::{Query, link};
+use super::sessions::Visitor;
 use super::{Site, time};
 
 /// Events on one page.
@@ -16,7 +17,7 @@ const PAGE: i32 = 50;
 const ITEMS: u32 = 10;
 
 /// Returns the view.
-pub(super) async fn view(site: &Site, query: &Query) -> Result<Markup, Status> {
+pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Status> {
     // People type a directory with a slash at its end.
     let path = query.get("path").unwrap_or_default().trim_ascii();
     let path = path.strip_suffix(b"/").unwrap_or(path);
@@ -37,11 +38,15 @@ pub(super) async fn view(site: &Site, query: &Query) -> Result<Markup, Status> {
         Err(status) if !query.text("from").is_empty() => return Err(status),
         Err(status) => (v1::ListEventsResponse::default(), Some(status)),
     };
-    let here = link(&link("/log", "path", path), "device", device.as_bytes());
+    let here = link(
+        &link(&visitor.at("/log"), "path", path),
+        "device",
+        device.as_bytes(),
+    );
     Ok(html! {
         section {
             h1 { "Log" }
-            form.filter method="get" action="/log" {
+            form.filter method="get" action=(visitor.at("/log")) {
                 label for="device" { "Device" }
                 input id="device" name="device" type="text" value=(device) autocomplete="off" spellcheck="false";
                 label for="path" { "Path" }
@@ -50,7 +55,7 @@ pub(super) async fn view(site: &Site, query: &Query) -> Result<Markup, Status> {
             }
             @if let Some(problem) = &problem { p.notice role="status" { (problem.message()) } }
             @else if found.events.is_empty() && found.next_page_token.is_empty() { p { "No matching events." } }
-            ul.devices { @for event in &found.events { (told(event)) } }
+            ul.devices { @for event in &found.events { (told(visitor, event)) } }
             @if !found.next_page_token.is_empty() {
                 p { a href=(link(&here, "from", found.next_page_token.as_bytes())) { "Older events" } }
             }
@@ -58,13 +63,13 @@ pub(super) async fn view(site: &Site, query: &Query) -> Result<Markup, Status> {
     })
 }
 
-fn told(event: &v1::Event) -> Markup {
+fn told(visitor: &Visitor, event: &v1::Event) -> Markup {
     let more = u64::from(event.items_total).saturating_sub(event.items.len() as u64);
     html! {
         li {
             strong { (event.author.as_ref().map(device_text).unwrap_or_default()) }
             span.way { (event.time.map(time::local).unwrap_or_default()) }
-            @for item in &event.items { p { (said(item)) @if item.void { " (rejected)" } } }
+            @for item in &event.items { p { (said(visitor, item)) @if item.void { " (rejected)" } } }
             @if event.items.is_empty() { p { "acknowledged earlier events" } }
             @if more > 0 { p { "and " (counted(more, "more change", "more changes")) } }
         }
@@ -72,8 +77,8 @@ fn told(event: &v1::Event) -> Markup {
 }
 
 /// Returns an item as what its author did; paths lead to their versions.
-fn said(item: &v1::EventItem) -> Markup {
-    let file = |path: &[u8]| html! { a href=(link("/file", "path", path)) { (escape(path)) } };
+fn said(visitor: &Visitor, item: &v1::EventItem) -> Markup {
+    let file = |path: &[u8]| html! { a href=(link(&visitor.at("/file"), "path", path)) { (escape(path)) } };
     let of = |device: &Option<v1::Device>| device.as_ref().map(device_text).unwrap_or_default();
     let role = |given: v1::Role| role(given).unwrap_or("not a member");
     match &item.what {
@@ -141,10 +146,13 @@ mod tests {
     #[test]
     fn paths_are_text_and_lead_to_their_versions() {
         let item = |what| {
-            said(&v1::EventItem {
-                what: Some(what),
-                ..Default::default()
-            })
+            said(
+                &Visitor::default(),
+                &v1::EventItem {
+                    what: Some(what),
+                    ..Default::default()
+                },
+            )
             .0
         };
         let put = v1::PutItem {

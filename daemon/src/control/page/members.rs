@@ -108,7 +108,7 @@ fn line(member: &v1::Member, peers: &[v1::Peer]) -> Markup {
 }
 
 /// Makes an invite, and shows its ticket this once.
-pub(super) async fn invite(site: &Site, form: &Query) -> Result<Markup, Status> {
+pub(super) async fn invite(site: &Site, visitor: &Visitor, form: &Query) -> Result<Markup, Status> {
     let request = v1::CreateInviteRequest {
         role: i32::try_from(form.number("role")).unwrap_or_default(),
         valid_for: prost_types::Duration::try_from(INVITE_LIFE).ok(),
@@ -130,7 +130,7 @@ pub(super) async fn invite(site: &Site, form: &Query) -> Result<Markup, Status> 
             (code(&invite.short_ticket)?)
             p { "Or run on the other device:" }
             pre tabindex="0" { "syncctl join " (invite.ticket) }
-            p { a href="/members" { "Back to members" } }
+            p { a href=(visitor.at("/members")) { "Back to members" } }
         }
     })
 }

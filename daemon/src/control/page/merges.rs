@@ -19,7 +19,7 @@ pub(super) fn recent(visitor: &Visitor, merges: &[v1::Merge]) -> Markup {
                 ul.devices {
                     @for merge in merges {
                         li {
-                            strong { a href=(link("/file", "path", &merge.path)) { (escape(&merge.path)) } }
+                            strong { a href=(link(&visitor.at("/file"), "path", &merge.path)) { (escape(&merge.path)) } }
                             span.way { (merge.time.map(time::local).unwrap_or_default()) }
                             p { (merge.summary()) }
                             div.acts { (undo_button(visitor, merge)) }

@@ -1,4 +1,4 @@
-//! The overview: sync status, suggested fixes, and each device's progress.
+//! A folder's overview: sync status, suggested fixes, and each device's progress.
 
 use std::time::Instant;
 
@@ -11,32 +11,35 @@ use tonic::{Request, Status};
 
 use super::samples::{Graph, HEIGHT, WIDTH};
 use super::sessions::Visitor;
-use super::{Site, locked};
+use super::site::Report;
+use super::{Site, controls, locked};
 
 /// Lines of one kind that are shown; the rest is counted.
 const MAX_LINES: usize = 20;
 /// Warnings that can wait for a quiet hour. With nothing else all is well.
 const ADVICE: [&str; 4] = ["RECOVERY_UNREAD", "LONE_OWNER", "FOLDER_PUT_BACK", "FOLDER_RESET"];
 
+pub(super) const HUNG: &str = "The folder is very busy, or its disk hangs.";
+
 /// What the rpcs say at a moment.
 #[derive(Debug, Default)]
 pub(super) struct Now {
-    status: v1::Status,
-    peers: Vec<v1::Peer>,
-    progress: v1::Progress,
+    pub(super) status: v1::Status,
+    pub(super) peers: Vec<v1::Peer>,
+    pub(super) progress: v1::Progress,
     graph: Option<Graph>,
 }
 
 /// How a person should feel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Mood {
+pub(super) enum Mood {
     Well,
     Busy,
     Look,
 }
 
 impl Mood {
-    const fn class(self) -> &'static str {
+    pub(super) const fn class(self) -> &'static str {
         match self {
             Self::Well => "well",
             Self::Busy => "busy",
@@ -45,13 +48,40 @@ impl Mood {
     }
 }
 
+impl Report {
+    pub(super) fn verdict(&self) -> (Mood, String) {
+        match self {
+            Self::Answered(now) => now.verdict(),
+            Self::Starting => (Mood::Busy, "Starting".to_owned()),
+            Self::Pending => (Mood::Busy, "Checking".to_owned()),
+            Self::Hung => (Mood::Look, "Not responding".to_owned()),
+        }
+    }
+
+    pub(super) fn view(&self, visitor: &Visitor) -> Markup {
+        if let Self::Answered(now) = self {
+            return now.view(visitor);
+        }
+        let (mood, headline) = self.verdict();
+        html! {
+            section class={ "verdict " (mood.class()) } data-title=(headline) {
+                h1 { (headline) }
+                @if matches!(self, Self::Hung) { p { (HUNG) } }
+            }
+        }
+    }
+}
+
 impl Now {
     /// Asks all rpcs that the view needs, and takes a sample for the graph.
     pub(super) async fn of(site: &Site) -> Result<Self, Status> {
         let rpcs = &site.rpcs;
-        let status = rpcs.get_status(Request::new(v1::GetStatusRequest {})).await?;
-        let peers = rpcs.list_peers(Request::new(v1::ListPeersRequest {})).await?;
-        let progress = rpcs.get_progress(Request::new(v1::GetProgressRequest {})).await?;
+        let (status, peers, progress) = futures::future::try_join3(
+            rpcs.get_status(Request::new(v1::GetStatusRequest {})),
+            rpcs.list_peers(Request::new(v1::ListPeersRequest {})),
+            rpcs.get_progress(Request::new(v1::GetProgressRequest {})),
+        )
+        .await?;
         let status = status.into_inner().status.unwrap_or_default();
         let mut samples = locked(&site.samples);
         samples.take(Instant::now(), status.bytes_in, status.bytes_out);
@@ -68,12 +98,17 @@ impl Now {
         self.status.device.as_ref().map(device_text).unwrap_or_default()
     }
 
-    fn folder(&self) -> v1::FolderStatus {
+    /// Returns `false` if the folder failed to start, so that its group and contents are unknown.
+    pub(super) fn is_loaded(&self) -> bool {
+        !self.status.group_id.is_empty() || self.folder().state() != FolderState::Failed
+    }
+
+    pub(super) fn folder(&self) -> v1::FolderStatus {
         self.status.folder.clone().unwrap_or_default()
     }
 
     /// Returns the warnings that are advice, or the others. Stuck paths have lines of their own.
-    fn warnings(&self, advice: bool) -> Vec<&v1::Warning> {
+    pub(super) fn warnings(&self, advice: bool) -> Vec<&v1::Warning> {
         let all = self.status.warnings.iter();
         all.filter(|warning| {
             warning.code != "PATH_STUCK" && ADVICE.contains(&warning.code.as_str()) == advice
@@ -107,9 +142,18 @@ impl Now {
         }
     }
 
-    /// Returns the title of the browser's tab.
-    pub(super) fn title(&self) -> String {
-        self.verdict().1
+    /// Returns the most serious problem that has no [`remedy`] in the web UI.
+    pub(super) fn problem(&self) -> Option<String> {
+        let folder = self.folder();
+        let warning = self
+            .warnings(false)
+            .into_iter()
+            .find(|it| remedy(&it.code).is_none());
+        match (folder.state(), warning) {
+            (FolderState::Failed | FolderState::Removed, _) => Some(self.verdict().1),
+            _ if folder.stuck_total > 0 => Some(stuck_paths(&folder)),
+            (_, warning) => warning.map(|warning| escape(warning.message.as_bytes())),
+        }
     }
 
     /// Returns the whole view; the script fetches it again and again.
@@ -118,16 +162,14 @@ impl Now {
         let folder = self.folder();
         let advice = self.warnings(true);
         html! {
-            section class={ "verdict " (mood.class()) } data-title={ (headline) " \u{b7} " (self.device()) } {
+            section class={ "verdict " (mood.class()) } data-title=(headline) {
                 h1 { (headline) }
                 p { (sentence(&words::state(&self.status))) }
                 @if self.progress.elsewhere() == Elsewhere::Alone {
-                    p { a href="/members" { "Invite another device" } }
+                    p { a href=(visitor.at("/members")) { "Invite another device" } }
                 }
-                @if folder.state() == FolderState::Paused {
-                    (visitor.form("/resume", &html! { button { "Resume" } }))
-                }
-                (concerns(&self.warnings(false)))
+                (controls::buttons(visitor, folder.state(), None))
+                (concerns(visitor, &self.warnings(false)))
                 (stuck(&folder))
             }
             (super::merges::recent(visitor, &self.status.merges))
@@ -137,15 +179,17 @@ impl Now {
             @if !advice.is_empty() {
                 section {
                     h2 { "Recommendations" }
-                    (concerns(&advice))
+                    (concerns(visitor, &advice))
                 }
             }
             section {
                 h2 { "This device" }
                 dl {
                     dt { "Folder" } dd { (escape(&folder.path)) }
-                    dt { "Contents" } dd { (counted(folder.files_total, "entry", "entries")) }
-                    dt { "Role" } dd { (role(self.status.role()).unwrap_or("not a member")) }
+                    @if self.is_loaded() {
+                        dt { "Contents" } dd { (counted(folder.files_total, "entry", "entries")) }
+                        dt { "Role" } dd { (role(self.status.role()).unwrap_or("not a member")) }
+                    }
                     dt { "Version" } dd { "p2p-sync " (self.status.version) }
                 }
             }
@@ -154,7 +198,7 @@ impl Now {
 
     fn devices(&self) -> Markup {
         // A removed device does not sync with the others, even while they are connected.
-        if self.progress.state() == v1::FolderState::Removed {
+        if self.progress.state() == v1::FolderState::Removed || !self.is_loaded() {
             return html! {};
         }
         let own = self.progress.folder.unwrap_or_default();
@@ -246,20 +290,20 @@ fn sentence(text: &str) -> String {
     first.chain(letters).collect()
 }
 
-fn amount(text: &str, amount: &v1::Amount) -> Markup {
+pub(super) fn amount(text: &str, amount: &v1::Amount) -> Markup {
     html! {
         progress max="100" value=(amount.percent) aria-label="Progress" {}
         p { (text) "; " (amount.percent) "% done" (speed(amount.bytes_per_second, amount.time_left)) }
     }
 }
 
-fn concerns(warnings: &[&v1::Warning]) -> Markup {
+fn concerns(visitor: &Visitor, warnings: &[&v1::Warning]) -> Markup {
     html! {
         @if !warnings.is_empty() {
             ul.concerns {
                 @for warning in warnings.iter().take(MAX_LINES) { li {
                         (escape(warning.message.as_bytes()))
-                        @if let Some((to, name)) = remedy(&warning.code) { " " a href=(to) { (name) } }
+                        @if let Some((to, name)) = remedy(&warning.code) { " " a href=(visitor.at(to)) { (name) } }
                     } }
                 @if warnings.len() > MAX_LINES { li { "and " (warnings.len() - MAX_LINES) " more" } }
             }
@@ -268,7 +312,7 @@ fn concerns(warnings: &[&v1::Warning]) -> Markup {
 }
 
 /// Returns the view in which something can be done about a warning.
-fn remedy(code: &str) -> Option<(&'static str, &'static str)> {
+pub(super) fn remedy(code: &str) -> Option<(&'static str, &'static str)> {
     match code {
         "JOIN_REQUESTED" | "DELETIONS_HELD" | "MASS_CHANGES" | "JOIN_HELD" | "CONFLICTS" => {
             Some(("/questions", "Review"))
@@ -277,12 +321,20 @@ fn remedy(code: &str) -> Option<(&'static str, &'static str)> {
     }
 }
 
+fn stuck_paths(folder: &v1::FolderStatus) -> String {
+    counted(
+        folder.stuck_total,
+        "path cannot be synced",
+        "paths cannot be synced",
+    )
+}
+
 fn stuck(folder: &v1::FolderStatus) -> Markup {
     let shown = folder.stuck.iter().take(MAX_LINES);
     let more = folder.stuck_total.saturating_sub(shown.len() as u64);
     html! {
         @if folder.stuck_total > 0 {
-            h2 { (counted(folder.stuck_total, "path cannot be synced", "paths cannot be synced")) }
+            h2 { (stuck_paths(folder)) }
             ul.concerns {
                 @for stuck in shown {
                     li { strong { (escape(&stuck.path)) } ": " (escape(stuck.reason.as_bytes())) }
@@ -320,7 +372,7 @@ mod tests {
     fn visitor() -> Visitor {
         Visitor {
             form: "secret".to_owned(),
-            uid: 0,
+            ..Visitor::default()
         }
     }
 

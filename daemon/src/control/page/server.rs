@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 use std::io;
 use std::net::{SocketAddr, SocketAddrV4};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::body::Body;
@@ -14,7 +14,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 
-use super::{Site, locked, owner, routes};
+use super::{Server, WebUi, locked, owner, routes};
 
 /// Connections at a time; a browser has six. Others wait.
 const MAX_CONNECTIONS: usize = 32;
@@ -27,11 +27,15 @@ const LOOK: Duration = Duration::from_secs(60);
 /// How long to wait after a connection could not be accepted.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Serves a page until the daemon stops, or until nobody can see it.
-pub(super) async fn run(listener: TcpListener, site: Arc<Site>, served: Arc<Mutex<Option<Arc<Site>>>>) {
+/// Serves the web UI until the daemon stops, or until nobody can see it.
+pub(super) async fn run(
+    listener: TcpListener,
+    server: Arc<Server>,
+    web_ui: WebUi,
+    mut stopping: watch::Receiver<bool>,
+) {
     let room = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     let mut connections = JoinSet::new();
-    let mut stopping = site.rpcs.stopping.clone();
     let mut looks = tokio::time::interval(LOOK);
     loop {
         let next = async {
@@ -44,10 +48,10 @@ pub(super) async fn run(listener: TcpListener, site: Arc<Site>, served: Arc<Mute
             Some(_) = connections.join_next() => {}
             (permit, accepted) = next => match accepted {
                 Ok((stream, _)) => {
-                    let site = Arc::clone(&site);
+                    let server = Arc::clone(&server);
                     connections.spawn(async move {
                         let _permit = permit;
-                        if let Err(error) = serve(stream, site).await {
+                        if let Err(error) = serve(stream, server).await {
                             tracing::debug!(%error, "A connection to the web UI ended");
                         }
                     });
@@ -58,8 +62,8 @@ pub(super) async fn run(listener: TcpListener, site: Arc<Site>, served: Arc<Mute
                 }
             },
         }
-        let mut served = locked(&served);
-        if site.sessions().is_over(Instant::now()) {
+        let mut served = locked(&web_ui.0);
+        if server.sessions().is_over(Instant::now()) {
             *served = None;
             break;
         }
@@ -78,13 +82,13 @@ async fn stopped(stopping: &mut watch::Receiver<bool>) {
 }
 
 /// Answers the requests of one connection.
-async fn serve(stream: TcpStream, site: Arc<Site>) -> io::Result<()> {
+async fn serve(stream: TcpStream, server: Arc<Server>) -> io::Result<()> {
     let peer = stream.peer_addr()?;
-    let own = site.address;
+    let own = server.address;
     let uid = tokio::task::spawn_blocking(move || of_user(peer, own)).await??;
     let answer = service_fn(move |request: hyper::Request<hyper::body::Incoming>| {
-        let site = Arc::clone(&site);
-        async move { Ok::<_, Infallible>(routes::answer(&site, uid, request.map(Body::new)).await) }
+        let server = Arc::clone(&server);
+        async move { Ok::<_, Infallible>(routes::answer(&server, uid, request.map(Body::new)).await) }
     });
     http1::Builder::new()
         .timer(TokioTimer::new())

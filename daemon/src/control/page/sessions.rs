@@ -37,16 +37,22 @@ struct Session {
     /// What its forms must have, so that no other page can make one.
     form: String,
     uid: u32,
+    issuer: u32,
     used: Instant,
     /// What the next view tells of the last act.
     notice: Option<String>,
 }
 
 /// What a session lets see and do.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Visitor {
     pub(super) form: String,
-    pub(super) uid: u32,
+    /// The user who requested the link, and whose permissions the session has.
+    pub(super) issuer: u32,
+    /// The prefix of the current folder's URL paths.
+    pub(super) base: String,
+    /// Identifies the current folder in forms.
+    pub(super) folder: Option<String>,
 }
 
 /// Returns 256 random bits as text.
@@ -82,7 +88,7 @@ impl Sessions {
             return Ok(None);
         };
         let (id, form) = (self::secret()?, self::secret()?);
-        self.tokens.remove(at);
+        let issuer = self.tokens.remove(at).uid;
         if self.open.len() >= MAX_SESSIONS {
             let oldest = self
                 .open
@@ -97,6 +103,7 @@ impl Sessions {
             secret: hash(&id),
             form,
             uid,
+            issuer,
             used: now,
             notice: None,
         });
@@ -112,8 +119,21 @@ impl Sessions {
         session.used = now;
         Some(Visitor {
             form: session.form.clone(),
-            uid,
+            issuer: session.issuer,
+            ..Visitor::default()
         })
+    }
+
+    /// Returns the session that a browser continues with after it redeemed a link. It keeps its `current` one if that has the
+    /// same permissions, so that the forms in its other tabs stay valid.
+    pub(super) fn prefer<'a>(&mut self, current: &'a str, new: &'a str, uid: u32, now: Instant) -> &'a str {
+        match (self.visit(current, uid, now), self.visit(new, uid, now)) {
+            (Some(kept), Some(unused)) if kept.issuer == unused.issuer => {
+                self.leave(&unused);
+                current
+            }
+            _ => new,
+        }
     }
 
     /// Ends a session.
@@ -168,6 +188,21 @@ mod tests {
         assert_eq!(sessions.redeem("late", 1000, now + TOKEN_LIFE).unwrap(), None);
         sessions.issue("by root", 0, now);
         assert!(sessions.redeem("by root", 1001, now).unwrap().is_some());
+    }
+
+    #[test]
+    fn a_second_link_continues_a_session_only_with_the_same_permissions() {
+        let (mut sessions, now) = (Sessions::default(), Instant::now());
+        let [first, second, by_root] = [1000, 1000, 0].map(|issuer| {
+            sessions.issue("a", issuer, now);
+            sessions.redeem("a", 1000, now).unwrap().unwrap()
+        });
+        assert_eq!(sessions.prefer("unknown", &first, 1000, now), first);
+        assert_eq!(sessions.prefer(&first, &second, 1000, now), first);
+        assert_eq!(sessions.visit(&second, 1000, now), None);
+        assert_eq!(sessions.prefer(&first, &by_root, 1000, now), by_root);
+        let issuers = [first, by_root].map(|id| sessions.visit(&id, 1000, now).unwrap().issuer);
+        assert_eq!(issuers, [1000, 0]);
     }
 
     #[test]

@@ -15,10 +15,11 @@ use tonic::service::Routes;
 use tower::Service;
 
 use crate::control::ControlError;
+use crate::control::page::Site;
 use crate::control::status::from_error;
 
-/// The prefix of the calls that concern no single folder.
-const DEVICE_SERVICE: &str = "/p2psync.v1.FolderService/";
+/// The prefixes of the calls that the device answers itself.
+const DEVICE_SERVICES: [&str; 2] = ["/p2psync.v1.FolderService/", "/p2psync.v1.PageService/"];
 
 const REFLECTION: &str = "/grpc.reflection.";
 
@@ -44,6 +45,8 @@ pub(crate) struct Served {
     pub(super) routes: Routes,
     /// Calls run here, so that their tasks end with the run, and block no other folder.
     pub(super) runtime: Handle,
+    /// The same services, for the web UI.
+    pub(in crate::control) site: Arc<Site>,
 }
 
 /// The folder that a call is meant for.
@@ -84,7 +87,7 @@ impl Service<Request<Body>> for Router {
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         let path = request.uri().path();
-        if path.starts_with(DEVICE_SERVICE) {
+        if DEVICE_SERVICES.iter().any(|service| path.starts_with(service)) {
             return self.device.call(request).boxed();
         }
         if path.starts_with(REFLECTION) {
@@ -96,7 +99,9 @@ impl Service<Request<Body>> for Router {
             None => Target::Default,
         });
         async move {
-            let Served { mut routes, runtime } = match found.await {
+            let Served {
+                mut routes, runtime, ..
+            } = match found.await {
                 Ok(served) => served,
                 Err(status) => return Ok(status.into_http()),
             };

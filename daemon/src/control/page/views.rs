@@ -1,0 +1,123 @@
+//! Routes a request among the views and actions of one folder.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use maud::html;
+use p2p_sync_proto::words::escape;
+
+use super::dashboard::DASHBOARD;
+use super::frame::{self, QUESTIONS, Reply};
+use super::guard::Refusal;
+use super::now::Now;
+use super::query::{Query, link};
+use super::routes::Call;
+use super::site::{HUNG_AFTER, Report};
+use super::{Site, conflicts, controls, differences, files, locks, log, members, merges, parts, questions};
+
+/// How long a view of one of several folders may take. A browser has only six connections for all folders.
+const VIEW_PATIENCE: Duration = Duration::from_secs(30);
+
+/// `site` is `None` while the folder is starting.
+pub(super) async fn answer(
+    site: Option<Arc<Site>>,
+    name: &str,
+    is_single: bool,
+    mut call: Call,
+) -> Result<Reply, Refusal> {
+    let unavailable = |why| {
+        Refusal::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            format!("The folder {name} {why}"),
+        )
+    };
+    if call.form.is_none() && matches!(&*call.path, "/" | "/now") {
+        return overview(site, is_single, &call).await;
+    }
+    let site = site.ok_or_else(|| unavailable("is starting or recovering; try again shortly."))?;
+    let is_limited = !is_single && call.form.is_none() && call.path != "/download";
+    let own = Arc::clone(&site);
+    let reply = site.run(async move {
+        match call.form.take() {
+            Some(form) => act(&own, &call, &form).await,
+            None => look(&own, &call).await,
+        }
+    });
+    if !is_limited {
+        return reply.await?;
+    }
+    let reply = tokio::time::timeout(VIEW_PATIENCE, reply).await;
+    reply.map_err(|_| unavailable("is not responding; it is very busy or its disk hangs."))??
+}
+
+async fn overview(site: Option<Arc<Site>>, is_single: bool, call: &Call) -> Result<Reply, Refusal> {
+    let report = match site {
+        None => Report::Starting,
+        // As in `syncctl status`, a busy sole folder shows its last snapshot; systemd restarts the daemon if it hangs.
+        Some(site) if is_single => {
+            let own = Arc::clone(&site);
+            Report::Answered(Arc::new(site.run(async move { Now::of(&own).await }).await??))
+        }
+        Some(site) => site.report(HUNG_AFTER).await,
+    };
+    let view = report.view(&call.visitor);
+    if call.path == "/now" {
+        return Ok(Reply::Raw(frame::page_of(&view)));
+    }
+    let view = html! { div data-live=(call.visitor.at("/now")) { (view) } };
+    Ok(Reply::view(report.verdict().1, "/", view))
+}
+
+async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
+    let Call { visitor, query, .. } = call;
+    let (title, place, view) = match &*call.path {
+        "/files" => ("Files", "/files", files::directory(site, visitor, query).await?),
+        "/file" => ("Versions", "/files", files::history(site, visitor, query).await?),
+        "/compare" => (
+            "Differences",
+            "/files",
+            differences::view(site, visitor, query).await?,
+        ),
+        "/download" => return files::download(site, query).await.map(Reply::Raw),
+        QUESTIONS => ("Pending", QUESTIONS, questions::view(site, visitor).await?),
+        "/members" => ("Members", "/members", members::view(site, visitor).await?),
+        "/log" => ("Log", "/log", log::view(site, visitor, query).await?),
+        _ => return Err(Refusal::not_found()),
+    };
+    Ok(Reply::view(title, place, view))
+}
+
+async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply, Refusal> {
+    let Call { visitor, query, .. } = call;
+    let file = || link("/file", "path", query.get("path").unwrap_or_default());
+    let (back, outcome) = match &*call.path {
+        "/invite" => {
+            let view = members::invite(site, visitor, form).await?;
+            return Ok(Reply::view("Ticket", "/members", view));
+        }
+        "/pause" => ("/".to_owned(), controls::pause(site).await),
+        "/resume" => ("/".to_owned(), controls::resume(site).await),
+        "/rescan" => ("/".to_owned(), controls::rescan(site).await),
+        "/lock" => (file(), locks::lock(site, query, form).await),
+        "/unlock" => (file(), locks::unlock(site, query).await),
+        "/restore" => (file(), files::restore(site, query).await),
+        "/unmerge" => merges::undo(site, query).await,
+        "/take-in" => (parts::back(query), parts::take_in(site, query).await),
+        "/leave-out" => (parts::back(query), parts::leave_out(site, query).await),
+        "/approve" => (QUESTIONS.to_owned(), questions::approve(site, form).await),
+        "/refuse" => (QUESTIONS.to_owned(), questions::refuse(site, form).await),
+        "/deletions" => (QUESTIONS.to_owned(), questions::confirm(site, form).await),
+        "/mass" => (QUESTIONS.to_owned(), questions::review(site, form).await),
+        "/conflict" => (QUESTIONS.to_owned(), conflicts::settle(site, form).await),
+        "/held" => (QUESTIONS.to_owned(), questions::choose(site, form).await),
+        _ => return Err(Refusal::not_found()),
+    };
+    let back = match form.get(controls::FROM_DASHBOARD) {
+        Some(_) => DASHBOARD.to_owned(),
+        None => visitor.at(&back),
+    };
+    // A failure is reported in the view that has the button.
+    let notice = outcome.unwrap_or_else(|status| escape(status.message().as_bytes()));
+    Ok(Reply::Done { back, notice })
+}
