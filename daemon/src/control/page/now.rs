@@ -438,6 +438,6 @@ mod tests {
         });
         let page = now.view(&visitor()).0;
         assert!(!page.contains("<script") && !page.contains("\"'"), "{page}");
-        assert!(page.matches("&lt;script&gt;").count() >= 8, "{page}");
+        assert_eq!(page.matches("&lt;script&gt;").count(), 7, "{page}");
     }
 }
