@@ -2,100 +2,62 @@
 //!
 //! [`SyncEngine`] passes each input to its layers with a `Context` (the time, the store's state overlaid with
 //! unsaved writes, randomness, the outbox), and releases an output once the writes that it depends on are durable.
-//! A layer can call only those below it in this table. Its `impl` blocks are not limited to its main modules.
 //!
-//! | type | responsibility | main modules |
+//! Each layer has one directory, which contains all its `impl` blocks and imports only from the rows below it:
+//!
+//! | module | types | responsibility |
 //! |---|---|---|
-//! | `Parts` | operations that span layers, such as accepting an event | `parts`, and next to the code of the layer concerned |
-//! | `Holding`, `Choosing`, `Voting` | holding locks, changing voters, voting | `holding`, `choosing`, `voting` |
-//! | `Joining` | admission of devices | `joining`, `membership` |
-//! | `Peers` | connected devices, and the exchanges in progress with them | `replication` |
-//! | `Folder` | changes to publish; contents to fetch, versions to install | `publish`, `reconcile`, `ignoring`, `selection`, `leasing`, `merging`, `scrub` |
-//! | `Merge` | the wanted tree, and the locks that affect it | `merge`, `locks` |
-//! | `Replica` | the local ledger: logs, forks, members, roles | `forks`, `group`, `replica`, `rollback`, `upgrade`, `verdict` |
+//! | `api` | [`SyncEngine`] | the public methods that are not in this file |
+//! | `coordinator` | `Parts` | routes inputs; applies and publishes events, which reach every layer |
+//! | `membership`; `locks` | `Joining`; `Holding`, `Choosing`, `Voting` | joining and leaving; the lock protocol |
+//! | `peers` | `Peers` | connected devices, and the exchanges in progress with them |
+//! | `folder` | `Folder` | changes to publish, contents to fetch, versions to install |
+//! | `merge` | `Merge` | the wanted tree, and the locks that affect it |
+//! | [`merging`], [`purging`], [`scrub`] | | plans and jobs that the shell carries out |
+//! | [`lineage`] | | traces files through renames |
+//! | `replica` | `Replica` | the local ledger: logs, forks, members, roles |
+//! | `context` | `Context`, `Store` | time, stored state, randomness, outbox |
+//! | `io` | | inputs, outputs, commands, messages and reports |
 //!
 //! A crash loses everything that no [`Input::Persisted`] covers; no output that depends on it has left the engine.
 
-mod choosing;
-mod commands;
+mod api;
 mod context;
+mod coordinator;
 mod folder;
-mod forks;
-mod group;
-mod holding;
-mod ignoring;
 mod io;
-mod joining;
-mod leasing;
-mod leaving;
 pub mod lineage;
-mod lock_status;
 mod locks;
 mod membership;
 mod merge;
 pub mod merging;
-mod message;
-mod mode;
-mod parts;
-mod path_map;
-mod pause;
-mod pending;
-mod publish;
+mod peers;
 pub mod purging;
-mod rebuild;
-mod recent;
-mod reconcile;
 mod replica;
-mod replication;
-mod rollback;
 pub mod scrub;
-mod selection;
-mod state;
-mod taken;
-mod times;
-mod upgrade;
-mod verdict;
-mod view;
-mod voting;
-mod why;
 
 use std::collections::BTreeSet;
 
-pub use choosing::{VoterReport, VotersError, VotersReport};
-pub use holding::{LockCommand, LockReply, LockReport};
+pub use api::recovery::{OwnLogNotes, Rebuilder};
+pub use folder::publish::local_only::LOCAL_ONLY;
+pub use folder::publish::overriding::{OverrideOutcome, OverrideReport};
+pub use folder::reconcile::fetching::FetchChanges;
+pub use folder::reconcile::urgent::Remaining;
+pub use folder::selection::SelectionError;
+pub use folder::selection::evict::{EvictionReport, ExcludeRequest};
 pub use io::*;
-pub use joining::{
-    COMPARE, COMPARE_NOW, JoinRequest, LanDevice, PairCode, PairCommand, PairError, PairReply,
-};
-pub use leaving::{LeaveError, LeaveReport};
-pub use lock_status::{BrokenLock, LockStatus, VoterStatus};
-pub use membership::{
-    Cut, InviteReport, MemberReport, MembersCommand, MembersReply, Membership, RecoverySecret, Removal,
-};
-pub use merge::version_of;
-pub use message::*;
-pub use mode::{FolderMode, ParseModeError, RECEIVE_ONLY_LOCAL, SEND_ONLY_DIFFERS};
-pub use publish::{LOCAL_ONLY, OverrideOutcome, OverrideReport};
-pub use publish::{MassCounts, RestoreFailure, RestoreOutcome, RestoreReport};
-pub use rebuild::{Backup, Rebuilder};
-pub use reconcile::{FetchChanges, Remaining};
-pub use replication::{Holders, Vouch};
-pub use rollback::{OwnLogName, OwnLogNotes, OwnLogSize};
-pub use selection::{EvictionReport, ExcludeRequest, SelectionError};
-pub use taken::Taken;
-pub use upgrade::UpgradeStatus;
-pub use verdict::Verdict;
-pub use view::StateView;
-pub use why::{Cause, WhyReport};
+pub use locks::status::{BrokenLock, LockStatus, VoterStatus};
+pub use replica::rebuild::Taken;
+pub use replica::rebuild::backup::Backup;
+pub use replica::rollback::{OwnLogName, OwnLogSize};
+pub use replica::upgrade::capabilities::UpgradeStatus;
+pub use replica::verdict::Verdict;
+pub use replica::versions::version_of;
+pub use replica::{COMPARE, COMPARE_NOW};
 
-use context::{Context, Outbox, Random};
-use folder::{Folder, Phase};
-use merge::Merge;
-use parts::{Parts, below, first_below, member_set};
-use pending::{Pending, Store};
-use replica::Replica;
-use replication::Peers;
-
+use self::context::pending::Pending;
+use self::context::{Context, Outbox, Random, Store};
+use self::coordinator::Parts;
 use crate::access::Role;
 use crate::ids::{ContentHash, DeviceId, Dot, GroupId, ShortId};
 use crate::ledger::VerifiedEvent;
@@ -358,13 +320,15 @@ impl SyncEngine {
     /// included, and compares its folder as a joiner does. Call it before [`Input::Start`], with
     /// [`expect_own_log`](Self::expect_own_log).
     pub fn return_to_group(&mut self, group: GroupId) {
-        self.parts.return_to_group(group, &mut self.pending);
+        self.parts
+            .joining
+            .return_to_group(group, &mut self.parts.merge, &mut self.pending);
     }
 
     /// Records that the folder belonged to a group of which this device was never a member, because it has a new key. Call it
     /// before [`Input::Start`].
     pub fn was_in_group(&mut self, group: GroupId) {
-        self.parts.was_in_group(group, &mut self.pending);
+        self.parts.joining.was_in_group(group, &mut self.pending);
     }
 
     /// Records why the ticket that the device was started with was refused; `None` once that is resolved.

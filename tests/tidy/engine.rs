@@ -1,4 +1,4 @@
-//! The layers of the engine: a type may name those below it, and nothing above.
+//! The layers of the engine: each is implemented in one directory, and names and imports only those below it.
 
 use anyhow::Result;
 
@@ -16,19 +16,99 @@ const LAYERS: [&[&str]; 8] = [
     &["Parts"],
 ];
 
+const ENGINE: &str = "core/src/engine";
+
+/// The engine's top-level modules from the lowest to the highest; those of one rank do not import each other.
+const MODULES: [&[&str]; 11] = [
+    &["io"],
+    &["context"],
+    &["replica"],
+    &["lineage"],
+    &["merging", "purging", "scrub"],
+    &["merge"],
+    &["folder"],
+    &["peers"],
+    &["membership", "locks"],
+    &["coordinator"],
+    &["api"],
+];
+
+/// The module that contains the definition and all `impl` blocks of a type. `SyncEngine` is defined in `engine.rs`.
+const HOMES: [(&str, &str); 12] = [
+    ("Store", "context"),
+    ("Context", "context"),
+    ("Replica", "replica"),
+    ("Merge", "merge"),
+    ("Folder", "folder"),
+    ("Peers", "peers"),
+    ("Joining", "membership"),
+    ("Holding", "locks"),
+    ("Choosing", "locks"),
+    ("Voting", "locks"),
+    ("Parts", "coordinator"),
+    ("SyncEngine", "api"),
+];
+
+#[test]
+fn each_layer_is_implemented_in_its_directory() -> Result<()> {
+    none("Move these to their layer's directory", &check(misplaced)?)
+}
+
+#[test]
+fn imports_between_directories_point_down() -> Result<()> {
+    none(
+        "An engine module imports only from lower modules, by their own paths",
+        &check(upward_imports)?,
+    )
+}
+
+#[test]
+fn a_misplaced_impl_is_found() {
+    for line in [
+        "impl Folder {",
+        "impl super::Folder {",
+        "impl<'a> Default for Store<'a> {",
+        "pub(super) struct Parts {",
+    ] {
+        assert_eq!(misplaced(&["peers", "fetch"], line).len(), 1, "{line}");
+    }
+    for line in [
+        "impl Peers {",
+        "impl From<Folder> for Peer {",
+        "impl FolderMode {",
+    ] {
+        assert_eq!(misplaced(&["peers", "fetch"], line), [], "{line}");
+    }
+}
+
+#[test]
+fn an_upward_import_is_found() {
+    for line in [
+        "use crate::engine::coordinator::Parts;",
+        "use crate::engine::membership::Joining;",
+        "use crate::engine::{Context, io::Output};",
+        "use crate::engine::SyncEngine;",
+        "    super::super::api::recovery::step();",
+    ] {
+        assert_eq!(upward_imports(&["locks", "voting"], line).len(), 1, "{line}");
+    }
+    for line in [
+        "use crate::engine::peers::Peers;",
+        "use super::holding::Holding;",
+        "pub(in crate::engine) fn vote() {} // See crate::engine::api.",
+    ] {
+        assert_eq!(upward_imports(&["locks", "voting"], line), [], "{line}");
+    }
+    assert_eq!(upward_imports(&["locks"], "use super::api::recovery;").len(), 1);
+    assert_eq!(upward_imports(&["unlisted"], "").len(), 1);
+}
+
 #[test]
 fn parts_of_the_engine_name_only_those_below_them() -> Result<()> {
-    let mut findings = Vec::new();
-    for path in source::rust_files("core/src/engine")? {
-        let text = source::read(&path)?;
-        let found = upward(&text);
-        findings.extend(
-            found
-                .into_iter()
-                .map(|(line, what)| format!("{}:{line}: {what}", path.display())),
-        );
-    }
-    none("Calls between the layers of the engine go one way", &findings)
+    none(
+        "Calls between the layers of the engine go one way",
+        &check(|_, text| upward(text))?,
+    )
 }
 
 #[test]
@@ -45,8 +125,60 @@ fn a_call_upward_is_found_and_one_downward_is_not() {
     );
 }
 
+/// A line number, and what is wrong there.
+type Finding = (usize, String);
+
+/// Applies a rule to the module path and the text of every file of the engine.
+fn check(rule: fn(&[&str], &str) -> Vec<Finding>) -> Result<Vec<String>> {
+    let mut findings = Vec::new();
+    for path in source::rust_files(ENGINE)? {
+        let module = path.strip_prefix(ENGINE)?.with_extension("");
+        let module: Vec<&str> = module.iter().filter_map(|part| part.to_str()).collect();
+        for (line, what) in rule(&module, &source::read(&path)?) {
+            findings.push(format!("{}:{line}: {what}", path.display()));
+        }
+    }
+    Ok(findings)
+}
+
+/// Returns the definitions and `impl` blocks of layers that belong in another directory.
+fn misplaced(module: &[&str], text: &str) -> Vec<Finding> {
+    let lines = source::without_tests(text).into_iter();
+    let found = lines.filter_map(|(number, line)| {
+        let name = begun(line)?;
+        let (_, home) = HOMES.iter().find(|(layer, _)| *layer == name)?;
+        (*home != module[0]).then(|| (number, format!("{name} belongs in {home}")))
+    });
+    found.collect()
+}
+
+/// Returns the paths that lead to a module of the same or a higher rank, or to a re-export in `engine.rs`, which could hide one.
+fn upward_imports(module: &[&str], text: &str) -> Vec<Finding> {
+    let rank = |name: &str| MODULES.iter().position(|modules| modules.contains(&name));
+    let own = module[0];
+    let Some(own_rank) = rank(own) else {
+        return vec![(1, format!("{own} is not listed in MODULES"))];
+    };
+    let is_allowed = |target: &str| {
+        target == own
+            || (own, target) == ("api", "SyncEngine")
+            || rank(target).is_some_and(|other| other < own_rank)
+    };
+    let roots = ["engine::".to_owned(), "super::".repeat(module.len())];
+    let mut findings = Vec::new();
+    for (number, line) in source::without_tests(text) {
+        let paths = roots
+            .iter()
+            .flat_map(|root| source::code(line).split(root.as_str()).skip(1));
+        for path in paths.filter(|path| !is_allowed(first_word(path))) {
+            findings.push((number, format!("{own} imports engine::{path}")));
+        }
+    }
+    findings
+}
+
 /// Returns where a struct, or its methods, name a type of its own layer or of one above.
-fn upward(text: &str) -> Vec<(usize, String)> {
+fn upward(text: &str) -> Vec<Finding> {
     let mut findings = Vec::new();
     let mut inside = None;
     for (number, line) in source::without_tests(text) {
@@ -69,11 +201,19 @@ fn rank(name: &str) -> Option<usize> {
 
 /// Returns the type whose fields or methods begin on a line.
 fn begun(line: &str) -> Option<&str> {
-    let words = line
-        .strip_prefix("impl ")
-        .or_else(|| line.split_once("struct ").map(|(_, rest)| rest))?;
-    words
-        .split(|c: char| !c.is_alphanumeric())
-        .next()
-        .filter(|_| line.ends_with('{'))
+    let head = source::code(line).strip_suffix(" {")?;
+    let path = if head.starts_with("impl ") || head.starts_with("impl<") {
+        let after = |separator| head.split_once(separator).map(|(_, rest)| rest);
+        after(" for ")
+            .or_else(|| head.strip_prefix("impl "))
+            .or_else(|| after("> "))?
+    } else {
+        head.split_once("struct ")?.1
+    };
+    path.split('<').next()?.rsplit("::").next()
+}
+
+fn first_word(text: &str) -> &str {
+    let mut words = text.split(|c: char| !c.is_alphanumeric() && c != '_');
+    words.next().unwrap_or_default()
 }

@@ -10,10 +10,7 @@ const LINES_WITHOUT_REASON: usize = 600;
 const LINES_MOST: usize = 900;
 
 /// Files that are longer than [`LINES_WITHOUT_REASON`], and why.
-const REASONS: &[(&str, &str)] = &[(
-    "core/src/engine/io.rs",
-    "the engine's whole contract with the shell, two thirds of it documentation",
-)];
+const REASONS: &[(&str, &str)] = &[];
 
 #[test]
 fn files_are_of_readable_length() -> Result<()> {

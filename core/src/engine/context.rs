@@ -1,16 +1,30 @@
 //! The context that every layer can use while an input is handled: the time, the state including the latest
 //! writes, randomness, and the outbox.
 
+pub(super) mod event_queries;
+pub(super) mod lock_queries;
+pub(super) mod path_map;
+pub(super) mod pending;
+mod row_cache;
+pub(super) mod times;
+mod tree_queries;
+
 use std::collections::VecDeque;
 
 use sha2::{Digest, Sha256};
 
-use super::pending::{Pending, Store};
-use super::{BatchNo, Notification, Output, StateView};
+use self::pending::Pending;
+pub(super) use self::pending::Store;
+use crate::engine::io::{
+    BatchNo, CommandError, CommandId, InboundId, LockReply, Notification, Observed, Output, PairError, Reply,
+    Response, StateView,
+};
 use crate::time::Now;
 
 /// Outputs for which an empty outbox keeps room. Those of one large event take megabytes.
 const ROOM_KEPT: usize = 1024;
+/// Stands for the command of a request that no user waits for.
+pub(super) const NO_COMMAND: CommandId = CommandId(u64::MAX);
 
 /// The context of one input.
 pub(super) struct Context<'a> {
@@ -20,30 +34,6 @@ pub(super) struct Context<'a> {
     pub(super) pending: &'a mut Pending,
     pub(super) outbox: &'a mut Outbox,
     pub(super) random: &'a mut Random,
-}
-
-impl Context<'_> {
-    /// Returns the state as it will be once all writes are durable.
-    pub(super) fn store(&self) -> Store<'_> {
-        Store {
-            pending: self.pending,
-            view: self.view,
-        }
-    }
-
-    /// Emits an output that is held back until everything written so far is durable.
-    pub(super) fn emit(&mut self, output: Output) {
-        self.outbox.staged.push(output);
-    }
-
-    /// Emits an output at once. It must neither reveal nor change anything that has to be durable first.
-    pub(super) fn emit_now(&mut self, output: Output) {
-        self.outbox.ready.push_back(output);
-    }
-
-    pub(super) fn notify(&mut self, notification: Notification) {
-        self.emit(Output::Notify(notification));
-    }
 }
 
 /// Outputs that wait for the caller, in order. An output that depends on a write is held back until that write is durable.
@@ -122,5 +112,55 @@ impl Random {
         let mut eight = [0; 8];
         eight.copy_from_slice(&bytes[..8]);
         u64::from_be_bytes(eight) % bound.max(1)
+    }
+}
+
+impl Context<'_> {
+    /// Returns the state as it will be once all writes are durable.
+    pub(super) fn store(&self) -> Store<'_> {
+        Store {
+            pending: self.pending,
+            view: self.view,
+        }
+    }
+
+    /// Emits an output that is held back until everything written so far is durable.
+    pub(super) fn emit(&mut self, output: Output) {
+        self.outbox.staged.push(output);
+    }
+
+    /// Emits an output at once. It must neither reveal nor change anything that has to be durable first.
+    pub(super) fn emit_now(&mut self, output: Output) {
+        self.outbox.ready.push_back(output);
+    }
+
+    pub(super) fn notify(&mut self, notification: Notification) {
+        self.emit(Output::Notify(notification));
+    }
+
+    pub(super) fn reply_lock(&mut self, id: CommandId, reply: Result<LockReply, CommandError>) {
+        if id == NO_COMMAND {
+            return;
+        }
+        let reply = reply.map(|reply| Reply::Lock(Box::new(reply)));
+        self.emit(Output::Reply { id, reply });
+    }
+
+    pub(super) fn keep_manifest(&mut self, after: &Observed) {
+        if let Some(manifest) = &after.manifest {
+            self.pending.add_manifest(manifest.clone());
+        }
+    }
+
+    pub(super) fn respond(&mut self, id: InboundId, response: Response) {
+        self.emit(Output::Respond { id, response });
+    }
+
+    pub(super) fn reply(&mut self, id: CommandId, reply: Result<Reply, CommandError>) {
+        self.emit(Output::Reply { id, reply });
+    }
+
+    pub(super) fn pair_failed(&mut self, id: CommandId, error: PairError) {
+        self.reply(id, Err(CommandError::Pair(error)));
     }
 }

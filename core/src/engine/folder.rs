@@ -1,14 +1,35 @@
 //! The folder on this device: local changes to publish, contents to fetch, versions to install, and ignored paths.
 
-use super::ignoring::Ignoring;
-use super::leasing::Leasing;
-use super::merging::Merging;
-use super::pause::{self, PauseEnd};
-use super::publish::{self, Local, MassChanges};
-use super::reconcile::Work;
-use super::scrub::Scrub;
-use super::selection::Selection;
-use super::{Context, EngineConfig, Output, Recovered, ScanNo};
+mod explain;
+mod ignoring;
+pub(super) mod leases;
+pub(super) mod locks;
+mod merges;
+mod needs;
+pub(super) mod pause;
+mod preconditions;
+pub(super) mod publish;
+pub(super) mod purges;
+pub(super) mod reconcile;
+pub(super) mod scrub;
+pub(super) mod selection;
+
+use self::ignoring::Ignoring;
+use self::leases::Leasing;
+use self::merges::Merging;
+use self::pause::PauseEnd;
+use self::publish::Local;
+use self::publish::guard::DELETIONS_HELD;
+use self::publish::joiner::JOIN_COUNTS;
+use self::publish::mass::MassChanges;
+use self::reconcile::Work;
+use self::scrub::Scrub;
+use self::selection::Selection;
+use crate::engine::context::Context;
+use crate::engine::io::{EngineConfig, Output, Recovered, ScanNo};
+use crate::engine::merge::Merge;
+use crate::engine::replica::dir_moves::DirMoves;
+use crate::engine::replica::{COMPARE, PRESENTED};
 
 /// The state of the folder on this device.
 #[derive(Debug)]
@@ -16,7 +37,7 @@ pub(super) struct Folder {
     pub(super) phase: Phase,
     pub(super) paused: bool,
     pub(super) pause_end: Option<PauseEnd>,
-    /// Whether an owner's event needs a newer release (`upgrade`).
+    /// Whether an owner's event needs a newer release (`replica::upgrade`).
     pub(super) halted: bool,
     /// Whether the daemon is about to stop.
     pub(super) stopping: bool,
@@ -64,10 +85,10 @@ impl Folder {
             stopping: false,
             local: Local::new(
                 config.delete_guard,
-                settings.contains_key(publish::DELETIONS_HELD),
-                settings.get(publish::JOIN_COUNTS),
+                settings.contains_key(DELETIONS_HELD),
+                settings.get(JOIN_COUNTS),
             )
-            .with_dir_moves(publish::DirMoves::recover(settings)),
+            .with_dir_moves(DirMoves::recover(settings)),
             mass: MassChanges::new(config.delete_guard, settings),
             work: Work::new(recovered.needs.clone()),
             ignoring: Ignoring::recover(settings),
@@ -92,6 +113,22 @@ impl Folder {
         self.scan_no.0 += 1;
         self.local.recheck_local_only();
         cx.emit(Output::Scan(self.scan_no));
+    }
+
+    pub(super) fn scan(&mut self, joining: bool, merge: &Merge, cx: &mut Context<'_>) {
+        self.phase = Phase::Scanning { joining };
+        self.ignoring.load_group_versions(merge, cx.store());
+        if !self.ignoring.is_walking() && !self.defer_scan() {
+            self.ask_scan(cx);
+        }
+    }
+
+    /// Deletes the settings of a join, once the folder has been compared and its new files are published. Not earlier: after
+    /// a restart between the two, the files must be compared again, or they would be taken for edits.
+    fn forget_joining(&self, cx: &mut Context<'_>) {
+        cx.pending.set_setting(COMPARE, None);
+        cx.pending.set_setting(JOIN_COUNTS, None);
+        cx.pending.set_setting(PRESENTED, None);
     }
 }
 

@@ -1,22 +1,40 @@
-//! Inputs, outputs, and the state that the engine reads.
+//! The contract with the shell: inputs and outputs here; commands, peer messages, reports and the stored state in the submodules.
+
+mod command;
+pub(super) mod locks;
+mod members;
+mod message;
+mod mode;
+mod pairing;
+mod status;
+pub(super) mod view;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::choosing::VotersError;
-use super::holding::{LockCommand, LockReply, LockReport};
-use super::joining::{JoinRequest, PairCommand, PairError, PairReply};
-use super::membership::{MembersCommand, MembersReply};
-use super::message::{FileAt, GossipMessage, Request, Response};
-use super::replication::{Holders, Vouch};
-use super::why::WhyReport;
-use crate::access::{Role, Scopes};
+pub use self::command::{Command, CommandError, Holders, JoinChoice, RefusedBy, Reply, Vouch};
+pub use self::locks::{LockCommand, LockReply, LockReport, VoterReport, VotersError, VotersReport};
+pub use self::members::{
+    Cut, InviteReport, LeaveError, LeaveReport, MemberReport, MembersCommand, MembersReply, Membership,
+    RecoverySecret, Removal,
+};
+pub use self::message::{
+    FileAt, GossipMessage, Head, Here, Lacks, MAX_FILES_ASKED, MAX_PAGE_BYTES, MAX_PRESENT_BYTES,
+    MAX_PUSH_BYTES, Redeem, RefuseReason, Request, Response,
+};
+pub use self::mode::{FolderMode, ParseModeError, RECEIVE_ONLY_LOCAL, SEND_ONLY_DIFFERS};
+pub use self::pairing::{JoinRequest, LanDevice, PairCode, PairCommand, PairError, PairReply};
+pub use self::status::{
+    Cause, FolderState, JoinCounts, MassChange, MassCounts, PeerStatus, RestoreFailure, RestoreOutcome,
+    RestoreReport, Status, WhyReport,
+};
+pub use self::view::StateView;
+use crate::access::Role;
 use crate::content::Manifest;
 use crate::fold::{PathState, Version};
 use crate::ids::{ContentHash, DeviceId, Dot, EventId, GroupId, ShortId};
 use crate::ignore::IgnoreRules;
-use crate::ledger::{LogState, Person, SignedEvent};
-use crate::lock::LockError;
+use crate::ledger::{LogState, SignedEvent};
 use crate::rel_path::RelPath;
 use crate::time::{BootInstant, Hlc};
 use crate::tree::{Entry, Fingerprint, Installed, Node};
@@ -57,7 +75,7 @@ pub enum Input {
     /// The ignore rules that apply from now on. Sent before [`Input::Start`], and again when they change. The scanner applies
     /// the same rules before it reports any change under them.
     IgnoreRules(Arc<dyn IgnoreRules>),
-    /// Paths at which the scanner found something other than [`StateView::installed`](super::StateView::installed). A change may
+    /// Paths at which the scanner found something other than [`StateView::installed`]. A change may
     /// also repeat what is installed.
     LocalChanges(Vec<LocalChange>),
     /// A full scan has sent its last [`Input::LocalChanges`]. It began after the request with this number, and before the
@@ -140,7 +158,7 @@ pub enum Input {
         command: Command,
     },
     /// The daemon is about to stop: nothing more is published or installed, and automatic locks are released. Peers have
-    /// received these events once [`SyncEngine::is_telling`](super::SyncEngine::is_telling) returns `false`.
+    /// received these events once [`SyncEngine::is_telling`](crate::engine::SyncEngine::is_telling) returns `false`.
     Stop,
 }
 
@@ -431,202 +449,6 @@ pub enum InstallOutcome {
     Failed(String),
 }
 
-/// A user's command to the engine.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Command {
-    /// Create an invite.
-    CreateInvite {
-        /// The role that it grants; never owner.
-        role: Role,
-        /// When it ends, milliseconds since 1970; `None`: never.
-        expires_ms: Option<u64>,
-        /// How often it may be redeemed.
-        max_uses: u32,
-        /// The scopes that it grants.
-        scopes: Scopes,
-        /// The person whose devices it admits, if given.
-        person: Option<Person>,
-        /// 32 fresh random bytes: the invite's secret key.
-        secret: [u8; 32],
-    },
-    /// List or change members and invites.
-    Members(MembersCommand),
-    /// Acquire, release or list locks, and choose voters and policies.
-    Lock(LockCommand),
-    /// Redeem a ticket.
-    Join {
-        /// The ticket as it was printed.
-        ticket: String,
-    },
-    /// Pair by name on the local network.
-    Pair(PairCommand),
-    /// Scan the folder, or the part below a path.
-    Rescan {
-        /// The part; `None`: all.
-        path: Option<RelPath>,
-    },
-    /// Decide what to do with files of a joiner that differ from the group's and are held.
-    ResolveJoin {
-        /// The user's decision.
-        choice: JoinChoice,
-    },
-    /// Publish the held deletions, or restore the files.
-    ConfirmDeletes {
-        /// Whether to restore the files.
-        restore: bool,
-    },
-    /// Let the mass changes of a device through, or publish again what stood there before.
-    ReviewChanges {
-        /// The device that made them.
-        device: DeviceId,
-        /// Whether to restore the files.
-        restore: bool,
-    },
-    /// Report why a path is not in sync.
-    Why {
-        /// The path in question.
-        path: RelPath,
-    },
-    /// Report which of these files this device and the other members hold; at most [`MAX_FILES_ASKED`](super::MAX_FILES_ASKED).
-    WhoHolds(Vec<FileAt>),
-    /// Pause or resume: while paused, the engine changes nothing in the folder, and publishes and fetches nothing.
-    SetPaused {
-        /// Whether to pause.
-        paused: bool,
-    },
-    /// Leave the group and found a new one with only this device. The files stay as they are.
-    Leave,
-}
-
-/// What to do with a joiner's files that differ from the group's, when there are many.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum JoinChoice {
-    /// Publish them; they become conflict copies.
-    KeepBoth,
-    /// The group's version replaces them; their bytes are kept as old versions on this device.
-    PreferGroup,
-}
-
-/// The answer to a [`Command`].
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Reply {
-    /// Done, without a result.
-    Done,
-    /// An invite was created; the shell adds the addresses to the ticket.
-    Invited {
-        /// The group.
-        group: GroupId,
-        /// The invite's secret key.
-        secret: [u8; 32],
-    },
-    /// The group was joined.
-    Joined {
-        /// The group.
-        group: GroupId,
-        /// This device's role in it.
-        role: Role,
-    },
-    /// The result of a [`Command::Pair`]; another reply follows [`PairReply::Code`].
-    Pair(PairReply),
-    /// The result of a [`Command::Members`].
-    Members(MembersReply),
-    /// The result of a [`Command::Lock`].
-    Lock(Box<LockReply>),
-    /// Why a path is not in sync.
-    Why(Box<WhyReport>),
-    /// The result of a [`Command::WhoHolds`].
-    Holders(Holders),
-    /// The group was left.
-    Left {
-        /// The new group, whose only member is this device.
-        group: GroupId,
-    },
-}
-
-/// Why a command was refused.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum CommandError {
-    /// There is no group yet.
-    #[error("This device is not in a group yet")]
-    NoGroup,
-    /// The role is too low.
-    #[error("Permission denied: this device's role does not allow this; see: syncctl member list")]
-    NotAllowed,
-    /// The grant to be changed was made by a device at least as senior as this one.
-    #[error("Permission denied: this requires a device with a higher role or more seniority")]
-    Outranked,
-    /// There is no such member.
-    #[error("That device is not a member of the group")]
-    NoMember,
-    /// There is no such invite.
-    #[error("No such invite")]
-    NoInvite,
-    /// This device does not have the recovery key's secret.
-    #[error(
-        "The recovery phrase is not stored on this device: it was already shown, or another device \
-        created the group"
-    )]
-    NoRecovery,
-    /// The secret is not that of the group's recovery key.
-    #[error("Wrong recovery phrase for this group")]
-    WrongRecovery,
-    /// The arguments are invalid.
-    #[error("{0}")]
-    Invalid(&'static str),
-    /// The text is not a ticket.
-    #[error("The ticket is invalid or incomplete")]
-    BadTicket,
-    /// This device is already in a group with others.
-    #[error("This device is already in a group with other devices")]
-    AlreadyInGroup,
-    /// Another join is in progress.
-    #[error("Another join is in progress")]
-    Busy,
-    /// The group was just joined, and its ledger is not complete yet.
-    #[error("This device is still downloading the group's ledger")]
-    CatchingUp,
-    /// An old copy of the state was restored, and this device's own newest events are still missing.
-    #[error(
-        "This device's database is an old copy; it must first download its latest events from another member"
-    )]
-    OwnEventsMissing,
-    /// The inviting device refused.
-    #[error("The inviting device rejected the ticket")]
-    Refused(RefusedBy),
-    /// None of the ticket's devices could be reached in time.
-    #[error("Cannot reach the inviting device at any address in the ticket")]
-    Unreachable,
-    /// The lock was not granted.
-    #[error(transparent)]
-    Lock(LockError),
-    /// The voters were not changed.
-    #[error(transparent)]
-    Voters(VotersError),
-    /// Another lock conflicts.
-    #[error("The path is locked")]
-    Locked(Box<LockReport>),
-    /// There is no lock on exactly this path.
-    #[error("There is no lock on this exact path")]
-    NoLock,
-    /// Pairing by name failed.
-    #[error(transparent)]
-    Pair(PairError),
-}
-
-impl CommandError {
-    /// Returns whether the same join may succeed if tried again a little later.
-    #[must_use]
-    pub const fn is_passing(&self) -> bool {
-        matches!(
-            self,
-            Self::Unreachable | Self::Busy | Self::Refused(RefusedBy::Busy)
-        )
-    }
-}
-
-/// The reason for a refusal, as the peer sent it.
-pub type RefusedBy = super::message::RefuseReason;
-
 /// Something that happened, for `watch` and the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Notification {
@@ -762,119 +584,3 @@ pub struct EngineConfig {
 
 /// The default of [`EngineConfig::delete_guard`]: fewer deletions are easily undone by hand.
 pub const DELETE_GUARD: usize = 100;
-
-/// The activity of the engine, for display.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum FolderState {
-    /// Waiting for a group or for the group's ledger.
-    #[default]
-    Starting,
-    /// The first scan is in progress.
-    Scanning,
-    /// Something is still to be fetched, installed or published.
-    Syncing,
-    /// Nothing is left to do.
-    InSync,
-    /// Paused by the user.
-    Paused,
-    /// This device is no longer a member; its folder is left as it is.
-    Removed,
-}
-
-/// A snapshot for `status` and `peers`.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Status {
-    /// This device.
-    pub device: Option<DeviceId>,
-    /// The group.
-    pub group: Option<GroupId>,
-    /// This device's role.
-    pub role: Option<Role>,
-    /// What the engine is doing.
-    pub state: FolderState,
-    /// Files, directories and links in the folder.
-    pub files_total: u64,
-    /// Paths that differ from what the ledger wants.
-    pub files_needed: u64,
-    /// Bytes of content still to be fetched for them.
-    pub bytes_needed: u64,
-    /// Conflict copies in the folder.
-    pub conflicts: u64,
-    /// Events in all logs.
-    pub events: u64,
-    /// Members, including this device, and connected devices that are not members; in order of their ids.
-    pub peers: Vec<PeerStatus>,
-    /// Files of a joiner that are held until the user chooses; 0: none.
-    pub join_held: u64,
-    /// Deletions that are held until the user confirms them or has the files restored; 0: none.
-    pub deletions_held: u64,
-    /// Devices that deleted or rewrote many files within minutes, until somebody has answered.
-    pub mass_changes: Vec<MassChange>,
-    /// Paths that cannot be brought into the wanted state, with the reason; at most 100.
-    pub stuck: Vec<(RelPath, String)>,
-    /// How many such paths there are.
-    pub stuck_count: u64,
-    /// How a joiner's files compare with the group's; `None` unless some are held.
-    pub join: Option<JoinCounts>,
-    /// Events of this device's own log that it lacks because an old copy of its state was restored; 0: none.
-    pub own_events_missing: u64,
-    /// Nearby devices that ask to join; at most 8, in order of their ids.
-    pub join_requests: Vec<JoinRequest>,
-    /// Changes in this run that were not published because this device's role does not allow them.
-    pub rejected: u64,
-    /// Members whose logs forked: two machines share one key, or an old copy of a state was restored.
-    pub forked: Vec<DeviceId>,
-    /// Whether the recovery key's secret is still stored on this device, because nobody has written down its words.
-    pub recovery_unread: bool,
-    /// The group to which the folder belonged when this device's state was lost; set until the user decides.
-    pub former_group: Option<GroupId>,
-    /// Why the ticket with which the device was started was refused; set until the user decides.
-    pub refused: Option<CommandError>,
-}
-
-/// Deletions and rewrites by one device that wait for an answer.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MassChange {
-    /// The device; if it is this one, the others wait.
-    pub device: DeviceId,
-    /// How many there are.
-    pub count: u64,
-    /// Some of the paths.
-    pub examples: Vec<RelPath>,
-}
-
-/// How the files that a joiner already had compare with the group's.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct JoinCounts {
-    /// Equal to the group's current version.
-    pub same: u64,
-    /// Equal to an older version of the group's; replaced.
-    pub old: u64,
-    /// At paths unknown to the group; published.
-    pub new: u64,
-    /// Different from every version of the group's; held.
-    pub differing: u64,
-}
-
-/// One device in [`Status::peers`].
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PeerStatus {
-    /// The peer.
-    pub device: DeviceId,
-    /// Its name; empty if unknown.
-    pub name: String,
-    /// The person whose device it is, if known.
-    pub person: Option<Person>,
-    /// Its role; `None` if it is not a member.
-    pub role: Option<Role>,
-    /// Whether it is connected.
-    pub connected: bool,
-    /// The address of the connection.
-    pub address: Option<String>,
-    /// Whether it is on the local network.
-    pub near: bool,
-    /// Whether it has reported that it holds all content named by this device's heads, but for what it ignores.
-    pub in_sync: bool,
-    /// Whether it has reported that it leaves out whole directories.
-    pub leaves_out: bool,
-}

@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::StateView;
-use super::publish::{DirMoves, is_trash};
+use crate::engine::io::StateView;
+use crate::engine::replica::dir_moves::{DirMoves, Rename, is_trash};
 use crate::fold::Version;
 use crate::ids::Dot;
 use crate::ledger::Item;
@@ -15,9 +15,6 @@ use crate::time::Hlc;
 
 /// The maximum number of renames that one search follows.
 const MAX_RENAMES: usize = 1_024;
-
-/// A directory rename: the old path, the new path, and the clock of its event.
-pub(in crate::engine) type Rename = (RelPath, RelPath, Hlc);
 
 /// Returns the versions that a file had under other names, by name. A file that was deleted before its directory was renamed is
 /// found under its path in the new directory.
@@ -61,11 +58,7 @@ pub fn former_versions(view: &dyn StateView, path: &RelPath) -> BTreeMap<RelPath
 }
 
 /// Returns the path and version in which a user wrote the content of a version; the version itself if it was not moved.
-pub(in crate::engine) fn original(
-    view: &dyn StateView,
-    path: &RelPath,
-    version: &Version,
-) -> (RelPath, Version) {
+pub(super) fn original(view: &dyn StateView, path: &RelPath, version: &Version) -> (RelPath, Version) {
     let steps = std::iter::successors(Some((path.clone(), version.clone())), |(path, moved)| {
         let from = moved_from(view, path, moved)?;
         let there = view.versions_of(&from);

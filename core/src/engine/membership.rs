@@ -1,523 +1,264 @@
-//! Commands about members: granting and revoking roles, names, and queries; `recovery` contains the uses of the recovery key.
+//! How a device founds a group or becomes a member of one (docs/internals/merge.md; docs/internals/joining.md).
 //!
-//! The items of a command are first evaluated as all devices will evaluate them, and published only if they have the wanted
-//! outcome.
+//! A joiner proves that it holds an invite's key, and receives the signed admin events that lead from genesis to its Grant.
+//! It then leaves its own group of one, fetches the new group's ledger, and only then scans its folder.
 
-mod naming;
-mod persons;
-mod recovery;
+pub(super) mod admit;
+pub(super) mod elsewhere;
+mod first_scan;
+pub(super) mod handshake;
+pub(super) mod lan;
+pub(super) mod leaving;
+pub(super) mod members;
+mod pairing;
+pub(super) mod removal;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, VecDeque};
 
-pub(super) use self::naming::renamed;
-pub use self::recovery::RecoverySecret;
-use super::group::{Group, KnownInvite};
-use super::{CommandError, Context, Parts, Phase, Replica, Reply, Store};
-use crate::access::{GrantFlags, LiveGrant, Role, Scopes};
-use crate::ids::{DeviceId, Dot, ShortId};
-use crate::ledger::{
-    EventKind, Grant, GrantVia, Header, Item, Keep, LogHead, LogState, MAX_REASON, Person, Revoke,
-};
-use crate::merkle::Peaks;
+use self::elsewhere::Elsewhere;
+use self::handshake::ActiveJoin;
+use self::pairing::asking::Asking;
+use self::pairing::requests::Requests;
+use self::removal::shown_before;
+use crate::access::Role;
+use crate::engine::context::Context;
+use crate::engine::context::pending::Pending;
+use crate::engine::folder::{Folder, Phase};
+use crate::engine::io::{CommandError, CommandId, Output, RecoverySecret, Redeem, Reply, Request};
+use crate::engine::merge::Merge;
+use crate::engine::peers::{Asked, Peers};
+use crate::engine::replica::group::role_changes::nonce_message;
+use crate::engine::replica::{COMPARE, COMPARE_NOW, GROUP, PRESENTED, member_set};
+use crate::ids::{DeviceId, GroupId};
+use crate::ledger::{GrantVia, Person, SignedEvent, grant_message};
+use crate::signature;
+use crate::ticket::Ticket;
+use crate::time::BootInstant;
 
-/// The maximum number of Revokes that are reissued because a removal would undo them.
-const MAX_REISSUED: usize = 256;
-/// The maximum number of locks that one event breaks: with reasons of full length, they fit.
-const MAX_BROKEN: usize = 256;
+/// Setting: addresses to keep dialling, one per line.
+const DIAL: &str = "dial";
+/// Setting: the secret half of the recovery key, until its words have been written down.
+pub(super) const RECOVERY: &str = "recovery";
+/// Setting: the group that this device left by command.
+pub(super) const LEFT: &str = "left";
+/// The maximum number of nonces that were sent but not redeemed.
+const MAX_NONCES: usize = 64;
+/// The maximum number of devices that proved their membership but whose Grant has not arrived.
+const MAX_PRESENTED: usize = 64;
 
-/// A command about members.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum MembersCommand {
-    /// List the current and former members.
-    List,
-    /// List the invites.
-    ListInvites,
-    /// Change a member's role and rights.
-    ChangeRole {
-        /// The member.
-        device: DeviceId,
-        /// The new role, scopes and flags.
-        wanted: Membership,
-        /// Whether lost rights also end for those of the member's events that are unknown here, even if it has not seen the
-        /// change.
-        at_once: bool,
-    },
-    /// End memberships.
-    Remove {
-        /// The devices to remove.
-        devices: Vec<DeviceId>,
-        /// What happens to their changes, and to the devices that they admitted.
-        how: Removal,
-    },
-    /// End an invite.
-    CancelInvite {
-        /// Its public key.
-        key: [u8; 32],
-    },
-    /// Set whose device a member is.
-    SetPerson {
-        /// The device.
-        device: DeviceId,
-        /// The person; `None`: no particular one.
-        person: Option<Person>,
-    },
-    /// Rename this device.
-    Rename {
-        /// The name.
-        name: String,
-    },
-    /// Return the secret of the recovery key, if it is stored here.
-    ShowRecovery,
-    /// Erase the secret, after its words were written down.
-    ForgetRecovery,
-    /// Make this device an owner, with the recovery key.
-    UseRecovery {
-        /// Its secret.
-        secret: RecoverySecret,
-    },
+/// The state of founding, joining and leaving groups.
+#[derive(Debug, Default)]
+pub(super) struct Joining {
+    pub(super) name: String,
+    /// Whether its user renamed it, which overrides the configuration.
+    pub(super) is_renamed: bool,
+    pub(super) trust_lan: bool,
+    pub(super) lan_pairing: bool,
+    /// Nonces that were sent but not redeemed, oldest first.
+    pub(super) nonces: VecDeque<(DeviceId, [u8; 32])>,
+    pub(super) active: Option<ActiveJoin>,
+    pub(super) must_compare: bool,
+    /// Whether the folder can be compared at once, because the ledger is already complete.
+    pub(super) compare_now: bool,
+    pub(super) dial: Vec<String>,
+    /// Devices of the local network that are willing to share a group, with their groups and the times of their last
+    /// announcements.
+    pub(super) lan: BTreeMap<DeviceId, (Option<GroupId>, BootInstant)>,
+    pub(super) lan_found_at: Option<BootInstant>,
+    pub(super) lan_asked: bool,
+    /// When this device founded a group because nobody else on the local network had one.
+    pub(super) lan_founded_at: Option<BootInstant>,
+    /// The device of the local network that was last asked for admission after a quiet period.
+    pub(super) lan_last: Option<DeviceId>,
+    /// The group that this device left by command; it does not join it again by itself.
+    pub(super) left: Option<GroupId>,
+    pub(super) elsewhere: Elsewhere,
+    /// A join by name that is in progress.
+    pub(super) asking: Option<Asking>,
+    /// The device to notify that a join by name was cancelled, and since when.
+    pub(super) to_cancel: Option<(DeviceId, BootInstant)>,
+    /// Open requests of other devices to join.
+    pub(super) requests: Requests,
+    /// The events by which other devices proved that this device is no longer a member, though its own ledger does not
+    /// contain its removal.
+    pub(super) removed: Option<Vec<SignedEvent>>,
+    /// The secret of the recovery key, until its words have been written down.
+    pub(super) recovery: Option<RecoverySecret>,
 }
 
-/// The result of a [`MembersCommand`].
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum MembersReply {
-    /// The current and former members, in order of their ids.
-    Members(Vec<MemberReport>),
-    /// The invites, in order of their keys.
-    Invites(Vec<InviteReport>),
-    /// These devices are no longer members.
-    Removed {
-        /// The removed devices.
-        devices: Vec<DeviceId>,
-        /// Devices whose removals were published again, because the original ones were in events that no longer count.
-        again: Vec<DeviceId>,
-    },
-    /// The secret of the recovery key.
-    Recovery(RecoverySecret),
+/// What a new member's Grant contains.
+#[derive(Debug)]
+pub(super) struct NewMember {
+    pub(super) role: Role,
+    /// The name that it sent.
+    pub(super) name: String,
+    pub(super) via: GrantVia,
+    /// The person whose device it is, if given; for a device that redeems an invite, taken from the invite.
+    pub(super) person: Option<Person>,
 }
 
-/// One device that is or was a member.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MemberReport {
-    /// The member.
-    pub device: DeviceId,
-    /// Its name; empty if unknown.
-    pub name: String,
-    /// The person whose device it is, if known.
-    pub person: Option<Person>,
-    /// Its role; `None`: it is no longer a member.
-    pub role: Option<Role>,
-    /// The scopes in which it may write.
-    pub scopes: Scopes,
-    /// Its further rights.
-    pub flags: GrantFlags,
-    /// The device that granted its role; `None`: it founded the group.
-    pub granted_by: Option<DeviceId>,
-    /// The newest Revoke that ended one of its grants.
-    pub ended_by: Option<Dot>,
-    /// The device that ended its membership; `None` for a member.
-    pub removed_by: Option<DeviceId>,
-    /// The reason given for its removal; empty for a member.
-    pub reason: String,
-    /// Events in its log.
-    pub events: u64,
-}
-
-/// One invite.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct InviteReport {
-    /// Its public key.
-    pub key: [u8; 32],
-    /// The role it gives.
-    pub role: Role,
-    /// The scopes that it grants.
-    pub scopes: Scopes,
-    /// The person whose device it admits, if given.
-    pub person: Option<Person>,
-    /// The device that created it.
-    pub by: DeviceId,
-    /// When it expires, in milliseconds since 1970.
-    pub expires_ms: Option<u64>,
-    /// How often it may be redeemed.
-    pub max_uses: u32,
-    /// How often it was redeemed.
-    pub uses: u32,
-    /// Whether this device could admit a device with it: the invite was not cancelled, and this device's role suffices.
-    pub is_open: bool,
-}
-
-/// The role and rights that a device is to have.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Membership {
-    /// Its role.
-    pub role: Role,
-    /// The scopes in which it may write.
-    pub scopes: Scopes,
-    /// Its further rights.
-    pub flags: GrantFlags,
-}
-
-/// How a device is removed.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Removal {
-    /// The position in its log from which events no longer count; `None`: all events known here continue to count.
-    pub cut: Option<Cut>,
-    /// Whether devices that only it admitted are removed too.
-    pub with_admitted: bool,
-    /// The reason, for display.
-    pub reason: String,
-}
-
-/// The position in a device's log from which events no longer count.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Cut {
-    /// The event with this number, on each branch.
-    Number(u64),
-    /// One event. Branches that do not contain it continue to count entirely.
-    Event {
-        /// The log in which it is stored.
-        log: ShortId,
-        /// Its number.
-        seq: u64,
-    },
-}
-
-impl Replica {
-    /// Returns the group as it would be if this device published these items now.
-    fn imagine(&self, items: &[Item], store: Store<'_>) -> Group {
-        let log = self.next_own_log();
-        let group = self.group.as_ref().map(|group| {
-            group.imagine(&log, items, |device, head| {
-                self.find_head(device, head, &log, store)
-            })
+impl Joining {
+    pub(super) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Self {
+        let dial = settings.get(DIAL).map(|bytes| {
+            String::from_utf8_lossy(bytes)
+                .lines()
+                .map(str::to_owned)
+                .collect::<Vec<_>>()
         });
-        group.unwrap_or_else(|| Group::new(crate::ids::GroupId::new([0; 32])))
-    }
-
-    /// Returns this device's log with its next event; only the position and the past of that event are valid.
-    pub(super) fn next_own_log(&self) -> LogState {
-        let own = self.own_log();
-        let others = self.logs.iter().filter(|(log, _)| **log != own.name);
-        LogState {
-            peaks: Peaks::unknown(own.size() + 1),
-            seen: others.map(|(short, log)| (*short, log.size())).collect(),
-            ..own
+        Self {
+            dial: dial.unwrap_or_default(),
+            must_compare: settings.contains_key(COMPARE),
+            compare_now: settings.get(COMPARE).is_some_and(|value| value == COMPARE_NOW),
+            removed: shown_before(settings),
+            recovery: settings
+                .get(RECOVERY)
+                .and_then(|bytes| RecoverySecret::from_slice(bytes)),
+            left: settings
+                .get(LEFT)
+                .and_then(|bytes| <[u8; 32]>::try_from(&bytes[..]).ok())
+                .map(GroupId::new),
+            elsewhere: Elsewhere::recover(settings),
+            ..Self::default()
         }
     }
 
-    /// Returns the heads of a device's log on each branch: the newest, or the last before the cut.
-    fn heads_of(&self, device: &DeviceId, cut: Option<Cut>, store: Store<'_>) -> Vec<LogHead> {
-        let heads = self.logs_of(device.short()).filter_map(|log| {
-            let size = match cut {
-                Some(Cut::Number(seq)) => seq.min(log.size()),
-                Some(Cut::Event { log: holder, seq }) if self.holder(log.name, seq) == holder => {
-                    seq.min(log.size())
+    pub(super) fn deadline(&self) -> Option<(BootInstant, &'static str)> {
+        let join = self
+            .active
+            .as_ref()
+            .map(|join| (join.deadline.min(join.again), "join"));
+        let lan = self
+            .lan_found_at
+            .map(|at| (at, "found a group on the local network"));
+        let asking = self.asking.as_ref().map(|asking| (asking.due(), "join by name"));
+        let to_cancel = self
+            .to_cancel
+            .map(|(_, since)| (since, "take a join by name back"));
+        let lapse = self
+            .requests
+            .deadline()
+            .map(|at| (at, "drop a request to be let in"));
+        let all = join.into_iter().chain(lan).chain(asking).chain(to_cancel);
+        all.chain(lapse).min()
+    }
+
+    /// Returns whether a join is in progress.
+    pub(super) const fn is_joining(&self) -> bool {
+        self.active.is_some() || self.asking.is_some()
+    }
+
+    pub(super) fn keep_join_settings(&mut self, pending: &mut Pending, merge: &Merge) {
+        let Some(group) = &merge.replica.group else {
+            return;
+        };
+        let bytes = group.to_bytes();
+        pending.set_setting(GROUP, Some(bytes));
+        pending.set_setting(COMPARE, Some(Vec::new()));
+        let presented = merge
+            .replica
+            .presented
+            .iter()
+            .flat_map(|id| *id.as_bytes())
+            .collect();
+        pending.set_setting(PRESENTED, Some(presented));
+        pending.set_setting(DIAL, Some(self.dial.join("\n").into_bytes()));
+    }
+
+    /// Handles that the folder has been compared.
+    const fn compared(&mut self) {
+        self.must_compare = false;
+    }
+
+    /// Returns whether the folder will be compared when the ledger is complete.
+    pub(super) fn is_about_to_compare(&self, folder: &Folder) -> bool {
+        folder.phase == Phase::CatchingUp && self.must_compare
+    }
+
+    /// Starts to redeem a ticket. A result that is known at once is returned as the error.
+    pub(super) fn start_join(
+        &mut self,
+        id: CommandId,
+        ticket: &str,
+        merge: &Merge,
+        folder: &Folder,
+        peers: &mut Peers,
+        cx: &mut Context<'_>,
+    ) -> Result<(), Result<Reply, CommandError>> {
+        let ticket = Ticket::parse(ticket).map_err(|_| Err(CommandError::BadTicket))?;
+        if self.is_joining() {
+            return Err(Err(CommandError::Busy));
+        }
+        match &merge.replica.group {
+            Some(group) if group.id == ticket.group => {
+                // A device without a role was admitted by a Grant that no longer counts, and needs another.
+                if let Some(role) = group.role(&merge.replica.me)
+                    && folder.phase != Phase::Removed
+                {
+                    let group = group.id;
+                    return Err(Ok(Reply::Joined { group, role }));
                 }
-                Some(Cut::Event { .. }) | None => log.size(),
-            };
-            let root = if size == log.size() {
-                log.peaks.root()
-            } else {
-                let next = self.event_at(log.name, size, store)?;
-                Header::from_bytes(&next.event.header).ok()?.prev_root
-            };
-            (size > 0).then_some(LogHead { size, root })
-        });
-        let heads: BTreeSet<LogHead> = heads.collect();
-        heads.into_iter().collect()
-    }
-
-    /// Returns the current and former members, for display.
-    fn member_reports(&self) -> Vec<MemberReport> {
-        let Some(group) = &self.group else {
-            return Vec::new();
-        };
-        let devices = group
-            .devices()
-            .filter(|device| Some(**device) != group.recovery());
-        devices
-            .map(|device| {
-                let grants = group.grants(device);
-                let current: Vec<&LiveGrant> = group.current_grants(device).collect();
-                let strongest = current.iter().max_by_key(|grant| grant.role);
-                let by = strongest.and_then(|grant| grant.place).map(|place| place.device);
-                let ended_by = grants
-                    .iter()
-                    .flat_map(|grant| grant.ended_by.iter().copied())
-                    .max();
-                let removed = group
-                    .departure(device)
-                    .or(ended_by)
-                    .filter(|_| strongest.is_none());
-                MemberReport {
-                    device: *device,
-                    name: group.name_of(device).to_owned(),
-                    person: group.person_of(device).cloned(),
-                    role: strongest.map(|grant| grant.role),
-                    scopes: strongest.map(|grant| grant.scopes.clone()).unwrap_or_default(),
-                    flags: strongest.map(|grant| grant.flags).unwrap_or_default(),
-                    granted_by: by.and_then(|short| group.device(short)),
-                    ended_by,
-                    removed_by: removed.and_then(|end| group.device(end.device)),
-                    reason: removed.map(|end| reason_of(group, end)).unwrap_or_default(),
-                    events: self
-                        .logs_of(device.short())
-                        .map(LogState::size)
-                        .max()
-                        .unwrap_or(0),
-                }
-            })
-            .collect()
-    }
-
-    /// Returns the invites, for display.
-    fn invite_reports(&self) -> Vec<InviteReport> {
-        let Some(group) = &self.group else {
-            return Vec::new();
-        };
-        let log = self.next_own_log();
-        let report = |known: &KnownInvite| InviteReport {
-            key: known.invite.key,
-            role: known.invite.role,
-            scopes: known.invite.scopes.clone(),
-            person: known.invite.person.clone(),
-            by: known.by,
-            expires_ms: known.invite.expires_ms,
-            max_uses: known.invite.max_uses,
-            uses: group.uses(&known.invite.key),
-            is_open: group.could_admit(&log, &known.invite.key),
-        };
-        group.invites().map(report).collect()
-    }
-}
-
-impl Parts {
-    /// Handles a command about members.
-    pub(super) fn members_command(
-        &mut self,
-        command: MembersCommand,
-        cx: &mut Context<'_>,
-    ) -> Result<Reply, CommandError> {
-        match command {
-            MembersCommand::List => Ok(Reply::Members(MembersReply::Members(
-                self.merge.replica.member_reports(),
-            ))),
-            MembersCommand::ListInvites => Ok(Reply::Members(MembersReply::Invites(
-                self.merge.replica.invite_reports(),
-            ))),
-            MembersCommand::ChangeRole {
-                device,
-                wanted,
-                at_once,
-            } => self.change_role(device, &wanted, at_once, cx),
-            MembersCommand::Remove { devices, how } => self.remove_members(&devices, &how, cx),
-            MembersCommand::CancelInvite { key } => self.cancel_invite(key, cx),
-            MembersCommand::SetPerson { device, person } => self.set_person(device, person, cx),
-            MembersCommand::Rename { name } => self.rename(&name, cx),
-            MembersCommand::ShowRecovery => self.joining.show_recovery(),
-            MembersCommand::ForgetRecovery => self.joining.forget_recovery(cx),
-            MembersCommand::UseRecovery { secret } => self.use_recovery(&secret, cx),
+            }
+            Some(group) if group.members().count() > 1 => return Err(Err(CommandError::AlreadyInGroup)),
+            Some(_) | None => {}
         }
-    }
-
-    /// Changes a member's role and rights.
-    ///
-    /// Lost rights end once the member has seen the change, or (`at_once`) for all its events that are not known here.
-    fn change_role(
-        &mut self,
-        device: DeviceId,
-        wanted: &Membership,
-        at_once: bool,
-        cx: &mut Context<'_>,
-    ) -> Result<Reply, CommandError> {
-        let group = self.group_to_manage()?;
-        if !group.is_member(&device) {
-            return Err(CommandError::NoMember);
-        }
-        let exceeds = |grant: &LiveGrant| {
-            let flags = GrantFlags::bits(grant.flags) & !wanted.flags.bits() != 0;
-            grant.role > wanted.role || flags || !grant.scopes.within(&wanted.scopes)
-        };
-        let lowers = group.current_grants(&device).any(exceeds);
-        let mut items = Vec::new();
-        if lowers {
-            let keep = if at_once {
-                Keep::Heads(self.merge.replica.heads_of(&device, None, cx.store()))
-            } else {
-                Keep::UntilSeen
-            };
-            items.push(Item::Revoke(Revoke {
-                device,
-                keep,
-                reason: String::new(),
-            }));
-        }
-        items.push(Item::Grant(Grant {
-            device,
-            role: wanted.role,
-            name: group.name_of(&device).to_owned(),
-            via: GrantVia::Author,
-            scopes: wanted.scopes.clone(),
-            flags: wanted.flags,
-            person: None,
-        }));
-        let outcome = self.merge.replica.imagine(&items, cx.store());
-        let mut current = outcome.current_grants(&device);
-        if outcome.role(&device) != Some(wanted.role) || current.any(exceeds) {
-            return Err(CommandError::Outranked);
-        }
-        self.publish(EventKind::Admin, items, cx);
-        Ok(Reply::Done)
-    }
-
-    /// Ends the membership of devices.
-    fn remove_members(
-        &mut self,
-        devices: &[DeviceId],
-        how: &Removal,
-        cx: &mut Context<'_>,
-    ) -> Result<Reply, CommandError> {
-        if how.reason.len() > MAX_REASON {
-            return Err(CommandError::Invalid(
-                "The reason is too long (at most 1024 bytes)",
-            ));
-        }
-        let group = self.group_to_manage()?;
-        let mut removed: BTreeSet<DeviceId> = devices.iter().copied().collect();
-        if removed.iter().any(|device| !group.has_log_of(device)) {
-            return Err(CommandError::NoMember);
-        }
-        if how.with_admitted {
-            add_admitted(group, &mut removed);
-        }
-        if removed.contains(&self.merge.replica.me) {
-            return Err(CommandError::Invalid(
-                "A device cannot remove itself; run: syncctl leave",
-            ));
-        }
-        let before: BTreeSet<DeviceId> = group.members().map(|(device, ..)| *device).collect();
-        let revoke = |device: &DeviceId| {
-            Item::Revoke(Revoke {
-                device: *device,
-                keep: Keep::Heads(self.merge.replica.heads_of(device, how.cut, cx.store())),
-                reason: how.reason.clone(),
-            })
-        };
-        let mut items: Vec<Item> = removed.iter().map(revoke).collect();
-        let mut reissued = Vec::new();
-        let mut outcome = self.merge.replica.imagine(&items, cx.store());
-        // Revokes in the events of a device that no longer count have no effect any more, so the devices that it had removed
-        // would become members again.
-        while let Some(back) = readmitted(&outcome, &before)
-            && reissued.len() < MAX_REISSUED
-        {
-            let known = self
-                .merge
-                .replica
-                .group
-                .as_ref()
-                .and_then(|group| former_revoke(group, &back));
-            let Some(again) = known else { break };
-            items.push(Item::Revoke(again));
-            reissued.push(back);
-            outcome = self.merge.replica.imagine(&items, cx.store());
-        }
-        // Removing a device that has left already is meant to end its key's authority.
-        let remains = |device: &DeviceId| {
-            outcome.is_member(device) || !before.contains(device) && outcome.has_authority(device)
-        };
-        if removed.iter().any(remains) || reissued.iter().any(|device| outcome.is_member(device)) {
-            return Err(CommandError::Outranked);
-        }
-        let broken = self.merge.breaks_of(&removed, &outcome, &how.reason, cx.store());
-        for some in broken.chunks(MAX_BROKEN) {
-            self.publish(EventKind::Work, some.to_vec(), cx);
-        }
-        self.publish(EventKind::Admin, items, cx);
-        Ok(Reply::Members(MembersReply::Removed {
-            devices: removed.into_iter().collect(),
-            again: reissued,
-        }))
-    }
-
-    /// Ends an invite.
-    fn cancel_invite(&mut self, key: [u8; 32], cx: &mut Context<'_>) -> Result<Reply, CommandError> {
-        let group = self.group_to_change()?;
-        let role = group.invite(&key).ok_or(CommandError::NoInvite)?.invite.role;
-        let items = vec![Item::Cancel { key }];
-        let mine = group.role(&self.merge.replica.me);
-        if !mine.is_some_and(|mine| mine.may_give(role)) {
-            return Err(if mine >= Some(Role::Admin) {
-                CommandError::Outranked
-            } else {
-                CommandError::NotAllowed
+        for address in &ticket.addresses {
+            cx.emit(Output::Dial {
+                address: address.clone(),
             });
         }
-        self.publish(EventKind::Admin, items, cx);
-        Ok(Reply::Done)
+        self.lan_found_at = None;
+        self.active = Some(ActiveJoin::new(ticket, id, cx.now.boot));
+        peers.request_nonces(cx);
+        Ok(())
     }
 
-    /// Returns the group, if this device may publish anything about it now.
-    pub(super) fn group_to_change(&self) -> Result<&Group, CommandError> {
-        let group = self.merge.replica.group.as_ref().ok_or(CommandError::NoGroup)?;
-        if self.merge.replica.own_events_missing() > 0 {
-            return Err(CommandError::OwnEventsMissing);
+    /// Handles the connection of a device that is not a member.
+    pub(super) fn stranger_connected(
+        &mut self,
+        device: DeviceId,
+        merge: &Merge,
+        peers: &mut Peers,
+        cx: &mut Context<'_>,
+    ) {
+        if self.active.is_some() {
+            peers.request_nonce(device, cx);
+        } else {
+            self.ask_lan(device, merge, peers, cx);
+            self.pair_connected(device, merge, peers, cx);
         }
-        match self.folder.phase {
-            Phase::Removed => return Err(CommandError::NotAllowed),
-            Phase::CatchingUp => return Err(CommandError::CatchingUp),
-            Phase::NoGroup | Phase::Scanning { .. } | Phase::Running => {}
-        }
-        Ok(group)
     }
 
-    /// Returns the group, if this device may publish anything about other members now.
-    fn group_to_manage(&self) -> Result<&Group, CommandError> {
-        let group = self.group_to_change()?;
-        if group.role(&self.merge.replica.me) < Some(Role::Admin) {
-            return Err(CommandError::NotAllowed);
-        }
-        Ok(group)
-    }
-}
-
-/// Adds the devices whose grants were all made by devices in this set.
-fn add_admitted(group: &Group, removed: &mut BTreeSet<DeviceId>) {
-    loop {
-        let by_removed = |grant: &LiveGrant| {
-            let giver = grant.place.and_then(|place| group.device(place.device));
-            giver.is_some_and(|giver| removed.contains(&giver) && giver != grant.device)
+    pub(super) fn redeem(
+        &mut self,
+        to: DeviceId,
+        nonce: &[u8; 32],
+        merge: &Merge,
+        peers: &mut Peers,
+        cx: &mut Context<'_>,
+    ) {
+        let Some(join) = &self.active else { return };
+        let key = signature::key_pair(&join.ticket.secret);
+        let group = join.ticket.group;
+        let redeem = Redeem {
+            group,
+            invite: key.verifying_key().to_bytes(),
+            name: self.name.clone(),
+            nonce_sig: signature::sign(&key, &nonce_message(nonce, &group, &merge.replica.me)),
+            grant_sig: signature::sign(&key, &grant_message(&group, &merge.replica.me)),
         };
-        let more: Vec<DeviceId> = group
-            .members()
-            .map(|(device, ..)| *device)
-            .filter(|device| !removed.contains(device) && group.grants(device).iter().all(by_removed))
-            .collect();
-        if more.is_empty() {
+        peers.ask(to, Asked::Redeem, Request::JoinRedeem(Box::new(redeem)), cx);
+    }
+
+    /// Passes the group's members to the network service.
+    pub(super) fn enter_group(&self, merge: &Merge, cx: &mut Context<'_>) {
+        let Some(group) = &merge.replica.group else {
             return;
+        };
+        let members = member_set(group, &merge.replica.presented, &merge.replica.me);
+        let id = group.id;
+        cx.emit(Output::Members(members));
+        if self.trust_lan {
+            cx.emit(Output::Announce { group: Some(id) });
         }
-        removed.extend(more);
-    }
-}
-
-/// Returns a device that is a member now and was not before.
-fn readmitted(outcome: &Group, before: &BTreeSet<DeviceId>) -> Option<DeviceId> {
-    let mut members = outcome.members().map(|(device, ..)| *device);
-    members.find(|device| !before.contains(device))
-}
-
-/// Returns the reason that a Revoke contains.
-fn reason_of(group: &Group, end: Dot) -> String {
-    match group.item(end) {
-        Some(Item::Revoke(revoke)) => revoke.reason.clone(),
-        _ => String::new(),
-    }
-}
-
-/// Returns the newest Revoke that ended a device's grants, to be published again.
-fn former_revoke(group: &Group, device: &DeviceId) -> Option<Revoke> {
-    let ends = group.grants(device).iter().flat_map(|grant| &grant.ended_by);
-    match group.item(*ends.max()?)? {
-        Item::Revoke(revoke) => Some(revoke.clone()),
-        _ => None,
     }
 }

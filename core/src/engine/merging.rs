@@ -3,31 +3,28 @@
 //! **A merge is one Put whose base has all its parents, and is computed automatically only from their true common ancestor.**
 //! The engine makes every decision; the caller reads bytes, runs programs and writes the result:
 //!
-//! 1. [`SyncEngine::poll_merge`] returns a [`MergePlan`] when it is this device's turn.
+//! 1. [`SyncEngine::poll_merge`](super::SyncEngine::poll_merge) returns a [`MergePlan`] when it is this device's turn.
 //! 2. The caller reads [`MergePlan::contents`], and calls [`MergePlan::merge_lines`] or runs the file's program.
-//! 3. [`SyncEngine::begin_merge`] records the result as pending. Once that is durable, the caller writes the file.
+//! 3. [`SyncEngine::begin_merge`](super::SyncEngine::begin_merge) records the result as pending. Once that is durable, the
+//!    caller writes the file.
 //! 4. The scanner reports the file, and the engine publishes it with its parents and a [`MergeNote`].
 //!
 //! The bytes are in the folder before the ledger names them, so a crash leaves either the conflict or the whole merge.
 
 mod ancestor;
 mod plan;
-mod record;
+pub(super) mod record;
 mod renames;
 mod rules;
-mod schedule;
-mod state;
-mod writing;
 
 pub use self::ancestor::{Ancestor, common_ancestor};
 pub use self::plan::{MergeChange, MergePlan, MergeStep, Unmerge};
 pub use self::record::{MergeRecord, merges_of};
 pub use self::rules::{MergeDriver, MergeRules};
-pub(super) use self::state::Merging;
-pub use self::writing::MergeWrite;
-#[cfg(doc)]
-use super::SyncEngine;
+use crate::engine::io::InstallJob;
 pub use crate::ledger::annotation::merge_note::{MergeKind, MergeNote};
+use crate::rel_path::RelPath;
+use crate::tree::Fingerprint;
 
 /// The reason why versions are not merged, or a merge is not undone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -69,4 +66,14 @@ pub enum MergeError {
     /// Undoing a merge of the group's ignore rules would publish the files that one side excluded.
     #[error("the undo would drop ignore rules and publish the files they cover; edit the rules instead")]
     DropsIgnoreRules,
+}
+
+/// An approved write of a [`MergeChange`].
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct MergeWrite {
+    /// The merged conflict copies. The job must not run if one no longer has this fingerprint on disk.
+    pub copies: Vec<(RelPath, Fingerprint)>,
+    /// Replaces the file. The caller runs it as a change by the user, and has the path scanned.
+    pub job: InstallJob,
 }

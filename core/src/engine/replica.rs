@@ -1,16 +1,44 @@
 //! This device's replica of the group's ledger: the logs of all authors, their forks, and the members' roles.
 
+pub(super) mod accept;
+mod causal_order;
+pub(super) mod dir_moves;
+pub(super) mod forks;
+pub(super) mod group;
+pub(super) mod heads;
+pub(super) mod locks;
+mod members;
+pub(super) mod proofs;
+pub(super) mod rebuild;
+pub(super) mod rollback;
+pub(super) mod upgrade;
+pub(super) mod verdict;
+pub(super) mod versions;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use ed25519_dalek::SigningKey;
 
-use super::OwnLogSize;
-use super::forks::Forks;
-use super::group::Group;
-use super::upgrade::Upgrades;
+use self::forks::Forks;
+use self::group::Group;
+use self::rebuild::LogSizes;
+use self::rollback::OwnLogSize;
+use self::upgrade::Upgrades;
 use crate::access::Role;
+use crate::engine::io::FolderMode;
 use crate::ids::{DeviceId, ShortId};
 use crate::ledger::LogState;
+use crate::rel_path::RelPath;
+
+/// Setting: the evaluated group.
+pub(super) const GROUP: &str = "group";
+/// Setting: present until the folder has been compared with the group's ledger: after a join, or when the state was bound to
+/// another folder ([`COMPARE_NOW`]).
+pub const COMPARE: &str = "joining";
+/// The value of [`COMPARE`] when the ledger need not be completed first; otherwise it is empty.
+pub const COMPARE_NOW: &[u8] = &[1];
+/// Setting: devices that proved their membership before their Grant arrived in the ledger, 32 bytes each.
+pub(super) const PRESENTED: &str = "presented";
 
 /// This device's replica of the ledger.
 #[derive(Debug)]
@@ -25,11 +53,11 @@ pub(super) struct Replica {
     /// The least size that this device's own log must have (`rollback`).
     pub(super) expected_log: OwnLogSize,
     /// The log sizes of a damaged database, until its ledger is complete again (`rebuild`).
-    pub(super) rebuild: Option<super::rebuild::LogSizes>,
+    pub(super) rebuild: Option<LogSizes>,
     /// Devices that presented a valid admission which the ledger does not contain yet.
     pub(super) presented: BTreeSet<DeviceId>,
     pub(super) upgrades: Upgrades,
-    pub(super) mode: super::FolderMode,
+    pub(super) mode: FolderMode,
 }
 
 impl Replica {
@@ -48,4 +76,26 @@ impl Replica {
     pub(super) fn my_role(&self) -> Option<Role> {
         self.group.as_ref()?.role(&self.me)
     }
+
+    /// Returns whether this device may publish changes of a path.
+    pub(super) fn may_write(&self, path: &RelPath) -> bool {
+        let group = self.group.as_ref();
+        self.mode.sends() && group.is_some_and(|group| group.writable(&self.me).covers(path))
+    }
+
+    /// Returns the size of the longest branch of a device's log.
+    pub(super) fn log_size(&self, device: DeviceId) -> u64 {
+        let logs = self.logs.values().filter(|log| log.author == device);
+        logs.map(LogState::size).max().unwrap_or_default()
+    }
+}
+
+/// Returns the devices that may use the members' protocols: members, and devices that presented a valid admission which the
+/// ledger does not contain yet.
+pub(super) fn member_set(group: &Group, presented: &BTreeSet<DeviceId>, me: &DeviceId) -> BTreeSet<DeviceId> {
+    let members = group
+        .members()
+        .map(|(device, ..)| *device)
+        .chain(presented.iter().copied());
+    members.filter(|device| device != me).collect()
 }

@@ -2,18 +2,22 @@
 
 use std::collections::BTreeMap;
 
+use super::publish::Change;
+use super::reconcile::similar::similar;
 use super::{Folder, Phase};
 use crate::content::CHUNK_SIZE;
-use crate::engine::context::{Context, Outbox, Random};
-use crate::engine::forks::Forks;
-use crate::engine::locks::Locks;
-use crate::engine::pending::{Pending, Store};
-use crate::engine::publish::{Change, Draft};
-use crate::engine::reconcile::similar::similar;
-use crate::engine::{
-    EngineConfig, FoundBy, LocalChange, Merge, Observed, OwnLogSize, Recovered, Replica, StateView,
-    StoredEvent,
+use crate::engine::context::pending::Pending;
+use crate::engine::context::{Context, Outbox, Random, Store};
+use crate::engine::io::{
+    EngineConfig, FolderMode, FoundBy, LocalChange, Observed, Recovered, StateView, StoredEvent,
 };
+use crate::engine::merge::Merge;
+use crate::engine::merge::draft::Draft;
+use crate::engine::merge::locks::Locks;
+use crate::engine::replica::Replica;
+use crate::engine::replica::forks::Forks;
+use crate::engine::replica::rollback::OwnLogSize;
+use crate::engine::replica::upgrade::Upgrades;
 use crate::fold::{PathState, Standing, Version};
 use crate::ids::{ContentHash, DeviceId, Dot, EventId, ShortId};
 use crate::ledger::Item;
@@ -97,8 +101,8 @@ impl Layers {
         };
         let key = signature::key_pair(&config.secret);
         let replica = Replica {
-            mode: crate::engine::FolderMode::default(),
-            upgrades: crate::engine::upgrade::Upgrades::default(),
+            mode: FolderMode::default(),
+            upgrades: Upgrades::default(),
             me: DeviceId::new(key.verifying_key().to_bytes()),
             key,
             group: None,

@@ -6,9 +6,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::record::{note_in, parents_of, read_event};
-use crate::engine::StateView;
-use crate::engine::publish::DirMoves;
+use super::record::{parents_of, read_event};
+use crate::engine::context::event_queries::note_in;
+use crate::engine::io::StateView;
+use crate::engine::replica::dir_moves::DirMoves;
 use crate::fold::{Version, WriteOrder};
 use crate::ids::Dot;
 use crate::ledger::annotation::merge_note::same_item;
@@ -18,7 +19,6 @@ use crate::tree::Node;
 
 /// The maximum number of versions that one search visits.
 const MAX_VERSIONS: usize = 1_000;
-
 /// Flags of a visited version: the sides that reach it, and whether a common ancestor does.
 const OURS: u8 = 1;
 const THEIRS: u8 = 2;

@@ -1,17 +1,19 @@
 //! Computes a merge, or its undo, from the ledger and the bytes of the versions.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use p2p_sync_texts::{is_text, merge};
 
-use super::record::{authors_of, parents_of};
-use super::rules::{GROUP_IGNORE_FILE, Method};
-use super::{Ancestor, MergeError, MergeKind, MergeNote, MergeRecord, MergeRules, common_ancestor};
-use crate::engine::StateView;
+use super::MergeError;
+use super::ancestor::{Ancestor, common_ancestor};
+use super::record::{MergeRecord, authors_of, parents_of};
+use super::rules::{GROUP_IGNORE_FILE, MergeRules, Method};
+use crate::engine::io::StateView;
+use crate::engine::replica::versions::conflicting;
 use crate::file_set::git::GitDir;
-use crate::fold::{PathState, Version};
+use crate::fold::Version;
 use crate::ids::{ContentHash, Dot, ShortId};
+use crate::ledger::annotation::merge_note::{MergeKind, MergeNote};
 use crate::rel_path::RelPath;
 use crate::tree::{Entry, Node};
 
@@ -23,8 +25,8 @@ const MAX_PROGRAM_INPUT: u64 = 16 << 20;
 /// The versions to merge, and how.
 #[derive(Debug, Clone)]
 pub struct MergePlan {
-    pub(super) method: Method,
-    pub(super) note: MergeNote,
+    method: Method,
+    pub(in crate::engine) note: MergeNote,
     file: Entry,
     steps: Vec<MergeStep>,
 }
@@ -43,23 +45,9 @@ pub struct MergeStep {
 /// New contents for a file, with the annotation to publish them with.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MergeChange {
-    pub(super) note: MergeNote,
-    pub(super) node: Node,
-    pub(super) mode: u32,
-}
-
-/// Returns the version that is the file, then the conflict copies, newest first; empty unless there are both.
-pub(super) fn conflicting(state: &PathState) -> Vec<&Version> {
-    let mut versions: Vec<&Version> = state
-        .shown
-        .iter()
-        .filter_map(|(_, dot)| state.head(*dot))
-        .collect();
-    versions.sort_by_key(|version| Reverse(version.order()));
-    match state.winner() {
-        Some(file) if !versions.is_empty() && !versions.contains(&file) => [vec![file], versions].concat(),
-        _ => Vec::new(),
-    }
+    pub(in crate::engine) note: MergeNote,
+    pub(in crate::engine) node: Node,
+    pub(in crate::engine) mode: u32,
 }
 
 impl MergePlan {
@@ -279,7 +267,7 @@ pub struct Unmerge {
 }
 
 impl Unmerge {
-    /// Plans the undo of a merge from [`merges_of`](super::merges_of).
+    /// Plans the undo of a merge from [`merges_of`](crate::engine::merging::merges_of).
     ///
     /// # Errors
     /// If the merge is already undone or is of the ignore rules, or a parent has lost its authorization.

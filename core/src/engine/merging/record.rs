@@ -1,23 +1,19 @@
-//! Reads merges from the ledger, and tracks the recent ones for `status`.
+//! Reads merges from the ledger.
 
 use std::collections::BTreeSet;
 
 use super::ancestor::{moved_from, source_of};
 use super::renames::{MAX_RENAMES, previous_name};
-use super::{MergeKind, MergeNote, Merging};
-use crate::engine::{Context, StateView, SyncEngine};
+use crate::engine::context::event_queries::note_in;
+use crate::engine::io::StateView;
 use crate::fold::Version;
 use crate::ids::{Dot, ShortId};
 use crate::ledger::VerifiedEvent;
-use crate::ledger::annotation::merge_note::same_item;
+use crate::ledger::annotation::merge_note::{MergeKind, MergeNote, same_item};
 use crate::rel_path::RelPath;
 
 /// How long a merge counts as recent: a week.
 const RECENT_MS: u64 = 7 * 24 * 3_600_000;
-/// The maximum number of recent merges. Older ones remain in the ledger.
-const MAX_RECENT: usize = 32;
-/// The maximum number of notices that wait for the caller.
-const MAX_NOTICES: usize = 1_024;
 
 /// A version with a [`MergeNote`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,7 +46,7 @@ impl MergeRecord {
         event.merge_notes().into_iter().map(record).collect()
     }
 
-    const fn is_recent(&self, now_ms: u64) -> bool {
+    pub(in crate::engine) const fn is_recent(&self, now_ms: u64) -> bool {
         now_ms.saturating_sub(self.time_ms) < RECENT_MS
     }
 }
@@ -115,14 +111,8 @@ fn merges_at(view: &dyn StateView, path: &RelPath) -> Vec<MergeRecord> {
     records
 }
 
-pub(super) fn read_event(view: &dyn StateView, dot: Dot) -> Option<VerifiedEvent> {
+pub(in crate::engine) fn read_event(view: &dyn StateView, dot: Dot) -> Option<VerifiedEvent> {
     view.event(dot.device, dot.seq)?.event.read_stored().ok()
-}
-
-/// Returns the note on one Put of an event.
-pub(super) fn note_in(event: &VerifiedEvent, put: Dot) -> Option<MergeNote> {
-    let mut notes = event.merge_notes().into_iter();
-    notes.find_map(|(item, note)| (item == put.item).then_some(note))
 }
 
 /// Returns the parents that a version's note names; `None` if one cannot be identified.
@@ -145,65 +135,4 @@ pub(super) fn authors_of(view: &dyn StateView, version: &Version) -> Vec<ShortId
         ]),
     });
     indirect.unwrap_or_else(|| vec![dot.device])
-}
-
-impl Merging {
-    /// Records the merges in an event that was just applied.
-    pub(in crate::engine) fn note_event(&mut self, event: &VerifiedEvent, log: ShortId, cx: &Context<'_>) {
-        for record in MergeRecord::all_in(event, log) {
-            let MergeNote { path, kind, .. } = &record.note;
-            let is_authorized = cx.store().version(path, record.dot).is_some();
-            if !is_authorized || *kind == MergeKind::Partial || !record.is_recent(cx.now.wall_ms) {
-                continue;
-            }
-            self.recent.retain(|other| other.note.path != *path);
-            if kind.is_merge() {
-                self.recent.insert(0, record.clone());
-                self.recent.truncate(MAX_RECENT);
-            } else {
-                self.recent.retain(|other| other.current_path(cx.view) != *path);
-            }
-            self.is_dirty = true;
-            if self.notices.len() < MAX_NOTICES {
-                self.notices.push_back(record);
-            }
-        }
-    }
-}
-
-impl SyncEngine {
-    /// Returns the next merge or undo that was published here or has arrived, for the log.
-    pub fn poll_merge_notice(&mut self) -> Option<MergeRecord> {
-        self.parts.folder.merging.notices.pop_front()
-    }
-
-    /// Returns the last merge of each file that was merged in the past week, newest first, unless it was undone.
-    #[must_use]
-    pub fn recent_merges(&self, now_ms: u64, view: &dyn StateView) -> Vec<MergeRecord> {
-        let is_valid =
-            |record: &MergeRecord| self.store(view).version(&record.note.path, record.dot).is_some();
-        let recent = self.parts.folder.merging.recent.iter();
-        recent
-            .filter(|record| record.is_recent(now_ms) && is_valid(record))
-            .cloned()
-            .collect()
-    }
-
-    /// Returns the file that a merge wrote, given its version id `LABEL-SEQ-ITEM`.
-    #[must_use]
-    pub fn path_of_merge(&self, id: &str, view: &dyn StateView) -> Option<RelPath> {
-        let (label, rest) = id.split_once('-')?;
-        let (seq, item) = rest.split_once('-')?;
-        let (seq, item) = (seq.parse().ok()?, item.parse().ok()?);
-        let logs = self.parts.merge.replica.logs.values();
-        logs.filter(|log| log.name.label() == label && seq < log.size())
-            .find_map(|log| {
-                let dot = Dot {
-                    device: log.name,
-                    seq,
-                    item,
-                };
-                Some(note_in(&read_event(view, dot)?, dot)?.path)
-            })
-    }
 }

@@ -1,11 +1,12 @@
 //! Follows a merged file through the renames since the merge.
 
 use super::ancestor::moved_from;
-use super::record::{note_in, read_event};
-use super::{MergeKind, MergeRecord};
-use crate::engine::StateView;
+use super::record::{MergeRecord, read_event};
+use crate::engine::context::event_queries::note_in;
+use crate::engine::io::StateView;
 use crate::fold::{Version, WriteOrder};
 use crate::ledger::Item;
+use crate::ledger::annotation::merge_note::MergeKind;
 use crate::rel_path::RelPath;
 
 /// The maximum number of successive renames that are followed.
@@ -13,7 +14,7 @@ pub(super) const MAX_RENAMES: usize = 16;
 
 impl MergeRecord {
     /// Returns the merged file's present name, or its last one if it was deleted.
-    pub(super) fn current_path(&self, view: &dyn StateView) -> RelPath {
+    pub(in crate::engine) fn current_path(&self, view: &dyn StateView) -> RelPath {
         let path = &self.note.path;
         let first = view
             .version(path, self.dot)

@@ -36,7 +36,7 @@ pub enum MergeDriver {
 
 /// How one file is merged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Method {
+pub(in crate::engine) enum Method {
     /// Line by line; with a format, only if its parser confirms the result.
     Lines(Option<DataFormat>),
     /// As a set of ignore patterns.
@@ -45,7 +45,7 @@ pub(super) enum Method {
 }
 
 impl Method {
-    pub(super) const fn program(self) -> Option<usize> {
+    pub(in crate::engine) const fn program(self) -> Option<usize> {
         match self {
             Self::Program(number) => Some(number),
             Self::Lines(_) | Self::Patterns => None,
@@ -88,7 +88,7 @@ impl MergeRules {
         !self.by_default && self.patterns.is_empty()
     }
 
-    pub(super) fn method(&self, path: &RelPath) -> Option<Method> {
+    pub(in crate::engine) fn method(&self, path: &RelPath) -> Option<Method> {
         match self.driver(path) {
             Some(MergeDriver::Lines) => Some(Method::Lines(None)),
             Some(MergeDriver::Program(number)) => Some(Method::Program(number)),

@@ -1,0 +1,12 @@
+//! The methods of [`SyncEngine`](crate::engine::SyncEngine) beyond inputs and outputs, by feature.
+
+mod folder;
+mod locks;
+mod mass_changes;
+mod members;
+mod merges;
+mod purges;
+pub(super) mod recovery;
+mod repositories;
+mod scrub;
+mod selection;

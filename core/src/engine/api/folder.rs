@@ -1,0 +1,118 @@
+//! The folder's mode, pause, download priorities, local-only files and override.
+
+use crate::engine::SyncEngine;
+use crate::engine::folder::pause::PauseEnd;
+use crate::engine::folder::publish::overriding::OverrideReport;
+use crate::engine::folder::reconcile::fetching::FetchChanges;
+use crate::engine::folder::reconcile::urgent::Remaining;
+use crate::engine::io::{CommandError, CommandId, FolderMode, Output, Reply, StateView};
+use crate::rel_path::RelPath;
+use crate::time::Now;
+use crate::tree::Fingerprint;
+
+const S_IFMT: u32 = 0o170_000;
+const S_IFDIR: u32 = 0o040_000;
+
+impl SyncEngine {
+    /// Sets the folder's mode. Call it before [`Input::Start`](crate::engine::Input::Start).
+    pub const fn set_mode(&mut self, mode: FolderMode) {
+        self.parts.merge.replica.mode = mode;
+    }
+
+    /// Returns the folder's mode.
+    #[must_use]
+    pub const fn mode(&self) -> FolderMode {
+        self.parts.merge.replica.mode
+    }
+
+    /// Pauses until a wall-clock time in milliseconds since 1970, replacing any other pause. Replies once that is durable.
+    pub fn pause_until(&mut self, id: CommandId, wall_ms: u64, now: Now, view: &dyn StateView) {
+        self.with(now, view, |parts, cx| {
+            parts.folder.paused = true;
+            parts.folder.pause_end = Some(PauseEnd {
+                wall_ms,
+                check_at: now.boot,
+            });
+            parts.folder.save_pause(cx);
+            let reply = Ok(Reply::Done);
+            cx.emit(Output::Reply { id, reply });
+        });
+    }
+
+    /// Returns whether the user has paused the folder. The shell then serves no content.
+    #[must_use]
+    pub const fn is_paused(&self) -> bool {
+        self.parts.folder.paused
+    }
+
+    /// Returns the end of a timed pause, in milliseconds since 1970.
+    #[must_use]
+    pub fn paused_until(&self) -> Option<u64> {
+        self.parts.folder.pause_end.map(|end| end.wall_ms)
+    }
+
+    /// Returns the changes to fetches in progress. Call it whenever [`poll_output`](Self::poll_output) has been drained.
+    pub fn poll_fetch_changes(&mut self) -> FetchChanges {
+        std::mem::take(&mut self.parts.folder.work.fetching.changes)
+    }
+
+    /// Fetches the files at and below a path before all others; returns what remains to be done there.
+    pub fn fetch_first(&mut self, path: &RelPath, now: Now, view: &dyn StateView) -> Remaining {
+        self.with(now, view, |parts, _| parts.folder.work.prioritize_below(path));
+        self.parts.folder.work.remaining(path)
+    }
+
+    /// Returns whether an entry is recorded as present at a path, durably or not.
+    #[must_use]
+    pub fn is_installed(&self, path: &RelPath, view: &dyn StateView) -> bool {
+        self.store(view).installed(path).is_some()
+    }
+
+    /// Returns the files and links that exist only here because this device's role does not allow publishing them.
+    pub fn local_only(&self) -> impl Iterator<Item = &RelPath> {
+        let is_file = |(_, found): &(&RelPath, &Fingerprint)| found.mode & S_IFMT != S_IFDIR;
+        self.parts
+            .folder
+            .local
+            .refused
+            .iter()
+            .filter(is_file)
+            .map(|(path, _)| path)
+    }
+
+    /// Returns whether a changed file has not been published yet, including one that waits for the other end of its move.
+    #[must_use]
+    pub fn has_unpublished_files(&self) -> bool {
+        self.parts.folder.local.unpublished_files().next().is_some()
+            || !self.parts.folder.local.renames.is_empty()
+    }
+
+    /// Makes the group's folder equal to this send-only one. An [`Output::Reply`] with `id` follows when that is durable.
+    ///
+    /// # Errors
+    /// [`CommandError`] if the folder is not send-only or cannot publish now; nothing has changed then, and no reply follows.
+    pub fn override_group(
+        &mut self,
+        id: CommandId,
+        now: Now,
+        view: &dyn StateView,
+    ) -> Result<OverrideReport, CommandError> {
+        self.parts.folder.check_may_override(&self.parts.merge)?;
+        let mut report = OverrideReport::new();
+        self.with(now, view, |parts, cx| {
+            report = parts.override_group(cx);
+            let reply = Ok(Reply::Done);
+            cx.emit(Output::Reply { id, reply });
+        });
+        Ok(report)
+    }
+
+    /// Returns the expected result of [`Self::override_group`].
+    ///
+    /// # Errors
+    /// As [`Self::override_group`].
+    pub fn preview_override(&self, view: &dyn StateView) -> Result<OverrideReport, CommandError> {
+        self.parts.folder.check_may_override(&self.parts.merge)?;
+        Ok(self.parts.folder.differences(&self.parts.merge, self.store(view)))
+    }
+}

@@ -1,0 +1,82 @@
+//! The status of locks, and the choice and recovery of voters.
+
+use std::time::Duration;
+
+use crate::access::Role;
+use crate::engine::SyncEngine;
+use crate::engine::io::{CommandId, StateView};
+use crate::engine::locks::status::{Break, BrokenLock, LockStatus, VoterStatus};
+use crate::ids::DeviceId;
+use crate::lock::quorum;
+use crate::time::Now;
+
+/// How long a broken lock is reported after this device learned of it: over a weekend.
+const REPORT_MS: u64 = 3 * 24 * 3_600_000;
+
+impl SyncEngine {
+    /// Returns the state of locking at this time, in milliseconds since 1970.
+    #[must_use]
+    pub fn lock_status(&self, wall_ms: u64) -> LockStatus {
+        let (parts, replica) = (&self.parts, &self.parts.merge.replica);
+        let Some(group) = &replica.group else {
+            return LockStatus::default();
+        };
+        let voter = |device: DeviceId| VoterStatus {
+            device,
+            name: replica.display_name(&device),
+            is_member: group.is_member(&device),
+            is_online: parts.peers.is_online(&device, &parts.merge),
+        };
+        let voters: Vec<VoterStatus> = parts.merge.electorate().voters.into_iter().map(voter).collect();
+        let needed = quorum(voters.len());
+        let could_lock = parts.folder.may_hold(&parts.merge).is_ok()
+            && replica.my_role().is_some_and(Role::may_write)
+            && parts.peers.connect_deadline.is_none();
+        let recent = (parts.breaks.0.iter()).filter(|broken| wall_ms.abs_diff(broken.learned_ms) < REPORT_MS);
+        let report = |broken: &Break| BrokenLock {
+            resource: broken.resource.clone(),
+            by: replica.display_name(&broken.by),
+            reason: broken.reason.clone(),
+        };
+        LockStatus {
+            is_automatic: group.has_automatic_voters(),
+            lacks_quorum: could_lock && voters.iter().filter(|voter| voter.is_online).count() < needed,
+            voters,
+            needed,
+            broken: recent.map(report).collect(),
+        }
+    }
+
+    /// Lets this device, while it is an owner, choose the lock voters unless an owner has set them. A member becomes a voter only
+    /// after it has been online for `probation` in total.
+    pub const fn manage_voters(&mut self, probation: Duration) {
+        self.parts.choosing.automatic.probation = Some(probation);
+    }
+
+    /// Returns the group to automatic voters, starting with the best members that are online. The reply is that of
+    /// [`LockCommand::SetVoters`](crate::engine::LockCommand::SetVoters).
+    pub fn set_automatic_voters(&mut self, id: CommandId, is_forced: bool, now: Now, view: &dyn StateView) {
+        self.with(now, view, |parts, cx| {
+            if let Some(reply) = parts
+                .choosing
+                .choose_automatically(id, is_forced, &parts.merge, &parts.folder, &parts.peers, cx)
+                .transpose()
+            {
+                cx.reply_lock(id, reply);
+            }
+        });
+    }
+
+    /// If this device is a lock voter that is recovering its state, returns the names of the offline members that it waits for.
+    #[must_use]
+    pub fn voter_recovery(&self) -> Option<Vec<String>> {
+        let unheard = self
+            .parts
+            .voting
+            .recovery
+            .as_ref()?
+            .unheard(&self.parts.merge.replica);
+        let offline = unheard.filter(|(device, _)| self.parts.peers.get(device).is_none());
+        Some(offline.map(|(_, name)| name.to_owned()).collect())
+    }
+}

@@ -1,0 +1,91 @@
+//! Leaving the group, and the members that need an upgrade.
+
+use crate::engine::SyncEngine;
+use crate::engine::folder::Phase;
+use crate::engine::io::{CommandId, LeaveError, LeaveReport, StateView};
+use crate::engine::replica::upgrade::capabilities::UpgradeStatus;
+use crate::ids::DeviceId;
+use crate::ledger::annotation::Capabilities;
+use crate::time::Now;
+
+impl SyncEngine {
+    /// Leaves the group after handing over this device's changes, locks, vote and ownership; `successor` becomes an owner.
+    /// [`Command::Leave`](crate::engine::Command::Leave) skips all of that. The command waits as long as there is progress. Once its
+    /// reply has arrived, [`take_leave_outcome`](Self::take_leave_outcome) returns the details.
+    pub fn leave_group(
+        &mut self,
+        id: CommandId,
+        successor: Option<DeviceId>,
+        now: Now,
+        view: &dyn StateView,
+    ) {
+        self.with(now, view, |parts, cx| {
+            if let Some(outcome) = parts.start_leaving(id, successor, cx).transpose() {
+                parts.leaving.finish(id, outcome, cx);
+            }
+        });
+    }
+
+    /// Returns the outcome of [`leave_group`](Self::leave_group), once.
+    pub fn take_leave_outcome(&mut self, id: CommandId) -> Option<Result<LeaveReport, LeaveError>> {
+        let outcome = self.parts.leaving.outcome.take_if(|(command, _)| *command == id);
+        outcome.map(|(_, outcome)| outcome)
+    }
+
+    /// Abandons [`leave_group`](Self::leave_group) without a reply, unless the departure is recorded already; returns whether
+    /// it did.
+    pub fn cancel_leave(&mut self, id: CommandId) -> bool {
+        let may_cancel = !self.parts.merge.replica.has_departed();
+        let attempt = &mut self.parts.leaving.attempt;
+        attempt
+            .take_if(|attempt| may_cancel && attempt.command == id)
+            .is_some()
+    }
+
+    /// Returns whether this device has recorded its departure but still has the group's state.
+    #[must_use]
+    pub fn is_leave_unfinished(&self) -> bool {
+        self.parts.folder.phase == Phase::Removed && self.parts.merge.replica.has_departed()
+    }
+
+    /// Returns which members run another release, and whether this device has stopped until it is upgraded.
+    #[must_use]
+    pub fn upgrade_status(&self) -> UpgradeStatus {
+        let replica = &self.parts.merge.replica;
+        let mut status = UpgradeStatus {
+            required_by: replica.upgrade_required_by(),
+            ..UpgradeStatus::default()
+        };
+        if matches!(self.parts.folder.phase, Phase::CatchingUp | Phase::Removed) {
+            return status;
+        }
+        let own = &replica.upgrades.supported;
+        status
+            .older
+            .extend(own.0.iter().flat_map(|tag| replica.members_lacking(*tag)));
+        status.older.sort_unstable();
+        status.older.dedup();
+        // A new member advertises in its first event, and before it reports being in sync.
+        let peers = &self.parts.peers;
+        status.older.retain(|device| {
+            !replica.upgrades.newcomers.contains_key(device)
+                || replica.logs.contains_key(&device.short())
+                || peers.get(device).is_some_and(|peer| peers.holds_all(peer))
+        });
+        let is_newer = |device: &DeviceId| {
+            replica
+                .upgrades
+                .advertised_by(device)
+                .is_some_and(|has| !own.includes(has))
+        };
+        status.newer.extend(replica.other_members().filter(is_newer));
+        status
+    }
+
+    /// Makes the engine advertise, skip and replay items like a release that understands these tags from 24 on. For
+    /// simulations of mixed groups; call it before [`Input::Start`](crate::engine::Input::Start).
+    #[doc(hidden)]
+    pub fn emulate_release(&mut self, tags: impl IntoIterator<Item = u64>) {
+        self.parts.merge.replica.upgrades.supported = Capabilities(tags.into_iter().collect());
+    }
+}

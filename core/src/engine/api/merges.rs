@@ -1,0 +1,122 @@
+//! The steps of a content merge (see [`merging`](crate::engine::merging)).
+
+use std::time::Duration;
+
+use crate::engine::SyncEngine;
+use crate::engine::context::event_queries::note_in;
+use crate::engine::io::{CommandId, Output, Reply, StateView};
+use crate::engine::merging::record::read_event;
+use crate::engine::merging::{MergeChange, MergeError, MergePlan, MergeRecord, MergeRules, MergeWrite};
+use crate::ids::Dot;
+use crate::rel_path::RelPath;
+use crate::time::Now;
+
+/// The minimum time between two merges of one file by this device. Programs that write it on two devices would never stop.
+const COOLDOWN: Duration = Duration::from_secs(20);
+
+impl SyncEngine {
+    /// Enables automatic merges. Call it before the first input, and then drain [`poll_merge`](Self::poll_merge) along with
+    /// the outputs.
+    pub fn set_merge_rules(&mut self, rules: MergeRules) {
+        self.parts.folder.merging.rules = rules;
+    }
+
+    /// Returns the next merge to carry out. Each must be followed by [`finish_merge`](Self::finish_merge).
+    pub fn poll_merge(&mut self) -> Option<MergePlan> {
+        self.parts.folder.merging.plans.pop_front()
+    }
+
+    /// Reports that the result of a plan was written to the folder, or why not.
+    pub fn finish_merge(
+        &mut self,
+        plan: &MergePlan,
+        result: Result<(), MergeError>,
+        now: Now,
+        view: &dyn StateView,
+    ) {
+        self.with(now, view, |parts, _| {
+            let (merging, path) = (&mut parts.folder.merging, plan.path());
+            merging.running[usize::from(plan.program().is_some())] = false;
+            let has_new_copy = merging
+                .candidates
+                .get(path)
+                .is_some_and(|candidate| candidate.attempts == 0);
+            match result {
+                Ok(()) => {
+                    merging.cooldown.insert(path.clone(), now.boot.after(COOLDOWN));
+                }
+                Err(MergeError::Busy | MergeError::Locked | MergeError::Unavailable) => {}
+                Err(_) if has_new_copy => {}
+                Err(_) => merging.drop_candidate(path),
+            }
+        });
+    }
+
+    /// Records a change as pending and returns how to write it. The caller waits for the [`Output::Reply`] with `id` before it
+    /// writes, and calls [`cancel_merge`](Self::cancel_merge) if the file was not written.
+    ///
+    /// # Errors
+    /// If the conflict has changed, or a role or lock forbids the write. There is no reply then.
+    pub fn begin_merge(
+        &mut self,
+        id: CommandId,
+        change: MergeChange,
+        now: Now,
+        view: &dyn StateView,
+    ) -> Result<MergeWrite, MergeError> {
+        let mut result = Err(MergeError::Busy);
+        self.with(now, view, |parts, cx| {
+            result = parts.folder.begin_merge(change, &parts.merge, cx);
+            if result.is_ok() {
+                cx.emit(Output::Reply {
+                    id,
+                    reply: Ok(Reply::Done),
+                });
+            }
+        });
+        result
+    }
+
+    /// Drops the pending change of a file that was not written.
+    pub fn cancel_merge(&mut self, path: &RelPath, now: Now, view: &dyn StateView) {
+        self.with(now, view, |parts, _| {
+            let merging = &mut parts.folder.merging;
+            merging.is_dirty |= merging.pending.remove(path).is_some();
+        });
+    }
+
+    /// Returns the next merge or undo that was published here or has arrived, for the log.
+    pub fn poll_merge_notice(&mut self) -> Option<MergeRecord> {
+        self.parts.folder.merging.notices.pop_front()
+    }
+
+    /// Returns the last merge of each file that was merged in the past week, newest first, unless it was undone.
+    #[must_use]
+    pub fn recent_merges(&self, now_ms: u64, view: &dyn StateView) -> Vec<MergeRecord> {
+        let is_valid =
+            |record: &MergeRecord| self.store(view).version(&record.note.path, record.dot).is_some();
+        let recent = self.parts.folder.merging.recent.iter();
+        recent
+            .filter(|record| record.is_recent(now_ms) && is_valid(record))
+            .cloned()
+            .collect()
+    }
+
+    /// Returns the file that a merge wrote, given its version id `LABEL-SEQ-ITEM`.
+    #[must_use]
+    pub fn path_of_merge(&self, id: &str, view: &dyn StateView) -> Option<RelPath> {
+        let (label, rest) = id.split_once('-')?;
+        let (seq, item) = rest.split_once('-')?;
+        let (seq, item) = (seq.parse().ok()?, item.parse().ok()?);
+        let logs = self.parts.merge.replica.logs.values();
+        logs.filter(|log| log.name.label() == label && seq < log.size())
+            .find_map(|log| {
+                let dot = Dot {
+                    device: log.name,
+                    seq,
+                    item,
+                };
+                Some(note_in(&read_event(view, dot)?, dot)?.path)
+            })
+    }
+}

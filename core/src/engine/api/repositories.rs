@@ -1,0 +1,209 @@
+//! Ledger queries for the repair of a git repository.
+
+mod deleted;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::engine::SyncEngine;
+use crate::engine::folder::Phase;
+use crate::engine::io::StateView;
+use crate::engine::lineage::{former_versions, original};
+use crate::file_set::git::GitDir;
+use crate::file_set::git::repair::{FileHistory, INDEX, PACKED_REFS};
+use crate::fold::Version;
+use crate::ids::{ContentHash, Dot};
+use crate::rel_path::{OWN_DIR, RelPath};
+
+/// The number of events searched for proof that one version knew another. Without proof they count as concurrent, which at worst
+/// keeps a ref too many.
+const MAX_SEARCHED: usize = 4096;
+/// The number of versions of a ref for which that search is made.
+const MAX_CANDIDATES: usize = 16;
+/// A running daemon publishes a write within this time. A longer delay at worst keeps a ref too many.
+const PUBLISH_DELAY_MS: u64 = 10_000;
+
+impl FileHistory for (&GitDir, &dyn StateView) {
+    fn existed(&self, name: &str) -> bool {
+        let (dir, view) = *self;
+        dir.file(name)
+            .is_some_and(|path| view.has_history(&path) || !former_versions(view, &path).is_empty())
+    }
+
+    fn beside_index(&self, index: ContentHash, name: &str) -> Option<ContentHash> {
+        let (dir, view) = *self;
+        let content = |version: &Version| version.node()?.content();
+        let path = dir.file(INDEX)?;
+        let indexes = view.versions_of(&path);
+        let newest = indexes
+            .iter()
+            .filter(|version| content(version) == Some(index))
+            .max_by_key(|version| version.order())?;
+        // The repository may have had another path when the index was written.
+        let (path, written) = original(view, &path, newest);
+        let (indexes, written) = (view.versions_of(&path), &written);
+        let dir = GitDir::containing(&path, |entry| view.has_history(entry))?;
+        let is_own = |version: &Version| version.dot.device == written.dot.device;
+        // An event can be received without being installed. The first index that the author did not build on marks that point.
+        let bases: BTreeSet<_> = indexes
+            .iter()
+            .filter(|version| is_own(version))
+            .flat_map(|version| &version.base)
+            .collect();
+        let others = || indexes.iter().filter(|version| !is_own(version));
+        let installed = others()
+            .filter(|version| bases.contains(&version.dot))
+            .map(|version| version.hlc)
+            .max();
+        let missed = others()
+            .map(|version| version.hlc)
+            .filter(|hlc| Some(*hlc) > installed)
+            .min();
+        let until = missed.map_or(written.hlc, |missed| missed.min(written.hlc));
+        let mut versions = view.versions_of(&dir.file(name)?);
+        versions.retain(|version| is_own(version) || version.hlc < until);
+        versions.sort_by_key(Version::order);
+        let known = versions
+            .iter()
+            .rev()
+            .take(MAX_CANDIDATES)
+            .find(|version| knew(view, written, version))?;
+        content(known)
+    }
+
+    fn raced_with_table(&self, name: &str) -> bool {
+        let (dir, view) = *self;
+        let (Some(loose), Some(table_path)) = (dir.file(name), dir.file(PACKED_REFS)) else {
+            return false;
+        };
+        let loose = writes(view, &loose);
+        let is_file = |dot: &Dot| {
+            loose
+                .iter()
+                .any(|version| version.dot == *dot && version.entry.is_some())
+        };
+        let tables = view.path_state(&table_path).unwrap_or_default();
+        tables.standing().any(|table| {
+            let table = &original(view, &table_path, table).1;
+            // Of each device's versions, the two next to the table in time are the likeliest to be concurrent with it.
+            let (mut before, mut after) = (BTreeMap::new(), BTreeMap::new());
+            for version in loose.iter().filter(|version| version.entry.is_some()) {
+                if version.order() < table.order() {
+                    before.insert(version.dot.device, version);
+                } else {
+                    after.entry(version.dot.device).or_insert(version);
+                }
+            }
+            // The table's author replaced or removed the same state of the ref, so neither had installed the other's change.
+            let has_forked = |version: &&Version| {
+                loose.iter().any(|other| {
+                    other.dot.device == table.dot.device
+                        && other.dot.device != version.dot.device
+                        && other.order().max(version.order()) >= table.order()
+                        && other
+                            .base
+                            .iter()
+                            .any(|dot| version.base.contains(dot) && is_file(dot))
+                        && !version.base.contains(&other.dot)
+                        && !other.base.contains(&version.dot)
+                })
+            };
+            before
+                .values()
+                .any(|version| !knew_when_writing(view, table, version))
+                || after
+                    .values()
+                    .any(|version| !knew_when_writing(view, version, table))
+                || before.values().chain(after.values()).any(has_forked)
+        })
+    }
+}
+
+/// Returns the versions in which git wrote or removed a file, under any name, oldest first. A device that merely moves a file has seen more
+/// than its author had.
+fn writes(view: &dyn StateView, path: &RelPath) -> Vec<Version> {
+    let mut names = former_versions(view, path);
+    names.insert(path.clone(), view.versions_of(path));
+    let mut writes = BTreeMap::new();
+    for (name, versions) in &names {
+        let originals = versions.iter().map(|version| original(view, name, version).1);
+        writes.extend(originals.map(|version| ((version.order(), version.dot), version)));
+    }
+    writes.into_values().collect()
+}
+
+/// Returns whether the author of `later` had received `earlier`.
+fn knew(view: &dyn StateView, later: &Version, earlier: &Version) -> bool {
+    knew_by(view, later, earlier, u64::MAX)
+}
+
+/// Like [`knew`], at the time when the file was written. A daemon that was stopped or paused may receive other devices' events
+/// before it publishes the file.
+fn knew_when_writing(view: &dyn StateView, later: &Version, earlier: &Version) -> bool {
+    let written_ms = later.entry.as_ref().map_or(0, |entry| entry.mtime_ns / 1_000_000);
+    let until_ms = u64::try_from(written_ms).unwrap_or_default() + PUBLISH_DELAY_MS;
+    knew_by(view, later, earlier, until_ms)
+}
+
+/// Returns whether an event up to `later` and up to a time shows that its author had received `earlier`.
+fn knew_by(view: &dyn StateView, later: &Version, earlier: &Version, until_ms: u64) -> bool {
+    if later.dot.device == earlier.dot.device {
+        return true;
+    }
+    let seqs = (0..=later.dot.seq).rev().take(MAX_SEARCHED);
+    let headers = seqs.map_while(|seq| {
+        Some(
+            view.event(later.dot.device, seq)?
+                .event
+                .read_stored()
+                .ok()?
+                .header,
+        )
+    });
+    let mut seen = headers
+        .take_while(|header| header.hlc >= earlier.hlc)
+        .filter(|header| header.hlc.wall_ms() <= until_ms)
+        .flat_map(|header| header.seen);
+    seen.any(|seen| seen.device == earlier.dot.device && seen.next_seq > earlier.dot.seq)
+}
+
+impl SyncEngine {
+    /// Returns the directories that are or were locked, which [`StateView::was_locked_by_hand`] does not know.
+    pub fn ever_locked_dirs(&self) -> impl Iterator<Item = &RelPath> {
+        self.parts.merge.locks.directories()
+    }
+
+    /// Returns those of these git directories of which a user's lock covers any part.
+    #[must_use]
+    pub fn locked_repositories<'d>(
+        &self,
+        dirs: impl IntoIterator<Item = &'d GitDir>,
+        view: &dyn StateView,
+    ) -> BTreeSet<GitDir> {
+        let mut locks = self.parts.merge.held_locks(self.store(view));
+        locks.retain(|lock| lock.item.durable);
+        let is_locked = |dir: &&GitDir| {
+            let mut resources = locks.iter().flat_map(|lock| &lock.item.resources);
+            resources.any(|locked| {
+                dir.path()
+                    .is_none_or(|dir| locked.covers(dir) || locked.path().is_below(dir))
+            })
+        };
+        dirs.into_iter().filter(is_locked).cloned().collect()
+    }
+
+    /// Returns whether a git directory and its conflict copies are completely installed and published, so that it can be repaired.
+    #[must_use]
+    pub fn is_settled(&self, dir: &GitDir) -> bool {
+        let folder = &self.parts.folder;
+        if folder.phase != Phase::Running || folder.rests() || self.parts.peers.is_pulling() {
+            return false;
+        }
+        let Some(dir) = dir.path() else {
+            return folder.work.is_empty() && folder.local.is_empty();
+        };
+        let copies = RelPath::parse([OWN_DIR, b"/conflicts/", dir.as_bytes()].concat());
+        let is_busy =
+            |dir| folder.work.needs_below(dir) || folder.local.queue().any(|(path, _)| path.is_below(dir));
+        !std::iter::once(dir).chain(&copies).any(is_busy)
+    }
+}

@@ -1,0 +1,99 @@
+//! Decides when a deleted git directory is restored: if another device changed a ref that the deletion did not cover. Like an
+//! edit of a deleted file, the commit wins, and it needs the rest of its repository.
+
+use std::cmp::Reverse;
+
+use crate::engine::io::StateView;
+use crate::file_set::Role;
+use crate::file_set::git::{GitDir, MERGE_MARKS, role_of};
+use crate::fold::Version;
+use crate::ledger::Item;
+use crate::rel_path::RelPath;
+use crate::tree::Entry;
+
+/// Deletions by one device within this time of that of `HEAD` belong to the same operation.
+const ONE_DELETION_MS: u64 = 60_000;
+/// A restore is due while one of these is missing. They are written last, so an interrupted restore is resumed.
+const WRITTEN_LAST: [&str; 2] = ["config", "HEAD"];
+/// The number of versions of a file that are tried; the newest may have existed only on the device that deleted it.
+const MAX_VERSIONS: usize = 16;
+
+impl GitDir {
+    /// Returns the paths to restore, in order, each with its entries from the newest back. `paths` lists every path that the
+    /// directory ever had, in byte order; it is not read unless the directory was deleted.
+    pub fn files_to_restore(
+        &self,
+        view: &dyn StateView,
+        paths: impl Iterator<Item = RelPath>,
+    ) -> Vec<(RelPath, Vec<Entry>)> {
+        let Some(deletion) = self.deletion(view) else {
+            return Vec::new();
+        };
+        let (mut files, mut has_new_ref) = (Vec::new(), false);
+        for path in paths {
+            let (Some(name), Some(state)) = (self.name_of(&path), view.path_state(&path)) else {
+                continue;
+            };
+            let role = role_of(name.as_bytes());
+            if let Some(winner) = state.winner().filter(|winner| winner.entry.is_some()) {
+                has_new_ref |= matches!(role, Role::Ref | Role::RefTable)
+                    && !name.starts_with("refs/remotes/")
+                    && winner.dot.device != deletion.dot.device
+                    && winner.node().is_some_and(|node| !node.is_dir());
+                continue;
+            }
+            // A file that the other device removed too, such as a ref that it packed, stays removed.
+            let is_part = |head: &Version| {
+                head.dot.device == deletion.dot.device
+                    && head.hlc.wall_ms().abs_diff(deletion.hlc.wall_ms()) <= ONE_DELETION_MS
+            };
+            let is_transient = matches!(role, Role::Companion | Role::Derived)
+                || MERGE_MARKS.iter().any(|mark| name.starts_with(mark));
+            let is_deleted =
+                WRITTEN_LAST.contains(&name) || (!state.heads.is_empty() && state.heads.iter().all(is_part));
+            if is_deleted && !is_transient {
+                files.push(path);
+            }
+        }
+        if !has_new_ref {
+            return Vec::new();
+        }
+        files.sort_by_key(|path| {
+            WRITTEN_LAST
+                .iter()
+                .position(|last| self.name_of(path) == Some(*last))
+        });
+        files
+            .into_iter()
+            .map(|path| (path.clone(), entries(view, &path)))
+            .collect()
+    }
+
+    /// Returns the deletion of `HEAD`, if the whole directory was deleted and has not been restored. A move is not a deletion.
+    fn deletion(&self, view: &dyn StateView) -> Option<Version> {
+        let state = |name: &str| view.path_state(&self.file(name)?);
+        let deleted = |name: &str| {
+            let deletions = state(name)?.heads.into_iter().filter(|head| head.entry.is_none());
+            deletions.max_by_key(Version::order)
+        };
+        let is_missing = |name: &str| {
+            state(name).is_some_and(|state| state.winner().is_some_and(|winner| winner.entry.is_none()))
+        };
+        let head = deleted("HEAD")?;
+        let item = view.event(head.dot.device, head.dot.seq)?.item(head.dot.item)?;
+        // While `refs` exists, the remaining refs may be those of a deletion in progress.
+        let is_whole = deleted("refs").is_some() && matches!(item, Item::Del { moved_to: None, .. });
+        (is_whole && WRITTEN_LAST.into_iter().any(is_missing)).then_some(head)
+    }
+}
+
+fn entries(view: &dyn StateView, path: &RelPath) -> Vec<Entry> {
+    let mut versions = view.versions_of(path);
+    versions.retain(|version| !version.standing.fenced);
+    versions.sort_by_key(|version| Reverse(version.order()));
+    versions
+        .into_iter()
+        .filter_map(|version| version.entry)
+        .take(MAX_VERSIONS)
+        .collect()
+}

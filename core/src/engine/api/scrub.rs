@@ -1,0 +1,124 @@
+//! Starts scrubs, exchanges their jobs with the shell, and reports damage (see [`scrub`](crate::engine::scrub)).
+
+use std::time::Duration;
+
+use crate::engine::SyncEngine;
+use crate::engine::folder::scrub::Run;
+use crate::engine::io::{LocalChange, StateView};
+use crate::engine::scrub::{Check, Damage, ScrubError, ScrubId, ScrubJob, ScrubReport, Timestamps};
+use crate::rel_path::RelPath;
+use crate::time::Now;
+
+impl SyncEngine {
+    /// Enables the detection of damage, and schedules a scrub of the whole folder at an interval. Call it before
+    /// [`Input::Start`](crate::engine::Input::Start).
+    pub const fn configure_scrub(&mut self, timestamps: Timestamps, interval: Option<Duration>) {
+        self.parts.folder.scrub.timestamps = Some(timestamps);
+        self.parts.folder.scrub.schedule.interval = interval;
+    }
+
+    /// Like [`Self::handle_fs_event`], with evidence of writes that timestamps may hide. `written_at` returns when a file was
+    /// last known to be written or created, in nanoseconds since 1970; it is called only for suspect files.
+    pub fn handle_watched_changes(
+        &mut self,
+        changes: Vec<LocalChange>,
+        written_at: &dyn Fn(&RelPath) -> Option<i64>,
+        now: Now,
+        view: &dyn StateView,
+    ) {
+        self.with(now, view, |parts, cx| {
+            parts.folder.screened_changes(changes, written_at, cx);
+        });
+    }
+
+    /// Starts a scrub of these files and directories, or of the whole folder if there are none. It ends, with a report from
+    /// [`Self::poll_scrub_report`], when every repair is complete or cannot proceed.
+    ///
+    /// # Errors
+    /// [`ScrubError`]
+    pub fn start_scrub(
+        &mut self,
+        mut paths: Vec<RelPath>,
+        now: Now,
+        view: &dyn StateView,
+    ) -> Result<ScrubId, ScrubError> {
+        self.parts.folder.check_may_scrub()?;
+        if let Some(unknown) = paths
+            .iter()
+            .find(|path| self.store(view).installed(path).is_none())
+        {
+            return Err(ScrubError::Unknown(unknown.clone()));
+        }
+        paths.sort();
+        paths.dedup();
+        let is_nested = |path: &RelPath| path.ancestors().any(|dir| paths.binary_search(&dir).is_ok());
+        let outermost = paths.iter().filter(|path| !is_nested(path));
+        let mut scopes: Vec<_> = outermost.cloned().map(Some).collect();
+        if scopes.is_empty() {
+            scopes.push(None);
+        }
+        let run = Run {
+            scopes,
+            ..Run::default()
+        };
+        let scrub = &mut self.parts.folder.scrub;
+        scrub.findings.dismiss_shown(|path| run.covers(path));
+        scrub.last_id += 1;
+        let id = ScrubId(scrub.last_id);
+        scrub.runs.insert(id, run);
+        self.with(now, view, |_, _| {});
+        Ok(id)
+    }
+
+    /// Abandons a scrub; it has no report.
+    pub fn cancel_scrub(&mut self, id: ScrubId) {
+        self.parts.folder.scrub.runs.remove(&id);
+    }
+
+    /// Returns the next files to hash. Each scrub has one job at a time.
+    pub fn poll_scrub(&mut self) -> Option<ScrubJob> {
+        self.parts.folder.scrub.jobs.pop_front()
+    }
+
+    /// Handles the results of a job, in the order of its files.
+    pub fn scrubbed(&mut self, job: ScrubJob, checks: Vec<Check>, now: Now, view: &dyn StateView) {
+        self.with(now, view, |parts, cx| {
+            parts.folder.take_checks(job, checks, &parts.merge, cx);
+        });
+    }
+
+    /// Returns the next report of a scrub that has ended, scheduled or not.
+    pub fn poll_scrub_report(&mut self) -> Option<(ScrubId, ScrubReport)> {
+        self.parts.folder.scrub.reports.pop_front()
+    }
+
+    /// Publishes the suspect bytes at a path as an edit, in place of the version that they differ from.
+    ///
+    /// # Errors
+    /// [`ScrubError`]
+    pub fn accept_damage(
+        &mut self,
+        path: &RelPath,
+        now: Now,
+        view: &dyn StateView,
+    ) -> Result<(), ScrubError> {
+        let mut result = self.parts.folder.check_may_scrub();
+        if result.is_ok() {
+            self.with(now, view, |parts, cx| {
+                result = parts.folder.accept_damage(path, &parts.merge, cx);
+            });
+        }
+        result
+    }
+
+    /// Returns the damage that is unresolved or was repaired recently.
+    #[must_use]
+    pub fn damage(&self, now: Now, view: &dyn StateView) -> Vec<Damage> {
+        self.parts.folder.damage(now, self.store(view))
+    }
+
+    /// Returns the next damage that was found, or whose state has changed; for the log.
+    pub fn poll_damage(&mut self) -> Option<Damage> {
+        self.parts.folder.scrub.findings.next_news()
+    }
+}

@@ -1,0 +1,139 @@
+//! Selective sync and ignore rules.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::engine::SyncEngine;
+use crate::engine::folder::Phase;
+use crate::engine::folder::selection::evict::{EvictionReport, ExcludeRequest};
+use crate::engine::folder::selection::{Selection, SelectionError};
+use crate::engine::io::{CommandId, StateView};
+use crate::ids::ContentHash;
+use crate::ignore::MovedPattern;
+use crate::rel_path::RelPath;
+use crate::time::Now;
+
+impl SyncEngine {
+    /// Returns the directories whose files this device does not download.
+    #[must_use]
+    pub const fn excluded_dirs(&self) -> &BTreeSet<RelPath> {
+        &self.parts.folder.selection.excluded
+    }
+
+    /// Returns whether a path is an excluded directory or lies below one.
+    #[must_use]
+    pub fn is_excluded(&self, path: &RelPath) -> bool {
+        self.parts.folder.selection.excludes(path)
+    }
+
+    /// Ends the exclusion of directories, so that their files are downloaded. Exclusions below them stay.
+    ///
+    /// # Errors
+    /// [`SelectionError`]; nothing has changed then.
+    pub fn include(
+        &mut self,
+        dirs: &[RelPath],
+        now: Now,
+        view: &dyn StateView,
+    ) -> Result<(), SelectionError> {
+        let mut result = Ok(());
+        self.with(now, view, |parts, cx| result = parts.folder.include(dirs, cx));
+        result
+    }
+
+    /// Takes over the directories that an earlier release excluded by ignore patterns, and returns those of them that the group
+    /// has. Only the first call for a store has an effect.
+    pub fn migrate_exclusions(
+        &mut self,
+        mut dirs: Vec<RelPath>,
+        now: Now,
+        view: &dyn StateView,
+    ) -> Vec<RelPath> {
+        if self.parts.folder.selection.is_stored {
+            return Vec::new();
+        }
+        self.with(now, view, |parts, cx| {
+            dirs.retain(|dir| parts.merge.wants_dir(dir, cx.store()));
+            parts.folder.add_exclusions(&dirs, &parts.merge, cx);
+        });
+        dirs
+    }
+
+    /// Excludes directories and removes their files from this device, provided that connected members have all of them. An
+    /// [`Output::Reply`](crate::engine::Output::Reply) with `id` follows when
+    /// [`take_eviction_report`](Self::take_eviction_report) has the result.
+    ///
+    /// # Errors
+    /// [`SelectionError`]; nothing has changed then, and no reply follows.
+    pub fn exclude(
+        &mut self,
+        id: CommandId,
+        request: ExcludeRequest,
+        now: Now,
+        view: &dyn StateView,
+    ) -> Result<(), SelectionError> {
+        let mut result = Ok(());
+        self.with(now, view, |parts, cx| {
+            result = parts.folder.exclude(id, request, &parts.merge, cx);
+        });
+        result
+    }
+
+    /// Returns the files that were evicted since the last call and, once the eviction has ended, its obstacles.
+    pub fn take_eviction_report(&mut self) -> EvictionReport {
+        let Selection { eviction, report, .. } = &mut self.parts.folder.selection;
+        match eviction {
+            Some(_) => EvictionReport {
+                removed: std::mem::take(&mut report.removed),
+                obstacles: BTreeMap::new(),
+            },
+            None => std::mem::take(report),
+        }
+    }
+
+    /// Returns the patterns that apply in addition to the written ones, because directories were renamed.
+    #[must_use]
+    pub fn moved_patterns(&self) -> &[MovedPattern] {
+        &self.parts.folder.ignoring.anchors.moved
+    }
+
+    /// Stops applying the moved patterns with these texts.
+    pub fn drop_moved_patterns(&mut self, texts: &[String], now: Now, view: &dyn StateView) {
+        self.with(now, view, |parts, cx| {
+            let ignoring = &mut parts.folder.ignoring;
+            ignoring
+                .anchors
+                .moved
+                .retain(|pattern| !texts.contains(&pattern.text));
+            ignoring.anchors.save(cx);
+            ignoring.set_rules(Arc::clone(&ignoring.rules), cx);
+        });
+    }
+
+    /// Declares that the caller compiles [`group_rule_versions`](Self::group_rule_versions) into the ignore rules, so that the
+    /// engine waits for them where necessary. Call it before [`Input::Start`](crate::engine::Input::Start).
+    pub const fn track_group_rules(&mut self) {
+        self.parts.folder.ignoring.group.is_tracked = true;
+    }
+
+    /// Returns whether this device is joining, and publishes nothing until it has the group's rules.
+    #[must_use]
+    pub fn waits_for_group_rules(&self) -> bool {
+        let folder = &self.parts.folder;
+        folder.phase == Phase::Scanning { joining: true } && folder.ignoring.lacks_group_rules()
+    }
+
+    /// Returns whether superseded versions of the group's ignore file must keep applying: a mass change that awaits an answer
+    /// may have deleted or overwritten the file.
+    #[must_use]
+    pub fn keeps_old_group_rules(&self) -> bool {
+        !self.parts.folder.mass_changes(&self.parts.merge).is_empty()
+    }
+
+    /// Returns the content and size of each current version of the group's ignore file; `None` while the ledger is incomplete.
+    #[must_use]
+    pub fn group_rule_versions(&self) -> Option<&[(ContentHash, u64)]> {
+        let folder = &self.parts.folder;
+        folder.takes_changes().then_some(&folder.ignoring.group.versions)
+    }
+}

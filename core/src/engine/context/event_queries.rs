@@ -1,0 +1,61 @@
+//! Store queries about single events and their items.
+
+use super::pending::Store;
+use crate::fold::Version;
+use crate::ids::Dot;
+use crate::ledger::annotation::merge_note::MergeNote;
+use crate::ledger::{Item, VerifiedEvent};
+use crate::rel_path::RelPath;
+
+impl Store<'_> {
+    pub(in crate::engine) fn item_at(self, dot: Dot) -> Option<Item> {
+        self.event(dot.device, dot.seq)?.item(dot.item)
+    }
+
+    /// Returns a version and its base, unless it is unauthorised, fenced, or changes only metadata.
+    pub(in crate::engine) fn write_with_base(
+        self,
+        path: &RelPath,
+        dot: Dot,
+    ) -> Option<(Version, Vec<Version>)> {
+        let version = self
+            .version(path, dot)
+            .filter(|version| version.origins.is_empty() && !version.standing.fenced)?;
+        let base = version
+            .base
+            .iter()
+            .filter_map(|dot| self.version(path, *dot))
+            .collect();
+        Some((version, base))
+    }
+
+    /// Returns whether a version returns to an earlier content of its path.
+    pub(in crate::engine) fn is_revert(self, path: &RelPath, version: &Version) -> bool {
+        let node = version
+            .node()
+            .filter(|node| node.size() > 0 && version.origins.is_empty());
+        let dots = node
+            .map(|node| self.versions_with(path, node))
+            .unwrap_or_default();
+        let others = dots.into_iter().filter(|dot| *dot != version.dot);
+        others
+            .filter_map(|dot| self.version(path, dot))
+            .any(|other| other.hlc < version.hlc)
+    }
+
+    /// Returns whether a version is a recorded merge, and so contains changes by other devices.
+    pub(in crate::engine) fn is_merge(self, dot: Dot) -> bool {
+        let event = self
+            .event(dot.device, dot.seq)
+            .and_then(|stored| stored.event.read_stored().ok());
+        event
+            .and_then(|event| note_in(&event, dot))
+            .is_some_and(|note| note.kind.is_merge())
+    }
+}
+
+/// Returns the note on one Put of an event.
+pub(in crate::engine) fn note_in(event: &VerifiedEvent, put: Dot) -> Option<MergeNote> {
+    let mut notes = event.merge_notes().into_iter();
+    notes.find_map(|(item, note)| (item == put.item).then_some(note))
+}

@@ -1,0 +1,312 @@
+//! The coordinator: owns the layers, routes inputs to them, and runs the operations that span sibling layers.
+//!
+//! Applying an event reaches every layer, and a device applies its own events like received ones. So an operation that publishes
+//! an event is here too; the layers provide its checks and state changes.
+
+mod admission;
+mod commands;
+mod events;
+mod exchange;
+mod joining;
+mod leaving;
+mod lock_events;
+mod lock_release;
+mod locks;
+mod mass_changes;
+mod members;
+mod publish;
+mod upgrade;
+mod voters;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::engine::context::Context;
+use crate::engine::folder::purges::Purges;
+use crate::engine::folder::reconcile::explain::MAX_STUCK;
+use crate::engine::folder::{Folder, Phase};
+use crate::engine::io::{EngineConfig, FolderMode, Input, Recovered, Status};
+use crate::engine::locks::choosing::Choosing;
+use crate::engine::locks::holding::Holding;
+use crate::engine::locks::status::Breaks;
+use crate::engine::locks::voting::Voting;
+use crate::engine::membership::Joining;
+use crate::engine::membership::leaving::Leaving;
+use crate::engine::membership::members::renamed;
+use crate::engine::merge::Merge;
+use crate::engine::merge::locks::Locks;
+use crate::engine::peers::{Peers, Place};
+use crate::engine::replica::forks::Forks;
+use crate::engine::replica::group::Group;
+use crate::engine::replica::rollback::OwnLogSize;
+use crate::engine::replica::upgrade::Upgrades;
+use crate::engine::replica::{GROUP, PRESENTED, Replica, rebuild};
+use crate::ids::DeviceId;
+use crate::ledger::LogState;
+use crate::signature;
+use crate::time::BootInstant;
+
+/// The in-memory state of the engine, by layer. Everything else that the layers need comes with each input, as a [`Context`].
+#[derive(Debug)]
+pub(super) struct Parts {
+    pub(super) merge: Merge,
+    pub(super) folder: Folder,
+    pub(super) peers: Peers,
+    pub(super) voting: Voting,
+    pub(super) holding: Holding,
+    pub(super) choosing: Choosing,
+    pub(super) joining: Joining,
+    pub(super) leaving: Leaving,
+    pub(super) breaks: Breaks,
+    pub(super) purges: Purges,
+}
+
+impl Parts {
+    /// Creates the layers from the recovered durable state.
+    pub(super) fn new(config: EngineConfig, recovered: Recovered) -> Self {
+        let key = signature::key_pair(&config.secret);
+        let me = DeviceId::new(key.verifying_key().to_bytes());
+        let mut group = recovered
+            .settings
+            .get(GROUP)
+            .and_then(|bytes| Group::from_bytes(bytes).ok());
+        if let Some(group) = &mut group {
+            let forks = recovered.logs.values();
+            group.add_forks(forks.filter_map(|log| Some((log.name, log.fork()?))));
+        }
+        let renamed = renamed(&recovered.settings, group.as_ref(), &me);
+        let is_renamed = renamed.is_some();
+        let mut name = renamed.unwrap_or(config.name.clone());
+        while name.len() > crate::ledger::MAX_NAME {
+            name.pop();
+        }
+        let locks = Locks::recover(&recovered);
+        let voting = Voting::recover(&recovered, group.is_some());
+        let mut joining = Joining::recover(&recovered.settings);
+        (joining.name, joining.is_renamed) = (name, is_renamed);
+        (joining.trust_lan, joining.lan_pairing) = (config.trust_lan, config.lan_pairing);
+        let folder = Folder::recover(&config, &recovered);
+        Self {
+            merge: Merge {
+                replica: Replica {
+                    me,
+                    key,
+                    group,
+                    forks: Forks::among(&recovered.logs),
+                    presented: presented(&recovered.settings),
+                    upgrades: Upgrades::recover(&recovered.settings),
+                    mode: FolderMode::default(),
+                    logs: recovered.logs,
+                    expected_log: OwnLogSize::default(),
+                    rebuild: rebuild::recover(&recovered.settings),
+                },
+                locks,
+                keeps_modes: config.keeps_modes,
+            },
+            folder,
+            peers: Peers::default(),
+            voting,
+            holding: Holding::new(me),
+            leaving: Leaving::default(),
+            breaks: Breaks::recover(&recovered.settings),
+            purges: Purges::recover(&recovered.settings),
+            choosing: Choosing::recover(&recovered.settings),
+            joining,
+        }
+    }
+
+    /// Handles one input. This cannot fail: an invalid message is an input as well.
+    pub(super) fn handle_input(&mut self, input: Input, cx: &mut Context<'_>) {
+        if matches!(input, Input::Connected { .. } | Input::Disconnected { .. }) {
+            self.choosing.connections_changing(&self.merge, &self.peers, cx);
+        }
+        if matches!(input, Input::Connected { .. }) {
+            self.leaving.connected(cx.now.boot);
+        }
+        match input {
+            Input::IgnoreRules(rules) => self.folder.set_ignore_rules(rules, cx),
+            Input::Start { installs } => {
+                self.start(installs, cx);
+                self.replay(cx);
+            }
+            Input::LocalChanges(changes) => self.folder.screened_changes(changes, &|_| None, cx),
+            // Only the newest requested scan counts: an older one may have missed what the newest is to find.
+            Input::ScanFinished(no) if no < self.folder.scan_no => {}
+            Input::ScanFinished(_) => {
+                self.scan_finished(cx);
+                self.leaving.scan_ended();
+            }
+            Input::Looked(no) => self.holding.looked(no),
+            Input::ScanFailed => {
+                self.folder.scan_failed();
+                self.leaving.scan_ended();
+            }
+            Input::Connected {
+                device,
+                address,
+                local,
+                near,
+            } => self.connected(device, address, Place { local, near }, cx),
+            Input::Disconnected { device } => self.peers.disconnected(device, &self.merge, cx),
+            Input::LanPeer { device, group } => {
+                self.joining
+                    .lan_peer(device, group, &mut self.merge, &self.folder, &mut self.peers, cx);
+            }
+            Input::Request { from, id, request } => self.request(from, id, request, cx),
+            Input::Response { id, result } => self.response(id, result, cx),
+            Input::Gossip { from, message } => self.peers.gossip(from, &message, &self.merge, cx),
+            Input::Persisted(no) => {
+                let no = cx.outbox.persisted(no);
+                let installed = cx.pending.persisted(no);
+                self.folder.local.persisted(no, installed, cx.now.boot);
+            }
+            Input::Fetched(contents) => {
+                for content in &contents {
+                    self.folder.restore_fetched(*content, Ok(()));
+                }
+                self.folder.fetched(&contents, &self.merge, cx);
+            }
+            Input::FetchFailed { content, .. } if self.folder.work.take_stale_failure(&content) => {}
+            Input::FetchFailed { content, reason } => {
+                self.folder.restore_fetched(content, Err(&reason));
+                self.folder.fetch_failed(content, reason, &self.merge, cx);
+            }
+            Input::Parts(parts) => self.folder.work.set_parts(parts),
+            Input::Unfinished(paths) => self.folder.local.unfinished = paths,
+            Input::Installed(results) => self.folder.installs_done(results, &self.merge, cx),
+            Input::Command { id, command } => self.command(id, command, cx),
+            Input::Stop => self.stop(cx),
+        }
+    }
+
+    /// Performs all actions whose deadline has passed.
+    pub(super) fn handle_timeout(&mut self, cx: &mut Context<'_>) {
+        self.sync_timeout(cx);
+        self.peers.stop_waiting(cx.now.boot);
+        self.join_timeout(cx);
+        self.peers.work_timeout(cx.now, &mut self.folder);
+        self.folder.ignoring_timeout(&self.merge, cx);
+        self.folder.merging_timeout(&self.merge, cx);
+        self.holding.holding_timeout(&self.merge, &self.folder, cx);
+    }
+
+    /// Returns the next deadline and its reason.
+    pub(super) fn deadline(&self) -> Option<(BootInstant, &'static str)> {
+        let may_publish =
+            self.folder.may_publish() && !self.folder.rests() && self.folder.phase != Phase::Removed;
+        let deadlines = [
+            self.peers.deadline(),
+            self.peers.waiting_deadline(),
+            self.joining.deadline(),
+            self.folder.work.deadline(),
+            self.folder.pause_deadline(),
+            self.folder.mass.deadline(),
+            self.folder.ignoring_deadline(),
+            self.folder.merging_deadline(),
+            self.purges.deadline(),
+            self.folder.scrub.deadline(),
+            self.holding.deadline(),
+            self.folder
+                .leasing
+                .deadline(may_publish.then(|| self.folder.local.next_at())),
+            self.choosing.deadline(),
+            self.leaving.deadline(),
+            self.voting.recovery_deadline(),
+            self.folder.followers_deadline(may_publish),
+            self.folder.local.deadline(may_publish, |path, is_dir| {
+                self.folder.leasing.allows_publishing(path, is_dir)
+                    && !self.folder.local.is_unfinished(path, is_dir)
+            }),
+        ];
+        deadlines.into_iter().flatten().min()
+    }
+
+    /// Returns a snapshot of the state, for display.
+    pub(super) fn status(&self) -> Status {
+        let locked_out = || {
+            let moves = self
+                .folder
+                .local
+                .stuck_moves()
+                .chain(self.holding.lock_moves.stuck());
+            self.folder.leasing.stuck().chain(moves)
+        };
+        Status {
+            device: Some(self.merge.replica.me),
+            group: self.merge.replica.group.as_ref().map(|group| group.id),
+            // Peers may have proved a removal that this device's own ledger does not contain yet.
+            role: self
+                .merge
+                .replica
+                .my_role()
+                .filter(|_| self.folder.phase != Phase::Removed),
+            state: self.folder_state(),
+            files_total: self.folder.installed_count,
+            files_needed: self.folder.work.outstanding() as u64,
+            bytes_needed: self.folder.work.bytes(),
+            conflicts: self.folder.copies_count,
+            events: self.merge.replica.logs.values().map(LogState::size).sum(),
+            peers: self.peers.peer_statuses(&self.merge),
+            join_held: self.folder.local.held() as u64,
+            deletions_held: self.folder.local.deletions_held() as u64,
+            mass_changes: self.folder.mass_changes(&self.merge),
+            stuck: locked_out()
+                .chain(self.folder.work.stuck())
+                .take(MAX_STUCK)
+                .collect(),
+            stuck_count: locked_out().count() as u64 + self.folder.work.stuck_count(),
+            join: self.folder.local.join_counts(),
+            own_events_missing: self.merge.replica.own_events_missing(),
+            join_requests: self.joining.requests.shown(),
+            rejected: self.folder.rejected,
+            forked: self.merge.replica.forked_members(),
+            recovery_unread: self.joining.recovery.is_some(),
+            former_group: self.joining.former_group(),
+            refused: self.joining.refused().cloned(),
+        }
+    }
+
+    /// Ends leases, for which other devices would wait while this one is off. The next start finds changes made from now on.
+    fn stop(&mut self, cx: &mut Context<'_>) {
+        self.end_all_leases(cx);
+        self.choosing.save_presence(&self.merge, &self.peers, cx);
+        self.folder.stopping = true;
+    }
+
+    /// Publishes and schedules everything that the last input made possible.
+    pub(super) fn settle(&mut self, cx: &mut Context<'_>) {
+        self.end_timed_pause(cx);
+        self.advertise(cx);
+        self.publish_local(cx);
+        self.voting
+            .recover_voter(&self.merge, &self.folder, &mut self.peers, cx);
+        self.review_voters(cx);
+        self.choose(cx);
+        self.hold(cx);
+        if self.folder.leasing.is_ready() {
+            self.publish_local(cx);
+            self.hold(cx);
+        }
+        self.folder.settle_suspects(&self.merge, cx);
+        self.publish_followers(cx);
+        self.settle_mass_changes(cx);
+        self.folder.resume_scan(cx);
+        self.peers.evict(&self.merge, &mut self.folder, cx);
+        self.peers.schedule_work(&self.merge, &mut self.folder, cx);
+        self.settle_purges(cx);
+        self.folder.finish_refetches(cx);
+        self.folder.settle_scrubs(cx);
+        self.peers.announce_in_sync(&self.merge, &self.folder, cx);
+        self.peers.note_lacking(cx.now, &self.folder);
+        self.settle_leaving(cx);
+        if self.folder.work.is_empty() && self.folder.local.is_empty() {
+            cx.pending.forget_recent();
+        }
+    }
+}
+
+/// Returns the stored devices that had presented an admission which the ledger did not contain yet.
+fn presented(settings: &BTreeMap<String, Vec<u8>>) -> BTreeSet<DeviceId> {
+    let bytes = settings.get(PRESENTED).map_or(&[][..], Vec::as_slice);
+    let ids = bytes.chunks_exact(DeviceId::LEN);
+    ids.filter_map(|id| DeviceId::from_slice(id).ok()).collect()
+}

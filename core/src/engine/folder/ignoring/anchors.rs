@@ -1,0 +1,251 @@
+//! Keeps anchored ignore patterns in force when their directory is renamed: after `mv site shop`, `/site/.env` also applies as
+//! `/shop/.env`, for as long as the original pattern exists.
+//!
+//! Other devices learn of the rename from its event. The renaming device cannot wait for that, since the scanner reports
+//! `shop/.env` as a new file first. It recognises the directory by its inode, which is reported before the entries.
+//!
+//! The setting is `[1, [[origin tstr, text tstr], …]]`.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::{Ignoring, inferred};
+use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, infallible};
+use crate::engine::context::Context;
+use crate::engine::io::LocalChange;
+use crate::ids::ShortId;
+use crate::ignore::{IgnoreRules, MovedPattern};
+use crate::ledger::{DirMove, VerifiedEvent};
+use crate::rel_path::RelPath;
+use crate::time::BootInstant;
+use crate::tree::Installed;
+
+/// Setting: the patterns that followed a rename.
+const MOVED_PATTERNS: &str = "moved_patterns";
+const FORMAT: u64 = 1;
+/// The maximum number of moved patterns, and of renames that wait for the group's rules. The oldest give way.
+const MAX_MOVED: usize = 1000;
+/// How long a vanished directory may take to be reported under its new name. File systems reuse inode numbers, so this is short.
+const REAPPEARS_WITHIN: Duration = Duration::from_secs(2);
+/// The same if another directory took its place: the scanner reads all of that one first.
+const SWAPPED_WITHIN: Duration = Duration::from_secs(60);
+
+/// The state of anchored patterns.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct Anchors {
+    pub(in crate::engine) moved: Vec<MovedPattern>,
+    /// The last reported inode of each directory that a pattern names, for those without an installed row.
+    reported: BTreeMap<RelPath, u64>,
+    /// The inodes that have just left such a path, each with the path and the time at which it is forgotten.
+    departed: BTreeMap<u64, (RelPath, BootInstant)>,
+    /// Renames that arrived before the content of the group's rules.
+    pub(super) early: VecDeque<(RelPath, RelPath)>,
+}
+
+impl Anchors {
+    pub(super) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Self {
+        let moved = settings.get(MOVED_PATTERNS).and_then(|bytes| decode(bytes).ok());
+        Self {
+            moved: moved.unwrap_or_default(),
+            ..Self::default()
+        }
+    }
+
+    pub(in crate::engine) fn save(&self, cx: &mut Context<'_>) {
+        cx.pending.set_setting(
+            MOVED_PATTERNS,
+            (!self.moved.is_empty()).then(|| encode(&self.moved)),
+        );
+    }
+
+    /// Returns the rules with the moved patterns, and forgets those whose origin is gone.
+    pub(super) fn extend(
+        &mut self,
+        rules: Arc<dyn IgnoreRules>,
+        cx: &mut Context<'_>,
+    ) -> Arc<dyn IgnoreRules> {
+        let rules = rules.with_moved(&self.moved).unwrap_or(rules);
+        if self.moved != rules.moved() {
+            self.moved = rules.moved().to_vec();
+            self.save(cx);
+        }
+        self.reported.retain(|dir, _| rules.anchors().contains(dir));
+        rules
+    }
+}
+
+impl Ignoring {
+    /// Makes anchored patterns follow the renames in an applied event of `log`; `recorded` are its authorized moves.
+    pub(in crate::engine) fn follow_event(
+        &mut self,
+        event: &VerifiedEvent,
+        log: ShortId,
+        recorded: &[DirMove],
+        cx: &mut Context<'_>,
+    ) {
+        for moved in recorded {
+            self.follow_rename(&moved.from, &moved.to, cx);
+        }
+        if recorded.is_empty() {
+            for (from, to) in inferred::renames(event, log, cx.store()) {
+                self.follow_rename(&from, &to, cx);
+            }
+        }
+    }
+
+    /// Extends the patterns that are anchored in a directory to its new name.
+    pub(in crate::engine::folder) fn follow_rename(
+        &mut self,
+        from: &RelPath,
+        to: &RelPath,
+        cx: &mut Context<'_>,
+    ) {
+        if self.lacks_group_rules() {
+            if self.anchors.early.len() == MAX_MOVED {
+                self.anchors.early.pop_front();
+            }
+            self.anchors.early.push_back((from.clone(), to.clone()));
+        }
+        let added = self.rules.after_rename(from, to);
+        if !added.is_empty() {
+            let moved = &mut self.anchors.moved;
+            moved.extend(added);
+            moved.drain(..moved.len().saturating_sub(MAX_MOVED));
+            self.anchors.save(cx);
+            self.set_rules(Arc::clone(&self.rules), cx);
+        }
+    }
+
+    /// Applies the renames that waited for the group's rules.
+    pub(super) fn follow_early_renames(&mut self, cx: &mut Context<'_>) {
+        for (from, to) in std::mem::take(&mut self.anchors.early) {
+            self.follow_rename(&from, &to, cx);
+        }
+    }
+
+    /// Finds renames of the directories that patterns name among the scanner's reports, before any of these is published.
+    pub(in crate::engine::folder) fn find_renamed_anchors(
+        &mut self,
+        changes: &[LocalChange],
+        cx: &mut Context<'_>,
+    ) {
+        let rules = Arc::clone(&self.rules);
+        if rules.anchors().is_empty() {
+            return;
+        }
+        let dirs = changes
+            .iter()
+            .filter_map(|change| Some((dir_inode(change)?, &change.path)));
+        let dirs: BTreeMap<u64, &RelPath> = dirs.collect();
+        for anchor in rules.anchors().iter().filter(|_| !dirs.is_empty()) {
+            let found = self.inode_of(anchor, cx).and_then(|ino| dirs.get(&ino));
+            if let Some(to) = found.filter(|to| **to != anchor) {
+                self.follow_rename(anchor, to, cx);
+            }
+        }
+        for (from, to) in inferred::renames_of_removed(changes, cx.store()) {
+            self.follow_rename(&from, &to, cx);
+        }
+        self.anchors
+            .departed
+            .retain(|_, (_, until)| cx.now.boot <= *until);
+        for (ino, to) in &dirs {
+            if let Some((anchor, _)) = self.anchors.departed.remove(ino) {
+                self.follow_rename(&anchor, to, cx);
+            }
+        }
+        for change in changes {
+            if self.rules.anchors().binary_search(&change.path).is_err() {
+                continue;
+            }
+            let (was, is) = (self.inode_of(&change.path, cx), dir_inode(change));
+            if let Some(ino) = was.filter(|_| was != is) {
+                let within = if is.is_some() {
+                    SWAPPED_WITHIN
+                } else {
+                    REAPPEARS_WITHIN
+                };
+                self.anchors
+                    .departed
+                    .insert(ino, (change.path.clone(), cx.now.boot.after(within)));
+            }
+            self.anchors.reported.remove(&change.path);
+            self.anchors
+                .reported
+                .extend(is.map(|ino| (change.path.clone(), ino)));
+        }
+    }
+
+    /// Remembers the inode of an anchor that has a new one. An install may recreate a directory before its rename is reported.
+    pub(in crate::engine::folder) fn note_replaced_row(
+        &mut self,
+        path: &RelPath,
+        old: &Installed,
+        new: &Installed,
+        now: BootInstant,
+    ) {
+        let ino = old.fingerprint.ino;
+        let has_left = old.entry.node.is_dir()
+            && !old.is_set_aside()
+            && !new.is_set_aside()
+            && ino != new.fingerprint.ino;
+        if has_left && self.rules.anchors().binary_search(path).is_ok() {
+            let departure = (path.clone(), now.after(REAPPEARS_WITHIN));
+            self.anchors.departed.entry(ino).or_insert(departure);
+        }
+    }
+
+    fn inode_of(&self, anchor: &RelPath, cx: &Context<'_>) -> Option<u64> {
+        let row = cx
+            .store()
+            .installed(anchor)
+            .filter(|have| have.entry.node.is_dir() && !have.is_set_aside());
+        row.map(|have| have.fingerprint.ino)
+            .or_else(|| self.anchors.reported.get(anchor).copied())
+    }
+}
+
+fn dir_inode(change: &LocalChange) -> Option<u64> {
+    let after = change.after.as_ref()?;
+    after.entry.node.is_dir().then_some(after.fingerprint.ino)
+}
+
+fn encode(moved: &[MovedPattern]) -> Vec<u8> {
+    encoding::to_vec(|e| {
+        infallible(e.array(2));
+        infallible(e.u64(FORMAT));
+        infallible(e.array(moved.len() as u64));
+        for pattern in moved {
+            infallible(e.array(2));
+            infallible(e.str(&pattern.origin));
+            infallible(e.str(&pattern.text));
+        }
+    })
+}
+
+fn decode(bytes: &[u8]) -> Result<Vec<MovedPattern>, ShapeError> {
+    let d = &mut Decoder::new(bytes);
+    array_of(d, 2)?;
+    if d.u64()? != FORMAT {
+        return Err(ShapeError::new());
+    }
+    let patterns = (0..array_len(d)?).map(|_| {
+        array_of(d, 2)?;
+        Ok(MovedPattern::new(d.str()?.to_owned(), d.str()?.to_owned()))
+    });
+    patterns.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn encoding_is_stable() {
+        let moved = [MovedPattern::new("/a/x".into(), "/b/x".into())];
+        let bytes = b"\x82\x01\x81\x82\x64/a/x\x64/b/x";
+        assert_eq!(encode(&moved), bytes);
+        assert_eq!(decode(bytes).unwrap(), moved);
+    }
+}

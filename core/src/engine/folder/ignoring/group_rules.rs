@@ -1,0 +1,113 @@
+//! Ties the group's ignore rules to the ledger.
+//!
+//! Every current version of [`GROUP_FILE`] applies, whether it wins, is a conflict copy, or is not installed yet. The engine names
+//! these versions; the shell fetches them and compiles them into the rules. Until the rules contain a version:
+//!
+//! * a joining device accepts no scanner reports, so it publishes nothing;
+//! * a file that holds this version is not replaced, so the version never stops applying in between.
+
+use super::Ignoring;
+use crate::engine::context::{Context, Store};
+use crate::engine::folder::{Folder, Phase};
+use crate::engine::merge::Merge;
+use crate::ids::ContentHash;
+use crate::ignore::{FILE_MAX, GROUP_FILE};
+use crate::rel_path::RelPath;
+use crate::tree::Node;
+
+/// The maximum number of concurrent versions that apply; each is matched separately.
+const MAX_VERSIONS: usize = 32;
+
+/// The current versions of the group's ignore file.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct GroupRules {
+    /// Whether the shell supplies them.
+    pub(in crate::engine) is_tracked: bool,
+    pub(in crate::engine) versions: Vec<(ContentHash, u64)>,
+    /// The versions that other devices wrote. An own version may be lost, with no member to return it.
+    foreign: Vec<ContentHash>,
+    /// The version that is installed at the file's own path.
+    installed: Option<ContentHash>,
+    /// Whether a joiner's scan was put off.
+    owes_scan: bool,
+}
+
+impl Ignoring {
+    /// Looks up the versions again if `path` is the group's ignore file.
+    pub(in crate::engine::folder) fn note_path(&mut self, path: &RelPath, merge: &Merge, store: Store<'_>) {
+        if !self.group.is_tracked || path.as_bytes() != GROUP_FILE.as_bytes() {
+            return;
+        }
+        let state = store.path_state(path).unwrap_or_default();
+        let files = state
+            .winner()
+            .into_iter()
+            .chain(state.copies())
+            .filter_map(|version| match version.node()? {
+                Node::File {
+                    content,
+                    size: size @ 1..=FILE_MAX,
+                } => Some((*content, *size, version.dot.device)),
+                _ => None,
+            });
+        let files: Vec<_> = files.take(MAX_VERSIONS).collect();
+        if files
+            .iter()
+            .all(|(content, size, _)| !self.group.versions.contains(&(*content, *size)))
+        {
+            // These rules were written after the renames that arrived so far.
+            self.anchors.early.clear();
+        }
+        let foreign = files.iter().filter(|(.., log)| !merge.replica.is_own(*log));
+        self.group.foreign = foreign.map(|(content, ..)| *content).collect();
+        self.group.versions = files.iter().map(|(content, size, _)| (*content, *size)).collect();
+        let installed = store.installed(path).and_then(|have| have.entry.node.content());
+        self.group.installed = installed.filter(|have| files.iter().any(|(content, ..)| content == have));
+    }
+
+    /// Looks up the versions before the first scan.
+    pub(in crate::engine::folder) fn load_group_versions(&mut self, merge: &Merge, store: Store<'_>) {
+        if let Ok(path) = RelPath::parse(GROUP_FILE) {
+            self.note_path(&path, merge, store);
+        }
+    }
+
+    /// Returns whether another device wrote rules that do not apply here yet.
+    pub(in crate::engine) fn lacks_group_rules(&self) -> bool {
+        self.group
+            .foreign
+            .iter()
+            .any(|content| !self.rules.has_group_version(content))
+    }
+
+    /// Returns whether a path is the group's ignore file and must not be replaced yet.
+    pub(in crate::engine::folder) fn pins(&self, path: &RelPath) -> bool {
+        path.as_bytes() == GROUP_FILE.as_bytes() && self.pins_group_file()
+    }
+
+    /// Returns whether the installed ignore file is the only source of a current version.
+    pub(super) fn pins_group_file(&self) -> bool {
+        self.group
+            .installed
+            .is_some_and(|content| !self.rules.has_group_version(&content))
+    }
+}
+
+impl Folder {
+    /// Returns whether a joiner still waits for the group's rules. If so, a scan follows when they have arrived.
+    pub(in crate::engine::folder) fn defer_scan(&mut self) -> bool {
+        let waits = self.phase == Phase::Scanning { joining: true } && self.ignoring.lacks_group_rules();
+        self.ignoring.group.owes_scan |= waits;
+        waits
+    }
+
+    /// Requests the scan that was deferred, once it is possible.
+    pub(in crate::engine) fn resume_scan(&mut self, cx: &mut Context<'_>) {
+        if std::mem::take(&mut self.ignoring.group.owes_scan)
+            && !self.defer_scan()
+            && !self.ignoring.is_walking()
+        {
+            self.ask_scan(cx);
+        }
+    }
+}

@@ -1,0 +1,376 @@
+//! Automatic locks, which are taken for a save without a request by the user (docs/internals/locks.md).
+//!
+//! Before a change of an existing file is published, it waits for a lock on the file: a **lease**. It waits a
+//! fraction of a second for the voters (`MAX_WAIT`), and longer only if another device has a lease: then that
+//! device is asked to end it, and its changes come first. Without a lock the change is published anyway. A lease is
+//! recorded in the same event as its save. It is held while saves continue, and ends soon after the last one.
+//!
+//! Only the items in the ledger are durable: after a start, the leases of the previous run are ended.
+
+mod awaiting_lock;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::Folder;
+use super::locks::Granted;
+use crate::engine::context::Store;
+use crate::engine::context::lock_queries::Grant;
+use crate::engine::context::path_map::below;
+use crate::engine::merge::Merge;
+use crate::engine::replica::Replica;
+use crate::ids::{DeviceId, Dot};
+use crate::lock::{AskNo, LockNo, Resource};
+use crate::rel_path::RelPath;
+use crate::time::{BootInstant, Now};
+
+/// The number of late answers in a row after which saves do not wait for a voter any more, and for how long they do not.
+const MAX_MISSES: u32 = 2;
+const MISSED: Duration = Duration::from_mins(1);
+/// How long a save waits for another device's lease, which ends within 60 s unless it is renewed; clocks may differ in speed
+/// by five per cent.
+const LAPSE: Duration = Duration::from_secs(63);
+/// The reason reported for a change that waits for another device's lease.
+const TAKEN: &str = "another device is editing this file; your change will sync within a minute";
+/// The reason reported for a change that requires a lock.
+const BARRED: &str = "it was changed without the required lock; to sync the change, run: syncctl lock PATH";
+/// The time before another device's lease is requested again; doubled each time, up to `MAX_PAUSE`.
+const PAUSE: Duration = Duration::from_millis(250);
+const MAX_PAUSE: Duration = Duration::from_secs(5);
+/// How long a lease is held after the last save.
+const HOLD_TIME: Duration = Duration::from_secs(30);
+
+/// This device's leases, and the changes that wait for locks.
+#[derive(Debug)]
+pub(in crate::engine) struct Leasing {
+    pub(in crate::engine) is_automatic: bool,
+    pub(in crate::engine) tries: BTreeMap<LockNo, Try>,
+    pub(in crate::engine) waiting: BTreeMap<RelPath, Wait>,
+    /// This device's leases, by the items that recorded them.
+    pub(in crate::engine) held: BTreeMap<Dot, Held>,
+    /// The open requests to voters, with the times when they were sent.
+    asked: BTreeMap<AskNo, (DeviceId, BootInstant)>,
+    /// The last response time of each voter.
+    pub(in crate::engine) trips: BTreeMap<DeviceId, Duration>,
+    misses: BTreeMap<DeviceId, Misses>,
+    /// Whether the leases of the previous run have been ended.
+    pub(in crate::engine) is_swept: bool,
+}
+
+/// The number of a voter's late answers in a row, and the time of the last one.
+#[derive(Debug, Default)]
+struct Misses {
+    count: u32,
+    last: BootInstant,
+}
+
+/// A request for a lease.
+#[derive(Debug)]
+pub(in crate::engine) struct Try {
+    pub(in crate::engine) paths: BTreeSet<RelPath>,
+    pub(in crate::engine) started: BootInstant,
+    pub(in crate::engine) until: BootInstant,
+    pub(in crate::engine) granted: Option<Granted>,
+    /// Whether all events that the voters reported for the files are present.
+    pub(in crate::engine) is_complete: bool,
+}
+
+/// A change that waits to be published.
+#[derive(Debug)]
+pub(in crate::engine) struct Wait {
+    pub(in crate::engine) stage: Stage,
+    /// Until when it waits for another device's lease, and the time before that is requested again.
+    pub(in crate::engine) until: Option<BootInstant>,
+    pause: Duration,
+    /// Whether the voters' last answers left open whether another device still has the lease.
+    pub(in crate::engine) is_unanswered: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::engine) enum Stage {
+    /// A lock was requested from the voters.
+    Asked(LockNo),
+    /// Another device has a lease; `shown`: the item that recorded it.
+    Taken { shown: Option<Dot>, again: BootInstant },
+    /// The change can be published, without a lock or with a granted one.
+    Free,
+    /// The change requires a lock, which the user must acquire.
+    Barred,
+}
+
+#[derive(Debug)]
+pub(in crate::engine) struct Held {
+    pub(in crate::engine) lock: LockNo,
+    pub(in crate::engine) resources: Vec<Resource>,
+    pub(in crate::engine) used_at: BootInstant,
+}
+
+impl Held {
+    /// Returns when it ends unless it is used before.
+    pub(in crate::engine) fn idle_at(&self) -> BootInstant {
+        self.used_at.after(HOLD_TIME)
+    }
+}
+
+impl Default for Wait {
+    fn default() -> Self {
+        Self {
+            stage: Stage::Free,
+            until: None,
+            pause: PAUSE,
+            is_unanswered: false,
+        }
+    }
+}
+
+impl Leasing {
+    pub(in crate::engine) const fn set_automatic(&mut self, is_automatic: bool) {
+        self.is_automatic = is_automatic;
+    }
+
+    pub(in crate::engine) const fn new(is_automatic: bool) -> Self {
+        Self {
+            is_automatic,
+            tries: BTreeMap::new(),
+            waiting: BTreeMap::new(),
+            held: BTreeMap::new(),
+            asked: BTreeMap::new(),
+            trips: BTreeMap::new(),
+            misses: BTreeMap::new(),
+            is_swept: false,
+        }
+    }
+
+    /// Resets the state, because the group is left.
+    pub(in crate::engine) fn clear(&mut self) {
+        *self = Self::new(self.is_automatic);
+    }
+
+    /// Returns whether a change at a path must not be published yet; `is_dir`: the path is a directory after it.
+    pub(super) fn blocks(&self, path: &RelPath, is_dir: bool) -> bool {
+        self.is_any_near(path, is_dir, |stage| stage != Stage::Free)
+    }
+
+    /// Returns whether no change waits.
+    pub(super) fn is_idle(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
+    /// Returns whether a change at a path can be published: it does not wait, or what it waited for was granted.
+    pub(in crate::engine) fn allows_publishing(&self, path: &RelPath, is_dir: bool) -> bool {
+        !self.is_any_near(path, is_dir, |stage| match stage {
+            Stage::Free => false,
+            Stage::Taken { .. } | Stage::Barred => true,
+            Stage::Asked(lock) => self.tries.get(&lock).is_some_and(|tried| !tried.is_complete),
+        })
+    }
+
+    /// Returns whether a predicate holds for a change that waits at a path, or above or below it where one replaced the
+    /// other. If only half of a replacement of a file by a directory, or the reverse, were published, it would turn the other
+    /// half into a conflict copy.
+    fn is_any_near(&self, path: &RelPath, is_dir: bool, is_so: impl Fn(Stage) -> bool) -> bool {
+        if self.waiting.is_empty() {
+            return false;
+        }
+        let is_so_at = |path: &RelPath| self.waiting.get(path).is_some_and(|wait| is_so(wait.stage));
+        let is_below = || below(&self.waiting, path).any(|(_, wait)| is_so(wait.stage));
+        is_so_at(path) || path.ancestors().any(|dir| is_so_at(&dir)) || (!is_dir && is_below())
+    }
+
+    /// Returns the maximum time that a change at a path still waits for another device's lease; `None` if it does not wait
+    /// for one.
+    pub(super) fn waits_for_other(&self, path: &RelPath, now: BootInstant) -> Option<Duration> {
+        let wait = self.waiting.get(path)?;
+        let is_taken = matches!(wait.stage, Stage::Taken { .. });
+        is_taken.then(|| wait.until.map_or(LAPSE, |until| until.since(now)))
+    }
+
+    /// Returns the changes that wait for another device's lease or for a lock by the user, with the reason to report.
+    pub(in crate::engine) fn stuck(&self) -> impl Iterator<Item = (RelPath, String)> {
+        let all = self.waiting.iter();
+        all.filter_map(|(path, wait)| match wait.stage {
+            Stage::Taken { .. } => Some((path.clone(), TAKEN.to_owned())),
+            Stage::Barred => Some((path.clone(), BARRED.to_owned())),
+            Stage::Asked(_) | Stage::Free => None,
+        })
+    }
+
+    /// Returns whether a granted lease is ready to be published.
+    pub(in crate::engine) fn is_ready(&self) -> bool {
+        self.tries.values().any(|tried| tried.is_complete)
+    }
+
+    /// Returns whether a lock was requested as a lease.
+    pub(in crate::engine) fn asks_for(&self, lock: LockNo) -> bool {
+        self.tries.contains_key(&lock)
+    }
+
+    /// Removes a lease that has ended.
+    pub(in crate::engine) fn forget(&mut self, place: Dot) {
+        self.held.remove(&place);
+    }
+
+    pub(in crate::engine) fn is_lease(&self, place: Dot) -> bool {
+        self.held.contains_key(&place)
+    }
+
+    /// Handles that a change was published, which extends the leases on its path.
+    pub(in crate::engine) fn published(&mut self, path: &RelPath, now: BootInstant) {
+        self.waiting.remove(path);
+        for held in self.held.values_mut() {
+            if held.resources.iter().any(|resource| resource.covers(path)) {
+                held.used_at = now;
+            }
+        }
+    }
+
+    /// Records a request to a voter.
+    pub(in crate::engine) fn note_asked(&mut self, ask: AskNo, voter: DeviceId, now: BootInstant) {
+        self.asked.insert(ask, (voter, now));
+    }
+
+    /// Records a voter's answer, or that it cannot answer.
+    pub(in crate::engine) fn note_answer(&mut self, ask: AskNo, is_answer: bool, now: BootInstant) {
+        if let Some((voter, at)) = self.asked.remove(&ask)
+            && is_answer
+        {
+            self.trips.insert(voter, now.since(at));
+            self.misses.remove(&voter);
+        }
+    }
+
+    /// Returns whether saves wait for a connected voter, because it usually answers in time.
+    pub(in crate::engine) fn is_prompt(&self, voter: &DeviceId, now: BootInstant) -> bool {
+        let missed = |misses: &Misses| misses.count >= MAX_MISSES && now < misses.last.after(MISSED);
+        !self.misses.get(voter).is_some_and(missed)
+    }
+
+    /// Returns the time of the next step; `next_at`: when the next change can be published.
+    pub(in crate::engine) fn deadline(
+        &self,
+        next_at: Option<BootInstant>,
+    ) -> Option<(BootInstant, &'static str)> {
+        let open = self.tries.values().filter(|tried| !tried.is_complete);
+        let tries = open.map(|tried| tried.until);
+        let waiting = self.waiting.values().filter_map(|wait| match wait.stage {
+            Stage::Taken { again, .. } => Some(again.max(next_at?)),
+            Stage::Asked(_) | Stage::Free | Stage::Barred => None,
+        });
+        let held = self.held.values().map(Held::idle_at);
+        let all = tries.chain(waiting).chain(held);
+        all.min().map(|at| (at, "go on with leases"))
+    }
+
+    /// Gives up a request, so that its changes can be published without a lock, and returns their paths.
+    pub(in crate::engine) fn give_up(&mut self, lock: LockNo) -> BTreeSet<RelPath> {
+        let paths = self
+            .tries
+            .remove(&lock)
+            .map(|tried| tried.paths)
+            .unwrap_or_default();
+        for path in &paths {
+            self.set_stage(path, Stage::Free);
+        }
+        paths
+    }
+
+    /// Returns whether a change has waited the maximum time for another device's lease.
+    pub(in crate::engine) fn is_wait_over(&self, path: &RelPath, now: BootInstant) -> bool {
+        let until = self.waiting.get(path).and_then(|wait| wait.until);
+        until.is_some_and(|until| now >= until)
+    }
+
+    /// Records that the voters' answers left open whether another device still has a lease; if the maximum time is over, the
+    /// wait ends.
+    pub(in crate::engine) fn note_unanswered(&mut self, path: &RelPath, now: BootInstant) {
+        let Some(wait) = self.waiting.get_mut(path) else {
+            return;
+        };
+        wait.is_unanswered = true;
+        if let (Stage::Taken { again, .. }, Some(until)) = (&mut wait.stage, wait.until)
+            && now >= until
+        {
+            *again = now;
+        }
+    }
+
+    pub(in crate::engine) fn set_stage(&mut self, path: &RelPath, stage: Stage) {
+        if let Some(wait) = self.waiting.get_mut(path) {
+            wait.stage = stage;
+        }
+    }
+
+    /// Records which voters did not answer a request in time.
+    pub(in crate::engine) fn note_misses(&mut self, started: BootInstant, now: BootInstant) {
+        let late = self.asked.values().filter(|(_, at)| *at >= started);
+        let late: BTreeSet<DeviceId> = late.map(|(voter, _)| *voter).collect();
+        for voter in late {
+            let misses = self.misses.entry(voter).or_default();
+            misses.count = misses.count.saturating_add(1);
+            misses.last = now;
+        }
+    }
+}
+
+impl Folder {
+    /// Removes the entries of changes that no longer wait to be published.
+    pub(in crate::engine) fn forget_done(&mut self) {
+        let local = &self.local;
+        self.leasing
+            .waiting
+            .retain(|path, _| local.queued(path).is_some());
+    }
+
+    /// Marks the requests for which all events that the voters reported are present.
+    pub(in crate::engine) fn complete_tries(&mut self, replica: &Replica) {
+        let open = self.leasing.tries.iter().filter(|(_, tried)| !tried.is_complete);
+        let complete = open.filter(|(_, tried)| {
+            let granted = tried.granted.as_ref();
+            granted.is_some_and(|granted| replica.missing(&granted.has).is_none())
+        });
+        let complete: Vec<LockNo> = complete.map(|(lock, _)| *lock).collect();
+        for lock in complete {
+            if let Some(tried) = self.leasing.tries.get_mut(&lock) {
+                tried.is_complete = true;
+            }
+        }
+    }
+
+    /// Returns whether this device takes leases now.
+    pub(in crate::engine) fn takes_leases(&self, merge: &Merge) -> bool {
+        !self.rests() && self.may_hold(merge).is_ok()
+    }
+
+    /// Returns whether the installed entry at a path is the current version, and all conflict copies are present.
+    pub(in crate::engine) fn is_on_head(&self, path: &RelPath, store: Store<'_>) -> bool {
+        if self.missing_copy(path, store).is_some() {
+            return false;
+        }
+        let have = store.installed(path);
+        let state = store.path_state(path).unwrap_or_default();
+        match state.winner().filter(|winner| winner.entry.is_some()) {
+            Some(winner) => have.is_some_and(|have| have.dots.contains(&winner.dot)),
+            None => have.is_none(),
+        }
+    }
+
+    /// Makes a change wait for another device's lease.
+    pub(in crate::engine) fn wait_for(&mut self, path: RelPath, grant: Option<&Grant>, now: Now) {
+        let wait = self.leasing.waiting.entry(path).or_default();
+        let until = *wait.until.get_or_insert(now.boot.after(LAPSE));
+        let again = now.boot.after(wait.pause);
+        wait.stage = Stage::Taken {
+            shown: grant.map(|grant| grant.place),
+            again: if now.boot < until { again.min(until) } else { again },
+        };
+        wait.pause = (wait.pause * 2).min(MAX_PAUSE);
+        wait.is_unanswered = false;
+    }
+
+    /// Returns whether no change waits to be published under a lease.
+    pub(in crate::engine) fn is_unused(&self, place: Dot) -> bool {
+        let held = self.leasing.held.get(&place);
+        let waits = |held: &Held| held.resources.iter().any(|resource| self.waits_in(resource));
+        held.is_some_and(|held| !waits(held))
+    }
+}

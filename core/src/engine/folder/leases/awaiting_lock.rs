@@ -1,0 +1,73 @@
+//! Changes that were made without a lock where one is required. They stay on this device, and are published once it has
+//! locked their files.
+//!
+//! If they were published at once they would become conflict copies, and the replaced bytes might exist nowhere any more. So
+//! only changes that cannot lose anything are published at once: where another device has the newest version, or a lock.
+
+use super::{Leasing, Stage};
+use crate::engine::context::Store;
+use crate::engine::folder::Folder;
+use crate::engine::folder::publish::Change;
+use crate::engine::merge::Merge;
+use crate::ledger::Policy;
+use crate::lock::Resource;
+use crate::rel_path::RelPath;
+
+impl Leasing {
+    /// Makes a change wait until this device has locked its file.
+    pub(in crate::engine) fn bar(&mut self, path: &RelPath) {
+        self.waiting.entry(path.clone()).or_default().stage = Stage::Barred;
+    }
+
+    /// Returns whether a change waits until this device has locked its file.
+    pub(in crate::engine) fn is_barred(&self, path: &RelPath) -> bool {
+        let wait = self.waiting.get(path);
+        wait.is_some_and(|wait| wait.stage == Stage::Barred)
+    }
+
+    /// Has such a change evaluated again, because the state of its path changed.
+    pub(in crate::engine::folder) fn unbar(&mut self, path: &RelPath) {
+        if self.is_barred(path) {
+            self.waiting.remove(path);
+        }
+    }
+
+    /// Has all such changes evaluated again.
+    pub(in crate::engine) fn unbar_all(&mut self) {
+        self.waiting.retain(|_, wait| wait.stage != Stage::Barred);
+    }
+}
+
+impl Folder {
+    /// Returns whether a change at a path that a resource covers is about to be published.
+    pub(in crate::engine) fn waits_in(&self, resource: &Resource) -> bool {
+        let needs_it = |path: &RelPath| self.leasing.is_barred(path);
+        self.local.waits_in(resource, needs_it)
+    }
+
+    /// Returns whether a change must wait until this device has locked its file.
+    pub(in crate::engine) fn needs_lock_first(
+        &self,
+        path: &RelPath,
+        change: &Change,
+        merge: &Merge,
+        store: Store<'_>,
+    ) -> bool {
+        if path.is_own() || change.is_import() || merge.replica.policy(path) != Policy::Required {
+            return false;
+        }
+        let Some(have) = store.installed(path) else {
+            return false;
+        };
+        let state = store.path_state(path).unwrap_or_default();
+        let after = change.after().map(|after| &after.entry.node);
+        have.copy_of.is_none()
+// A file that went missing while it was ignored is not published as a deletion.
+&& (after.is_some() || !have.is_set_aside())
+            && after != Some(&have.entry.node)
+            && merge.lacks_lock(path, &state)
+            && merge.open_lock_of_other(path, store).is_none()
+            && self.is_on_head(path, store)
+            && merge.replica.may_write(path)
+    }
+}

@@ -1,0 +1,201 @@
+//! The effects of locks on the folder: write bits, the files that a new holder must have, and locked paths that moved.
+
+use std::collections::BTreeMap;
+
+use super::Folder;
+use crate::engine::context::lock_queries::Grant;
+use crate::engine::context::{Context, Store};
+use crate::engine::io::LockReport;
+use crate::engine::merge::Merge;
+use crate::engine::replica::Replica;
+use crate::ids::{DeviceId, Dot, ShortId};
+use crate::ledger::Policy;
+use crate::lock::{Certificate, Resource};
+use crate::rel_path::RelPath;
+use crate::time::BootInstant;
+
+/// The maximum number of files in a directory that are made read-only when it is locked, or when changes in it begin to
+/// require a lock.
+const MAX_FILES: usize = 10_000;
+
+#[derive(Debug)]
+pub(in crate::engine) struct LockMove {
+    pub(in crate::engine) from: Resource,
+    pub(in crate::engine) to: Resource,
+    /// When to take the next step.
+    pub(in crate::engine) due: Option<BootInstant>,
+    pub(in crate::engine) attempts: u32,
+    pub(in crate::engine) is_acquired: bool,
+}
+
+/// The voters' grant, kept until all events that they reported are present.
+#[derive(Debug)]
+pub(in crate::engine) struct Granted {
+    pub(in crate::engine) certificate: Certificate,
+    pub(in crate::engine) has: BTreeMap<ShortId, u64>,
+    pub(in crate::engine) until: BootInstant,
+}
+
+impl Folder {
+    /// Handles that a lock of this device began or ended.
+    fn own_lock_changed(&mut self, grant: &Grant, merge: &Merge, cx: &mut Context<'_>) {
+        if grant.holder == merge.replica.me {
+            self.leasing.unbar_all();
+        }
+        let group = merge.replica.group.as_ref();
+        let mut rules = group.into_iter().flat_map(|group| group.rules());
+        if grant.holder == merge.replica.me && rules.any(|rule| rule.policy == Policy::Required) {
+            let paths = cx.store().installed_in(&grant.item.resources, usize::MAX);
+            paths.iter().for_each(|path| self.update_need(path, merge, cx));
+        }
+    }
+
+    /// Handles a change of policies at and below these paths; `None`: in the whole folder.
+    pub(in crate::engine) fn rules_changed(
+        &mut self,
+        paths: &[Option<RelPath>],
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        if !paths.is_empty() {
+            self.leasing.unbar_all();
+        }
+        for path in paths {
+            let policy_here = merge
+                .replica
+                .group
+                .as_ref()
+                .and_then(|group| group.policy_set_at(path.as_ref()));
+            // Removed write bits are restored, however many files there are.
+            let most = match policy_here {
+                Some(Policy::Required) => MAX_FILES,
+                _ => usize::MAX,
+            };
+            self.modes_changed(path.as_ref(), most, merge, cx);
+        }
+    }
+
+    /// Updates the files at and below a path that may have to become read-only or writable, unless there are more than
+    /// `most`; `None`: in the whole folder.
+    fn modes_changed(&mut self, path: Option<&RelPath>, most: usize, merge: &Merge, cx: &mut Context<'_>) {
+        if !merge.keeps_modes {
+            return;
+        }
+        let mut paths = Vec::new();
+        cx.store().add_installed(path, most, &mut paths);
+        if paths.len() <= most {
+            paths.iter().for_each(|path| self.update_need(path, merge, cx));
+        }
+    }
+
+    /// Handles that a valid lock is held.
+    pub(in crate::engine) fn lock_begins(&mut self, grant: &Grant, merge: &mut Merge, cx: &mut Context<'_>) {
+        self.own_lock_changed(grant, merge, cx);
+        if !merge.keeps_modes || !grant.item.durable || grant.holder == merge.replica.me {
+            return;
+        }
+        let paths = cx.store().installed_in(&grant.item.resources, MAX_FILES);
+        if paths.len() <= MAX_FILES && merge.locks.read_only.insert(grant.place) {
+            paths.iter().for_each(|path| self.update_need(path, merge, cx));
+        }
+    }
+
+    /// Handles that a lock has ended, or turned out to be invalid.
+    pub(in crate::engine) fn lock_ends(&mut self, grant: &Grant, merge: &mut Merge, cx: &mut Context<'_>) {
+        self.own_lock_changed(grant, merge, cx);
+        if merge.locks.read_only.remove(&grant.place) {
+            let paths = cx.store().installed_in(&grant.item.resources, usize::MAX);
+            paths.iter().for_each(|path| self.update_need(path, merge, cx));
+        }
+    }
+
+    /// Returns `Some` if the locked files in the folder are not as the ledger wants them; the inner value is the author of
+    /// the missing version, if known.
+    pub(in crate::engine) fn missing_author(
+        &self,
+        resource: &Resource,
+        replica: &Replica,
+        store: Store<'_>,
+    ) -> Option<Option<DeviceId>> {
+        if self.waits_in(resource) {
+            return Some(Some(replica.me));
+        }
+        if !replica.mode.receives() {
+            // The other devices' versions will never arrive here.
+            return None;
+        }
+        let missing = self.missing_copy(resource.path(), store);
+        let winner = || {
+            let path = self.work.needed_in(resource)?;
+            let state = store.path_state(&path).unwrap_or_default();
+            Some(state.winner().map(|winner| winner.dot))
+        };
+        let dot = missing.map(Some).or_else(winner)?;
+        let log = dot.and_then(|dot| replica.logs.get(&dot.device));
+        Some(log.map(|log| log.author))
+    }
+
+    /// Fetches the files that a lock waits for before all others.
+    pub(in crate::engine) fn prioritize_locked(&mut self, resource: &Resource, store: Store<'_>) {
+        // This runs for every input until the lock is recorded, so a large tree is walked only when it has new needs.
+        if self
+            .work
+            .needed_in(resource)
+            .is_some_and(|first| !self.work.is_urgent(&first))
+        {
+            self.work.prioritize_below(resource.path());
+        }
+        for (copy, _) in &store.path_state(resource.path()).unwrap_or_default().shown {
+            self.work.prioritize(copy);
+        }
+    }
+
+    /// Returns the version of a missing conflict copy of a path. The holder of a lock must have the copies too: one that
+    /// another device deletes meanwhile is restored.
+    pub(super) fn missing_copy(&self, path: &RelPath, store: Store<'_>) -> Option<Dot> {
+        let state = store.path_state(path)?;
+        let mut shown = state.shown.iter();
+        let missing = shown.find(|(name, _)| self.work.needs(name));
+        missing.map(|(_, dot)| *dot)
+    }
+
+    /// Returns the move of a lock whose file or directory has a new path.
+    pub(in crate::engine) fn lock_move(
+        &self,
+        lock: &LockReport,
+        merge: &Merge,
+        store: Store<'_>,
+    ) -> Option<LockMove> {
+        let [from] = &lock.resources[..] else {
+            return None;
+        };
+        let (path, replica) = (from.path(), &merge.replica);
+        let since = (lock.place, store.read_grant(lock.place)?.hlc);
+        if is_in_use(path, store) {
+            return None;
+        }
+        let to = if from.is_subtree() {
+            let route = self.local.dir_moves.route(path, Some(since), replica, store);
+            Resource::subtree(
+                route
+                    .filter(|(_, moved)| !moved.is_before(since, replica, store))?
+                    .0,
+            )
+        } else {
+            Resource::file(self.renamed_since(path, since, replica, store)?)
+        };
+        Some(LockMove {
+            from: from.clone(),
+            to: to.ok()?,
+            due: None,
+            attempts: 0,
+            is_acquired: false,
+        })
+    }
+}
+
+/// Returns whether a path has an entry. Conflict copies of saves that the lock has fenced do not count.
+pub(in crate::engine) fn is_in_use(path: &RelPath, store: Store<'_>) -> bool {
+    let state = store.path_state(path).unwrap_or_default();
+    state.winner().is_some_and(|winner| winner.entry.is_some())
+}

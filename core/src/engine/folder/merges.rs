@@ -1,0 +1,152 @@
+//! The state of merges in progress, and its stored form.
+//!
+//! The setting is `[1, [path …], [[note, content bstr32, size, mode] …], [[note, dot, time_ms] …]]`: the conflicts to try, the
+//! pending changes and the recent merges. `note` stands for the four fields of a [`MergeNote`].
+
+mod schedule;
+mod writing;
+
+use std::collections::{BTreeMap, VecDeque};
+
+use self::schedule::Candidate;
+use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, bytes_of, infallible};
+use crate::engine::context::Context;
+use crate::engine::merging::{MergeChange, MergePlan, MergeRecord, MergeRules};
+use crate::ids::{ContentHash, ShortId};
+use crate::ledger::annotation::merge_note::{MergeKind, MergeNote};
+use crate::ledger::{Annotation, VerifiedEvent, read_dot, read_path, write_dot};
+use crate::rel_path::RelPath;
+use crate::time::BootInstant;
+use crate::tree::Node;
+
+const SETTING: &str = "merging";
+const FORMAT: u64 = 1;
+/// The maximum number of recent merges. Older ones remain in the ledger.
+const MAX_RECENT: usize = 32;
+/// The maximum number of notices that wait for the caller.
+const MAX_NOTICES: usize = 1_024;
+
+/// Conflicts that wait for a merge, merges that wait to be published, and recent merges.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct Merging {
+    pub(in crate::engine) rules: MergeRules,
+    pub(in crate::engine) candidates: BTreeMap<RelPath, Candidate>,
+    /// Plans that the caller has not polled yet.
+    pub(in crate::engine) plans: VecDeque<MergePlan>,
+    /// Whether the caller is working on a merge by lines, and on one by program.
+    pub(in crate::engine) running: [bool; 2],
+    /// Changes that the caller may have written to the folder, and until when each excludes another change of its file.
+    pub(in crate::engine) pending: BTreeMap<RelPath, (MergeChange, BootInstant)>,
+    /// Files that this device has just merged, and when it may merge them again.
+    pub(in crate::engine) cooldown: BTreeMap<RelPath, BootInstant>,
+    /// Newest first.
+    pub(in crate::engine) recent: Vec<MergeRecord>,
+    pub(in crate::engine) notices: VecDeque<MergeRecord>,
+    pub(in crate::engine) is_dirty: bool,
+}
+
+impl Merging {
+    /// Loads the stored state. Without a readable one, existing conflicts are left to the user.
+    pub(in crate::engine) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Self {
+        let stored = settings.get(SETTING);
+        stored
+            .and_then(|bytes| Self::from_bytes(bytes).ok())
+            .unwrap_or_default()
+    }
+
+    /// Stores the state if it has changed.
+    pub(in crate::engine) fn save(&mut self, cx: &mut Context<'_>) {
+        if std::mem::take(&mut self.is_dirty) {
+            cx.pending.set_setting(SETTING, Some(self.to_bytes()));
+        }
+    }
+
+    fn to_bytes(&self) -> Vec<u8> {
+        encoding::to_vec(|e| {
+            infallible(e.array(4));
+            infallible(e.u64(FORMAT));
+            infallible(e.array(self.candidates.len() as u64));
+            for path in self.candidates.keys() {
+                infallible(e.bytes(path.as_bytes()));
+            }
+            let pending = self.pending.values();
+            let pending: Vec<_> = pending
+                .filter_map(|(change, _)| Some((change, change.node.content()?)))
+                .collect();
+            infallible(e.array(pending.len() as u64));
+            for (change, content) in pending {
+                infallible(e.array(MergeNote::FIELDS + 3));
+                change.note.write(e);
+                infallible(e.bytes(content.as_bytes()));
+                infallible(e.u64(change.node.size()));
+                infallible(e.u32(change.mode));
+            }
+            infallible(e.array(self.recent.len() as u64));
+            for record in &self.recent {
+                infallible(e.array(MergeNote::FIELDS + 2));
+                record.note.write(e);
+                write_dot(e, &record.dot);
+                infallible(e.u64(record.time_ms));
+            }
+        })
+    }
+
+    fn from_bytes(bytes: &[u8]) -> Result<Self, ShapeError> {
+        let d = &mut Decoder::new(bytes);
+        array_of(d, 4)?;
+        if d.u64()? != FORMAT {
+            return Err(ShapeError::new());
+        }
+        let mut state = Self::default();
+        for _ in 0..array_len(d)? {
+            state.candidates.insert(read_path(d)?, Candidate::default());
+        }
+        for _ in 0..array_len(d)? {
+            array_of(d, MergeNote::FIELDS + 3)?;
+            let change = MergeChange {
+                note: MergeNote::read(d)?,
+                node: Node::File {
+                    content: ContentHash::new(bytes_of(d)?),
+                    size: d.u64()?,
+                },
+                mode: d.u32()?,
+            };
+            state
+                .pending
+                .insert(change.path().clone(), (change, BootInstant::default()));
+        }
+        for _ in 0..array_len(d)? {
+            array_of(d, MergeNote::FIELDS + 2)?;
+            let (note, dot, time_ms) = (MergeNote::read(d)?, read_dot(d)?, d.u64()?);
+            state.recent.push(MergeRecord {
+                dot,
+                time_ms,
+                note,
+                is_undone: false,
+            });
+        }
+        Ok(state)
+    }
+
+    /// Records the merges in an event that was just applied.
+    pub(in crate::engine) fn note_event(&mut self, event: &VerifiedEvent, log: ShortId, cx: &Context<'_>) {
+        for record in MergeRecord::all_in(event, log) {
+            let MergeNote { path, kind, .. } = &record.note;
+            let is_authorized = cx.store().version(path, record.dot).is_some();
+            if !is_authorized || *kind == MergeKind::Partial || !record.is_recent(cx.now.wall_ms) {
+                continue;
+            }
+            self.recent.retain(|other| other.note.path != *path);
+            if kind.is_merge() {
+                self.recent.insert(0, record.clone());
+                self.recent.truncate(MAX_RECENT);
+            } else {
+                self.recent.retain(|other| other.current_path(cx.view) != *path);
+            }
+            self.is_dirty = true;
+            if self.notices.len() < MAX_NOTICES {
+                self.notices.push_back(record);
+            }
+        }
+    }
+}

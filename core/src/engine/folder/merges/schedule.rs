@@ -1,0 +1,134 @@
+//! Decides when this device merges a conflict.
+//!
+//! Devices take turns, so that usually one merges and the others receive the result: first the author of the file, then the
+//! authors of the copies, then the rest. Turns only save work. Two merges by lines give the same bytes, and two different
+//! results of a program have no unique ancestor and stay a conflict.
+
+use std::time::Duration;
+
+use super::Merging;
+use crate::engine::context::Context;
+use crate::engine::folder::{Folder, Phase};
+use crate::engine::merge::Merge;
+use crate::engine::merging::{MergeError, MergePlan};
+use crate::engine::replica::versions::conflicting;
+use crate::ids::Dot;
+use crate::rel_path::RelPath;
+use crate::time::BootInstant;
+
+/// The delay before the first turn, in case a program is about to save again.
+const FIRST_TURN: Duration = Duration::from_secs(2);
+/// The length of a turn, for a merge by lines and by program.
+const TURN: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(5)];
+/// The longest delay between two checks of a file that is locked or not synced yet.
+const MAX_BACKOFF: Duration = Duration::from_secs(16);
+/// Attempts after which a conflict is left to the user, if a version is missing or the disk refuses the result.
+const MAX_ATTEMPTS: u8 = 4;
+/// The maximum number of waiting conflicts, which are stored as one value. Further ones are left to the user.
+const MAX_CANDIDATES: usize = 1_024;
+
+/// A conflict that this device will try to merge.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct Candidate {
+    due: BootInstant,
+    /// The index into `TURN` and `Merging::running`; `None` until the turn is assigned.
+    lane: Option<usize>,
+    backoff: Duration,
+    pub(in crate::engine) attempts: u8,
+}
+
+impl Merging {
+    /// Handles a change of a path's conflict copies. Only a new copy starts a merge: a user who edits the file of an older
+    /// conflict may be resolving it.
+    pub(in crate::engine::folder) fn copies_changed(
+        &mut self,
+        path: &RelPath,
+        old: &[(RelPath, Dot)],
+        new: &[(RelPath, Dot)],
+    ) {
+        let has_new_copy = new
+            .iter()
+            .any(|(_, dot)| old.iter().all(|(_, known)| known != dot));
+        if new.is_empty() {
+            self.drop_candidate(path);
+        } else if has_new_copy && self.candidates.len() < MAX_CANDIDATES && self.rules.method(path).is_some()
+        {
+            self.is_dirty |= self
+                .candidates
+                .insert(path.clone(), Candidate::default())
+                .is_none();
+        }
+    }
+
+    pub(in crate::engine) fn drop_candidate(&mut self, path: &RelPath) {
+        self.is_dirty |= self.candidates.remove(path).is_some();
+    }
+
+    /// Returns the earliest candidate that does not wait for a running merge.
+    fn next(&self) -> Option<(BootInstant, &RelPath)> {
+        let candidates = self.candidates.iter();
+        let free = candidates.filter(|(_, candidate)| candidate.lane.is_none_or(|lane| !self.running[lane]));
+        free.map(|(path, candidate)| (candidate.due, path)).min()
+    }
+}
+
+impl Folder {
+    fn next_merge(&self) -> Option<(BootInstant, &RelPath)> {
+        self.merging
+            .next()
+            .filter(|_| self.phase == Phase::Running && !self.rests())
+    }
+
+    pub(in crate::engine) fn merging_deadline(&self) -> Option<(BootInstant, &'static str)> {
+        self.next_merge().map(|(due, _)| (due, "merge a conflict"))
+    }
+
+    /// Plans the merges that are due.
+    pub(in crate::engine) fn merging_timeout(&mut self, merge: &Merge, cx: &Context<'_>) {
+        self.merging.cooldown.retain(|_, until| *until > cx.now.boot);
+        while let Some((_, path)) = self.next_merge().filter(|(due, _)| *due <= cx.now.boot) {
+            let path = path.clone();
+            match self.try_merge(&path, merge, cx) {
+                Ok(()) | Err(MergeError::Busy | MergeError::Locked) => {}
+                Err(_) => self.merging.drop_candidate(&path),
+            }
+        }
+    }
+
+    /// Assigns a new candidate its turn, or plans the merge of one whose turn has come.
+    fn try_merge(&mut self, path: &RelPath, merge: &Merge, cx: &Context<'_>) -> Result<(), MergeError> {
+        let method = self
+            .merging
+            .rules
+            .method(path)
+            .ok_or(MergeError::UnsupportedKind)?;
+        let lane = usize::from(method.program().is_some());
+        let state = cx.store().path_state(path).ok_or(MergeError::NoConflict)?;
+        let candidate = self
+            .merging
+            .candidates
+            .get_mut(path)
+            .ok_or(MergeError::NoConflict)?;
+        if candidate.lane.replace(lane).is_none() {
+            let start = self.merging.cooldown.get(path).unwrap_or(&cx.now.boot);
+            candidate.due = start.after(FIRST_TURN + TURN[lane] * merge.replica.merge_turn(&state));
+            return Ok(());
+        }
+        candidate.backoff = (candidate.backoff * 2).clamp(FIRST_TURN, MAX_BACKOFF);
+        candidate.due = cx.now.boot.after(candidate.backoff);
+        if candidate.attempts == MAX_ATTEMPTS {
+            return Err(MergeError::Unavailable);
+        }
+        let parents: Vec<Dot> = conflicting(&state).iter().map(|version| version.dot).collect();
+        self.check_mergeable(path, &parents, merge, cx)?;
+        self.check_automatic(path, &state, merge, cx)?;
+        let plan = MergePlan::new(cx.view, path, &self.merging.rules)?;
+        self.merging
+            .candidates
+            .entry(path.clone())
+            .and_modify(|candidate| candidate.attempts += 1);
+        self.merging.running[lane] = true;
+        self.merging.plans.push_back(plan);
+        Ok(())
+    }
+}

@@ -1,0 +1,225 @@
+//! Compares the wanted entry of a path with the installed one, and records what the path needs.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::Folder;
+use super::reconcile::Need;
+use crate::engine::context::Context;
+use crate::engine::merge::{Bylines, Merge};
+use crate::engine::replica::Replica;
+use crate::engine::replica::versions::Want;
+use crate::file_set::WITHHELD;
+use crate::fold::{PathState, names};
+use crate::ids::{Dot, EventId};
+use crate::rel_path::RelPath;
+use crate::tree::Installed;
+
+impl Folder {
+    /// Names the conflict copies of paths whose heads changed, and of all paths that depend on them.
+    pub(in crate::engine) fn refresh_touched(
+        &mut self,
+        touched: Vec<(RelPath, bool)>,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        let mut refresh = BTreeSet::new();
+        for (path, was_live) in touched {
+            let live = cx.store().is_live(&path);
+            if live != was_live {
+                cx.store().add_ancestors(&path, &mut refresh);
+                refresh.extend(cx.store().copy_origin(&path));
+            }
+            refresh.insert(path);
+        }
+        let mut bylines = Bylines::default();
+        for path in refresh {
+            self.refresh(&path, merge, &mut bylines, cx);
+        }
+    }
+
+    /// Names a path's conflict copies, and updates the needs of the path and of the copies.
+    fn refresh(&mut self, path: &RelPath, merge: &Merge, bylines: &mut Bylines, cx: &mut Context<'_>) {
+        self.leasing.unbar(path);
+        let mut affected = BTreeSet::from([path.clone()]);
+        if let Some(state) = cx.store().path_state(path) {
+            let below = cx.store().is_crowded(&state, path);
+            let copies: Vec<(Dot, EventId)> = names::resolve(&state, below)
+                .copies
+                .iter()
+                .map(|version| (version.dot, version.event))
+                .collect();
+            let mut shown: Vec<(RelPath, Dot)> = Vec::new();
+            for (dot, event) in copies {
+                let words = bylines.words_of(dot, cx.store());
+                let name = cx.store().name_copy(path, (dot, event), words.as_ref(), &shown);
+                shown.push((name, dot));
+            }
+            if shown != state.shown {
+                self.merging.copies_changed(path, &state.shown, &shown);
+                merge.rename_copies(path, &state.shown, &shown, &mut affected, (bylines, cx));
+                let state = PathState {
+                    shown,
+                    ..Arc::unwrap_or_clone(state)
+                };
+                cx.pending.set_path_state(path, Some(state));
+            }
+        }
+        for name in affected {
+            self.update_need(&name, merge, cx);
+        }
+    }
+
+    /// Compares the wanted entry of a path with the installed one, and records the difference as a need.
+    pub(in crate::engine) fn update_need(&mut self, path: &RelPath, merge: &Merge, cx: &mut Context<'_>) {
+        self.ignoring.note_path(path, merge, cx.store());
+        let need = self.find_need(path, merge, cx);
+        let is_settled = need.is_none();
+        let needed = self.work.needs(path);
+        let have = need.and_then(|_| cx.store().installed(path));
+        match have {
+            Some(have) if merge.may_claim(path, Some(&have), cx.store()) => {
+                self.wait_to_claim(path, have, cx);
+            }
+            _ => self.set_need(path, need, cx),
+        }
+        if needed && !self.work.needs(path) {
+            self.look_at_dates_above(path, merge, cx);
+        }
+        self.look_after_edit(path, is_settled, merge, cx);
+    }
+
+    fn find_need(&mut self, path: &RelPath, merge: &Merge, cx: &mut Context<'_>) -> Option<Need> {
+        let want = merge.want(path, cx.store());
+        if want.is_none() {
+            self.forget_held_deletion(path, cx);
+        }
+        let have = cx.store().installed(path);
+        let ignored = self.is_ignored(path, want.as_ref(), have.as_ref());
+        let receives = merge.replica.mode.receives();
+        match (want, have) {
+            (_, have) if ignored => {
+                if let Some(have) = have {
+                    self.set_aside(path, have, cx);
+                }
+                None
+            }
+            (want, Some(have)) if have.fingerprint == WITHHELD => {
+                self.follow_withheld(path, want, cx);
+                None
+            }
+            (None, None) => None,
+            (Some(want), have)
+                if self
+                    .selection
+                    .skips(path, &want, have.as_ref(), merge, cx.store()) =>
+            {
+                None
+            }
+            (None, Some(_)) if self.local.holds_deletion(path) => None,
+            // The user put this file at the path of a conflict copy that this device may not discard. The copy was removed, so
+            // the file can stay.
+            (None, Some(have)) if path.is_own() && have.copy_of.is_none() => {
+                self.record_installed(path, None, cx);
+                None
+            }
+            (None, Some(have)) => Some(Need::Remove {
+                content: have.entry.node.content(),
+            }),
+            (Some(want), Some(have)) if want.is_met_by_installed(&have) => {
+                self.adopt(path, &want, have, &merge.replica, cx);
+                None
+            }
+            (Some(want), Some(have))
+                if want.is_but_for_date(&have.entry) && (!receives || self.work.needs_below(path)) =>
+            {
+                None
+            }
+            // An implied directory is created by the installs below it. Created on its own, it would reappear while a user
+            // deletes it file by file.
+            (Some(want), None) if want.dot.is_none() => None,
+            (Some(want), have) => {
+                let same = have.is_some_and(|have| have.entry.node == want.entry.node);
+                let bytes = if same || !receives {
+                    0
+                } else {
+                    want.entry.node.size()
+                };
+                let content = want.content().filter(|_| bytes > 0);
+                Some(Need::Put { bytes, content })
+            }
+        }
+    }
+
+    /// Records the installed entry as being of the wanted versions.
+    ///
+    /// Exception: a conflict copy is not recorded as a version with the same bytes that this device's user made elsewhere. The
+    /// user may have moved the copy there, and the deletion here, not reported yet, would then discard the new version.
+    fn adopt(
+        &mut self,
+        path: &RelPath,
+        want: &Want,
+        have: Installed,
+        replica: &Replica,
+        cx: &mut Context<'_>,
+    ) {
+        let made_here = |dot: &Dot| replica.is_own(dot.device) && !have.dots.contains(dot);
+        if have.copy_of.is_some() && want.copy_of.is_some() && want.dots.iter().any(made_here) {
+            return;
+        }
+        if have.dots != want.dots || have.copy_of != want.copy_of {
+            let installed = Installed {
+                dots: want.dots.clone(),
+                copy_of: want.copy_of.clone(),
+                ..have
+            };
+            self.record_installed(path, Some(installed), cx);
+        }
+    }
+
+    /// Records the installed entry of a path, and updates the counts.
+    pub(in crate::engine) fn record_installed(
+        &mut self,
+        path: &RelPath,
+        installed: Option<Installed>,
+        cx: &mut Context<'_>,
+    ) {
+        if installed.is_some() {
+            self.local.forget_local_only(path);
+            self.ignoring.seen(path);
+        }
+        let old = cx.store().installed(path);
+        let count = |i: &Option<Installed>| u64::from(i.is_some());
+        let copies = |i: &Option<Installed>| u64::from(i.as_ref().is_some_and(|i| i.copy_of.is_some()));
+        self.installed_count =
+            self.installed_count + count(&installed) - count(&old).min(self.installed_count);
+        self.copies_count = self.copies_count + copies(&installed) - copies(&old).min(self.copies_count);
+        for known in [&old, &installed].into_iter().flatten() {
+            self.work.may_be_here(known.entry.node.content());
+        }
+        let content = |known: &Option<Installed>| known.as_ref().and_then(|known| known.entry.node.content());
+        if content(&old) != content(&installed) {
+            self.work.note_replaced(path);
+            self.scrub.findings.installed(path, content(&installed));
+        }
+        if let Some((old, new)) = old.as_ref().zip(installed.as_ref()) {
+            self.ignoring.note_replaced_row(path, old, new, cx.now.boot);
+        }
+        cx.pending.set_installed(path, installed);
+    }
+
+    /// Records the need of a path, or that it has none.
+    pub(super) fn set_need(&mut self, path: &RelPath, need: Option<Need>, cx: &mut Context<'_>) {
+        let needed = need.is_some();
+        if !needed {
+            self.selection.settled(path);
+            self.ignoring.seen(path);
+        }
+        for dir in self.mass.forget(path) {
+            self.work.let_go(&dir);
+        }
+        if self.work.set(path, need) != needed {
+            cx.pending.set_need(path, needed);
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! Claims: a version that this device wrote while another device held the lock becomes the file once the lock has ended, if the
+//! holder changed nothing.
+//!
+//! The file stays in place in the meantime; its need is suspended until the version has been published again.
+
+use super::Change;
+use crate::engine::context::Context;
+use crate::engine::folder::Folder;
+use crate::engine::io::Observed;
+use crate::engine::merge::Merge;
+use crate::engine::merge::draft::Draft;
+use crate::ledger::{Item, Put, PutFlags};
+use crate::rel_path::RelPath;
+use crate::tree::Installed;
+
+impl Folder {
+    /// Queues an installed entry to be published again.
+    pub(in crate::engine::folder) fn wait_to_claim(
+        &mut self,
+        path: &RelPath,
+        have: Installed,
+        cx: &mut Context<'_>,
+    ) {
+        let after = Observed {
+            entry: have.entry,
+            fingerprint: have.fingerprint,
+            manifest: None,
+        };
+        let change = Change {
+            after: Some(after),
+            seen_at: None,
+            import: false,
+            claims: true,
+        };
+        self.local.queue.entry(path.clone()).or_insert(change);
+        // The stored need makes the next start check the path again after a crash.
+        self.work.set(path, None);
+        cx.pending.set_need(path, true);
+    }
+
+    pub(in crate::engine) fn claim(
+        &mut self,
+        path: RelPath,
+        draft: &mut Draft,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        if !self.work.needs(&path) {
+            cx.pending.set_need(&path, false);
+        }
+        draft.adopted.push(path.clone());
+        let have = cx.store().installed(&path);
+        let Some(have) = have.filter(|have| merge.may_claim(&path, Some(have), cx.store())) else {
+            return;
+        };
+        let state = cx.store().path_state(&path).unwrap_or_default();
+        let base = merge.base_of(&path, Some(&have), Vec::new(), &state, cx.store());
+        let entry = merge.published_entry(&path, Some(&have), &have.entry, cx.store());
+        let dots = vec![draft.next_dot(merge.replica.own_log().name)];
+        self.record_installed(&path, Some(Installed { dots, ..have }), cx);
+        draft.written.insert(path.clone());
+        draft.add(Item::Put(Put {
+            path,
+            entry,
+            base,
+            flags: PutFlags::default(),
+            moved_from: None,
+        }));
+    }
+}

@@ -1,0 +1,226 @@
+//! Decides when this device carries a version to its new path.
+
+use super::route::Route;
+use crate::engine::context::{Context, Store};
+use crate::engine::folder::{Folder, Phase};
+use crate::engine::merge::Merge;
+use crate::engine::merge::draft::Draft;
+use crate::engine::replica::Replica;
+use crate::fold::Version;
+use crate::ledger::{Item, Put, PutFlags};
+use crate::rel_path::RelPath;
+use crate::time::BootInstant;
+
+/// A version that this device is to carry.
+#[derive(Debug)]
+pub(in crate::engine) struct Carry {
+    version: Version,
+    pub(in crate::engine) route: Route,
+    /// Whether it lost a conflict, and so must not become the file at its new path.
+    has_lost: bool,
+    /// Whether this device is only the version's author, and steps in if no other device carries it.
+    pub(in crate::engine) is_fallback: bool,
+}
+
+impl Folder {
+    /// Returns the next version to carry from a path. The winner goes last, so that no conflict copy takes its place.
+    fn next_carry(&self, path: &RelPath, merge: &Merge, store: Store<'_>) -> Option<Carry> {
+        let replica = &merge.replica;
+        // A send-only device could not follow the move that it published.
+        let may_carry = replica.mode.receives() && replica.may_write(path);
+        let state = store.path_state(path).filter(|_| may_carry)?;
+        let winner = state.winner().filter(|winner| winner.entry.is_some());
+        let is_holder = merge
+            .open_fences(path, store)
+            .iter()
+            .any(|(_, holder)| *holder == replica.me);
+        let is_author = state.standing().any(|version| replica.is_own(version.dot.device));
+        state.copies().into_iter().chain(winner).find_map(|version| {
+            let route = self.route(path, version, replica, store)?;
+            let is_fallback = !is_holder && !replica.is_own(route.moved.0.device);
+            // Only the device that made the move knows whether its user has deleted a version that it had seen.
+            let was_seen = replica.is_before((version.dot, version.hlc), route.moved, store);
+            let is_mine = !is_fallback || (is_author && !was_seen);
+            let would_hide = self.is_ignored(&route.to, None, None) && !self.is_ignored(path, None, None);
+            let has_lost = Some(version) != winner || version.import || (was_seen && route.base.is_empty());
+            (is_mine && !would_hide && replica.may_write(&route.to)).then(|| Carry {
+                version: version.clone(),
+                route,
+                has_lost,
+                is_fallback,
+            })
+        })
+    }
+
+    /// Checks again whether a version at a path is to be carried; `is_settled` is true if the path needs nothing else.
+    pub(in crate::engine::folder) fn look_after_edit(
+        &mut self,
+        path: &RelPath,
+        is_settled: bool,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        self.check_carry(path, is_settled, merge, cx);
+        // The path may be a conflict copy whose content a carry waited for.
+        if is_settled
+            && !self.local.followers.unchecked.is_empty()
+            && let Some(origin) = cx.store().copy_origin(path)
+        {
+            self.check_carry(&origin, !self.work.needs(&origin), merge, cx);
+        }
+    }
+
+    /// Like [`Self::look_after_edit`]; returns the version that is ready to be carried.
+    pub(in crate::engine) fn check_carry(
+        &mut self,
+        path: &RelPath,
+        is_settled: bool,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) -> Option<Carry> {
+        let followers = &mut self.local.followers;
+        let since = followers.ready.remove(path);
+        let was_blocked = followers.blocked.remove(path).is_some();
+        if !followers.unchecked.remove(path) && !was_blocked && since.is_none() {
+            return None;
+        }
+        let is_settled = is_settled && self.missing_copy(path, cx.store()).is_none();
+        let local = &self.local;
+        // A held deletion is not known to be the user's intention yet.
+        let is_pending =
+            |path: &RelPath| local.is_waiting(path) || local.guard.covers(path) || local.renames.covers(path);
+        let carry = is_settled
+            .then(|| self.next_carry(path, merge, cx.store()))
+            .flatten();
+        cx.pending.set_need(path, !is_settled || carry.is_some());
+        if !is_settled
+            || carry
+                .as_ref()
+                .is_some_and(|carry| is_pending(path) || local.guard.covers(&carry.route.to))
+        {
+            self.local.followers.unchecked.insert(path.clone());
+            return None;
+        }
+        let carry = carry?;
+        let to = &carry.route.to;
+        if let Some(why) = [path, to]
+            .into_iter()
+            .find_map(|end| merge.why_locked(end, cx.store()))
+            .or_else(|| {
+                let is_held = self.mass.is_rewrite_pending(path, cx.store());
+                is_held.then(|| "its change awaits confirmation; see syncctl status".to_owned())
+            })
+        {
+            self.local
+                .followers
+                .blocked
+                .insert(path.clone(), format!("not moved to {to} yet: {why}"));
+            return None;
+        }
+        self.local
+            .followers
+            .ready
+            .insert(path.clone(), since.unwrap_or(cx.now.boot));
+        Some(carry)
+    }
+
+    /// Checks the blocked versions again if a lock may have ended.
+    pub(in crate::engine) fn retry_blocked(&mut self, merge: &Merge, cx: &mut Context<'_>) {
+        let followers = &mut self.local.followers;
+        if followers.blocked.is_empty() || followers.checked_at == merge.rights_version() {
+            return;
+        }
+        followers.checked_at = merge.rights_version();
+        let blocked: Vec<RelPath> = followers.blocked.keys().cloned().collect();
+        for path in blocked {
+            self.look_after_edit(&path, !self.work.needs(&path), merge, cx);
+        }
+    }
+
+    /// Returns when to carry the versions that are ready.
+    pub(in crate::engine) fn followers_deadline(
+        &self,
+        may_publish: bool,
+    ) -> Option<(BootInstant, &'static str)> {
+        let followers = &self.local.followers;
+        let is_due = may_publish && self.phase == Phase::Running && followers.is_any_ready();
+        is_due.then(|| {
+            (
+                self.local.next_at().max(followers.not_before),
+                "carry versions that a move left behind",
+            )
+        })
+    }
+}
+
+impl Carry {
+    /// Makes a draft name the version's author if it may become a conflict copy.
+    /// Returns `false` if the draft names another device.
+    pub(in crate::engine) fn credit_author(
+        &self,
+        replica: &Replica,
+        draft: &mut Draft,
+        store: Store<'_>,
+    ) -> bool {
+        let may_conflict = self.has_lost || store.is_live(&self.route.to);
+        let name = may_conflict.then(|| replica.author_name(self.version.dot, store));
+        name.flatten()
+            .is_none_or(|name| *draft.author.get_or_insert_with(|| name.clone()) == name)
+    }
+
+    pub(in crate::engine) fn add_to(self, path: RelPath, draft: &mut Draft, store: Store<'_>) {
+        let (
+            Route {
+                to,
+                mut base,
+                earlier,
+                ..
+            },
+            Some(entry),
+        ) = (self.route, self.version.entry)
+        else {
+            return;
+        };
+        let state = store.path_state(&path).unwrap_or_default();
+        let is_winner = state
+            .winner()
+            .is_some_and(|winner| winner.dot == self.version.dot);
+        let (is_dir, is_taken) = (entry.node.is_dir(), store.is_live(&to));
+        let carried = state.heads_with(Some(&entry.node));
+        draft.written.extend([path.clone(), to.clone()]);
+        if !(is_dir && is_taken) {
+            // An import never wins against another version.
+            let import = self.has_lost && (is_taken || !is_winner);
+            if !earlier.is_empty() {
+                let there = store.path_state(&to).unwrap_or_default();
+                base.retain(|dot| there.head(*dot).is_some() && !earlier.contains(dot));
+                base.extend(&earlier);
+                base.sort();
+            }
+            draft.add(Item::Put(Put {
+                path: to.clone(),
+                entry,
+                base: if import { Vec::new() } else { base },
+                flags: PutFlags {
+                    import,
+                    metadata: false,
+                },
+                moved_from: (!is_dir).then(|| path.clone()),
+            }));
+            if import && !earlier.is_empty() {
+                let (path, drop) = (to.clone(), earlier);
+                draft.add(Item::Discard { path, drop });
+            }
+        }
+        draft.add(if is_winner {
+            let base = [carried, state.heads_with(None)].concat();
+            Item::Del {
+                path,
+                base,
+                moved_to: (!is_dir).then_some(to),
+            }
+        } else {
+            Item::Discard { path, drop: carried }
+        });
+    }
+}

@@ -1,0 +1,132 @@
+//! Repeats a deletion at the new path if another device moved the unchanged entry with its directory. The old end of a
+//! rename counts as a deletion.
+//!
+//! Only the deleting device does this, and only before it has installed the moved file: a user who has both may have deleted
+//! a duplicate. Whenever a condition fails, the file stays.
+
+use crate::engine::context::Store;
+use crate::engine::folder::{Folder, Phase};
+use crate::engine::merge::Merge;
+use crate::engine::merge::draft::Draft;
+use crate::fold::{PathState, Version};
+use crate::ids::Dot;
+use crate::ledger::Item;
+use crate::rel_path::RelPath;
+use crate::tree::Installed;
+
+impl Folder {
+    /// Notes a path that has just been deleted, if it was deleted concurrently as well.
+    pub(super) fn note_deletion(&mut self, path: &RelPath, state: &PathState) {
+        let is_current = matches!(self.phase, Phase::Running | Phase::Scanning { joining: false });
+        if is_current && state.heads_with(None).len() > 1 && !self.mass.is_unanswered(path) {
+            self.local.followers.deleted.insert(path.clone());
+        }
+    }
+
+    /// Returns the path and version that a move gave to an entry which this device deleted or renamed.
+    pub(in crate::engine) fn revived_by_move(
+        &self,
+        path: &RelPath,
+        merge: &Merge,
+        store: Store<'_>,
+    ) -> Option<(RelPath, Dot)> {
+        let (replica, moves) = (&merge.replica, &self.local.dir_moves);
+        let state = store.path_state(path)?;
+        let deletions = || state.heads.iter().filter(|head| head.entry.is_none());
+        let moved_dir = |deletion: &Version| moves.move_in_event(path, deletion.dot).map(|moved| &moved.from);
+        let own = deletions().find(|head| replica.is_own(head.dot.device))?;
+        // Of two renames, only the inner one is repeated, so two devices never delete each other's result.
+        let inner = moved_dir(own);
+        deletions()
+            .filter_map(moved_dir)
+            .find(|outer| inner.is_none_or(|inner| inner.is_below(outer)))?;
+        let Item::Del { moved_to, .. } = store.item_at(own.dot)? else {
+            return None;
+        };
+        let (to, _) = moves.route_outside(path, inner, Some((own.dot, own.hlc)), replica, store)?;
+        if moved_to.as_ref() == Some(&to) {
+            return None;
+        }
+        let there = store.path_state(&to)?;
+        let [moved] = there.heads.as_slice() else {
+            return None;
+        };
+        let node = moved.node()?;
+        let mut equal = store.versions_of(path);
+        equal.retain(|_, version| version.node() == Some(node));
+        let is_unchanged = own.base.iter().any(|dot| equal.contains_key(dot));
+        let was_restored = !node.is_dir() && equal.values().any(|version| version.hlc > own.hlc);
+        let was_moved = node.is_dir()
+            || matches!(store.item_at(moved.dot)?, Item::Put(put) if put.moved_from.is_some() && put.moved_from != moved_to);
+        (is_unchanged && was_moved && !was_restored && !replica.is_own(moved.dot.device))
+            .then_some((to, moved.dot))
+    }
+
+    /// Deletes the version that this device carried away from a path, if the user removed the file there before it was moved on
+    /// disk. No device may have its bytes any more.
+    pub(in crate::engine::folder::publish) fn delete_carried(
+        &self,
+        path: &RelPath,
+        have: &Installed,
+        draft: &mut Draft,
+        merge: &Merge,
+        store: Store<'_>,
+    ) {
+        if have.is_set_aside() || draft.moved.contains_key(path) {
+            return;
+        }
+        let deletions = store.path_state(path).unwrap_or_default().heads_with(None);
+        for carry in deletions
+            .into_iter()
+            .filter(|dot| merge.replica.is_own(dot.device))
+        {
+            let Some(Item::Del {
+                moved_to: Some(to), ..
+            }) = store.item_at(carry)
+            else {
+                continue;
+            };
+            let there = store.path_state(&to).unwrap_or_default();
+            let mut base = there.heads_with(Some(&have.entry.node));
+            base.retain(|dot| (dot.device, dot.seq) == (carry.device, carry.seq));
+            let has_arrived = |name: &RelPath| {
+                self.work.is_busy(name)
+                    || store
+                        .installed(name)
+                        .is_some_and(|row| row.entry.node == have.entry.node)
+            };
+            if !base.is_empty()
+                && !there
+                    .shown
+                    .iter()
+                    .map(|(name, _)| name)
+                    .chain([&to])
+                    .any(has_arrived)
+                && self.may_repeat_deletion(path, &to, merge, store)
+                && draft.written.insert(to.clone())
+            {
+                draft.add(Item::Del {
+                    path: to,
+                    base,
+                    moved_to: None,
+                });
+            }
+        }
+    }
+
+    pub(in crate::engine) fn may_repeat_deletion(
+        &self,
+        from: &RelPath,
+        to: &RelPath,
+        merge: &Merge,
+        store: Store<'_>,
+    ) -> bool {
+        let is_changing = |path: &RelPath| self.local.is_waiting(path) || self.local.renames.covers(path);
+        merge.replica.may_write(to)
+            && merge.is_free(to, store)
+            && !self.mass.is_unanswered(from)
+            && !self.is_ignored(to, None, None)
+            && !is_changing(from)
+            && !is_changing(to)
+    }
+}

@@ -1,0 +1,134 @@
+//! Classifies a joining device's files: old copies of the group's files, new files, and files awaiting a decision.
+
+use super::Local;
+use crate::engine::context::Context;
+use crate::engine::folder::{Folder, Phase};
+use crate::engine::io::{JoinCounts, Observed};
+use crate::engine::merge::Merge;
+use crate::engine::merge::draft::Draft;
+use crate::rel_path::RelPath;
+use crate::tree::Installed;
+
+/// Setting: the counts so far, [`JoinCounts::same`], `old` and `new` as u64, little-endian.
+pub(in crate::engine::folder) const JOIN_COUNTS: &str = "join_counts";
+
+/// Reads what [`Folder::keep_join_counts`] wrote.
+pub(super) fn read_counts(bytes: &[u8]) -> JoinCounts {
+    let mut numbers = bytes.chunks_exact(8).map(|chunk| {
+        let mut eight = [0; 8];
+        eight.copy_from_slice(chunk);
+        u64::from_le_bytes(eight)
+    });
+    let mut next = || numbers.next().unwrap_or_default();
+    JoinCounts {
+        same: next(),
+        old: next(),
+        new: next(),
+        differing: 0,
+    }
+}
+
+impl Local {
+    /// Returns the joiner's files, counted by kind, while some are held.
+    pub(in crate::engine) fn join_counts(&self) -> Option<JoinCounts> {
+        let differing = self.held.len() as u64;
+        (differing > 0).then_some(JoinCounts {
+            differing,
+            ..self.counts
+        })
+    }
+
+    /// Returns whether files that were held wait to be published.
+    pub(in crate::engine) const fn is_releasing(&self) -> bool {
+        self.releasing
+    }
+}
+
+impl Folder {
+    /// Classifies a joiner's file or, if `joining` is not set, one that was ignored until now: as an old copy, a file of unknown
+    /// origin, or one that the group never had.
+    pub(super) fn joiner_entry(
+        &mut self,
+        path: RelPath,
+        after: Observed,
+        joining: bool,
+        draft: &mut Draft,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        let want = merge.want(&path, cx.store());
+        let same = want.as_ref().filter(|want| want.entry.node == after.entry.node);
+        let (dots, copy_of) = match same {
+            Some(want) => (want.dots.clone(), want.copy_of.clone()),
+            None => (cx.store().versions_with(&path, &after.entry.node), None),
+        };
+        if same.is_some() || !dots.is_empty() {
+            if !after.entry.node.is_dir() {
+                let counts = &mut self.local.counts;
+                let count = if same.is_some() {
+                    &mut counts.same
+                } else {
+                    &mut counts.old
+                };
+                *count += 1;
+            }
+            cx.keep_manifest(&after);
+            let installed = Installed {
+                entry: after.entry,
+                fingerprint: after.fingerprint,
+                dots,
+                copy_of,
+            };
+            self.record_installed(&path, Some(installed), cx);
+            draft.adopted.push(path);
+        } else if want.is_none() && !cx.store().has_history(&path) {
+            self.local.counts.new += u64::from(!after.entry.node.is_dir());
+            self.changed(path, None, (after, false), draft, merge, cx);
+        } else if after.entry.node.is_dir() {
+            // A directory of any origin counts as the wanted directory there, or is removed if it is empty.
+            let installed = Installed {
+                entry: after.entry,
+                fingerprint: after.fingerprint,
+                dots: Vec::new(),
+                copy_of: None,
+            };
+            self.record_installed(&path, Some(installed), cx);
+            draft.adopted.push(path);
+        } else if joining {
+            self.note_lookalike(&path, &after, want.as_ref(), cx.now.wall_ms);
+            self.local.held.insert(path, after);
+        } else {
+            self.changed(path, None, (after, true), draft, merge, cx);
+        }
+    }
+
+    pub(super) fn held_changed(&mut self, path: RelPath, after: Option<Observed>, draft: &mut Draft) {
+        match after {
+            Some(after) => {
+                self.local.held.insert(path, after);
+            }
+            None => {
+                self.local.held.remove(&path);
+                draft.adopted.push(path);
+            }
+        }
+    }
+
+    pub(in crate::engine) fn keep_join_counts(&mut self, cx: &mut Context<'_>) {
+        let JoinCounts { same, old, new, .. } = self.local.counts;
+        let bytes = [same, old, new].iter().flat_map(|n| n.to_le_bytes()).collect();
+        cx.pending.set_setting(JOIN_COUNTS, Some(bytes));
+    }
+
+    /// Ends the release once all files that were held are published.
+    pub(in crate::engine) fn note_released(&mut self, cx: &mut Context<'_>) {
+        let waits = |local: &Local| {
+            let mut all = local.queue.values().chain(local.behind_installs.values());
+            all.any(|change| change.import)
+        };
+        if self.local.releasing && (self.phase == Phase::Removed || !waits(&self.local)) {
+            self.local.releasing = false;
+            self.forget_joining(cx);
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! One deletion or rewrite, and its inverse.
+
+use crate::engine::context::Store;
+use crate::fold::Version;
+use crate::ids::{ContentHash, Dot};
+use crate::ledger::{Put, PutFlags};
+use crate::rel_path::RelPath;
+use crate::time::Hlc;
+use crate::tree::{Entry, Node};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::engine) enum Kind {
+    Deletion,
+    Rewrite,
+}
+
+/// A version that replaced an existing entry, and the versions with which its author continued it.
+#[derive(Debug, Clone)]
+pub(in crate::engine) struct Change {
+    pub(super) kind: Kind,
+    pub(in crate::engine) first: Dot,
+    pub(super) last: Dot,
+    /// The time of `first`.
+    pub(super) hlc: Hlc,
+    /// The replaced entry.
+    pub(in crate::engine) before: Entry,
+    /// The path of the replaced entry; the change itself may follow a rename.
+    pub(super) before_path: RelPath,
+    /// The time at which the replaced entry was written.
+    pub(super) before_hlc: Hlc,
+    /// The content of `last`, unless it is empty.
+    pub(super) after: Option<ContentHash>,
+    /// The last entry that the change wrote, even if it was moved away since.
+    pub(super) written: Option<Node>,
+    /// Whether this is ordinary work, which does not count towards the limit.
+    pub(super) is_routine: bool,
+    /// Whether `last` may be a user's work: a later save, or a file that was moved here.
+    pub(super) keep_both: bool,
+    /// Whether a conflict copy of the path was deleted as well.
+    pub(super) lost_copy: bool,
+}
+
+/// The present effect of a change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Effect {
+    /// The change still determines its path.
+    Current,
+    /// The replaced content was written again.
+    Reverted,
+    /// Other work on the path takes precedence.
+    Superseded,
+}
+
+impl Change {
+    /// Returns whether a version is the result of this change, perhaps with another mode or time.
+    pub(super) fn led_to(&self, version: &Version) -> bool {
+        version.dot == self.last || version.origins.iter().any(|origin| origin.dot == self.last)
+    }
+
+    /// Returns the change's effect. `is_mass` tells whether another version of the path is itself part of a mass change.
+    pub(super) fn effect(&self, path: &RelPath, is_mass: impl Fn(Dot) -> bool, store: Store<'_>) -> Effect {
+        let state = store.path_state(path).unwrap_or_default();
+        let is_before = |version: &Version| version.node() == Some(&self.before.node);
+        if state.heads.iter().any(is_before) {
+            return Effect::Reverted;
+        }
+        let is_head = state.heads.iter().any(|head| self.led_to(head));
+        if is_head && state.heads.len() == 1 && !self.keep_both {
+            return Effect::Current;
+        }
+        let versions = store.versions_of(path);
+        let writes = || {
+            versions
+                .values()
+                .filter(|version| version.origins.is_empty() && !version.standing.fenced)
+        };
+        if writes().any(|version| version.hlc > self.hlc && is_before(version)) {
+            return Effect::Reverted;
+        }
+        let replaces_before = |version: &Version| {
+            let mut base = version.base.iter().filter_map(|dot| versions.get(dot));
+            version.hlc > self.before_hlc && base.any(is_before)
+        };
+        // A concurrent deletion or move does not remove a rewritten file.
+        let is_rewritten = state
+            .heads
+            .iter()
+            .any(|head| self.led_to(head) && head.entry.is_some());
+        let is_rival = |version: &Version| {
+            (version.entry.is_some() || !is_rewritten)
+                && version.dot.device != self.first.device
+                && replaces_before(version)
+                && !is_mass(version.dot)
+        };
+        if is_head && !writes().any(is_rival) {
+            Effect::Current
+        } else {
+            Effect::Superseded
+        }
+    }
+
+    /// Returns whether the replaced entry is still authorized. The removal of its author may have undone it since.
+    pub(in crate::engine) fn is_before_valid(&self, store: Store<'_>) -> bool {
+        let versions = store.versions_of(&self.before_path);
+        versions
+            .values()
+            .any(|version| version.node() == Some(&self.before.node))
+    }
+
+    /// Returns the item that undoes a change whose effect is [`Effect::Current`].
+    ///
+    /// A file that replaces nothing is written like a joiner's file, which loses every conflict. An edit made on an offline
+    /// device therefore keeps the path.
+    pub(in crate::engine) fn inverse(&self, path: &RelPath, store: Store<'_>) -> Put {
+        let is_plain_deletion = self.kind == Kind::Deletion && self.first == self.last;
+        let import = self.keep_both || (is_plain_deletion && !self.before.node.is_dir());
+        let state = store.path_state(path).unwrap_or_default();
+        let replaced = state.heads.iter().filter(|head| !import && self.led_to(head));
+        Put {
+            path: path.clone(),
+            entry: self.before.clone(),
+            base: replaced.map(|head| head.dot).collect(),
+            flags: PutFlags {
+                import,
+                metadata: false,
+            },
+            moved_from: None,
+        }
+    }
+}
+
+/// Returns the content of a file that is not empty.
+pub(in crate::engine) fn content_of(entry: &Entry) -> Option<ContentHash> {
+    entry.node.content().filter(|_| entry.node.size() > 0)
+}

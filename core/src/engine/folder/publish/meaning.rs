@@ -1,0 +1,283 @@
+//! Interprets one change on disk, at the moment in which it is published.
+
+use super::{Change, entry_over};
+use crate::engine::context::Context;
+use crate::engine::folder::{Folder, Phase};
+use crate::engine::io::Observed;
+use crate::engine::merge::Merge;
+use crate::engine::merge::draft::Draft;
+use crate::file_set::WITHHELD;
+use crate::ledger::{Item, Put, PutFlags};
+use crate::rel_path::RelPath;
+use crate::tree::Installed;
+
+impl Folder {
+    /// Interprets one change, and adds the resulting items to the draft.
+    pub(in crate::engine) fn take_change(
+        &mut self,
+        path: RelPath,
+        mut change: Change,
+        draft: &mut Draft,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        let have = cx.store().installed(&path);
+        if change.is_date_of_other(have.as_ref()) {
+            return;
+        }
+        if change
+            .after
+            .as_ref()
+            .is_some_and(|after| after.fingerprint == WITHHELD)
+        {
+            self.withhold(path, have, draft, merge, cx);
+            return;
+        }
+        if let (Some(after), Some(have)) = (&mut change.after, &have) {
+            after.entry = entry_over(have, after);
+        }
+        if self.is_report_ignored(&path, change.after.as_ref(), have.as_ref()) {
+            return;
+        }
+        if path.is_own() && have.as_ref().is_none_or(|have| have.copy_of.is_none()) {
+            self.hidden_place_taken(path, change, draft, merge, cx);
+            return;
+        }
+        if change.after.is_none() && self.local.refused.remove(&path).is_some() {
+            self.work.retry_given_up();
+        }
+        if self.local.holds(&path) && !change.import {
+            self.held_changed(path, change.after, draft);
+            return;
+        }
+        if let Some(after) = &change.after {
+            self.publish_reused_dirs(&path, after, draft, merge, cx.store());
+        }
+        let joining = self.phase == Phase::Scanning { joining: true };
+        let brought = |after: &Observed| joining && have.is_none() && !after.entry.node.is_dir();
+        let brought = !change.import && change.after.as_ref().is_some_and(brought);
+        if self.is_known(&path, &change, have.as_ref(), draft, merge, cx) {
+            self.local.counts.same += u64::from(brought);
+            draft.adopted.push(path);
+            return;
+        }
+        if self.withdraw_import(&path, &change, draft, merge, cx) {
+            return;
+        }
+        if self.reject(&path, &change, have.as_ref(), merge, cx) {
+            draft.adopted.push(path);
+            return;
+        }
+        if let Some(have) = have
+            .as_ref()
+            .filter(|_| change.after.is_none() || change.is_dir())
+        {
+            self.delete_carried(&path, have, draft, merge, cx.store());
+        }
+        match change.after {
+            Some(after) if path.is_own() => {
+                self.hidden_copy_changed(&path, have, after, draft, merge, cx);
+            }
+            Some(after)
+                if have.is_none()
+                    && !change.import
+                    && (joining || self.is_unseen(&path, merge, cx.store())) =>
+            {
+                self.joiner_entry(path, after, joining, draft, merge, cx);
+            }
+            Some(after) if have.is_none() && self.local.renames.defer_copy(&path, &after, draft) => {}
+            Some(after) => self.changed(path, have, (after, change.import), draft, merge, cx),
+            None if have.as_ref().is_some_and(Installed::is_set_aside) => {
+                self.record_installed(&path, None, cx);
+                draft.adopted.push(path);
+            }
+            None => {
+                self.vanished(&path, have, draft, merge, cx);
+                draft.adopted.push(path);
+            }
+        }
+    }
+
+    /// Stops syncing a companion. One that this device published is deleted from the ledger: a device with an older release would
+    /// apply the stale log to every later version of the database. Another device's may still be in use there.
+    fn withhold(
+        &mut self,
+        path: RelPath,
+        have: Option<Installed>,
+        draft: &mut Draft,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        let Some(have) = have else { return };
+        if have.dots.iter().all(|dot| merge.replica.is_own(dot.device)) && merge.replica.may_write(&path) {
+            self.vanished(&path, Some(have), draft, merge, cx);
+        } else {
+            self.record_installed(
+                &path,
+                Some(Installed {
+                    fingerprint: WITHHELD,
+                    ..have
+                }),
+                cx,
+            );
+        }
+        draft.adopted.push(path);
+    }
+
+    /// Returns whether a change needs no event: the disk has the recorded entry, or the wanted one. Records the latter, and
+    /// discards the versions that were there before.
+    fn is_known(
+        &mut self,
+        path: &RelPath,
+        change: &Change,
+        have: Option<&Installed>,
+        draft: &mut Draft,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) -> bool {
+        let Some(after) = &change.after else {
+            return have.is_none();
+        };
+        let is_same = |have: &&Installed| {
+            have.entry == after.entry || merge.has_bits_back(path, have, &after.entry, cx.store())
+        };
+        if let Some(have) = have.filter(is_same) {
+            if have.entry.node.is_dir() && have.fingerprint.ino != after.fingerprint.ino {
+                self.local.vanished.insert(path, have);
+            }
+            if have.fingerprint != after.fingerprint {
+                let installed = Installed {
+                    entry: after.entry.clone(),
+                    fingerprint: after.fingerprint,
+                    ..have.clone()
+                };
+                self.record_installed(path, Some(installed), cx);
+            }
+            return true;
+        }
+        if have.is_none() && self.local.vanished.file(path, after).is_some() {
+            // Other devices that moved the file here as well need to know that this user did: a new file at its old path is a
+            // different one.
+            return false;
+        }
+        let Some(want) = merge
+            .want(path, cx.store())
+            .filter(|want| want.is_met_by(&after.entry))
+        else {
+            return false;
+        };
+        cx.keep_manifest(after);
+        if let Some(have) = have {
+            merge.give_up(path, have, &want.dots, draft, cx.store());
+        }
+        let origin = want.copy_of.as_ref().unwrap_or(path);
+        draft
+            .found
+            .extend(want.dots.iter().map(|dot| (origin.clone(), *dot)));
+        let installed = Installed {
+            entry: after.entry.clone(),
+            fingerprint: after.fingerprint,
+            dots: want.dots,
+            copy_of: want.copy_of,
+        };
+        self.record_installed(path, Some(installed), cx);
+        true
+    }
+
+    /// Publishes a new or changed entry.
+    pub(in crate::engine) fn changed(
+        &mut self,
+        path: RelPath,
+        have: Option<Installed>,
+        (after, import): (Observed, bool),
+        draft: &mut Draft,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        cx.keep_manifest(&after);
+        let origin = merge.discard_copy(have.as_ref(), draft, cx.store());
+        let is_copy = origin.is_some();
+        let moved_from = origin.or_else(|| {
+            draft
+                .vanished
+                .get(&(after.fingerprint.ino, after.entry.node.clone()))
+                .cloned()
+        });
+        let entry = self.without_lock_mode(&path, &after, draft, merge, cx.store());
+        let moved_from = moved_from.or_else(|| self.local.vanished.take_file(&path, &after));
+        let mut base = Vec::new();
+        let mut metadata = false;
+        let pending = self.merging.take_pending(&path, have.as_ref(), &after.entry.node);
+        if let Some((note, _)) = &pending {
+            base = merge.base_of_merge(note, cx.store());
+            draft.annotate(note);
+        } else if !is_copy && !import {
+            let state = cx.store().path_state(&path).unwrap_or_default();
+            base = self.moves_shared(have.as_ref(), &after, &state, cx.store());
+            metadata = have
+                .as_ref()
+                .is_some_and(|have| have.entry.node == after.entry.node);
+            // Another file that was moved here is no newer save of this one.
+            if !metadata && moved_from.is_none() {
+                base.extend(merge.superseded_saves(&path, &after.entry, draft.wall_ms, &state, cx.store()));
+            }
+            base = merge.base_of(&path, have.as_ref(), base, &state, cx.store());
+        }
+        if let Some(have) = have
+            .as_ref()
+            .filter(|have| have.fingerprint.ino != after.fingerprint.ino)
+        {
+            self.local.vanished.insert(&path, have);
+        }
+        let dot = draft.next_dot(merge.replica.own_log().name);
+        let flags = PutFlags { import, metadata };
+        let mut entry = merge.published_entry(&path, have.as_ref(), &entry, cx.store());
+        if let Some((_, Some(mode))) = pending.filter(|_| !merge.keeps_modes) {
+            entry.mode = mode;
+        }
+        let installed = Installed {
+            entry: after.entry,
+            fingerprint: after.fingerprint,
+            dots: vec![dot],
+            copy_of: None,
+        };
+        self.record_installed(&path, Some(installed), cx);
+        draft.written.insert(path.clone());
+        draft.add(Item::Put(Put {
+            path,
+            entry,
+            base,
+            flags,
+            moved_from,
+        }));
+    }
+
+    /// Publishes a deletion.
+    fn vanished(
+        &mut self,
+        path: &RelPath,
+        have: Option<Installed>,
+        draft: &mut Draft,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        if merge.discard_copy(have.as_ref(), draft, cx.store()).is_none() {
+            let state = cx.store().path_state(path).unwrap_or_default();
+            let base = merge.base_of(path, have.as_ref(), Vec::new(), &state, cx.store());
+            if !base.is_empty() {
+                let moved_to = draft.moved.get(path).cloned();
+                match have {
+                    Some(have) if moved_to.is_none() => self.local.vanished.insert(path, &have),
+                    have => draft.moved_rows.extend(have.map(|have| (path.clone(), have))),
+                }
+                draft.written.insert(path.clone());
+                draft.add(Item::Del {
+                    path: path.clone(),
+                    base,
+                    moved_to,
+                });
+            }
+        }
+        self.record_installed(path, None, cx);
+    }
+}

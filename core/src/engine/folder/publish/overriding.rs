@@ -1,0 +1,162 @@
+//! The override of a send-only folder: publishes the installed entries over everything that differs (docs/internals/modes.md).
+//!
+//! It uses ordinary Puts, Dels and Discards, so every release applies it, and the other devices keep what it replaces as old
+//! versions. A crash may leave it half done; the remaining paths still differ.
+
+use std::collections::BTreeMap;
+
+use crate::engine::context::{Context, Store};
+use crate::engine::folder::{Folder, Phase};
+use crate::engine::io::CommandError;
+use crate::engine::merge::Merge;
+use crate::engine::merge::draft::Draft;
+use crate::ids::Dot;
+use crate::ledger::{Item, MAX_DOTS, Put, PutFlags};
+use crate::rel_path::RelPath;
+use crate::tree::Installed;
+
+/// What an override does to the group's entry at a path.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum OverrideOutcome {
+    /// It is replaced with this device's.
+    Replaced,
+    /// The group had none, and gets this device's.
+    Restored,
+    /// It is deleted, because this device has none.
+    Deleted,
+    /// It stays, for this reason.
+    Skipped(&'static str),
+}
+
+/// The outcomes of an override, by path.
+pub type OverrideReport = BTreeMap<RelPath, OverrideOutcome>;
+
+impl Folder {
+    /// Returns what an override does at a path that differs.
+    fn override_outcome(&self, path: &RelPath, merge: &Merge, store: Store<'_>) -> OverrideOutcome {
+        let (want, have) = (merge.want(path, store), store.installed(path));
+        let origin = want.as_ref().and_then(|want| want.copy_of.as_ref());
+        let is_copy = origin.is_some() && (have.is_none() || path.is_own());
+        let target = origin.filter(|_| is_copy).unwrap_or(path);
+        let local = &self.local;
+        let is_changing = local.is_waiting(path)
+            || local.renames.covers(path)
+            || local.is_unfinished(path, false)
+            || have.as_ref().is_some_and(Installed::is_set_aside);
+        let content = have.as_ref().and_then(|have| have.entry.node.content());
+        let finding = self.scrub.findings.get(path);
+        if !merge.replica.may_write(target) {
+            OverrideOutcome::Skipped("this device has no write access to it")
+        } else if local.holds(path) || local.guard.covers(path) {
+            OverrideOutcome::Skipped("it awaits confirmation; see syncctl status")
+        } else if finding.is_some_and(|finding| Some(finding.found) == content) {
+            OverrideOutcome::Skipped("it may be damaged; see syncctl scrub")
+        } else if is_changing {
+            OverrideOutcome::Skipped("a local change is not published yet; try again")
+        } else if merge
+            .open_lock_of_other(target, store)
+            .is_some_and(|lock| lock.item.durable)
+        {
+            OverrideOutcome::Skipped("another device has locked it")
+        } else if store.is_live(target)
+            && merge.lacks_lock(target, &store.path_state(target).unwrap_or_default())
+        {
+            OverrideOutcome::Skipped("it requires a lock; run syncctl lock")
+        } else if is_copy || have.is_none() {
+            OverrideOutcome::Deleted
+        } else if want.is_some() {
+            OverrideOutcome::Replaced
+        } else {
+            OverrideOutcome::Restored
+        }
+    }
+
+    /// Returns the paths at which a send-only folder differs from the group, and what an override does there.
+    pub(in crate::engine) fn differences(&self, merge: &Merge, store: Store<'_>) -> OverrideReport {
+        let differing = self.work.all_needed();
+        differing
+            .filter(|path| !merge.may_install(path, store))
+            .map(|path| (path.clone(), self.override_outcome(path, merge, store)))
+            .collect()
+    }
+
+    /// Returns the versions that an override of a path replaces: all but the conflict copies that are in this folder.
+    fn override_base(&self, path: &RelPath, store: Store<'_>) -> Vec<Dot> {
+        let state = store.path_state(path).unwrap_or_default();
+        let copies = state.shown.iter().filter(|(name, _)| !self.work.needs(name));
+        let installed = copies.filter_map(|(name, _)| store.installed(name));
+        let kept: Vec<Dot> = installed.flat_map(|copy| copy.dots).collect();
+        let mut base: Vec<Dot> = state.standing().map(|version| version.dot).collect();
+        base.retain(|dot| !kept.contains(dot));
+        base.sort();
+        base.truncate(usize::try_from(MAX_DOTS).unwrap_or(usize::MAX));
+        base
+    }
+
+    /// Adds the item to a draft that gives the group this device's entry at a path, or its absence.
+    pub(in crate::engine) fn override_path(
+        &mut self,
+        path: RelPath,
+        draft: &mut Draft,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        let have = cx.store().installed(&path).filter(|_| !path.is_own());
+        let copy = merge
+            .want(&path, cx.store())
+            .and_then(|want| Some((want.copy_of?, want.dots)));
+        let base = self.override_base(&path, cx.store());
+        match (have, copy) {
+            (Some(have), _) => {
+                let entry = merge.published_entry(&path, Some(&have), &have.entry, cx.store());
+                let installed = Installed {
+                    dots: vec![draft.next_dot(merge.replica.own_log().name)],
+                    copy_of: None,
+                    ..have
+                };
+                self.record_installed(&path, Some(installed), cx);
+                draft.add(Item::Put(Put {
+                    path,
+                    entry,
+                    base,
+                    flags: PutFlags::default(),
+                    moved_from: None,
+                }));
+            }
+            // The copy may show this device's own version, which the override of its origin brings back.
+            (None, Some((origin, _))) if self.work.needs(&origin) => {}
+            (None, Some((path, mut drop))) => {
+                drop.sort();
+                drop.truncate(usize::try_from(MAX_DOTS).unwrap_or(usize::MAX));
+                draft.add(Item::Discard { path, drop });
+            }
+            (None, None) if base.is_empty() => {}
+            (None, None) => draft.add(Item::Del {
+                path,
+                base,
+                moved_to: None,
+            }),
+        }
+    }
+
+    pub(in crate::engine) fn check_may_override(&self, merge: &Merge) -> Result<(), CommandError> {
+        if merge.replica.mode.receives() {
+            return Err(CommandError::Invalid(
+                "Only a send-only folder can override the changes of other devices",
+            ));
+        }
+        self.check_may_answer(false, merge)?;
+        if self.rests() {
+            return Err(CommandError::Invalid(
+                "Cannot override while sync is paused or stopping; run syncctl resume",
+            ));
+        }
+        if self.phase != Phase::Running || self.local.is_releasing() {
+            return Err(CommandError::Invalid(
+                "Cannot override until the folder has been scanned; see syncctl status",
+            ));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,104 @@
+//! Changes that this device's role, or the receive-only mode, does not let it make.
+//!
+//! They are not published. The group's version at the path is restored, and the
+//! edited file is kept as an old version. A file at a path where the group has nothing is left alone, and checked again when the
+//! role changes.
+
+use super::Change;
+use crate::engine::context::Context;
+use crate::engine::context::path_map::below;
+use crate::engine::folder::{Folder, Phase};
+use crate::engine::io::{Notification, Observed};
+use crate::engine::merge::Merge;
+use crate::rel_path::RelPath;
+use crate::tree::Installed;
+
+/// The maximum number of such files that are remembered, so that each is reported once; any others are reported at every scan.
+const MAX_REFUSED: usize = 16_384;
+
+impl Folder {
+    /// Handles a change that this device may not publish; returns `false` if it may.
+    pub(super) fn reject(
+        &mut self,
+        path: &RelPath,
+        change: &Change,
+        have: Option<&Installed>,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) -> bool {
+        let origin = have.and_then(|have| have.copy_of.as_ref());
+        // Giving up a copy is a change of its origin only, not of the path where the copy is shown.
+        let is_of_origin = origin.is_some() && (path.is_own() || change.after.is_none());
+        if merge.replica.may_write(origin.unwrap_or(path)) && (is_of_origin || merge.replica.may_write(path))
+        {
+            return false;
+        }
+        let wanted = merge.want(path, cx.store()).is_some();
+        let known = change.after.as_ref().map(|after| after.fingerprint);
+        // A file that was left alone may have become the group's in the meantime, and have been deleted from it again.
+        let is_news = wanted || have.is_some();
+        if !is_news && known.is_some() && self.local.refused.get(path) == known.as_ref() {
+            return true;
+        }
+        self.local.refused.remove(path);
+        match &change.after {
+            Some(after) if wanted => self.record_refused(path, after, cx),
+            Some(after) => {
+                if self.local.refused.len() < MAX_REFUSED {
+                    self.local.refused.insert(path.clone(), after.fingerprint);
+                }
+                self.forget_row(path, have, cx);
+            }
+            None => self.forget_row(path, have, cx),
+        }
+        if change.after.is_some() || wanted {
+            self.notify_rejected(path, cx);
+        }
+        true
+    }
+
+    /// Records the entry at a path where another one is wanted. The wanted one is then restored, and this one kept as an old
+    /// version.
+    pub(super) fn record_refused(&mut self, path: &RelPath, after: &Observed, cx: &mut Context<'_>) {
+        // An override may publish the entry later.
+        cx.keep_manifest(after);
+        let refused = Installed {
+            entry: after.entry.clone(),
+            fingerprint: after.fingerprint,
+            dots: Vec::new(),
+            copy_of: None,
+        };
+        self.record_installed(path, Some(refused), cx);
+    }
+
+    /// Notifies the user that a change was not published.
+    pub(super) fn notify_rejected(&mut self, path: &RelPath, cx: &mut Context<'_>) {
+        self.rejected += 1;
+        cx.notify(Notification::ChangeRejected { path: path.clone() });
+    }
+
+    fn forget_row(&mut self, path: &RelPath, have: Option<&Installed>, cx: &mut Context<'_>) {
+        if have.is_some() {
+            self.record_installed(path, None, cx);
+        }
+    }
+
+    /// Returns whether a directory contains files that this device may not publish. The directory stays until the user removes
+    /// them; retrying would change nothing.
+    pub(in crate::engine::folder) fn holds_refused(&self, holds: &[RelPath]) -> bool {
+        let refused = |held: &RelPath| {
+            self.local.refused.contains_key(held) || below(&self.local.refused, held).next().is_some()
+        };
+        holds.iter().any(refused)
+    }
+
+    /// Scans the folder again after a change of this device's rights, to check the files that were left alone.
+    pub(in crate::engine) fn own_role_changed(&mut self, cx: &mut Context<'_>) {
+        self.rejected = 0;
+        self.local.refused.clear();
+        self.work.retry_given_up();
+        if matches!(self.phase, Phase::Running) {
+            self.ask_scan(cx);
+        }
+    }
+}

@@ -1,0 +1,242 @@
+//! Detects renames in the scanner's reports.
+//!
+//! A renamed directory keeps its inode. File systems reuse the inodes of deleted directories, so its entries must match too.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Rename, within};
+use crate::engine::context::{Context, Store};
+use crate::engine::folder::{Folder, Phase};
+use crate::engine::io::Output;
+use crate::engine::merge::Merge;
+use crate::rel_path::RelPath;
+use crate::tree::{Fingerprint, Node};
+
+/// The maximum number of new directories that are remembered until their old paths are reported missing.
+const MAX_NEW_DIRS: usize = 8_192;
+/// The number of entries by which two directories with one inode are compared.
+const SAMPLE: usize = 256;
+
+impl Folder {
+    /// Looks for renames in the new reports, and sets aside the reports that belong to one.
+    pub(in crate::engine) fn detect_renames(&mut self, merge: &Merge, cx: &mut Context<'_>) {
+        let reported = std::mem::take(&mut self.local.renames.reported);
+        if reported.is_empty() || self.phase == (Phase::Scanning { joining: true }) {
+            return;
+        }
+        let files = self.moved_files(&reported, cx.store());
+        let mut dirs = self.moved_dirs(&reported, cx.store());
+        let witnesses = files
+            .iter()
+            .filter(|(from, to)| from.file_name() == to.file_name());
+        dirs.extend(witnesses.filter_map(|(from, to)| from.parent().zip(to.parent())));
+        for (from, to) in dirs {
+            if let Some((from, to, ino)) = self.outermost(from, to, cx.store()) {
+                self.ignoring.follow_rename(&from, &to, cx);
+                self.open_rename(from, to, Some(ino), cx);
+            }
+        }
+        if !files.is_empty() {
+            self.open_obstructed(files, merge, cx);
+        }
+        if self.local.renames.is_empty() {
+            return;
+        }
+        let undone: Vec<RelPath> = reported
+            .iter()
+            .filter_map(|path| self.undone_by(path, cx.store()))
+            .collect();
+        for path in &reported {
+            if self.local.renames.covers(path) {
+                self.local.park(path, cx.now.boot);
+            }
+        }
+        for from in undone {
+            self.abandon_rename(&from, cx);
+        }
+    }
+
+    /// Returns the fingerprint and node of the entry at a path, by the newest report or else by its row.
+    fn current(&self, path: &RelPath, store: Store<'_>) -> Option<(Fingerprint, Node)> {
+        match self.local.report(path) {
+            Some(change) => change
+                .after()
+                .map(|after| (after.fingerprint, after.entry.node.clone())),
+            None => store.installed(path).map(|row| (row.fingerprint, row.entry.node)),
+        }
+    }
+
+    /// Returns the inode of the directory that is at a path now.
+    pub(super) fn dir_inode(&self, path: &RelPath, store: Store<'_>) -> Option<u64> {
+        let (fingerprint, node) = self.current(path, store)?;
+        (node.is_dir() && fingerprint.ino != 0).then_some(fingerprint.ino)
+    }
+
+    /// Returns the old and new paths of the reported files that were moved.
+    fn moved_files(&self, reported: &[RelPath], store: Store<'_>) -> Vec<(RelPath, RelPath)> {
+        let local = &self.local;
+        let gone = reported.iter().filter(|path| local.seen_at(path).is_none());
+        let gone: BTreeMap<u64, &RelPath> = gone
+            .filter_map(|path| Some((store.installed(path)?.fingerprint.ino, path)))
+            .collect();
+        let pair = |to: &RelPath| {
+            let after = local.seen_at(to).filter(|after| !after.entry.node.is_dir())?;
+            let known = gone
+                .get(&after.fingerprint.ino)
+                .copied()
+                .or_else(|| local.moves.source(to));
+            let known = known.and_then(|from| Some((from.clone(), store.installed(from)?)));
+            let (from, row) = known.or_else(|| local.vanished.file(to, after).cloned())?;
+            let is_same =
+                row.entry.node == after.entry.node && row.fingerprint.mtime_ns == after.fingerprint.mtime_ns;
+            (is_same && row.copy_of.is_none()).then(|| (from, to.clone()))
+        };
+        reported.iter().filter_map(pair).collect()
+    }
+
+    /// Returns the reported directories that left their paths, each with the new directory that has its inode and entries.
+    fn moved_dirs(&mut self, reported: &[RelPath], store: Store<'_>) -> BTreeSet<(RelPath, RelPath)> {
+        let mut left = Vec::new();
+        for path in reported {
+            let after = self.local.seen_at(path);
+            if after.is_some_and(|after| !after.entry.node.is_dir()) {
+                continue;
+            }
+            let is = after.map(|after| after.fingerprint.ino);
+            let was = store
+                .installed(path)
+                .filter(|row| row.entry.node.is_dir())
+                .map(|row| row.fingerprint.ino);
+            if is != was {
+                let new_dirs = &mut self.local.renames.new_dirs;
+                if new_dirs.len() >= MAX_NEW_DIRS {
+                    new_dirs.clear();
+                }
+                new_dirs.extend(is.map(|ino| (ino, path.clone())));
+                left.extend(was.map(|ino| (path, ino)));
+            }
+        }
+        let moved = left.into_iter().filter_map(|(from, ino)| {
+            let to = self.local.renames.new_dirs.get(&ino)?;
+            self.has_entries_of(from, to, reported, store)
+                .then(|| (from.clone(), to.clone()))
+        });
+        moved.collect()
+    }
+
+    /// Returns whether a directory has an unchanged file of another one, or all of its names. Empty directories match only if
+    /// they were reported together.
+    fn has_entries_of(&self, from: &RelPath, to: &RelPath, reported: &[RelPath], store: Store<'_>) -> bool {
+        let next = |after: Option<&RelPath>| store.ask(|view| view.next_installed_below(Some(from), after));
+        let paths = std::iter::successors(next(None), |path| next(Some(path))).take(SAMPLE);
+        let paths = paths.chain(store.installed_below(Some(from)));
+        let rows = paths.filter_map(|path| Some((path.clone(), store.installed(&path)?)));
+        let rows = rows.filter(|(_, row)| !row.is_set_aside());
+        let mut has_all = None;
+        for (path, row) in rows {
+            let there = path.rebased(from, to).and_then(|new| self.current(&new, store));
+            let is_unchanged = |(fingerprint, node): &(Fingerprint, Node)| {
+                !node.is_dir() && *node == row.entry.node && fingerprint.mtime_ns == row.fingerprint.mtime_ns
+            };
+            if there.as_ref().is_some_and(is_unchanged) {
+                return true;
+            }
+            has_all = Some(has_all.unwrap_or(true) && there.is_some());
+        }
+        // The rename may have overtaken the installs of the directory's files.
+        let has_wanted = |path: RelPath| {
+            let there = path.rebased(from, to).and_then(|new| self.current(&new, store));
+            let state = store.path_state(&path).unwrap_or_default();
+            there.is_some_and(|(_, node)| node.size() > 0 && !state.heads_with(Some(&node)).is_empty())
+        };
+        has_all
+            .unwrap_or_else(|| reported.contains(to) || store.live_within(from).into_iter().any(has_wanted))
+    }
+
+    /// Returns the outermost directory whose rename took `from` to `to`, with its inode.
+    fn outermost(&self, from: RelPath, to: RelPath, store: Store<'_>) -> Option<(RelPath, RelPath, u64)> {
+        let parents = |(from, to): &(RelPath, RelPath)| {
+            from.parent()
+                .zip(to.parent())
+                .filter(|_| from.file_name() == to.file_name())
+        };
+        let renamed = std::iter::successors(Some((from, to)), parents).map_while(|(from, to)| {
+            let ino = self.dir_inode(&to, store).filter(|_| from != to)?;
+            let was_there = store
+                .installed(&from)
+                .is_some_and(|row| row.fingerprint.ino == ino);
+            (was_there || self.local.vanished.dir(ino) == Some(&from)).then_some((from, to, ino))
+        });
+        renamed.last()
+    }
+
+    /// Opens the renames of single files that cannot be published at once. The others are paired by `moves`.
+    fn open_obstructed(&mut self, files: Vec<(RelPath, RelPath)>, merge: &Merge, cx: &mut Context<'_>) {
+        let locks = merge.locks_of_others(cx.store());
+        for (from, to) in files {
+            let renames = &self.local.renames;
+            let is_part = renames.covers(&from) && renames.covers(&to);
+            let has_left = self.local.seen_at(&from).is_none() && cx.store().installed(&from).is_some();
+            if !is_part && has_left && self.obstacle(&from, &to, &locks, merge, cx.store()).is_some() {
+                self.open_rename(from, to, None, cx);
+            }
+        }
+    }
+
+    fn open_rename(&mut self, from: RelPath, to: RelPath, dir: Option<u64>, cx: &mut Context<'_>) {
+        let renames = &self.local.renames;
+        let is_known = renames
+            .covering(&from)
+            .any(|(old, rename)| from.rebased(old, &rename.to).as_ref() == Some(&to));
+        let is_nested = to.is_within(&from) || from.is_below(&to);
+        if is_known || is_nested || from.is_own() || to.is_own() {
+            return;
+        }
+        for replaced in [Some(from.clone()), renames.sources.get(&to).cloned()]
+            .into_iter()
+            .flatten()
+        {
+            self.abandon_rename(&replaced, cx);
+        }
+        let local = &mut self.local;
+        if local.report(&from).is_none() && !local.guard.is_scanning() {
+            cx.emit_now(Output::Rescan(vec![from.clone()]));
+        }
+        let rename = Rename {
+            to: to.clone(),
+            dir,
+            cursor: None,
+            held: None,
+        };
+        local.renames.open.insert(from.clone(), rename);
+        local.renames.sources.insert(to.clone(), from.clone());
+        local.renames.last_report_at = cx.now.boot;
+        for end in [&from, &to] {
+            for path in [within(&local.queue, end), within(local.moves.waiting(), end)].concat() {
+                local.park(&path, cx.now.boot);
+            }
+        }
+    }
+
+    /// Returns the old path of the open rename that a report contradicts: the entry has left its new path, or a file is back.
+    fn undone_by(&self, path: &RelPath, store: Store<'_>) -> Option<RelPath> {
+        let renames = &self.local.renames;
+        let exists = self.local.report(path)?.after.is_some();
+        if exists && renames.open.get(path).is_some_and(|rename| rename.dir.is_none()) {
+            return Some(path.clone());
+        }
+        let from = renames.sources.get(path)?;
+        (!exists || self.dir_inode(path, store) != renames.open.get(from)?.dir).then(|| from.clone())
+    }
+
+    /// Forgets an open rename. Its reports may be stale, since a directory that was moved back looks unchanged to the scanner.
+    fn abandon_rename(&mut self, from: &RelPath, cx: &mut Context<'_>) {
+        if let Some(Rename { to, .. }) = self.local.renames.remove(from) {
+            self.local.renames.drop_reports([from, &to]);
+            // Other renames may have been held for this one.
+            self.local.renames.checked_at = 0;
+            self.work.let_go_within([from, &to]);
+            cx.emit_now(Output::Rescan(vec![to, from.clone()]));
+        }
+    }
+}

@@ -1,0 +1,298 @@
+//! The purges that this device knows, and the guard that bounds them. [`purging`](crate::engine::purging) states the rules.
+
+pub(in crate::engine) mod state;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use self::state::Order;
+use super::Folder;
+use crate::access::Role;
+use crate::engine::context::{Context, Store};
+use crate::engine::io::CommandError;
+use crate::engine::lineage::former_versions;
+use crate::engine::merge::Merge;
+use crate::engine::purging::{MAX_FILES, PurgeJob, PurgePreview, PurgeStage};
+use crate::fold::Version;
+use crate::ids::{ContentHash, ShortId};
+use crate::ledger::annotation::purge::{MAX_IDS, Purge, PurgeDone};
+use crate::ledger::{Annotation as _, VerifiedEvent};
+use crate::rel_path::RelPath;
+use crate::time::{BootInstant, Hlc, Now};
+
+const WINDOW_MS: u64 = 7 * 24 * 3_600_000;
+/// The delay before a purge that had to wait is checked again; it doubles up to [`MAX_RETRY`].
+const MIN_RETRY: Duration = Duration::from_millis(500);
+const MAX_RETRY: Duration = Duration::from_secs(60);
+pub(in crate::engine) const SETTING: &str = "purges";
+
+/// The known purges, oldest first.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct Purges {
+    pub(in crate::engine) orders: Vec<Order>,
+    pub(in crate::engine) job: Option<PurgeJob>,
+    pub(in crate::engine) is_running: bool,
+    pub(in crate::engine) is_dirty: bool,
+    pub(in crate::engine) retry_at: Option<BootInstant>,
+    retry_delay: Duration,
+}
+
+impl Purges {
+    pub(in crate::engine) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Self {
+        let orders = settings.get(SETTING).and_then(|bytes| state::decode(bytes).ok());
+        Self {
+            orders: orders.unwrap_or_default(),
+            ..Self::default()
+        }
+    }
+
+    pub(in crate::engine) fn forget_group(&mut self) {
+        *self = Self {
+            is_dirty: !self.orders.is_empty(),
+            ..Self::default()
+        };
+    }
+
+    pub(in crate::engine) fn deadline(&self) -> Option<(BootInstant, &'static str)> {
+        self.retry_at.map(|at| (at, "purge"))
+    }
+
+    pub(in crate::engine) fn retry_later(&mut self, now: Now) {
+        self.retry_delay = (self.retry_delay * 2).clamp(MIN_RETRY, MAX_RETRY);
+        self.retry_at = Some(now.boot.after(self.retry_delay));
+    }
+
+    pub(in crate::engine) const fn changed(&mut self) {
+        (self.is_dirty, self.retry_at, self.retry_delay) = (true, None, Duration::ZERO);
+    }
+}
+
+impl Order {
+    pub(in crate::engine) const fn is_due(&self) -> bool {
+        matches!(self.stage, PurgeStage::Pending | PurgeStage::Approved)
+    }
+
+    /// Returns how much of the weekly allowance it uses.
+    const fn cost(&self, now: Now) -> u64 {
+        if now.wall_ms.saturating_sub(self.erased_at_ms) < WINDOW_MS {
+            self.files
+        } else {
+            0
+        }
+    }
+}
+
+fn content_of(version: &Version) -> Option<ContentHash> {
+    version.node()?.content()
+}
+
+fn current_contents(path: &RelPath, store: Store<'_>) -> BTreeSet<ContentHash> {
+    let state = store.path_state(path).unwrap_or_default();
+    state.standing().filter_map(content_of).collect()
+}
+
+/// Returns the contents of a file that a purge at `hlc` erases, and those that it leaves.
+fn split_contents(
+    purge: &Purge,
+    hlc: Hlc,
+    store: Store<'_>,
+) -> (BTreeSet<ContentHash>, BTreeSet<ContentHash>) {
+    let (mut past, mut exempt) = (
+        BTreeSet::new(),
+        &purge.keep | &current_contents(&purge.path, store),
+    );
+    exempt.insert(ContentHash::of(b""));
+    for version in store.versions_of(&purge.path).values() {
+        let contents = if version.hlc <= hlc {
+            &mut past
+        } else {
+            &mut exempt
+        };
+        contents.extend(content_of(version));
+    }
+    (&past - &exempt, exempt)
+}
+
+impl Purges {
+    /// Records an event's purge or confirmations, if `tag` is one of theirs.
+    pub(in crate::engine) fn apply_purges(
+        &mut self,
+        tag: u64,
+        event: &VerifiedEvent,
+        log: ShortId,
+        now: Now,
+        merge: &Merge,
+    ) {
+        let header = &event.header;
+        if tag == PurgeDone::TAG
+            && let Some(PurgeDone(ids)) = event.annotations().pop()
+        {
+            for order in self.orders.iter_mut().filter(|order| ids.contains(&order.id)) {
+                self.is_dirty |= order.confirmed.insert(header.author);
+            }
+        }
+        if tag != Purge::TAG || merge.replica.role_at(log, header.seq) < Some(Role::Admin) {
+            return;
+        }
+        let Some(purge) = event.annotations::<Purge>().pop() else {
+            return;
+        };
+        if self.orders.iter().any(|order| order.id == event.id) {
+            return;
+        }
+        if self.orders.len() >= MAX_IDS {
+            // A flood of purges must not push out those that count against the allowance.
+            let is_over = |order: &Order| {
+                matches!(order.stage, PurgeStage::Erased | PurgeStage::Rejected) && order.cost(now) == 0
+            };
+            let Some(oldest) = self.orders.iter().position(is_over) else {
+                return;
+            };
+            self.orders.remove(oldest);
+        }
+        self.orders.push(Order {
+            id: event.id,
+            author: header.author,
+            log,
+            seq: header.seq,
+            hlc: header.hlc,
+            purge,
+            stage: PurgeStage::Pending,
+            erased_at_ms: 0,
+            files: 0,
+            confirmed: BTreeSet::new(),
+        });
+        self.changed();
+    }
+
+    /// Holds pending purges during a mass change, and those whose author has lost its authority since.
+    pub(in crate::engine) fn guard_purges(&mut self, merge: &Merge, folder: &Folder) {
+        let is_alarmed = folder.has_mass_change(merge);
+        let replica = &merge.replica;
+        for order in self
+            .orders
+            .iter_mut()
+            .filter(|order| order.stage == PurgeStage::Pending)
+        {
+            if is_alarmed || replica.role_at(order.log, order.seq) < Some(Role::Admin) {
+                order.stage = PurgeStage::Held;
+                self.is_dirty = true;
+            }
+        }
+    }
+}
+
+impl Folder {
+    pub(in crate::engine) fn has_mass_change(&self, merge: &Merge) -> bool {
+        !self.mass_changes(merge).is_empty() || self.local.deletions_held() > 0
+    }
+}
+
+impl Purges {
+    /// Returns the job of a purge, unless one of its contents is in transit or has yet to be replaced in the folder.
+    pub(in crate::engine) fn purge_job(
+        &self,
+        order: &Order,
+        merge: &Merge,
+        folder: &Folder,
+        cx: &Context<'_>,
+    ) -> Option<PurgeJob> {
+        let (store, work, path) = (cx.store(), &folder.work, &order.purge.path);
+        let (contents, exempt) = split_contents(&order.purge, order.hlc, store);
+        let installed = store.installed(path).and_then(|file| file.entry.node.content());
+        let is_busy = |content: &ContentHash| {
+            let is_outdated =
+                |path: RelPath| merge.want(&path, store).and_then(|want| want.content()) != Some(*content);
+            installed == Some(*content)
+                || work.is_fetching(content)
+                || work.is_holding(content)
+                || cx.view.path_with_content(content).is_some_and(is_outdated)
+        };
+        let is_durable = cx.view.event(order.log, order.seq).is_some();
+        if !is_durable || work.is_installing() || contents.iter().any(is_busy) {
+            return None;
+        }
+        let orders = &self.orders;
+        let role = merge.replica.group.as_ref()?.role(&order.author);
+        let max_files = if order.stage == PurgeStage::Approved {
+            u64::MAX
+        } else if role < Some(Role::Admin) || orders.iter().any(|other| other.stage == PurgeStage::Held) {
+            0
+        } else {
+            MAX_FILES.saturating_sub(orders.iter().map(|other| other.cost(cx.now)).sum())
+        };
+        Some(PurgeJob {
+            contents,
+            max_files,
+            id: order.id,
+            path: path.clone(),
+            before_ms: order.hlc.wall_ms(),
+            exempt,
+        })
+    }
+}
+
+impl Folder {
+    pub(in crate::engine) fn plan_purge(
+        &self,
+        path: &RelPath,
+        merge: &Merge,
+        store: Store<'_>,
+    ) -> Result<(Vec<Purge>, PurgePreview), CommandError> {
+        if self.group_to_change(merge)?.role(&merge.replica.me) < Some(Role::Admin) {
+            return Err(CommandError::NotAllowed);
+        }
+        if self.has_mass_change(merge) {
+            return Err(CommandError::Invalid(
+                "Cannot purge while a mass change awaits an answer; see syncctl status",
+            ));
+        }
+        let keep = current_contents(path, store);
+        let past_of = |path: &RelPath| {
+            let (path, keep) = (path.clone(), keep.clone());
+            let purge = Purge { path, keep };
+            let (past, _) = split_contents(&purge, Hlc::from_bits(u64::MAX), store);
+            (purge, past)
+        };
+        let (purge, mut past) = past_of(path);
+        let mut purges = Vec::new();
+        if !past.is_empty() || !store.mentions(path).is_empty() {
+            purges.push(purge);
+        }
+        let (mut former_paths, mut shared_paths) = (BTreeSet::new(), BTreeSet::new());
+        for (name, own) in former_versions(store.view, path) {
+            let (purge, contents) = past_of(&name);
+            if contents.is_empty() && store.mentions(&name).is_empty() {
+                continue;
+            }
+            // An order covers a whole path, so it must not be given for one that has another file's history.
+            let own: BTreeSet<_> = own.iter().map(|version| version.dot).collect();
+            let is_foreign = |version: &Version| version.entry.is_some() && !own.contains(&version.dot);
+            if store.versions_of(&name).values().any(is_foreign) {
+                shared_paths.insert(name);
+            } else {
+                past.extend(contents);
+                purges.push(purge);
+                former_paths.insert(name);
+            }
+        }
+        if purges.is_empty() && shared_paths.is_empty() {
+            return Err(CommandError::Invalid(if keep.is_empty() {
+                "No file with past versions has this path; a purge takes one file, not a directory"
+            } else {
+                "This file has no past versions; to purge its current contents, delete or edit it first"
+            }));
+        }
+        let contents = past.iter().chain(&keep);
+        let remaining = contents
+            .filter_map(|content| store.view.path_with_content(content))
+            .collect();
+        let preview = PurgePreview {
+            versions: past.len() as u64,
+            remaining,
+            former_paths,
+            shared_paths,
+        };
+        Ok((purges, preview))
+    }
+}

@@ -1,0 +1,158 @@
+//! The reasons why a path is not in sync yet.
+
+use std::borrow::Cow;
+use std::time::Duration;
+
+use super::{Need, Stage, Work};
+use crate::engine::folder::Folder;
+use crate::engine::io::{Cause, RestoreFailure};
+use crate::ids::ContentHash;
+use crate::rel_path::RelPath;
+use crate::time::{BootInstant, Now};
+
+/// The first delay before peers are asked again for a content that none of them had, with no sign that one has it now; doubles up
+/// to 64 times that.
+const SOURCE_RETRY: Duration = Duration::from_secs(10);
+/// The same where two machines have one key: each request may reach either of them, and the answer that one lacks the content
+/// does not cover its twin. The delay doubles with every fourth request, up to eight times that.
+const TWIN_RETRY: Duration = Duration::from_secs(1);
+/// The maximum number of stuck paths in `status`.
+pub(in crate::engine) const MAX_STUCK: usize = 100;
+const NO_SOURCE: &str = "no connected device has its content";
+const JOIN_HELD: &str =
+    "it differs from the group's version; choose with: syncctl join --keep-both or --prefer-group";
+const DELETION_HELD: &str = "it is missing, and its deletion awaits confirmation: syncctl confirm-deletes";
+
+impl Work {
+    /// Returns stuck paths with their reasons, at most [`MAX_STUCK`].
+    pub(in crate::engine) fn stuck(&self) -> Vec<(RelPath, String)> {
+        let some = self.reasons.iter().take(MAX_STUCK);
+        some.map(|(path, reason)| (path.clone(), reason.to_string()))
+            .collect()
+    }
+
+    /// Returns why the fetch or install of a path has failed.
+    pub(in crate::engine::folder) fn failure(&self, path: &RelPath) -> Option<RestoreFailure> {
+        match &**self.reasons.get(path)? {
+            NO_SOURCE => Some(RestoreFailure::NoSource),
+            DELETION_HELD => None,
+            reason => Some(RestoreFailure::Disk(reason.to_owned())),
+        }
+    }
+
+    /// Returns whether nothing is being fetched or installed.
+    pub(in crate::engine::folder) fn is_idle(&self) -> bool {
+        self.fetching.is_empty() && !self.is_installing()
+    }
+
+    /// Returns the number of stuck paths.
+    pub(in crate::engine) fn stuck_count(&self) -> u64 {
+        self.reasons.len() as u64
+    }
+
+    /// Suspends a path until the user has answered.
+    pub(in crate::engine) fn wait_for_answer(&mut self, path: RelPath, reason: &'static str) {
+        self.set_stage(&path, Stage::Parked);
+        self.reasons.insert(path, Cow::Borrowed(reason));
+    }
+
+    /// Suspends a path until its need is looked at again.
+    pub(in crate::engine::folder) fn hold_back(&mut self, path: &RelPath) {
+        self.set_stage(path, Stage::Parked);
+    }
+
+    /// Ends [`Work::hold_back`].
+    pub(in crate::engine::folder) fn let_go(&mut self, path: &RelPath) {
+        if self.stage(path) == Some(Stage::Parked) {
+            self.make_ready(path);
+        }
+    }
+
+    /// Suspends a path until a peer reports its content; without such a report, peers are asked again at growing intervals. Paths
+    /// that have waited long are retried together. `forked`: two machines have one key, and the other one may answer the next
+    /// request.
+    pub(super) fn has_no_source(&mut self, path: &RelPath, forked: bool, now: Now) {
+        self.set_stage(path, Stage::Parked);
+        let Some(state) = self.needs.get_mut(path) else {
+            return;
+        };
+        let wait = if forked {
+            TWIN_RETRY * (1 << (state.unsourced / 4).min(3))
+        } else {
+            SOURCE_RETRY * (1 << state.unsourced.min(6))
+        };
+        state.unsourced += 1;
+        let due = now.boot.after(wait).as_millis();
+        let whole = match u64::try_from(wait.as_millis()) {
+            Ok(step) if wait > SOURCE_RETRY => due.next_multiple_of(step),
+            _ => due,
+        };
+        self.retry.insert((BootInstant::from_millis(whole), path.clone()));
+        self.unsourced.insert(path.clone());
+        self.reasons.insert(path.clone(), Cow::Borrowed(NO_SOURCE));
+    }
+
+    /// Notes that a file with this content was added to the folder, or removed from it.
+    pub(in crate::engine::folder) fn may_be_here(&mut self, content: Option<ContentHash>) {
+        let Some(content) = content.filter(|_| !self.unsourced.is_empty()) else {
+            return;
+        };
+        if self.wanted.contains_key(&content) {
+            self.appeared.insert(content);
+        }
+    }
+
+    /// Schedules a retry of paths without a source whose content may now be available locally. The delay lets a replaced file
+    /// become an old version first.
+    pub(in crate::engine) fn try_what_appeared(&mut self, now: Now) {
+        for content in std::mem::take(&mut self.appeared) {
+            let paths = self.wanted.get(&content).into_iter().flatten();
+            for path in paths.filter(|path| self.unsourced.remove(*path)) {
+                self.retry.insert((now.boot.after(SOURCE_RETRY), path.clone()));
+            }
+        }
+    }
+
+    /// Returns whether a path is to be removed.
+    pub(in crate::engine) fn is_removal(&self, path: &RelPath) -> bool {
+        self.removes(path)
+    }
+
+    /// Returns why a path is not in sync yet; `None` if nothing is to be done there.
+    pub(in crate::engine::folder) fn cause(&self, path: &RelPath, now: BootInstant) -> Option<Cause> {
+        let state = self.needs.get(path)?;
+        let size = match state.need {
+            Need::Put { bytes, .. } => bytes,
+            Need::Remove { .. } => 0,
+        };
+        let retries = self.retry.iter().filter(|(_, waiting)| waiting == path);
+        let retry_in = retries.map(|(at, _)| at.since(now)).min();
+        Some(match state.stage {
+            Stage::Ready => Cause::Waiting,
+            Stage::Fetching => Cause::Fetching {
+                size,
+                from: Vec::new(),
+            },
+            Stage::Queued => Cause::Queued,
+            Stage::Installing => Cause::Installing,
+            Stage::Parked if self.unsourced.contains(path) => Cause::NoSource { size, retry_in },
+            Stage::Parked => {
+                let reason = self.reasons.get(path).map(|reason| reason.to_string());
+                Cause::Parked { reason, retry_in }
+            }
+        })
+    }
+}
+
+impl Folder {
+    /// Returns which answer of the user a path waits for.
+    pub(in crate::engine) fn waits_for_answer(&self, path: &RelPath) -> Option<&'static str> {
+        if self.local.holds(path) {
+            Some(JOIN_HELD)
+        } else if self.local.holds_deletion(path) {
+            Some(DELETION_HELD)
+        } else {
+            None
+        }
+    }
+}

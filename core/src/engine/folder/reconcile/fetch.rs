@@ -1,0 +1,118 @@
+//! Handles the results of fetches.
+
+use super::{Queued, Stage};
+use crate::engine::context::Context;
+use crate::engine::folder::Folder;
+use crate::engine::io::{FetchFailure, Notification};
+use crate::engine::merge::Merge;
+use crate::file_set::IN_USE;
+use crate::ids::ContentHash;
+use crate::rel_path::RelPath;
+
+impl Folder {
+    /// Returns whether a file that could be the source of a move is part of an unpublished rename, and so not at its path.
+    pub(in crate::engine) fn is_being_renamed(&self, content: &ContentHash) -> bool {
+        let sources = self
+            .work
+            .removable
+            .get(content)
+            .filter(|_| !self.local.renames.is_empty());
+        sources.is_some_and(|paths| paths.iter().any(|path| self.local.renames.covers(path)))
+    }
+
+    /// Handles contents that are complete in the temporary directory.
+    pub(in crate::engine) fn fetched(
+        &mut self,
+        contents: &[ContentHash],
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        for content in contents {
+            let Some(fetch) = self.work.fetching.remove(content) else {
+                self.work.unused.insert(*content);
+                continue;
+            };
+            self.work.failed.remove(content);
+            let takers: Vec<RelPath> = fetch
+                .waiters
+                .into_iter()
+                .filter(|path| self.work.stage(path) == Some(Stage::Fetching))
+                .collect();
+            let mut count = 0;
+            for path in takers {
+                if merge
+                    .want_with(&path, Some(*content), cx.store())
+                    .and_then(|want| want.content())
+                    == Some(*content)
+                {
+                    count += 1;
+                    if self
+                        .work
+                        .reasons
+                        .get(&path)
+                        .is_some_and(|reason| reason != IN_USE)
+                    {
+                        self.work.reasons.remove(&path);
+                    }
+                    self.work.enqueue(Queued {
+                        path,
+                        fetched: Some(*content),
+                        move_from: None,
+                    });
+                } else {
+                    self.work.set_stage(&path, Stage::Parked);
+                    self.update_need(&path, merge, cx);
+                }
+            }
+            if count > 0 {
+                *self.work.held.entry(*content).or_default() += count;
+            } else {
+                self.work.unused.insert(*content);
+            }
+        }
+    }
+
+    /// Handles a fetch that failed or was cancelled.
+    pub(in crate::engine) fn fetch_failed(
+        &mut self,
+        content: ContentHash,
+        reason: FetchFailure,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        let Some(fetch) = self.work.fetching.remove(&content) else {
+            return;
+        };
+        let is_cancelled = fetch.is_cancelled();
+        let is_needed = |path| self.work.needs(path) && !self.work.removes(path);
+        if is_cancelled && !self.work.wanted.contains_key(&content) && !fetch.waiters.iter().any(is_needed) {
+            self.work.unused.insert(content);
+        } else {
+            self.work.failed.insert(content);
+        }
+        for path in fetch.waiters {
+            if self.work.stage(&path) != Some(Stage::Fetching) {
+                continue;
+            }
+            self.work.set_stage(&path, Stage::Parked);
+            if is_cancelled || merge.want(&path, cx.store()).and_then(|want| want.content()) != Some(content)
+            {
+                self.update_need(&path, merge, cx);
+                continue;
+            }
+            match &reason {
+                FetchFailure::NoSource => {
+                    self.work
+                        .has_no_source(&path, !merge.replica.forks.is_empty(), cx.now);
+                }
+                FetchFailure::Disk(text) => {
+                    cx.notify(Notification::PathStuck {
+                        path: path.clone(),
+                        reason: text.clone(),
+                    });
+                    self.work.park(&path, Some(text.clone()), cx.now);
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! Installs the members of a file set in an order that keeps the set usable, and keeps companions out of the folder.
+//!
+//! Refs and indexes wait for the objects of their repository. So do removals of objects, whose replacement may be a pack that is
+//! still being fetched. The removal of a ref waits for the ref table into which it may have been packed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Need, Work};
+use crate::engine::context::path_map::below;
+use crate::engine::context::{Context, Store};
+use crate::engine::folder::Folder;
+use crate::engine::io::Output;
+use crate::engine::replica::versions::Want;
+use crate::file_set::git::GitDir;
+use crate::file_set::{Role, WITHHELD};
+use crate::rel_path::RelPath;
+use crate::tree::Installed;
+
+/// Paths that wait for other members of their set.
+#[derive(Debug, Default)]
+pub(super) struct Ordering {
+    /// By the path at or below which they wait for installs: one of those installs, and the waiting paths.
+    waiting: BTreeMap<RelPath, (RelPath, BTreeSet<RelPath>)>,
+    /// Paths with no install outstanding at or below them, as found in this round of scheduling.
+    complete: BTreeSet<RelPath>,
+}
+
+impl Work {
+    /// Suspends a path if other members of its set must be installed first; returns whether it did.
+    pub(in crate::engine) fn waits_for_set(&mut self, path: &RelPath, store: Store<'_>) -> bool {
+        let Some((dir, role)) = GitDir::member(path, |entry| store.is_live(entry)) else {
+            return false;
+        };
+        let first = match (role, self.removes(path)) {
+            (Role::Ref, true) => "packed-refs",
+            (Role::Object, true) | (Role::Ref | Role::RefTable | Role::Index | Role::Log, false) => "objects",
+            _ => return false,
+        };
+        let Some(first) = dir
+            .file(first)
+            .filter(|first| !self.ordering.complete.contains(first))
+        else {
+            return false;
+        };
+        if let Some((_, waiting)) = self.ordering.waiting.get_mut(&first) {
+            waiting.insert(path.clone());
+        } else if let Some(missing) = self.missing_in(&first, store) {
+            self.ordering
+                .waiting
+                .insert(first, (missing, BTreeSet::from([path.clone()])));
+        } else {
+            self.ordering.complete.insert(first);
+            return false;
+        }
+        self.hold_back(path);
+        true
+    }
+
+    /// Resumes the paths whose prerequisites are installed.
+    pub(in crate::engine) fn release_sets(&mut self, store: Store<'_>) {
+        self.ordering.complete.clear();
+        for (first, (missing, waiting)) in std::mem::take(&mut self.ordering.waiting) {
+            let missing = Some(missing).filter(|missing| self.lacks_content(missing));
+            match missing.or_else(|| self.missing_in(&first, store)) {
+                Some(missing) => drop(self.ordering.waiting.insert(first, (missing, waiting))),
+                None => waiting.iter().for_each(|path| self.let_go(path)),
+            }
+        }
+    }
+
+    fn lacks_content(&self, path: &RelPath) -> bool {
+        matches!(self.need(path), Some(Need::Put { content: Some(_), .. }))
+    }
+
+    /// Returns a path at or below `first` whose content is still to be installed. Entries below it that replace another are left
+    /// out: they are no new objects, and may themselves wait for a removal.
+    fn missing_in(&self, first: &RelPath, store: Store<'_>) -> Option<RelPath> {
+        if self.lacks_content(first) && first.file_name() != b"objects" {
+            return Some(first.clone());
+        }
+        let mut paths = below(&self.needs, first).map(|(path, _)| path);
+        paths
+            .find(|path| self.lacks_content(path) && store.installed(path).is_none())
+            .cloned()
+    }
+}
+
+impl Folder {
+    /// Keeps the row of a withheld companion equal to the ledger, so that nothing is fetched or installed for it.
+    pub(in crate::engine::folder) fn follow_withheld(
+        &mut self,
+        path: &RelPath,
+        want: Option<Want>,
+        cx: &mut Context<'_>,
+    ) {
+        let row = want.map(|want| Installed {
+            entry: want.entry,
+            fingerprint: WITHHELD,
+            dots: want.dots,
+            copy_of: want.copy_of,
+        });
+        self.work
+            .unused
+            .extend(row.as_ref().and_then(|row| row.entry.node.content()));
+        self.record_installed(path, row, cx);
+        // The scanner checks that the path is still a companion's, and reports a log that is missing here.
+        cx.emit(Output::Rescan(vec![path.clone()]));
+    }
+}

@@ -1,0 +1,400 @@
+//! Installs: groups queued paths, turns each into a job, and handles the outcomes.
+
+use std::collections::BTreeSet;
+
+use super::prefetch::temporary_content;
+use super::{INSTALL_GROUP, Installing, Queued, Stage, content_of};
+use crate::engine::context::{Context, Store};
+use crate::engine::folder::Folder;
+use crate::engine::io::{InstallAction, InstallJob, InstallOutcome, InstallResult, Notification, Output};
+use crate::engine::merge::{IMPLIED_DIR, Merge};
+use crate::engine::replica::versions::{Want, author_of};
+use crate::file_set::IN_USE;
+use crate::ids::ContentHash;
+use crate::rel_path::RelPath;
+use crate::tree::{Fingerprint, Installed};
+
+/// The reason why a directory cannot be removed that contains files which this device may not publish.
+const BLOCKED: &str = "the directory contains files that this device is not allowed to publish";
+
+impl Folder {
+    pub(in crate::engine) fn start_installs(&mut self, merge: &Merge, cx: &mut Context<'_>) {
+        let count = self.work.queue.len().min(INSTALL_GROUP);
+        let group: Vec<Queued> = self.work.queue.drain(..count).collect();
+        let removes = |queued: &Queued| self.work.removes(&queued.path);
+        let (removals, mut put): (Vec<Queued>, Vec<Queued>) = group.into_iter().partition(removes);
+        // Directories are installed before their entries, but entries are removed before their directory becomes something else.
+        put.sort_by(|a, b| a.path.cmp(&b.path));
+        let inside = |queued: &Queued| put.iter().any(|other| queued.path.is_below(&other.path));
+        let (first, last): (Vec<Queued>, Vec<Queued>) = removals.into_iter().partition(inside);
+        let mut jobs = Vec::new();
+        for queued in first.into_iter().chain(put).chain(last) {
+            jobs.extend(self.install_job(queued, merge, cx));
+        }
+        if !jobs.is_empty() {
+            cx.emit(Output::Install(jobs));
+        }
+    }
+
+    /// Starts jobs that restore file modes for the group that was just left.
+    pub(in crate::engine) fn put_modes_back(&mut self, jobs: Vec<InstallJob>, cx: &mut Context<'_>) {
+        self.work.unrecorded = jobs;
+        self.start_unrecorded(cx);
+    }
+
+    pub(super) fn start_unrecorded(&mut self, cx: &mut Context<'_>) {
+        let count = self.work.unrecorded.len().min(INSTALL_GROUP);
+        if count == 0 || self.work.is_installing() {
+            return;
+        }
+        let jobs: Vec<InstallJob> = self.work.unrecorded.drain(..count).collect();
+        for job @ InstallJob { path, .. } in &jobs {
+            self.work.busy.insert(path.clone());
+            self.work.installing.push(Installing {
+                path: path.clone(),
+                want: None,
+                move_from: job.untracked_source().cloned(),
+                is_unrecorded: true,
+            });
+        }
+        cx.emit(Output::Install(jobs));
+    }
+
+    /// Turns a queued path into a job for the entry that is wanted now.
+    fn install_job(&mut self, queued: Queued, merge: &Merge, cx: &mut Context<'_>) -> Option<InstallJob> {
+        let wanted = self.work.stage(&queued.path) == Some(Stage::Queued)
+            && !self.local.renames.covers(&queued.path)
+            && !self.ignoring.pins(&queued.path)
+            && merge.may_install(&queued.path, cx.store());
+        let have = cx.store().installed(&queued.path);
+        let wanted = wanted
+            && (queued.fetched.is_none()
+                || !merge.has_busy_writer(&queued.path, have.as_ref(), cx.now, cx.store()));
+        let want = merge
+            .want_with(&queued.path, queued.fetched, cx.store())
+            .filter(|_| wanted);
+        let want = want.map(|want| self.with_date_in_time(&queued.path, want, have.as_ref()));
+        let same = matches!((&want, &have), (Some(w), Some(h)) if w.entry.node == h.entry.node);
+        let content = want
+            .as_ref()
+            .filter(|w| !same && w.entry.node.size() > 0)
+            .and_then(Want::content);
+        let source = queued.move_from.as_ref();
+        let source = source.and_then(|from| cx.store().installed(from));
+        let movable = have.is_none()
+            && content.is_some()
+            && source
+                .as_ref()
+                .is_some_and(|source| source.entry.node.content() == content);
+        // A path with an outdated content has to fetch the wanted one before it can wait for another path: that path may in turn
+        // wait until the wanted content is safe here.
+        let at_hand = content.is_none() || content == queued.fetched;
+        let usable = at_hand || movable;
+        if let Some(want) = &want
+            && at_hand
+            && self.must_wait(&queued, want, have.as_ref(), cx.store())
+        {
+            self.work.waiting.push(queued);
+            return None;
+        }
+        let displaced = have.as_ref().filter(|_| wanted && !same);
+        let endangered = displaced
+            .filter(|have| have.entry.node.size() > 0)
+            .and_then(|have| have.entry.node.content());
+        // A content in the temporary directory is safe; moving a file there instead would drop its temporary file, which other
+        // jobs of this group need. And a path that gets another file is never left empty if its current content can be copied: a
+        // program that opened the path in that moment would create an empty file.
+        let gets_file = want.as_ref().is_some_and(|want| !want.entry.node.is_dir());
+        let taker = endangered
+            .filter(|content| !self.work.held.contains_key(content))
+            .and_then(|content| self.taker_of(&content, &queued.path, merge, cx.store()))
+            .filter(|taker| !gets_file || self.work.is_stuck(taker));
+        if let Some(content) = endangered
+            && usable
+            && taker.is_none()
+            && self.work.must_stay(&content, &queued.path)
+        {
+            self.work.block(content, queued);
+            return None;
+        }
+        let Queued {
+            path,
+            fetched,
+            move_from,
+        } = queued;
+        let keep = fetched.is_some_and(|content| self.work.must_copy(&content));
+        let released = fetched.and_then(|content| self.work.release(content));
+        if let Some(content) = released
+            && (content_of(&want) != Some(content) || same)
+        {
+            self.work.unused.insert(content);
+        }
+        let nothing = want.is_none() && have.is_none();
+        if !wanted || !usable || nothing {
+            for again in [Some(path), move_from].into_iter().flatten() {
+                if self.work.is_busy(&again) {
+                    continue;
+                }
+                self.work.set_stage(&again, Stage::Parked);
+                self.update_need(&again, merge, cx);
+            }
+            return None;
+        }
+        if let Some(unused) = move_from
+            .as_ref()
+            .filter(|from| !movable && !self.work.is_busy(from))
+        {
+            self.work.set_stage(unused, Stage::Parked);
+            self.update_need(unused, merge, cx);
+        }
+        if let Some(taker) = taker
+            && let Some(have) = &have
+        {
+            if let Some(content) = released.filter(|content| content_of(&want) == Some(*content)) {
+                self.work.unused.insert(content);
+            }
+            return self.rescue(&path, have, taker, merge, cx.store());
+        }
+        let move_from = move_from.filter(|_| movable);
+        let expect = have.as_ref().map(|have| have.fingerprint);
+        let action = match (&want, &move_from, source) {
+            (None, ..) => InstallAction::Remove,
+            (Some(want), Some(from), Some(source)) => InstallAction::Move {
+                from: from.clone(),
+                from_expect: source.fingerprint,
+                entry: want.entry.clone(),
+            },
+            (Some(want), ..) if same => InstallAction::SetMeta {
+                entry: want.entry.clone(),
+            },
+            (Some(want), ..) => InstallAction::Put {
+                entry: want.entry.clone(),
+                keep,
+            },
+        };
+        for busy in [Some(&path), move_from.as_ref()].into_iter().flatten() {
+            self.work.busy.insert(busy.clone());
+            self.work.set_stage(busy, Stage::Installing);
+        }
+        self.work.installing.push(Installing {
+            path: path.clone(),
+            want,
+            move_from,
+            is_unrecorded: false,
+        });
+        Some(InstallJob { path, expect, action })
+    }
+
+    /// Returns an empty path that lacks a content and has no file above it, so that the file at `from` can be moved there.
+    fn taker_of(
+        &self,
+        content: &ContentHash,
+        from: &RelPath,
+        merge: &Merge,
+        store: Store<'_>,
+    ) -> Option<RelPath> {
+        self.work.in_want_of(content, from).filter(|taker| {
+            store.installed(taker).is_none()
+                && !self.local.renames.covers(taker)
+                && !store.is_below_file(taker)
+                && merge.want(taker, store).and_then(|want| want.content()) == Some(*content)
+        })
+    }
+
+    /// Moves a file that is about to be replaced or removed to another path that lacks its content, since it may be the only
+    /// copy.
+    fn rescue(
+        &mut self,
+        path: &RelPath,
+        have: &Installed,
+        taker: RelPath,
+        merge: &Merge,
+        store: Store<'_>,
+    ) -> Option<InstallJob> {
+        let want = merge.want(&taker, store)?;
+        let action = InstallAction::Move {
+            from: path.clone(),
+            from_expect: have.fingerprint,
+            entry: want.entry.clone(),
+        };
+        for busy in [&taker, path] {
+            self.work.busy.insert(busy.clone());
+            self.work.set_stage(busy, Stage::Installing);
+        }
+        self.work.installing.push(Installing {
+            path: taker.clone(),
+            want: Some(want),
+            move_from: Some(path.clone()),
+            is_unrecorded: false,
+        });
+        Some(InstallJob {
+            path: taker,
+            expect: None,
+            action,
+        })
+    }
+
+    /// Handles the outcomes of a group of installs.
+    pub(in crate::engine) fn installs_done(
+        &mut self,
+        results: Vec<InstallResult>,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        let installing = std::mem::take(&mut self.work.installing);
+        self.work.busy.clear();
+        self.work.moved_on = true;
+        let mut rescan: BTreeSet<RelPath> = std::mem::take(&mut self.work.rescan_after);
+        for (mut job, result) in installing.into_iter().zip(results) {
+            debug_assert_eq!(job.path, result.path, "results come in the order of the jobs");
+            if let Some(content) = temporary_content(&job.path) {
+                self.restore_flushed(content, result.outcome);
+                continue;
+            }
+            if let Some(want) = job.want.as_mut().filter(|_| result.date_ns != 0) {
+                want.entry.mtime_ns = result.date_ns;
+            }
+            if !job.is_unrecorded {
+                result
+                    .made
+                    .into_iter()
+                    .for_each(|(dir, fingerprint)| self.made_dir(&dir, fingerprint, merge, cx));
+            }
+            self.install_done(job, result.outcome, &mut rescan, merge, cx);
+        }
+        if !rescan.is_empty() {
+            cx.emit(Output::Rescan(rescan.into_iter().collect()));
+        }
+        self.start_unrecorded(cx);
+    }
+
+    fn install_done(
+        &mut self,
+        job: Installing,
+        outcome: InstallOutcome,
+        rescan: &mut BTreeSet<RelPath>,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        let Installing {
+            path,
+            want,
+            move_from,
+            is_unrecorded,
+        } = job;
+        // This includes installs that were undone: entries that the scanner saw in the middle of one are neither there nor the
+        // user's.
+        for path in std::iter::once(&path).chain(&move_from) {
+            self.work.note_done(path, cx.now.boot);
+        }
+        if is_unrecorded {
+            if let (Some(from), InstallOutcome::Done(_)) = (&move_from, outcome) {
+                self.work.untracked_moved(from);
+                self.move_ignored_rows(from, &path, cx);
+            }
+            rescan.extend(std::iter::once(path).chain(move_from));
+            return;
+        }
+        if !matches!(outcome, InstallOutcome::Done(_)) {
+            self.work.failed.extend(content_of(&want));
+        }
+        let mut blocked = false;
+        let reason = match outcome {
+            InstallOutcome::Done(fingerprint) => {
+                self.installed(&path, want.zip(fingerprint), move_from.as_ref(), cx);
+                None
+            }
+            InstallOutcome::Gone if want.is_none() && cx.store().stands_at_origin(&path) => {
+                self.installed(&path, None, None, cx);
+                None
+            }
+            InstallOutcome::Changed | InstallOutcome::Gone => {
+                rescan.insert(path.clone());
+                rescan.extend(move_from.clone());
+                Some(None)
+            }
+            InstallOutcome::ContentMissing => Some(None),
+            InstallOutcome::NotEmpty(holds) => {
+                self.move_untracked(&holds, merge, cx.store());
+                let origin = want.as_ref().and_then(|want| want.copy_of.as_ref());
+                let may_not_discard =
+                    path.is_own() && origin.is_some_and(|origin| !merge.replica.may_write(origin));
+                blocked = may_not_discard || self.holds_refused(&holds);
+                self.work.note_not_empty(&path, blocked);
+                rescan.insert(path.clone());
+                Some(Some(self.why_not_empty(&holds)))
+            }
+            InstallOutcome::Failed(reason) if reason == IN_USE => Some(Some(reason)),
+            InstallOutcome::Failed(reason) => {
+                cx.notify(Notification::PathStuck {
+                    path: path.clone(),
+                    reason: reason.clone(),
+                });
+                Some(Some(reason))
+            }
+        };
+        for path in [Some(path), move_from].into_iter().flatten() {
+            self.work.set_stage(&path, Stage::Parked);
+            match &reason {
+                None => self.update_need(&path, merge, cx),
+                Some(_) if blocked => self.work.give_up_for_now(&path, BLOCKED),
+                Some(reason) => self.work.park(&path, reason.clone(), cx.now),
+            }
+        }
+    }
+
+    /// Records a directory that an install created only for its entries, so that it is removed with them: if a scan found it
+    /// empty, it would be taken for a new directory of the user.
+    fn made_dir(&mut self, dir: &RelPath, fingerprint: Fingerprint, merge: &Merge, cx: &mut Context<'_>) {
+        let have = cx.store().installed(dir);
+        let is_described = merge.want(dir, cx.store()).is_some_and(|want| want.dot.is_some());
+        match have {
+            Some(have) if have.entry.node.is_dir() && have.fingerprint.ino != fingerprint.ino => {
+                self.note_remade(dir, have, &merge.replica, cx);
+            }
+            None if !is_described => {}
+            Some(_) | None => return,
+        }
+        let installed = Installed {
+            entry: IMPLIED_DIR,
+            fingerprint,
+            dots: Vec::new(),
+            copy_of: None,
+        };
+        self.record_installed(dir, Some(installed), cx);
+        self.update_need(dir, merge, cx);
+    }
+
+    pub(in crate::engine) fn installed(
+        &mut self,
+        path: &RelPath,
+        now_there: Option<(Want, Fingerprint)>,
+        move_from: Option<&RelPath>,
+        cx: &mut Context<'_>,
+    ) {
+        let removed = now_there.is_none();
+        let content = now_there.as_ref().and_then(|(want, _)| want.content());
+        let copied = content.filter(|content| self.work.flushed.remove(content));
+        self.work.unused.extend(copied);
+        let author = now_there.as_ref().and_then(|(want, _)| author_of(want.dot));
+        if let Some(from) = move_from {
+            self.record_installed(from, None, cx);
+        }
+        let installed = now_there.map(|(want, fingerprint)| Installed {
+            entry: want.entry,
+            fingerprint,
+            dots: want.dots,
+            copy_of: want.copy_of,
+        });
+        self.record_installed(path, installed, cx);
+        // An eviction is not a change that arrived from the group.
+        if self.selection.is_removing() {
+            return;
+        }
+        cx.notify(Notification::PathSynced {
+            path: path.clone(),
+            removed,
+            author,
+        });
+    }
+}

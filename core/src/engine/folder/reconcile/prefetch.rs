@@ -1,0 +1,82 @@
+//! Fetches of contents that no path needs yet, because their versions are published only once the bytes are here.
+
+use super::Work;
+use crate::engine::context::Context;
+use crate::engine::folder::Folder;
+use crate::engine::io::{InstallAction, InstallJob};
+use crate::ids::ContentHash;
+use crate::rel_path::{OWN_DIR, RelPath};
+use crate::tree::{Entry, Node};
+
+/// Returns the content whose temporary file has this path.
+pub(super) fn temporary_content(path: &RelPath) -> Option<ContentHash> {
+    let name = path.as_bytes().strip_prefix(OWN_DIR)?.strip_prefix(b"/tmp/")?;
+    ContentHash::from_hex(std::str::from_utf8(name).ok()?).ok()
+}
+
+impl InstallJob {
+    /// Returns a fetched content, if this job only makes it durable. Such a job is a Put at the path of the temporary file.
+    #[must_use]
+    pub fn content_to_flush(&self) -> Option<ContentHash> {
+        temporary_content(&self.path)
+    }
+
+    fn flush(content: ContentHash, size: u64) -> Option<Self> {
+        let path = RelPath::parse([OWN_DIR, b"/tmp/", content.to_hex().as_bytes()].concat()).ok()?;
+        let entry = Entry {
+            node: Node::File { content, size },
+            mode: 0o600,
+            mtime_ns: 0,
+        };
+        Some(Self {
+            path,
+            expect: None,
+            action: InstallAction::Put { entry, keep: true },
+        })
+    }
+}
+
+impl Folder {
+    /// Starts making pinned contents of these sizes durable.
+    pub(in crate::engine) fn flush_contents(
+        &mut self,
+        contents: impl Iterator<Item = (ContentHash, u64)>,
+        cx: &mut Context<'_>,
+    ) {
+        for (content, size) in contents {
+            self.work.flushed.insert(content);
+            self.work.unrecorded.extend(InstallJob::flush(content, size));
+        }
+        self.start_unrecorded(cx);
+    }
+}
+
+impl Work {
+    /// Registers a fetch; returns `false` if the content is already being fetched.
+    pub(in crate::engine) fn start_prefetch(&mut self, content: ContentHash, size: u64) -> bool {
+        self.fetching.add_prefetch(content, size)
+    }
+
+    /// Returns whether an install must leave a temporary file in place.
+    pub(super) fn must_copy(&self, content: &ContentHash) -> bool {
+        self.flushed.contains(content) || self.held.get(content).is_some_and(|count| *count > 1)
+    }
+
+    /// Keeps a complete temporary file until [`Work::unpin`].
+    pub(in crate::engine::folder) fn pin(&mut self, content: ContentHash) {
+        *self.held.entry(content).or_default() += 1;
+    }
+
+    /// Releases a temporary file. If a path needs it by now, that path's fetch finds it in place.
+    pub(in crate::engine::folder) fn unpin(&mut self, content: ContentHash) {
+        if self.release(content).is_none() {
+            return;
+        }
+        if self.wanted.contains_key(&content) {
+            self.unused.remove(&content);
+            self.failed.insert(content);
+        } else {
+            self.unused.insert(content);
+        }
+    }
+}

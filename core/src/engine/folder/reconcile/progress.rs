@@ -1,0 +1,64 @@
+//! Counts the missing content, and how much of it has already been fetched.
+
+use std::collections::BTreeMap;
+
+use super::{Stage, Work, bytes_of};
+use crate::engine::io::Lacks;
+use crate::ids::ContentHash;
+use crate::rel_path::RelPath;
+
+impl Work {
+    /// Sets the number of bytes that are here of each incomplete content.
+    pub(in crate::engine) fn set_parts(&mut self, mut parts: BTreeMap<ContentHash, u64>) {
+        parts.retain(|content, _| self.wanted.contains_key(content));
+        self.parts = parts;
+    }
+
+    /// Returns the amount of remaining work, for detecting changes: paths, their bytes, and the bytes of incomplete contents that
+    /// are here.
+    pub(in crate::engine) fn amount(&self) -> (usize, u64, u64) {
+        (self.outstanding(), self.bytes, self.parts.values().sum())
+    }
+
+    /// Returns the paths that lack a content.
+    pub(in crate::engine) fn paths_lacking(&self, content: &ContentHash) -> impl Iterator<Item = &RelPath> {
+        self.wanted.get(content).into_iter().flatten()
+    }
+
+    /// Returns the number of needed bytes that are already here: all bytes of paths that only wait to be installed, and the
+    /// fetched part for the others.
+    fn bytes_at_hand(&self) -> u64 {
+        let blocked = self.blocked.iter().map(|blocked| &blocked.queued);
+        let queued = self.queue.iter().chain(&self.waiting).chain(blocked);
+        let queued = queued.map(|queued| &queued.path);
+        let complete = queued.chain(self.installing.iter().map(|job| &job.path));
+        let complete = complete.filter(|path| self.is_complete(path));
+        let complete: u64 = complete.map(|path| self.bytes_needed(path)).sum();
+        let parts = self.parts.iter().flat_map(|(content, here)| {
+            let paths = self
+                .paths_lacking(content)
+                .filter(move |path| !self.is_complete(path));
+            paths.map(move |path| self.bytes_needed(path).min(*here))
+        });
+        complete.saturating_add(parts.sum())
+    }
+
+    pub(super) fn bytes_needed(&self, path: &RelPath) -> u64 {
+        self.need(path).map_or(0, bytes_of)
+    }
+
+    /// Returns whether the content of a path is complete.
+    fn is_complete(&self, path: &RelPath) -> bool {
+        matches!(self.stage(path), Some(Stage::Queued | Stage::Installing))
+    }
+
+    /// Returns how much is lacking. Content that was fetched but not installed counts as a path, but not as bytes.
+    pub(in crate::engine) fn lacking(&self) -> Lacks {
+        let (all, here) = (self.bytes(), self.bytes_at_hand());
+        Lacks {
+            paths: self.outstanding() as u64,
+            bytes: all.saturating_sub(here),
+            here: here.min(all),
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! Moves entries that are not synced along with their directory: ignored files, and files that this device may not publish.
+
+use super::{Stage, Work};
+use crate::engine::context::path_map::below;
+use crate::engine::context::{Context, Store};
+use crate::engine::folder::Folder;
+use crate::engine::io::{InstallAction, InstallJob, Observed};
+use crate::engine::merge::{IMPLIED_DIR, Merge};
+use crate::rel_path::RelPath;
+use crate::tree::{Fingerprint, Installed};
+
+impl InstallJob {
+    /// Creates a job that renames an untracked entry of any kind. It has the form of a directory's move, which no other job has.
+    fn move_untracked(from: RelPath, to: RelPath) -> Self {
+        let action = InstallAction::Move {
+            from,
+            from_expect: Fingerprint::default(),
+            entry: IMPLIED_DIR,
+        };
+        Self {
+            path: to,
+            expect: None,
+            action,
+        }
+    }
+
+    /// Returns the path of an untracked entry, if this job renames one. The entry is moved as it is and replaces nothing.
+    #[must_use]
+    pub const fn untracked_source(&self) -> Option<&RelPath> {
+        match &self.action {
+            InstallAction::Move { from, entry, .. } if entry.node.is_dir() => Some(from),
+            _ => None,
+        }
+    }
+}
+
+impl Work {
+    /// Retries the removal of the directories from which an untracked entry was moved.
+    pub(super) fn untracked_moved(&mut self, from: &RelPath) {
+        for dir in from.ancestors() {
+            if let Some(state) = self
+                .needs
+                .get_mut(&dir)
+                .filter(|state| state.stage == Stage::Parked)
+            {
+                state.attempts = 0;
+                self.make_ready(&dir);
+            }
+        }
+    }
+
+    /// Resumes the paths at and below both ends of a rename.
+    pub(in crate::engine) fn let_go_within(&mut self, ends: [&RelPath; 2]) {
+        for end in ends {
+            let inside: Vec<RelPath> = below(&self.needs, end).map(|(path, _)| path.clone()).collect();
+            inside.iter().chain([end]).for_each(|path| self.let_go(path));
+        }
+    }
+}
+
+impl Folder {
+    /// Moves the rows of entries that were synced before they were ignored. Without its row, an outdated file would be published
+    /// as new once the pattern is gone.
+    pub(super) fn move_ignored_rows(&mut self, from: &RelPath, to: &RelPath, cx: &mut Context<'_>) {
+        let mut paths = cx.store().installed_below(Some(from));
+        let next = |after: Option<&RelPath>| cx.view.next_installed_below(Some(from), after);
+        paths.extend(std::iter::successors(next(None), |path| next(Some(path))));
+        for old in paths.iter().chain([from]) {
+            if let Some(row) = cx.store().installed(old).filter(Installed::is_set_aside)
+                && let Some(new) = old.rebased(from, to)
+            {
+                self.record_installed(old, None, cx);
+                self.record_installed(
+                    &new,
+                    Some(Installed {
+                        dots: Vec::new(),
+                        copy_of: None,
+                        ..row
+                    }),
+                    cx,
+                );
+            }
+        }
+    }
+
+    /// Queues the moves of the untracked entries that remain in a directory that was moved. An entry stays if it would be
+    /// published at its new path.
+    pub(super) fn move_untracked(&mut self, entries: &[RelPath], merge: &Merge, store: Store<'_>) {
+        let as_dir = Observed {
+            entry: IMPLIED_DIR,
+            fingerprint: Fingerprint::default(),
+            manifest: None,
+        };
+        for from in entries {
+            let is_tracked = store.installed(from).is_some_and(|row| !row.is_set_aside());
+            let route = || self.local.dir_moves.route(from, None, &merge.replica, store);
+            let Some((to, _)) = (!is_tracked).then(route).flatten() else {
+                continue;
+            };
+            // The kind of the entry is unknown, and a pattern may apply to directories only.
+            let [before, after] = [from, &to]
+                .map(|path| [None, Some(&as_dir)].map(|kind| self.is_report_ignored(path, kind, None)));
+            let stays_ignored =
+                before.contains(&true) && before.iter().zip(after).all(|(was, is)| is || !was);
+            let stays_refused = !merge.replica.may_write(from)
+                && !merge.replica.may_write(&to)
+                && merge.want(&to, store).is_none();
+            if stays_ignored || stays_refused {
+                self.work
+                    .unrecorded
+                    .push(InstallJob::move_untracked(from.clone(), to));
+            }
+        }
+    }
+}

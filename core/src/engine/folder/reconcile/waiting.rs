@@ -1,0 +1,80 @@
+//! Installs that are blocked by another path: paths below a file that is to become a directory, and files
+//! that replace a directory from which entries are still to be removed.
+//!
+//! An install of such a path would fail, and would have given up its temporary file. But the other path may wait for exactly that
+//! file, because the path here has the only other copy of the content: a file and a directory that swap places would wait for
+//! each other forever. So a path waits here, and retains its temporary file.
+
+use super::{Need, Queued, Work};
+use crate::engine::context::Store;
+use crate::engine::context::path_map::below;
+use crate::engine::folder::Folder;
+use crate::engine::replica::versions::Want;
+use crate::lock::Resource;
+use crate::rel_path::RelPath;
+use crate::tree::Installed;
+
+/// The maximum number of paths that wait, each with its temporary file.
+const MAX_WAITING: usize = 4096;
+
+impl Work {
+    /// Returns a path that a resource covers and that needs something.
+    pub(in crate::engine::folder) fn needed_in(&self, resource: &Resource) -> Option<RelPath> {
+        self.all_needed_in(resource).next().cloned()
+    }
+
+    /// Returns all such paths.
+    pub(in crate::engine) fn all_needed_in<'w>(
+        &'w self,
+        resource: &'w Resource,
+    ) -> impl Iterator<Item = &'w RelPath> {
+        let path = resource.path();
+        let lower = below(&self.needs, path).filter(|_| resource.is_subtree());
+        let at = self.needs(path).then_some(path);
+        at.into_iter().chain(lower.map(|(path, _)| path))
+    }
+
+    /// Queues the waiting paths again if anything has changed.
+    pub(in crate::engine) fn look_again(&mut self) {
+        if std::mem::take(&mut self.moved_on) {
+            self.queue.extend(self.waiting.drain(..));
+        }
+    }
+
+    /// Returns whether an install of a path has failed before.
+    pub(in crate::engine) fn was_refused(&self, path: &RelPath) -> bool {
+        self.needs.get(path).is_some_and(|state| state.attempts > 0)
+    }
+
+    /// Returns whether something below a path is to be removed and its removal is not in progress.
+    fn is_to_be_emptied(&self, path: &RelPath) -> bool {
+        let below = below(&self.needs, path);
+        let mut going = below.filter(|(_, state)| matches!(state.need, Need::Remove { .. }));
+        going.any(|(other, _)| !self.is_busy(other))
+    }
+}
+
+impl Folder {
+    /// Returns whether a queued path has to wait for another one; earlier jobs of the same group are marked as busy already.
+    pub(super) fn must_wait(
+        &self,
+        queued: &Queued,
+        want: &Want,
+        have: Option<&Installed>,
+        store: Store<'_>,
+    ) -> bool {
+        if queued.move_from.is_some() || self.work.waiting.len() >= MAX_WAITING {
+            return false;
+        }
+        let path = &queued.path;
+        let is_dir = |there: &Installed| there.entry.node.is_dir();
+        if have.is_some_and(is_dir) && !want.entry.node.is_dir() && self.work.is_to_be_emptied(path) {
+            return true;
+        }
+        let mut above = path.ancestors();
+        above.any(|above| {
+            let changes = self.work.needs(&above) && !self.work.is_busy(&above);
+            changes && store.installed(&above).is_some_and(|there| !is_dir(&there))
+        })
+    }
+}

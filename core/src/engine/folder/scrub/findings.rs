@@ -1,0 +1,254 @@
+//! The stored list of damaged files.
+//!
+//! ```text
+//! [version = 1, [[path bstr, kind, stage, expected bstr32, found bstr32, size, inode, found at ms] …]]
+//! ```
+
+use std::collections::{BTreeMap, VecDeque};
+
+use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, bytes_of, infallible};
+use crate::engine::context::{Context, Store};
+use crate::engine::folder::{Folder, Phase};
+use crate::engine::scrub::{Damage, DamageKind, DamageState};
+use crate::ids::ContentHash;
+use crate::rel_path::RelPath;
+use crate::time::Now;
+use crate::tree::Node;
+
+const SETTING: &str = "damage";
+const VERSION: u64 = 1;
+/// The most findings; the list is stored whole. Further damaged files are neither published nor repaired until there is room.
+const MAX_FINDINGS: usize = 4_096;
+/// How long a repair is reported: as long as old versions are kept by default.
+const REPORT_MS: u64 = 30 * 24 * 3_600_000;
+/// The kinds and stages by their stored numbers.
+const KINDS: [DamageKind; 3] = [DamageKind::Corrupt, DamageKind::Unreadable, DamageKind::Uncertain];
+const STAGES: [Stage; 5] = [
+    Stage::Pending,
+    Stage::Repaired,
+    Stage::Shown,
+    Stage::KeptBoth,
+    Stage::Gone,
+];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::engine) enum Stage {
+    /// The path's installed row has the suspect content, so the path needs the intact one.
+    Pending,
+    Repaired,
+    /// Repaired, and listed by a scrub that a user started; the next one dismisses it.
+    Shown,
+    KeptBoth,
+    /// The file left its path before it was repaired, and may turn up at another.
+    Gone,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(in crate::engine) struct Finding {
+    pub(in crate::engine) kind: DamageKind,
+    pub(in crate::engine) stage: Stage,
+    pub(in crate::engine) expected: ContentHash,
+    pub(in crate::engine) found: ContentHash,
+    pub(in crate::engine) size: u64,
+    pub(in crate::engine::folder) ino: u64,
+    pub(in crate::engine::folder) at_ms: u64,
+}
+
+impl Finding {
+    /// Returns the file's node with one of its two contents.
+    pub(in crate::engine) const fn node(&self, content: ContentHash) -> Node {
+        let size = self.size;
+        Node::File { content, size }
+    }
+
+    fn damage(&self, path: &RelPath) -> Damage {
+        Damage {
+            path: path.clone(),
+            kind: self.kind,
+            state: match self.stage {
+                Stage::Pending | Stage::Gone => DamageState::AwaitingRepair,
+                Stage::Repaired | Stage::Shown => DamageState::Repaired,
+                Stage::KeptBoth => DamageState::KeptBoth,
+            },
+            found_at_ms: self.at_ms,
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(in crate::engine) struct Findings {
+    by_path: BTreeMap<RelPath, Finding>,
+    news: VecDeque<Damage>,
+    is_unsaved: bool,
+}
+
+impl Findings {
+    pub(super) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Self {
+        let stored = settings.get(SETTING).and_then(|bytes| decode(bytes).ok());
+        Self {
+            by_path: stored.unwrap_or_default(),
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn save(&mut self, cx: &mut Context<'_>) {
+        if std::mem::take(&mut self.is_unsaved) {
+            let bytes = (!self.by_path.is_empty()).then(|| encode(&self.by_path));
+            cx.pending.set_setting(SETTING, bytes);
+        }
+    }
+
+    pub(super) fn paths(&self) -> impl Iterator<Item = &RelPath> {
+        self.by_path.keys()
+    }
+
+    pub(in crate::engine) fn get(&self, path: &RelPath) -> Option<&Finding> {
+        self.by_path.get(path)
+    }
+
+    /// Returns the finding of a file that awaits repair.
+    pub(in crate::engine::folder) fn pending(&self, path: &RelPath) -> Option<&Finding> {
+        self.get(path).filter(|finding| finding.stage == Stage::Pending)
+    }
+
+    /// Returns the finding of an unrepaired file with this inode and content, whatever its path was.
+    pub(in crate::engine::folder) fn of_inode(&self, ino: u64, content: ContentHash) -> Option<&Finding> {
+        self.by_path.values().find(|finding| {
+            matches!(finding.stage, Stage::Pending | Stage::Gone)
+                && (finding.ino, finding.found) == (ino, content)
+        })
+    }
+
+    /// Adds a finding; returns `false` if the list is full of files that await repair.
+    pub(in crate::engine) fn insert(&mut self, path: &RelPath, finding: Finding) -> bool {
+        if self.by_path.len() >= MAX_FINDINGS && !self.by_path.contains_key(path) {
+            let closed = self.by_path.iter().filter(|(_, old)| old.stage != Stage::Pending);
+            let Some(oldest) = closed
+                .min_by_key(|(_, old)| old.at_ms)
+                .map(|(path, _)| path.clone())
+            else {
+                return false;
+            };
+            self.by_path.remove(&oldest);
+        }
+        self.announce(finding.damage(path));
+        self.by_path.insert(path.clone(), finding);
+        self.is_unsaved = true;
+        true
+    }
+
+    pub(in crate::engine) fn remove(&mut self, path: &RelPath) {
+        self.is_unsaved |= self.by_path.remove(path).is_some();
+    }
+
+    /// Notes the content that is now recorded as installed at a path.
+    pub(in crate::engine) fn installed(&mut self, path: &RelPath, content: Option<ContentHash>) {
+        let is_over =
+            |finding: &&mut Finding| finding.stage == Stage::Pending && content != Some(finding.found);
+        let Some(finding) = self.by_path.get_mut(path).filter(is_over) else {
+            return;
+        };
+        self.is_unsaved = true;
+        finding.stage = content.map_or(Stage::Gone, |_| Stage::Repaired);
+        if content.is_some() {
+            let damage = finding.damage(path);
+            self.announce(damage);
+        }
+    }
+
+    pub(super) fn mark_shown(&mut self, shown: &[Damage]) {
+        for damage in shown {
+            let finding = self.by_path.get_mut(&damage.path);
+            if let Some(finding) = finding.filter(|finding| finding.stage == Stage::Repaired) {
+                (finding.stage, self.is_unsaved) = (Stage::Shown, true);
+            }
+        }
+    }
+
+    pub(in crate::engine) fn dismiss_shown(&mut self, is_selected: impl Fn(&RelPath) -> bool) {
+        let before = self.by_path.len();
+        self.by_path
+            .retain(|path, finding| finding.stage != Stage::Shown || !is_selected(path));
+        self.is_unsaved |= self.by_path.len() != before;
+    }
+
+    /// Queues a change for the log. It replaces an earlier one of the same path that was not taken.
+    fn announce(&mut self, damage: Damage) {
+        self.news.retain(|other| other.path != damage.path);
+        if self.news.len() < MAX_FINDINGS {
+            self.news.push_back(damage);
+        }
+    }
+
+    pub(in crate::engine) fn next_news(&mut self) -> Option<Damage> {
+        self.news.pop_front()
+    }
+}
+
+impl Folder {
+    /// Returns the damage that users should know of, by path.
+    pub(in crate::engine) fn damage(&self, now: Now, store: Store<'_>) -> Vec<Damage> {
+        let is_open = |(path, finding): &(&RelPath, &Finding)| match finding.stage {
+            Stage::Pending => self.work.needs(path) || self.phase != Phase::Running,
+            Stage::Repaired | Stage::Shown => now.wall_ms < finding.at_ms.saturating_add(REPORT_MS),
+            Stage::KeptBoth => {
+                let state = store.path_state(path).unwrap_or_default();
+                let found = finding.node(finding.found);
+                let is_conflict = !state.shown.is_empty() && !state.heads_with(Some(&found)).is_empty();
+                is_conflict || self.local.is_waiting(path) || self.local.holds(path)
+            }
+            Stage::Gone => false,
+        };
+        let suspects = self
+            .scrub
+            .suspects
+            .iter()
+            .map(|(path, suspect)| (path, &suspect.finding));
+        let open = self.scrub.findings.by_path.iter().filter(is_open);
+        let by_path: BTreeMap<&RelPath, &Finding> = open.chain(suspects).collect();
+        let damage = by_path.into_iter().map(|(path, finding)| finding.damage(path));
+        damage.collect()
+    }
+}
+
+fn encode(findings: &BTreeMap<RelPath, Finding>) -> Vec<u8> {
+    encoding::to_vec(|e| {
+        infallible(e.array(2));
+        infallible(e.u64(VERSION));
+        infallible(e.array(findings.len() as u64));
+        for (path, finding) in findings {
+            infallible(e.array(8));
+            infallible(e.bytes(path.as_bytes()));
+            infallible(e.u8(finding.kind as u8));
+            infallible(e.u8(finding.stage as u8));
+            infallible(e.bytes(finding.expected.as_bytes()));
+            infallible(e.bytes(finding.found.as_bytes()));
+            infallible(e.u64(finding.size));
+            infallible(e.u64(finding.ino));
+            infallible(e.u64(finding.at_ms));
+        }
+    })
+}
+
+fn decode(bytes: &[u8]) -> Result<BTreeMap<RelPath, Finding>, ShapeError> {
+    let d = &mut Decoder::new(bytes);
+    array_of(d, 2)?;
+    if d.u64()? != VERSION {
+        return Err(ShapeError::new());
+    }
+    let findings = (0..array_len(d)?).map(|_| {
+        array_of(d, 8)?;
+        let path = RelPath::parse(d.bytes()?).map_err(|_| ShapeError::new())?;
+        let finding = Finding {
+            kind: *KINDS.get(usize::from(d.u8()?)).ok_or_else(ShapeError::new)?,
+            stage: *STAGES.get(usize::from(d.u8()?)).ok_or_else(ShapeError::new)?,
+            expected: ContentHash::new(bytes_of(d)?),
+            found: ContentHash::new(bytes_of(d)?),
+            size: d.u64()?,
+            ino: d.u64()?,
+            at_ms: d.u64()?,
+        };
+        Ok((path, finding))
+    });
+    findings.collect()
+}

@@ -1,0 +1,95 @@
+//! When the next scheduled scrub is due, and how far the current one has come.
+//!
+//! ```text
+//! [version = 1, start of the interval in ms since 1970, last path read bstr / null]
+//! ```
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::SAVE_EVERY;
+use crate::encoding::{self, Decoder, ShapeError, array_of, infallible, optional};
+use crate::engine::context::Context;
+use crate::rel_path::RelPath;
+use crate::time::BootInstant;
+
+const SETTING: &str = "scrub";
+const VERSION: u64 = 1;
+
+#[derive(Debug, Default)]
+pub(in crate::engine) struct Schedule {
+    /// `None`: no scrubs are scheduled.
+    pub(in crate::engine) interval: Option<Duration>,
+    /// When the last scrub ended, or scheduling began.
+    since_ms: Option<u64>,
+    cursor: Option<RelPath>,
+    saved_at: Option<BootInstant>,
+}
+
+impl Schedule {
+    pub(super) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Self {
+        let stored = settings.get(SETTING).and_then(|bytes| decode(bytes).ok());
+        stored.unwrap_or_default()
+    }
+
+    pub(super) fn reset(&mut self) {
+        (self.since_ms, self.cursor) = (None, None);
+    }
+
+    /// Returns the path after which an interrupted scrub continues.
+    pub(super) fn cursor(&self) -> Option<RelPath> {
+        self.cursor.clone()
+    }
+
+    /// Returns the time until the next scrub.
+    pub(super) fn due_in(&mut self, cx: &mut Context<'_>) -> Option<Duration> {
+        let interval = self.interval?;
+        // A start in the future was recorded by a wrong clock, and could postpone the scrub for years.
+        if self.since_ms.is_none_or(|since| since > cx.now.wall_ms) {
+            self.restart(cx);
+        }
+        Some(interval.saturating_sub(Duration::from_millis(cx.now.wall_ms - self.since_ms?)))
+    }
+
+    /// Begins a new interval.
+    pub(super) fn restart(&mut self, cx: &mut Context<'_>) {
+        (self.since_ms, self.cursor) = (Some(cx.now.wall_ms), None);
+        self.save(cx);
+    }
+
+    /// Records that all files up to this path have been checked.
+    pub(super) fn note_progress(&mut self, cursor: Option<&RelPath>, cx: &mut Context<'_>) {
+        let is_due = self.saved_at.is_none_or(|at| at.after(SAVE_EVERY) <= cx.now.boot);
+        if is_due && cursor.is_some() {
+            self.cursor = cursor.cloned();
+            self.save(cx);
+        }
+    }
+
+    fn save(&mut self, cx: &mut Context<'_>) {
+        self.saved_at = Some(cx.now.boot);
+        let bytes = encoding::to_vec(|e| {
+            infallible(e.array(3));
+            infallible(e.u64(VERSION));
+            infallible(e.u64(self.since_ms.unwrap_or_default()));
+            match &self.cursor {
+                Some(path) => infallible(e.bytes(path.as_bytes())),
+                None => infallible(e.null()),
+            }
+        });
+        cx.pending.set_setting(SETTING, Some(bytes));
+    }
+}
+
+fn decode(bytes: &[u8]) -> Result<Schedule, ShapeError> {
+    let d = &mut Decoder::new(bytes);
+    array_of(d, 3)?;
+    if d.u64()? != VERSION {
+        return Err(ShapeError::new());
+    }
+    Ok(Schedule {
+        since_ms: Some(d.u64()?),
+        cursor: optional(d, |d| RelPath::parse(d.bytes()?).map_err(|_| ShapeError::new()))?,
+        ..Schedule::default()
+    })
+}

@@ -1,0 +1,238 @@
+//! Excludes directories and removes the local copies of their files, if that loses nothing.
+//!
+//! 1. The exclusion is stored. From then on this device downloads nothing there and vouches for none of these files, so two
+//!    devices that exclude a directory at the same time do not rely on each other.
+//! 2. Each file must be the group's current version, and a connected member must confirm that it is on its disk. Otherwise
+//!    the exclusion is withdrawn and nothing is removed.
+//! 3. The files are removed by ordinary installs: journaled, only if unchanged, and never mistaken for the user's deletions.
+//!
+//! After a crash the exclusion applies and the remaining files stay synced; the same command removes them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{MAX_EXCLUDED, Selection, SelectionError};
+use crate::engine::context::Context;
+use crate::engine::folder::{Folder, Phase};
+use crate::engine::io::{Cause, CommandError, CommandId, FileAt, Holders, MAX_FILES_ASKED, Output};
+use crate::engine::merge::Merge;
+use crate::rel_path::RelPath;
+use crate::tree::{Fingerprint, Node};
+
+/// The number of entries that one group of installs removes.
+const BATCH: usize = 256;
+const CHANGED: &str = "it has local changes that are not synced yet";
+const OUTDATED: &str = "it is not up to date yet";
+const ONLY_HERE: &str = "no other connected device has it";
+const NOBODY: &str = "no other member is online to confirm that it has a copy";
+
+/// Directories to exclude, with facts about the disk that the scanner has not reported.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct ExcludeRequest {
+    /// The directories.
+    pub dirs: Vec<RelPath>,
+    /// Paths within them that differ from their installed rows.
+    pub changed: Vec<RelPath>,
+    /// Entries within them that match their installed rows. Ignored entries are removed only if they are listed here.
+    pub verified: BTreeMap<RelPath, Fingerprint>,
+}
+
+/// The result of [`SyncEngine::exclude`](crate::engine::SyncEngine::exclude).
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct EvictionReport {
+    /// The files and links that were removed from this device.
+    pub removed: Vec<(RelPath, Node, Fingerprint)>,
+    /// The paths that prevented the exclusion, with the reasons. If there are any, nothing was removed.
+    pub obstacles: BTreeMap<RelPath, &'static str>,
+}
+
+/// An exclusion in progress.
+#[derive(Debug)]
+pub(in crate::engine) struct Eviction {
+    pub(in crate::engine) id: CommandId,
+    dirs: Vec<RelPath>,
+    /// The directories that were not excluded before.
+    pub(in crate::engine) added: Vec<RelPath>,
+    verified: BTreeMap<RelPath, Fingerprint>,
+    /// The directories that are still to be listed, and the position in the last of them.
+    unlisted: Vec<RelPath>,
+    cursor: Option<RelPath>,
+    /// Paths to check that the listing of the store does not yield.
+    unchecked: BTreeSet<RelPath>,
+    /// The files about which members are being asked.
+    pub(in crate::engine) asking: Vec<FileAt>,
+    removable: BTreeMap<RelPath, (Node, Fingerprint)>,
+    removing: Vec<(RelPath, Node, Fingerprint)>,
+}
+
+impl Eviction {
+    fn next_path(&mut self, cx: &Context<'_>) -> Option<RelPath> {
+        while let Some(dir) = self.unlisted.last() {
+            if self.cursor.is_none() {
+                self.unchecked.insert(dir.clone());
+                self.unchecked.extend(cx.store().installed_below(Some(dir)));
+            }
+            self.cursor = cx.view.next_installed_below(Some(dir), self.cursor.as_ref());
+            if self.cursor.is_some() {
+                return self.cursor.clone();
+            }
+            self.unlisted.pop();
+        }
+        self.unchecked.pop_first()
+    }
+}
+
+impl Selection {
+    /// Takes the members' answers if the eviction asked the question; returns whether it did.
+    pub(in crate::engine::folder) fn take_holders(&mut self, id: CommandId, holders: &Holders) -> bool {
+        let Some(eviction) = self.eviction.as_mut().filter(|eviction| eviction.id == id) else {
+            return false;
+        };
+        let reason = if holders.asked == 0 { NOBODY } else { ONLY_HERE };
+        let answers = eviction.asking.drain(..).zip(&holders.elsewhere);
+        let missing = answers.filter(|(_, is_held)| !**is_held);
+        self.report
+            .obstacles
+            .extend(missing.map(|(file, _)| (file.path, reason)));
+        true
+    }
+
+    /// Returns whether the installs in progress are those of an eviction.
+    pub(in crate::engine::folder) fn is_removing(&self) -> bool {
+        self.eviction
+            .as_ref()
+            .is_some_and(|eviction| !eviction.removing.is_empty())
+    }
+
+    pub(super) fn is_evicting(&self, path: &RelPath) -> bool {
+        self.eviction
+            .iter()
+            .flat_map(|eviction| &eviction.dirs)
+            .any(|dir| path.is_within(dir))
+    }
+
+    pub(super) fn abort_eviction(&mut self, cx: &mut Context<'_>) {
+        if let Some(Eviction { id, .. }) = self.eviction.take() {
+            cx.emit(Output::Reply {
+                id,
+                reply: Err(CommandError::NoGroup),
+            });
+        }
+    }
+}
+
+impl Folder {
+    pub(in crate::engine) fn exclude(
+        &mut self,
+        id: CommandId,
+        request: ExcludeRequest,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) -> Result<(), SelectionError> {
+        let ExcludeRequest {
+            dirs,
+            changed,
+            verified,
+        } = request;
+        if self.phase != Phase::Running {
+            return Err(SelectionError::NotReady);
+        }
+        if self.selection.eviction.is_some() {
+            return Err(SelectionError::Busy);
+        }
+        if let Some(dir) = dirs.iter().find(|dir| !merge.wants_dir(dir, cx.store())) {
+            return Err(SelectionError::NoDirectory(dir.clone()));
+        }
+        let added = dirs.iter().filter(|dir| !self.selection.excluded.contains(dir));
+        let added: Vec<RelPath> = added.cloned().collect();
+        if self.selection.excluded.len() + added.len() > MAX_EXCLUDED {
+            return Err(SelectionError::TooMany);
+        }
+        let unpublished = self
+            .local
+            .unpublished_files()
+            .filter(|path| dirs.iter().any(|dir| path.is_below(dir)));
+        self.selection.report = EvictionReport {
+            removed: Vec::new(),
+            obstacles: unpublished
+                .cloned()
+                .chain(changed)
+                .map(|path| (path, CHANGED))
+                .collect(),
+        };
+        self.selection.eviction = Some(Eviction {
+            id,
+            added,
+            verified,
+            dirs: dirs.clone(),
+            unlisted: dirs.clone(),
+            cursor: None,
+            unchecked: BTreeSet::new(),
+            asking: Vec::new(),
+            removable: BTreeMap::new(),
+            removing: Vec::new(),
+        });
+        self.add_exclusions(&dirs, merge, cx);
+        Ok(())
+    }
+
+    /// Checks installed entries until a question to the members is full or none is left.
+    pub(in crate::engine) fn check_evictable(
+        &mut self,
+        eviction: &mut Eviction,
+        merge: &Merge,
+        cx: &Context<'_>,
+    ) {
+        while eviction.asking.len() < MAX_FILES_ASKED
+            && let Some(path) = eviction.next_path(cx)
+        {
+            let Some(have) = cx.store().installed(&path) else {
+                continue;
+            };
+            let scanned = (!have.is_set_aside()).then_some(have.fingerprint);
+            let Some(fingerprint) = scanned.or(eviction.verified.remove(&path)) else {
+                continue;
+            };
+            let node = have.entry.node;
+            if !node.is_dir() && self.cause_of(&path, cx.now, merge, cx.store()) != Cause::InSync {
+                self.selection.report.obstacles.entry(path).or_insert(OUTDATED);
+                continue;
+            }
+            // Directories and links need no holder: the ledger has all of them.
+            eviction.asking.extend(node.content().map(|content| FileAt {
+                path: path.clone(),
+                content,
+            }));
+            eviction.removable.insert(path, (node, fingerprint));
+        }
+    }
+
+    /// Records the last group of removals and starts the next, deepest paths first; returns `false` if nothing is left.
+    pub(in crate::engine) fn evict_batch(&mut self, eviction: &mut Eviction, cx: &mut Context<'_>) -> bool {
+        let ended = eviction.removing.drain(..);
+        let removed = ended.filter(|(path, node, _)| !node.is_dir() && cx.store().installed(path).is_none());
+        self.selection.report.removed.extend(removed);
+        while eviction.removing.len() < BATCH
+            && let Some((path, (node, fingerprint))) = eviction.removable.pop_last()
+        {
+            let is_same = cx
+                .store()
+                .installed(&path)
+                .is_some_and(|have| have.entry.node == node);
+            if is_same
+                && self.selection.excludes(&path)
+                && !self.work.needs(&path)
+                && !self.local.is_waiting(&path)
+            {
+                eviction.removing.push((path, node, fingerprint));
+            }
+        }
+        let entries = eviction
+            .removing
+            .iter()
+            .map(|(path, _, fingerprint)| (path.clone(), *fingerprint));
+        self.work.start_removals(entries, cx);
+        !eviction.removing.is_empty()
+    }
+}

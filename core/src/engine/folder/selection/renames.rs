@@ -1,0 +1,198 @@
+//! Makes exclusions follow renamed directories.
+//!
+//! The new name is excluded in the batch that stores the event, before any need is computed from it. The old name stays excluded
+//! until nothing old is left there, since a move can span several events. After that it is still remembered, because another
+//! device may have renamed the same directory concurrently.
+
+use std::collections::BTreeSet;
+
+use super::{MAX_EXCLUDED, Selection};
+use crate::engine::context::{Context, Store};
+use crate::engine::folder::Folder;
+use crate::engine::merge::Merge;
+use crate::ids::ShortId;
+use crate::ledger::{DirMove, Item, LogState, VerifiedEvent};
+use crate::rel_path::RelPath;
+
+/// The number of old names that are remembered after their exclusion has ended.
+const MAX_RENAMED: usize = 256;
+/// How many events after the moves of its files the deletion of a directory still counts as part of one rename.
+const DELETED_WITHIN: u64 = 4;
+
+impl Folder {
+    /// Makes exclusions and anchored ignore patterns follow the renames of an event whose items have just been applied.
+    pub(in crate::engine) fn follow_renames(
+        &mut self,
+        event: &VerifiedEvent,
+        log: &LogState,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        let mut moves = merge.replica.authorized_moves(event, log);
+        self.ignoring.follow_event(event, log.name, &moves, cx);
+        if moves.is_empty() && self.selection.is_empty() {
+            return;
+        }
+        let Some(group) = &merge.replica.group else { return };
+        let writable = group.writable_at(&event.header.author, log.name, event.header.seq);
+        let files = event.body.items.iter().filter_map(|item| match item {
+            Item::Put(put) if writable.covers(&put.path) => Some((put.moved_from.as_ref()?, &put.path)),
+            _ => None,
+        });
+        let files: Vec<_> = files.filter(|(from, _)| self.selection.excludes(from)).collect();
+        self.selection.admit_present(&files, cx.store());
+        self.selection
+            .drop_repeated(&mut moves, log.name, event.header.seq);
+        let mut renames = self.selection.recorded_renames(&moves, log);
+        let at = (log.name, event.header.seq);
+        self.selection.suspect_renames(&files, at, cx.store());
+        renames.extend(self.selection.confirmed_renames(event, at, cx.store()));
+        if !renames.is_empty() {
+            let (old, mut new): (Vec<_>, Vec<_>) = renames.into_iter().unzip();
+            // Old and new names coexist for a while.
+            new.truncate((2 * MAX_EXCLUDED).saturating_sub(self.selection.excluded.len()));
+            self.selection
+                .renamed
+                .extend(old.into_iter().map(|dir| (dir, at)));
+            self.add_exclusions(&new, merge, cx);
+        }
+        self.selection.retire_old_names(cx);
+        if self.selection.retire_reused_names(log, at.1, cx) {
+            self.ignoring.restart_walk(cx);
+        }
+    }
+}
+
+impl Selection {
+    /// Removes the moves that only continue those of the log's previous event. Applied twice, a swap would undo itself.
+    fn drop_repeated(&mut self, moves: &mut Vec<DirMove>, log: ShortId, seq: u64) {
+        if !moves.is_empty()
+            && let Some((last, earlier)) = self.last_moves.insert(log, (seq, moves.clone()))
+            && last + 1 == seq
+        {
+            moves.retain(|moved| !earlier.contains(moved));
+        }
+    }
+
+    /// Ends the exclusion of old names that now belong to another directory: all its files were written with or after the rename.
+    /// `seq` is the newest event of `log`. Returns whether there were any.
+    fn retire_reused_names(&mut self, log: &LogState, seq: u64, cx: &mut Context<'_>) -> bool {
+        let (store, before) = (cx.store(), self.excluded.len());
+        for (dir, &(by, at)) in &self.renamed {
+            let is_newer = |path: RelPath| {
+                let state = store.path_state(&path)?;
+                let dot = state
+                    .winner()
+                    .filter(|winner| winner.node().is_some_and(|node| !node.is_dir()))?
+                    .dot;
+                Some(
+                    (dot.device == by && dot.seq >= at)
+                        || (dot.device == log.name && dot.seq == seq && log.has_seen(by, at)),
+                )
+            };
+            let next = |after: Option<&RelPath>| store.view.next_live_below(Some(dir), after);
+            // The stored paths are tried first, since an old file ends the search.
+            if self.excluded.contains(dir)
+                && std::iter::successors(next(None), |path| next(Some(path)))
+                    .filter_map(is_newer)
+                    .all(|is| is)
+            {
+                let verdicts: BTreeSet<bool> =
+                    store.live_within(dir).into_iter().filter_map(is_newer).collect();
+                if verdicts == BTreeSet::from([true]) {
+                    self.excluded.remove(dir);
+                }
+            }
+        }
+        let is_changed = self.excluded.len() < before;
+        if is_changed {
+            self.save(cx);
+        }
+        is_changed
+    }
+
+    /// Keeps the files that are present in an excluded directory present under their new names.
+    fn admit_present(&mut self, files: &[(&RelPath, &RelPath)], store: Store<'_>) {
+        for &(from, to) in files {
+            if self.admitted.contains(from) || store.installed(from).is_some_and(|have| !have.is_set_aside())
+            {
+                self.admitted.insert(to.clone());
+            }
+        }
+    }
+
+    /// Returns the old and new name of each exclusion that these moves of a log's newest event affect.
+    fn recorded_renames(&self, moves: &[DirMove], log: &LogState) -> BTreeSet<(RelPath, RelPath)> {
+        let concurrent = self
+            .renamed
+            .iter()
+            .filter(|(_, (by, seq))| *by != log.name && !log.has_seen(*by, *seq));
+        let mut renames = BTreeSet::new();
+        for dir in self.excluded.iter().chain(concurrent.map(|(dir, _)| dir)) {
+            let targets = moves
+                .iter()
+                .filter_map(|moved| dir.rebased(&moved.from, &moved.to));
+            renames.extend(targets.map(|to| (dir.clone(), to)));
+        }
+        renames
+    }
+
+    /// Notes possible renames, which earlier releases record only file by file: files of an excluded directory moved, with their
+    /// relative paths, into a directory of which this device has no content.
+    fn suspect_renames(&mut self, files: &[(&RelPath, &RelPath)], at: (ShortId, u64), store: Store<'_>) {
+        let mut renames = BTreeSet::new();
+        for (from, to) in files {
+            for dir in from.ancestors().filter(|dir| self.excluded.contains(dir)) {
+                let target = to
+                    .as_bytes()
+                    .strip_suffix(&from.as_bytes()[dir.as_bytes().len()..]);
+                renames.extend(target.and_then(|target| Some((dir, RelPath::parse(target).ok()?))));
+            }
+        }
+        for (dir, to) in renames {
+            let continues = self.suspected.get(&dir).is_some_and(|(known, _)| *known == to);
+            if !self.excluded.contains(&to) && (continues || !store.has_content_below(&to)) {
+                self.suspected.insert(dir, (to, at));
+            }
+        }
+    }
+
+    /// Returns the suspected renames whose directory this event deletes, or was renamed before.
+    fn confirmed_renames(
+        &mut self,
+        event: &VerifiedEvent,
+        (log, seq): (ShortId, u64),
+        store: Store<'_>,
+    ) -> Vec<(RelPath, RelPath)> {
+        self.suspected.retain(|dir, (_, at)| {
+            self.excluded.contains(dir) && (at.0 != log || seq <= at.1 + DELETED_WITHIN)
+        });
+        let deletes = |dir: &RelPath| {
+            event
+                .body
+                .items
+                .iter()
+                .any(|item| matches!(item, Item::Del { path, .. } if path == dir))
+        };
+        let confirmed = self.suspected.extract_if(.., |dir, (_, at)| {
+            at.0 == log && !store.is_live(dir) && (self.renamed.contains_key(dir) || deletes(dir))
+        });
+        confirmed.map(|(dir, (to, _))| (dir, to)).collect()
+    }
+
+    /// Ends the exclusion of old names under which the ledger has nothing left.
+    fn retire_old_names(&mut self, cx: &mut Context<'_>) {
+        let before = self.excluded.len();
+        for dir in self.renamed.keys() {
+            if self.excluded.contains(dir) && !cx.store().is_live(dir) && !cx.store().has_live_below(dir) {
+                self.excluded.remove(dir);
+            }
+        }
+        if self.excluded.len() < before {
+            if self.renamed.len() > MAX_RENAMED {
+                self.renamed.retain(|dir, _| self.excluded.contains(dir));
+            }
+            self.save(cx);
+        }
+    }
+}

@@ -1,0 +1,231 @@
+//! User commands, their replies and their errors.
+
+use super::InboundId;
+use super::locks::{LockCommand, LockReply, LockReport, VotersError};
+use super::members::{MembersCommand, MembersReply};
+use super::message::{FileAt, RefuseReason};
+use super::pairing::{PairCommand, PairError, PairReply};
+use super::status::WhyReport;
+use crate::access::{Role, Scopes};
+use crate::ids::{DeviceId, GroupId};
+use crate::ledger::Person;
+use crate::lock::LockError;
+use crate::rel_path::RelPath;
+use crate::tree::Fingerprint;
+
+/// A user's command to the engine.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Command {
+    /// Create an invite.
+    CreateInvite {
+        /// The role that it grants; never owner.
+        role: Role,
+        /// When it ends, milliseconds since 1970; `None`: never.
+        expires_ms: Option<u64>,
+        /// How often it may be redeemed.
+        max_uses: u32,
+        /// The scopes that it grants.
+        scopes: Scopes,
+        /// The person whose devices it admits, if given.
+        person: Option<Person>,
+        /// 32 fresh random bytes: the invite's secret key.
+        secret: [u8; 32],
+    },
+    /// List or change members and invites.
+    Members(MembersCommand),
+    /// Acquire, release or list locks, and choose voters and policies.
+    Lock(LockCommand),
+    /// Redeem a ticket.
+    Join {
+        /// The ticket as it was printed.
+        ticket: String,
+    },
+    /// Pair by name on the local network.
+    Pair(PairCommand),
+    /// Scan the folder, or the part below a path.
+    Rescan {
+        /// The part; `None`: all.
+        path: Option<RelPath>,
+    },
+    /// Decide what to do with files of a joiner that differ from the group's and are held.
+    ResolveJoin {
+        /// The user's decision.
+        choice: JoinChoice,
+    },
+    /// Publish the held deletions, or restore the files.
+    ConfirmDeletes {
+        /// Whether to restore the files.
+        restore: bool,
+    },
+    /// Let the mass changes of a device through, or publish again what stood there before.
+    ReviewChanges {
+        /// The device that made them.
+        device: DeviceId,
+        /// Whether to restore the files.
+        restore: bool,
+    },
+    /// Report why a path is not in sync.
+    Why {
+        /// The path in question.
+        path: RelPath,
+    },
+    /// Report which of these files this device and the other members hold; at most [`MAX_FILES_ASKED`](crate::engine::MAX_FILES_ASKED).
+    WhoHolds(Vec<FileAt>),
+    /// Pause or resume: while paused, the engine changes nothing in the folder, and publishes and fetches nothing.
+    SetPaused {
+        /// Whether to pause.
+        paused: bool,
+    },
+    /// Leave the group and found a new one with only this device. The files stay as they are.
+    Leave,
+}
+
+/// What to do with a joiner's files that differ from the group's, when there are many.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum JoinChoice {
+    /// Publish them; they become conflict copies.
+    KeepBoth,
+    /// The group's version replaces them; their bytes are kept as old versions on this device.
+    PreferGroup,
+}
+
+/// The answer to a [`Command`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Reply {
+    /// Done, without a result.
+    Done,
+    /// An invite was created; the shell adds the addresses to the ticket.
+    Invited {
+        /// The group.
+        group: GroupId,
+        /// The invite's secret key.
+        secret: [u8; 32],
+    },
+    /// The group was joined.
+    Joined {
+        /// The group.
+        group: GroupId,
+        /// This device's role in it.
+        role: Role,
+    },
+    /// The result of a [`Command::Pair`]; another reply follows [`PairReply::Code`].
+    Pair(PairReply),
+    /// The result of a [`Command::Members`].
+    Members(MembersReply),
+    /// The result of a [`Command::Lock`].
+    Lock(Box<LockReply>),
+    /// Why a path is not in sync.
+    Why(Box<WhyReport>),
+    /// The result of a [`Command::WhoHolds`].
+    Holders(Holders),
+    /// The group was left.
+    Left {
+        /// The new group, whose only member is this device.
+        group: GroupId,
+    },
+}
+
+/// Why a command was refused.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum CommandError {
+    /// There is no group yet.
+    #[error("This device is not in a group yet")]
+    NoGroup,
+    /// The role is too low.
+    #[error("Permission denied: this device's role does not allow this; see: syncctl member list")]
+    NotAllowed,
+    /// The grant to be changed was made by a device at least as senior as this one.
+    #[error("Permission denied: this requires a device with a higher role or more seniority")]
+    Outranked,
+    /// There is no such member.
+    #[error("That device is not a member of the group")]
+    NoMember,
+    /// There is no such invite.
+    #[error("No such invite")]
+    NoInvite,
+    /// This device does not have the recovery key's secret.
+    #[error(
+        "The recovery phrase is not stored on this device: it was already shown, or another device \
+        created the group"
+    )]
+    NoRecovery,
+    /// The secret is not that of the group's recovery key.
+    #[error("Wrong recovery phrase for this group")]
+    WrongRecovery,
+    /// The arguments are invalid.
+    #[error("{0}")]
+    Invalid(&'static str),
+    /// The text is not a ticket.
+    #[error("The ticket is invalid or incomplete")]
+    BadTicket,
+    /// This device is already in a group with others.
+    #[error("This device is already in a group with other devices")]
+    AlreadyInGroup,
+    /// Another join is in progress.
+    #[error("Another join is in progress")]
+    Busy,
+    /// The group was just joined, and its ledger is not complete yet.
+    #[error("This device is still downloading the group's ledger")]
+    CatchingUp,
+    /// An old copy of the state was restored, and this device's own newest events are still missing.
+    #[error(
+        "This device's database is an old copy; it must first download its latest events from another member"
+    )]
+    OwnEventsMissing,
+    /// The inviting device refused.
+    #[error("The inviting device rejected the ticket")]
+    Refused(RefusedBy),
+    /// None of the ticket's devices could be reached in time.
+    #[error("Cannot reach the inviting device at any address in the ticket")]
+    Unreachable,
+    /// The lock was not granted.
+    #[error(transparent)]
+    Lock(LockError),
+    /// The voters were not changed.
+    #[error(transparent)]
+    Voters(VotersError),
+    /// Another lock conflicts.
+    #[error("The path is locked")]
+    Locked(Box<LockReport>),
+    /// There is no lock on exactly this path.
+    #[error("There is no lock on this exact path")]
+    NoLock,
+    /// Pairing by name failed.
+    #[error(transparent)]
+    Pair(PairError),
+}
+
+impl CommandError {
+    /// Returns whether the same join may succeed if tried again a little later.
+    #[must_use]
+    pub const fn is_passing(&self) -> bool {
+        matches!(
+            self,
+            Self::Unreachable | Self::Busy | Self::Refused(RefusedBy::Busy)
+        )
+    }
+}
+
+/// The reason for a refusal, as the peer sent it.
+pub type RefusedBy = RefuseReason;
+
+/// Which files are where, in the order of the question.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Holders {
+    /// Whether a file is on this device as the group's current version is, with nothing to be published or installed there.
+    pub here: Vec<bool>,
+    /// Whether a connected member has it in its folder.
+    pub elsewhere: Vec<bool>,
+    /// The number of members that were asked.
+    pub asked: usize,
+}
+
+/// The files that this device should have, to be looked at before a peer is answered with
+/// [`Response::Holds`](crate::engine::Response::Holds).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Vouch {
+    /// The peer's request.
+    pub id: InboundId,
+    /// Each file with the fingerprint that it must have; `None`: it is not here.
+    pub files: Vec<Option<(RelPath, Fingerprint)>>,
+}

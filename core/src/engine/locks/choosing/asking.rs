@@ -1,0 +1,97 @@
+//! Requests by an owner to the new and the previous voters.
+
+use std::time::Duration;
+
+use super::{Choosing, Question};
+use crate::engine::context::Context;
+use crate::engine::merge::Merge;
+use crate::engine::peers::Peers;
+use crate::engine::peers::members::ChoiceNo;
+use crate::ids::DeviceId;
+use crate::lock::reconfiguration::Seal;
+use crate::lock::{Answer, Voted};
+use crate::time::Now;
+
+/// The time before a voter that did not agree is asked again.
+const AGAIN: Duration = Duration::from_millis(500);
+
+impl Choosing {
+    fn ask_later(&mut self, voter: DeviceId, question: Question, refusal: Option<Answer>, now: Now) {
+        let Some(trying) = &mut self.trying else {
+            return;
+        };
+        let is_current = match question {
+            Question::Stand(set) => trying.set == set && !trying.is_sealing,
+            Question::Seal(set) => trying.set == set && trying.is_sealing,
+            Question::Unseal(_) => false,
+        };
+        if is_current {
+            trying.due.insert(voter, now.boot.after(AGAIN));
+            if let Some(refusal) = refusal {
+                trying.refusals.insert(voter, refusal);
+            }
+        }
+    }
+
+    fn confirm_unsealed(&mut self, set: &[u8; 32], voter: &DeviceId, cx: &mut Context<'_>) {
+        let Some(off) = self.off.get_mut(set) else {
+            return;
+        };
+        off.sealed.remove(voter);
+        if off.sealed.is_empty() {
+            self.off.remove(set);
+        }
+        self.save_choosing(cx);
+    }
+
+    /// Handles the answer to a request about voters, or the failure of the request.
+    pub(in crate::engine) fn choice_answered(
+        &mut self,
+        no: ChoiceNo,
+        voted: Option<Voted>,
+        merge: &Merge,
+        peers: &mut Peers,
+        cx: &mut Context<'_>,
+    ) {
+        let Some((voter, question)) = self.asked.remove(&no) else {
+            return;
+        };
+        if let Question::Unseal(set) = question {
+            // After any answer the voter is not sealed for that set.
+            if voted.is_some() {
+                self.confirm_unsealed(&set, &voter, cx);
+            }
+            return;
+        }
+        let Some(Voted { answer, sig, has }) = voted else {
+            self.ask_later(voter, question, None, cx.now);
+            return;
+        };
+        match (question, answer, sig, &mut self.trying) {
+            (Question::Stand(set), Answer::Done, _, Some(trying)) if trying.set == set => {
+                trying.stood.insert(voter);
+            }
+            (Question::Seal(set), Answer::Reported(report), Some(sig), Some(trying)) if trying.set == set => {
+                let seal = Seal { voter, report, sig };
+                let group = merge.replica.group.as_ref().map(|group| group.id);
+                let epoch = trying.next.epoch - 1;
+                if group.is_some_and(|group| seal.holds(&group, epoch, &set)) {
+                    trying.seals.insert(voter, seal);
+                    for (log, size) in &has {
+                        let most = trying.has.entry(*log).or_default();
+                        *most = (*size).max(*most);
+                    }
+                    peers.catch_up([voter], &has.into_iter().collect(), merge, cx);
+                }
+            }
+            (_, answer, ..) => {
+                if let Answer::Sealed { next } = &answer
+                    && let Some(off) = self.off.get_mut(next)
+                {
+                    off.sealed.insert(voter, cx.now.boot);
+                }
+                self.ask_later(voter, question, Some(answer), cx.now);
+            }
+        }
+    }
+}

@@ -1,0 +1,129 @@
+//! How much of the time each member is online, as far as this device has observed it.
+//!
+//! Time counts only while this device runs and is connected to a member. The record is saved when a connection changes or the
+//! daemon stops, so an idle group writes nothing; a crash loses recent observations, which only delays a change of voters.
+//!
+//! ```text
+//! [version = 1, observed ms, epoch, observed ms in that epoch, [[device bstr32, online ms, absent ms] …]]
+//! ```
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, bytes_of, infallible};
+use crate::engine::context::Context;
+use crate::ids::DeviceId;
+
+/// Setting: the record.
+const PRESENCE: &str = "presence";
+const VERSION: u64 = 1;
+/// When this much time has been observed, all totals are halved, so that old habits fade.
+const WINDOW: Duration = Duration::from_hours(14 * 24);
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Times {
+    pub(super) online: Duration,
+    /// The observed time since it was last online.
+    pub(super) absent: Duration,
+}
+
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(in crate::engine) struct Presence {
+    pub(super) observed: Duration,
+    epoch: u64,
+    /// The observed time since the voters last changed.
+    pub(super) epoch_age: Duration,
+    members: BTreeMap<DeviceId, Times>,
+    unsaved: Duration,
+}
+
+impl Presence {
+    pub(super) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Self {
+        let bytes = settings.get(PRESENCE);
+        bytes
+            .and_then(|bytes| Self::decode(bytes).ok())
+            .unwrap_or_default()
+    }
+
+    pub(super) fn of(&self, device: &DeviceId) -> Times {
+        self.members.get(device).copied().unwrap_or_default()
+    }
+
+    /// Starts the age of an epoch; returns whether it is a new one.
+    pub(in crate::engine) fn enter_epoch(&mut self, epoch: u64) -> bool {
+        let is_new = std::mem::replace(&mut self.epoch, epoch) != epoch;
+        if is_new {
+            self.epoch_age = Duration::ZERO;
+        }
+        is_new
+    }
+
+    /// Adds a period; `members` lists all other members, each with whether it was online.
+    pub(super) fn add(&mut self, period: Duration, members: &[(DeviceId, bool)]) {
+        self.observed = self.observed.saturating_add(period);
+        self.epoch_age = self.epoch_age.saturating_add(period);
+        self.unsaved = self.unsaved.saturating_add(period);
+        let divisor = if self.observed >= WINDOW { 2 } else { 1 };
+        self.observed /= divisor;
+        let update = |(device, is_online): &(DeviceId, bool)| {
+            let mut times = self.of(device);
+            if *is_online {
+                (times.online, times.absent) = (times.online.saturating_add(period), Duration::ZERO);
+            } else {
+                times.absent = times.absent.saturating_add(period);
+            }
+            times.online /= divisor;
+            (*device, times)
+        };
+        self.members = members.iter().map(update).collect();
+    }
+
+    /// Saves the record if at least this much observed time is unsaved.
+    pub(super) fn save_after(&mut self, least: Duration, cx: &mut Context<'_>) {
+        if self.unsaved >= least {
+            self.unsaved = Duration::ZERO;
+            cx.pending.set_setting(PRESENCE, Some(self.encode()));
+        }
+    }
+
+    fn encode(&self) -> Vec<u8> {
+        let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+        encoding::to_vec(|e| {
+            infallible(e.array(5));
+            for number in [VERSION, ms(self.observed), self.epoch, ms(self.epoch_age)] {
+                infallible(e.u64(number));
+            }
+            infallible(e.array(self.members.len() as u64));
+            for (device, times) in &self.members {
+                infallible(e.array(3));
+                infallible(e.bytes(device.as_bytes()));
+                infallible(e.u64(ms(times.online)));
+                infallible(e.u64(ms(times.absent)));
+            }
+        })
+    }
+
+    fn decode(bytes: &[u8]) -> Result<Self, ShapeError> {
+        let d = &mut Decoder::new(bytes);
+        array_of(d, 5)?;
+        if d.u64()? != VERSION {
+            return Err(ShapeError::new());
+        }
+        let mut presence = Self {
+            observed: Duration::from_millis(d.u64()?),
+            epoch: d.u64()?,
+            epoch_age: Duration::from_millis(d.u64()?),
+            ..Self::default()
+        };
+        for _ in 0..array_len(d)? {
+            array_of(d, 3)?;
+            let device = DeviceId::new(bytes_of(d)?);
+            let times = Times {
+                online: Duration::from_millis(d.u64()?),
+                absent: Duration::from_millis(d.u64()?),
+            };
+            presence.members.insert(device, times);
+        }
+        Ok(presence)
+    }
+}

@@ -1,0 +1,130 @@
+//! Releases this device's locks: on command, when a document is closed, and when the device is removed.
+
+use super::{Ending, Holding, PUBLISH_TIMEOUT, Wish};
+use crate::engine::context::Context;
+use crate::engine::folder::{Folder, Phase};
+use crate::engine::io::locks::NOTE;
+use crate::engine::io::{CommandError, CommandId, LockReply, LockReport, LookNo, Output};
+use crate::engine::merge::Merge;
+use crate::ids::Dot;
+use crate::lock::Resource;
+use crate::rel_path::RelPath;
+
+impl Wish {
+    /// Takes the locks on documents that this device has open out of these, if the wish is a user's: they give way to it.
+    pub(in crate::engine) fn take_documents(&self, locks: &mut Vec<LockReport>) -> Vec<LockReport> {
+        let gives_way = |lock: &mut LockReport| self.note != NOTE && lock.is_own && lock.is_of_document();
+        locks.extract_if(.., gives_way).collect()
+    }
+}
+
+impl Holding {
+    pub(in crate::engine) fn look_and_release(
+        &mut self,
+        lock: &LockReport,
+        command: Option<CommandId>,
+        cx: &mut Context<'_>,
+    ) {
+        self.looks += 1;
+        let look = LookNo(self.looks);
+        let ending = Ending {
+            command,
+            look,
+            is_looked: false,
+            until: cx.now.boot.after(PUBLISH_TIMEOUT),
+            report: None,
+        };
+        self.ending.insert(lock.place, ending);
+        let paths = lock.resources.iter().map(|resource| resource.path().clone());
+        let paths = paths.collect();
+        cx.emit_now(Output::Look { no: look, paths });
+    }
+
+    /// Handles that the paths of locks that are to be released were examined.
+    pub(in crate::engine) fn looked(&mut self, no: LookNo) {
+        for ending in self.ending.values_mut() {
+            ending.is_looked |= ending.look == no;
+        }
+    }
+
+    /// Releases a lock at the voters.
+    pub(in crate::engine) fn release_at_voters(&mut self, place: Dot, merge: &Merge, cx: &mut Context<'_>) {
+        let last = merge.replica.own_log().size();
+        match self.own.get(&place) {
+            Some(lock) => self.manager.release_lock(*lock, last, None, cx.now.boot),
+            None => {
+                let ending = self.ending.remove(&place);
+                let reply = ending.and_then(|ending| Some((ending.command?, ending.report?)));
+                if let Some((id, lock)) = reply {
+                    let by_majority = false;
+                    cx.reply_lock(id, Ok(LockReply::Ended { lock, by_majority }));
+                }
+            }
+        }
+    }
+
+    /// Requests a look at the paths of the lock that is meant, after which it is released.
+    pub(in crate::engine) fn release_lock(
+        &mut self,
+        id: CommandId,
+        is_meant: impl Fn(&LockReport) -> bool,
+        merge: &Merge,
+        folder: &Folder,
+        cx: &mut Context<'_>,
+    ) -> Result<(), CommandError> {
+        folder.may_hold(merge)?;
+        if folder.paused {
+            return Err(CommandError::Invalid(
+                "Cannot publish the changes made under the lock while sync is paused; run: syncctl resume",
+            ));
+        }
+        let locks = self.reports(cx.now, merge, cx.store());
+        let meant = locks.iter().filter(|lock| is_meant(lock));
+        let Some(lock) = meant.max_by_key(|lock| lock.is_own) else {
+            return Err(CommandError::NoLock);
+        };
+        if !lock.is_own {
+            return Err(CommandError::Locked(Box::new(lock.clone())));
+        }
+        if self.ending.contains_key(&lock.place) {
+            return Err(CommandError::Busy);
+        }
+        self.look_and_release(lock, Some(id), cx);
+        Ok(())
+    }
+
+    pub(in crate::engine) fn document_closed(
+        &mut self,
+        id: CommandId,
+        path: &RelPath,
+        merge: &Merge,
+        folder: &Folder,
+        cx: &mut Context<'_>,
+    ) -> Result<(), CommandError> {
+        let is_meant = |lock: &LockReport| {
+            let mut paths = lock.resources.iter().map(Resource::path);
+            lock.is_own && lock.is_of_document() && paths.any(|locked| locked == path)
+        };
+        self.release_lock(id, is_meant, merge, folder, cx)
+    }
+
+    /// Stops work in the group. The removal has ended this device's locks, and voters no longer answer it.
+    pub(in crate::engine) fn become_removed(
+        &mut self,
+        merge: &Merge,
+        folder: &mut Folder,
+        cx: &mut Context<'_>,
+    ) {
+        folder.phase = Phase::Removed;
+        self.forget_holding(merge, folder, cx);
+    }
+}
+
+/// Returns the note for a lock that a user requested: the same text, unless it is [`NOTE`], which loses its brackets.
+pub(in crate::engine) fn users_note(note: String) -> String {
+    if note == NOTE {
+        NOTE.trim_matches(['[', ']']).to_owned()
+    } else {
+        note
+    }
+}

@@ -1,0 +1,313 @@
+//! Requests leases for the changes that wait for one, and records those that were granted.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::Holding;
+use crate::engine::context::{Context, Store};
+use crate::engine::folder::Folder;
+use crate::engine::folder::leases::{Held, Stage, Try};
+use crate::engine::folder::locks::Granted;
+use crate::engine::folder::publish::Change;
+use crate::engine::merge::Merge;
+use crate::engine::merge::draft::Draft;
+use crate::engine::peers::Peers;
+use crate::engine::peers::publishing::lapsed;
+use crate::ids::Dot;
+use crate::ledger::{Item, LockGrant, MAX_ITEMS};
+use crate::lock::{LockError, LockNo, Resource, Wanted};
+use crate::rel_path::RelPath;
+use crate::time::Now;
+
+/// The maximum number of files of one lease; if more change at once, none is locked.
+const MAX_BATCH: usize = 64;
+/// The maximum total length of their paths, in bytes.
+const MAX_BATCH_BYTES: usize = 48 << 10;
+/// The maximum number of waiting changes. Further ones are published without a lock, unless another device has a lease on
+/// their files.
+const MAX_WAITING: usize = 1_024;
+/// The limits of the time that a save waits for voters, which is four times their last response time.
+const MIN_WAIT: Duration = Duration::from_millis(50);
+const MAX_WAIT: Duration = Duration::from_millis(300);
+/// The assumed response time of a voter that has not answered yet.
+const UNKNOWN_TRIP: Duration = Duration::from_millis(75);
+
+impl Holding {
+    /// Releases a lease of which some files are no longer to be published under it; for the others a new one is requested.
+    fn release_stale(&mut self, lock: LockNo, stale: &[RelPath], now: Now, folder: &mut Folder) {
+        if let Some(tried) = folder.leasing.tries.remove(&lock) {
+            for path in tried.paths {
+                if stale.is_empty() || stale.contains(&path) {
+                    folder.leasing.set_stage(&path, Stage::Free);
+                } else {
+                    folder.leasing.waiting.remove(&path);
+                }
+            }
+        }
+        self.release_try(lock, now);
+    }
+
+    /// Releases a lease, or its pending request, at the voters.
+    pub(in crate::engine) fn release_try(&mut self, lock: LockNo, now: Now) {
+        let lapsed = Some(LockError::Lapsed);
+        self.manager.release_lock(lock, 0, lapsed, now.boot);
+    }
+
+    /// Returns whether this device holds a lock on a path that is still valid.
+    fn is_held_here(
+        &self,
+        path: &RelPath,
+        now: Now,
+        merge: &Merge,
+        folder: &Folder,
+        store: Store<'_>,
+    ) -> bool {
+        let own = merge
+            .open_fences(path, store)
+            .into_iter()
+            .filter(|(_, holder)| *holder == merge.replica.me);
+        own.into_iter().any(|(place, _)| {
+            let lock = self.own.get(&place);
+            lock.is_some_and(|lock| !folder.leasing.is_lease(place) || self.manager.holds(*lock, now.boot))
+        })
+    }
+
+    fn record_lease(
+        &mut self,
+        (lock, tried): (LockNo, &Try),
+        draft: &mut Draft,
+        now: Now,
+        merge: &Merge,
+        folder: &mut Folder,
+        store: Store<'_>,
+    ) {
+        let Some(Granted { certificate, .. }) = &tried.granted else {
+            return;
+        };
+        let over = tried
+            .paths
+            .iter()
+            .filter_map(|path| merge.open_lock_of_other(path, store));
+        let over: BTreeMap<_, _> = over.map(|grant| (grant.place, grant)).collect();
+        // These leases have lapsed, or the voters would not have granted this one.
+        for grant in over.values().filter(|grant| !grant.item.durable) {
+            draft.add(lapsed(grant));
+        }
+        let place = draft.next_dot(merge.replica.own_log().name);
+        let resources = certificate.claim.resources.clone();
+        let grant = LockGrant::new(certificate.clone(), None, String::new());
+        draft.add(Item::LockGrant(grant));
+        for path in &tried.paths {
+            folder.leasing.set_stage(path, Stage::Free);
+        }
+        self.hold_lease(place, lock, resources, now, folder);
+    }
+
+    /// Requests leases for changes that are about to be published, and releases the changes whose wait is over. Returns the
+    /// items that record lapsed leases of other devices.
+    pub(in crate::engine) fn ask_leases(
+        &mut self,
+        draft: &Draft,
+        merge: &Merge,
+        folder: &mut Folder,
+        peers: &mut Peers,
+        cx: &mut Context<'_>,
+    ) -> Vec<Item> {
+        folder.forget_done();
+        let lapsed = peers.end_waits(cx.now, merge, folder, cx.store());
+        if folder.takes_leases(merge) {
+            let changes = folder.local.queue().take(MAX_ITEMS);
+            let wanted = changes
+                .filter(|&(path, change)| self.wants_lease((path, change), draft, merge, folder, peers, cx));
+            let wanted = wanted.map(|(path, _)| path.clone());
+            let wanted: Vec<RelPath> = wanted.take(MAX_BATCH + 1).collect();
+            let is_full = folder.leasing.waiting.len() >= MAX_WAITING;
+            if !wanted.is_empty() && (is_full || batch_len(&wanted) < wanted.len()) {
+                self.wait_for_all(draft, merge, folder, peers, cx);
+            } else if !wanted.is_empty() {
+                self.ask_for_lease(wanted, merge, folder, peers, cx);
+            }
+        }
+        // Changes for which no lease is requested again now are published without one.
+        let locks = &merge.locks;
+        let is_over = |place: Dot| !locks.is_held(place);
+        for wait in folder.leasing.waiting.values_mut() {
+            if let Stage::Taken { shown, again } = wait.stage
+                && (cx.now.boot >= again || shown.is_some_and(is_over))
+            {
+                wait.stage = Stage::Free;
+            }
+        }
+        lapsed
+    }
+
+    fn wants_lease(
+        &self,
+        (path, change): (&RelPath, &Change),
+        draft: &Draft,
+        merge: &Merge,
+        folder: &Folder,
+        peers: &Peers,
+        cx: &Context<'_>,
+    ) -> bool {
+        let (now, store) = (cx.now, cx.store());
+        let due = match folder.leasing.waiting.get(path).map(|wait| wait.stage) {
+            None => true,
+            Some(Stage::Taken { shown, again }) => {
+                now.boot >= again || shown.is_some_and(|place| !merge.locks.is_held(place))
+            }
+            Some(Stage::Asked(_) | Stage::Free | Stage::Barred) => false,
+        };
+        due && peers.is_lockable(path, change, draft, merge, folder, store)
+            && !self.is_held_here(path, now, merge, folder, store)
+    }
+
+    /// Of a large number of changes, makes those wait on which another device has a lease; the others need no lock. For
+    /// changes that have waited the maximum time, leases are requested in batches.
+    fn wait_for_all(
+        &mut self,
+        draft: &Draft,
+        merge: &Merge,
+        folder: &mut Folder,
+        peers: &mut Peers,
+        cx: &mut Context<'_>,
+    ) {
+        if !merge.locks.any_of_others(merge.replica.me.short()) {
+            return;
+        }
+        let changes = folder.local.queue().take(MAX_ITEMS);
+        let wanted = changes
+            .filter(|&(path, change)| self.wants_lease((path, change), draft, merge, folder, peers, cx));
+        let wanted: Vec<RelPath> = wanted.map(|(path, _)| path.clone()).collect();
+        let (mut over, waits): (Vec<RelPath>, _) = wanted
+            .into_iter()
+            .partition(|path| folder.leasing.is_wait_over(path, cx.now.boot));
+        let next = over.split_off(batch_len(&over));
+        peers.wait_for_others(waits.into_iter().chain(next), merge, folder, cx);
+        if !over.is_empty() {
+            self.ask_for_lease(over, merge, folder, peers, cx);
+        }
+    }
+
+    fn ask_for_lease(
+        &mut self,
+        paths: Vec<RelPath>,
+        merge: &Merge,
+        folder: &mut Folder,
+        peers: &mut Peers,
+        cx: &mut Context<'_>,
+    ) {
+        let Some((needed, voters)) = peers.reachable_voters(cx.now, merge, folder) else {
+            // No lease can be granted. Changes still wait for other devices' leases, but for nothing else.
+            peers.wait_for_others(paths, merge, folder, cx);
+            return;
+        };
+        let mut trips: Vec<Duration> = voters
+            .iter()
+            .map(|voter| folder.leasing.trips.get(voter).copied().unwrap_or(UNKNOWN_TRIP))
+            .collect();
+        trips.sort();
+        let trip = trips.get(needed.saturating_sub(1)).filter(|_| needed > 0);
+        let wait = (trip.copied().unwrap_or_default() * 4).clamp(MIN_WAIT, MAX_WAIT);
+        let wanted = Wanted {
+            resources: paths
+                .iter()
+                .filter_map(|path| Resource::file(path.clone()).ok())
+                .collect(),
+            durable: false,
+            wait_until: None,
+        };
+        let lock = self.ask_voters(wanted, merge, cx);
+        for path in &paths {
+            let wait = folder.leasing.waiting.entry(path.clone()).or_default();
+            wait.stage = Stage::Asked(lock);
+        }
+        let tried = Try {
+            paths: paths.into_iter().collect(),
+            started: cx.now.boot,
+            until: cx.now.boot.after(wait),
+            granted: None,
+            is_complete: false,
+        };
+        folder.leasing.tries.insert(lock, tried);
+    }
+
+    /// Adds the granted leases to a draft event, if all events that the voters reported for their files are present and the
+    /// changes are based on the newest versions; returns the leases and their files.
+    pub(in crate::engine) fn record_leases(
+        &mut self,
+        draft: &mut Draft,
+        now: Now,
+        merge: &Merge,
+        folder: &mut Folder,
+        peers: &Peers,
+        store: Store<'_>,
+    ) -> (Vec<LockNo>, BTreeSet<RelPath>) {
+        let granted = folder.leasing.tries.iter().filter(|(_, tried)| tried.is_complete);
+        let granted: Vec<LockNo> = granted.map(|(lock, _)| *lock).collect();
+        let (mut recorded, mut all) = (Vec::new(), BTreeSet::new());
+        for lock in granted {
+            let Some(tried) = folder.leasing.tries.get(&lock) else {
+                continue;
+            };
+            let is_good = |path: &RelPath| {
+                let change = folder.local.queued(path);
+                change.is_some_and(|change| peers.is_lockable(path, change, draft, merge, folder, store))
+            };
+            let is_valid = self
+                .manager
+                .granted_until(lock)
+                .is_some_and(|until| now.boot < until);
+            if !is_valid || !tried.paths.iter().all(is_good) {
+                let stale = tried.paths.iter().filter(|path| !is_good(path));
+                let stale: Vec<RelPath> = stale.cloned().collect();
+                self.release_stale(lock, &stale, now, folder);
+                continue;
+            }
+            let Some(tried) = folder.leasing.tries.remove(&lock) else {
+                continue;
+            };
+            self.record_lease((lock, &tried), draft, now, merge, folder, store);
+            recorded.push(lock);
+            all.extend(tried.paths);
+        }
+        (recorded, all)
+    }
+
+    /// Adds a lease whose record is about to be published.
+    fn hold_lease(
+        &mut self,
+        place: Dot,
+        lock: LockNo,
+        resources: Vec<Resource>,
+        now: Now,
+        folder: &mut Folder,
+    ) {
+        self.own.insert(place, lock);
+        let used_at = now.boot;
+        let held = Held {
+            lock,
+            resources,
+            used_at,
+        };
+        folder.leasing.held.insert(place, held);
+    }
+
+    pub(in crate::engine) fn drop_lease(&mut self, place: Dot, folder: &mut Folder) {
+        self.own.remove(&place);
+        if let Some(held) = folder.leasing.held.remove(&place) {
+            self.manager.forget(held.lock);
+            folder.leasing.is_swept = false;
+        }
+    }
+}
+
+/// Returns how many of these files, from the first, fit into one lease.
+fn batch_len(paths: &[RelPath]) -> usize {
+    let mut bytes = 0;
+    let fits = |path: &&RelPath| {
+        bytes += path.as_bytes().len();
+        bytes <= MAX_BATCH_BYTES
+    };
+    paths.iter().take(MAX_BATCH).take_while(fits).count()
+}

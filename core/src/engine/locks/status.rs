@@ -1,0 +1,161 @@
+//! What a user must know about locks: whether any can be granted, and which of this device's were broken.
+//!
+//! The broken locks are a setting, so that the notice survives a restart:
+//!
+//! ```text
+//! [version = 1, [[resource bstr, broken by bstr32, reason tstr, learned at ms] …]]
+//! ```
+
+use std::collections::BTreeMap;
+
+use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, bytes_of, infallible};
+use crate::engine::context::Context;
+use crate::engine::context::lock_queries::Grant;
+use crate::engine::folder::{Folder, Phase};
+use crate::engine::merge::Merge;
+use crate::ids::DeviceId;
+use crate::ledger::Item;
+use crate::lock::Resource;
+
+/// Setting: the broken locks.
+const BROKEN: &str = "broken_locks";
+const VERSION: u64 = 1;
+/// The maximum number of broken locks that are reported; more would bury the rest of the status.
+const MAX_BROKEN: usize = 10;
+
+/// The state of locking, for display.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LockStatus {
+    /// Whether the voters are chosen automatically.
+    pub is_automatic: bool,
+    /// The voters, in order of their ids.
+    pub voters: Vec<VoterStatus>,
+    /// The number of voters that must be online.
+    pub needed: usize,
+    /// Whether this device could take locks, but too few voters are online. It is `false` just after a start.
+    pub lacks_quorum: bool,
+    /// This device's explicit locks that were recently broken and not taken again, oldest first.
+    pub broken: Vec<BrokenLock>,
+}
+
+/// A lock voter, for display.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct VoterStatus {
+    /// The voter.
+    pub device: DeviceId,
+    /// Its name, or the beginning of its id.
+    pub name: String,
+    /// Whether it is still a member.
+    pub is_member: bool,
+    /// Whether it is a member and can be reached.
+    pub is_online: bool,
+}
+
+/// A lock of this device that another device broke.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct BrokenLock {
+    /// The file or directory.
+    pub resource: Resource,
+    /// The name of the device that broke it.
+    pub by: String,
+    /// The reason given; may be empty.
+    pub reason: String,
+}
+
+#[derive(Debug)]
+pub(in crate::engine) struct Break {
+    pub(in crate::engine) resource: Resource,
+    pub(in crate::engine) by: DeviceId,
+    pub(in crate::engine) reason: String,
+    pub(in crate::engine) learned_ms: u64,
+}
+
+/// The latest breaks of this device's locks.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct Breaks(pub(in crate::engine) Vec<Break>);
+
+impl Breaks {
+    pub(in crate::engine) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Self {
+        let bytes = settings.get(BROKEN);
+        bytes
+            .and_then(|bytes| Self::decode(bytes).ok())
+            .unwrap_or_default()
+    }
+
+    fn save(&self, cx: &mut Context<'_>) {
+        let bytes = encoding::to_vec(|e| {
+            infallible(e.array(2));
+            infallible(e.u64(VERSION));
+            infallible(e.array(self.0.len() as u64));
+            for broken in &self.0 {
+                infallible(e.array(4));
+                infallible(e.bytes(&broken.resource.to_bytes()));
+                infallible(e.bytes(broken.by.as_bytes()));
+                infallible(e.str(&broken.reason));
+                infallible(e.u64(broken.learned_ms));
+            }
+        });
+        cx.pending.set_setting(BROKEN, Some(bytes));
+    }
+
+    fn decode(bytes: &[u8]) -> Result<Self, ShapeError> {
+        let d = &mut Decoder::new(bytes);
+        array_of(d, 2)?;
+        if d.u64()? != VERSION {
+            return Err(ShapeError::new());
+        }
+        let breaks = (0..array_len(d)?).map(|_| {
+            array_of(d, 4)?;
+            Ok(Break {
+                resource: Resource::parse(d.bytes()?).map_err(|_| ShapeError::new())?,
+                by: DeviceId::new(bytes_of(d)?),
+                reason: d.str()?.to_owned(),
+                learned_ms: d.u64()?,
+            })
+        });
+        breaks.collect::<Result<_, _>>().map(Self)
+    }
+
+    /// Records a valid end of a lock if it breaks an explicit lock that this device holds. Call it before the lock is removed.
+    pub(in crate::engine) fn note_break(
+        &mut self,
+        lock: &Grant,
+        by: &DeviceId,
+        item: &Item,
+        merge: &Merge,
+        folder: &Folder,
+        cx: &mut Context<'_>,
+    ) {
+        let Item::LockBreak(broken) = item else { return };
+        let is_own = lock.holder == merge.replica.me && merge.locks.is_held(lock.place);
+        // A device that is catching up replays old events.
+        if !is_own || !lock.item.durable || folder.phase == Phase::CatchingUp {
+            return;
+        }
+        let breaks = &mut self.0;
+        breaks.extend(lock.item.resources.iter().map(|resource| Break {
+            resource: resource.clone(),
+            by: *by,
+            reason: broken.reason.clone(),
+            learned_ms: cx.now.wall_ms,
+        }));
+        breaks.drain(..breaks.len().saturating_sub(MAX_BROKEN));
+        self.save(cx);
+    }
+
+    /// Ends the reports about broken locks that this device has taken again.
+    pub(in crate::engine) fn forget_breaks(&mut self, lock: &Grant, merge: &Merge, cx: &mut Context<'_>) {
+        if lock.holder != merge.replica.me || !lock.item.durable {
+            return;
+        }
+        let (before, locked) = (self.0.len(), &lock.item.resources);
+        let is_locked = |broken: &Break| locked.iter().any(|resource| resource.overlaps(&broken.resource));
+        self.0.retain(|broken| !is_locked(broken));
+        if self.0.len() < before {
+            self.save(cx);
+        }
+    }
+}

@@ -1,0 +1,149 @@
+//! Reconciles existing files with the ledger: a joiner's held files, unrecorded installs, and own writes that lost authority.
+
+use super::Joining;
+use crate::engine::context::Context;
+use crate::engine::folder::Folder;
+use crate::engine::folder::publish::Change;
+use crate::engine::io::{CommandError, CommandId, JoinChoice, Output, RecoveredInstall, Reply};
+use crate::engine::merge::Merge;
+use crate::ids::Dot;
+use crate::rel_path::RelPath;
+use crate::tree::Installed;
+
+impl Joining {
+    /// Publishes the held files, or lets the group's versions replace them.
+    pub(in crate::engine) fn release_held(
+        &mut self,
+        choice: JoinChoice,
+        merge: &Merge,
+        folder: &mut Folder,
+        cx: &mut Context<'_>,
+    ) {
+        for (path, after) in std::mem::take(&mut folder.local.held) {
+            match choice {
+                JoinChoice::KeepBoth => {
+                    folder.local.queue.insert(
+                        path,
+                        Change {
+                            after: Some(after),
+                            seen_at: None,
+                            import: true,
+                            claims: false,
+                        },
+                    );
+                }
+                JoinChoice::PreferGroup => {
+                    cx.keep_manifest(&after);
+                    let installed = Installed {
+                        entry: after.entry,
+                        fingerprint: after.fingerprint,
+                        dots: Vec::new(),
+                        copy_of: None,
+                    };
+                    folder.record_installed(&path, Some(installed), cx);
+                    folder.update_need(&path, merge, cx);
+                }
+            }
+        }
+        self.compared();
+        folder.local.releasing = true;
+        folder.note_released(cx);
+    }
+
+    /// Handles the user's choice about held files.
+    pub(in crate::engine) fn resolve_join(
+        &mut self,
+        id: CommandId,
+        choice: JoinChoice,
+        merge: &Merge,
+        folder: &mut Folder,
+        cx: &mut Context<'_>,
+    ) {
+        let reply = if folder.local.held.is_empty() {
+            Err(CommandError::Invalid(
+                "No files await a choice between the local and the group's version",
+            ))
+        } else {
+            self.release_held(choice, merge, folder, cx);
+            Ok(Reply::Done)
+        };
+        cx.emit(Output::Reply { id, reply });
+    }
+
+    /// Records a finished install, unless the store is newer.
+    pub(in crate::engine) fn recover_install(
+        &self,
+        install: RecoveredInstall,
+        merge: &Merge,
+        folder: &mut Folder,
+        cx: &mut Context<'_>,
+    ) {
+        let RecoveredInstall {
+            path,
+            before,
+            now: there,
+            moved_from,
+        } = install;
+        if merge.is_newer_than_recovery(
+            &path,
+            before,
+            there.as_ref().map(|(entry, _)| &entry.node),
+            cx.store(),
+        ) {
+            return;
+        }
+        let installed = there.map(|(entry, fingerprint)| {
+            let want = merge
+                .want(&path, cx.store())
+                .filter(|want| want.entry.node == entry.node);
+            let (dots, copy_of) = match want {
+                Some(want) => (want.dots, want.copy_of),
+                None => cx
+                    .store()
+                    .versions_of_installed(&path, &entry.node, moved_from.as_ref()),
+            };
+            Installed {
+                entry,
+                fingerprint,
+                dots,
+                copy_of,
+            }
+        });
+        if let Some(Installed { entry, dots, .. }) = &installed
+            && merge.replica.was_gone(&path, &entry.node, dots, cx.store())
+        {
+            return;
+        }
+        // It may have been installed for a group that this device has left since: the scan finds it and treats it as the
+        // user's.
+        let foreign = |there: &Installed| there.dots.is_empty() && !there.entry.node.is_dir();
+        if self.must_compare && installed.as_ref().is_some_and(foreign) {
+            return;
+        }
+        folder.record_installed(&path, installed, cx);
+        folder.update_need(&path, merge, cx);
+    }
+
+    /// Before the folder is compared with the group's, drops the installed row of a path if none of its versions counts: this
+    /// device wrote the file while it was not a member, and the group's version must not replace it.
+    pub(in crate::engine) fn doubt_own(
+        &mut self,
+        path: &RelPath,
+        merge: &Merge,
+        folder: &mut Folder,
+        cx: &mut Context<'_>,
+    ) {
+        let Some(have) = cx.store().installed(path) else {
+            return;
+        };
+        let counts = |dot: &Dot| {
+            let origin = have.copy_of.as_ref().unwrap_or(path);
+            cx.store().version(origin, *dot).is_some()
+        };
+        let is_own =
+            have.dots.iter().any(|dot| merge.replica.is_own(dot.device)) && !have.dots.iter().any(counts);
+        if self.is_about_to_compare(folder) && is_own {
+            folder.record_installed(path, None, cx);
+        }
+    }
+}

@@ -1,0 +1,153 @@
+//! The progress of an attempt to leave the group. `coordinator::leaving` describes the steps.
+
+use std::time::Duration;
+
+use crate::engine::context::Context;
+use crate::engine::io::{
+    CommandError, CommandId, LeaveError, LeaveReport, Output, Reply, RequestFailed, Response,
+};
+use crate::engine::merge::Merge;
+use crate::engine::peers::{Asked, Peers};
+use crate::ids::DeviceId;
+use crate::time::BootInstant;
+
+/// How long after a new connection the departure waits. The network service passes members' addresses on every five seconds,
+/// and a device that has just joined may know no other member's.
+pub(in crate::engine) const INTRODUCTIONS: Duration = Duration::from_secs(8);
+
+/// The state of leaving, and what must be known beforehand.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct Leaving {
+    pub(in crate::engine) attempt: Option<Attempt>,
+    pub(in crate::engine) outcome: Option<(CommandId, Result<LeaveReport, LeaveError>)>,
+    /// The latest delivery in this run.
+    pub(in crate::engine) delivered: Option<Delivery>,
+    /// When the latest connection's addresses will have been passed on.
+    pub(in crate::engine) introduced_at: BootInstant,
+}
+
+#[derive(Debug)]
+pub(in crate::engine) struct Attempt {
+    pub(in crate::engine) command: CommandId,
+    /// The device that the user chose as an owner.
+    pub(in crate::engine) successor: Option<DeviceId>,
+    pub(in crate::engine) is_scanning: bool,
+    pub(in crate::engine) has_tried_handover: bool,
+    /// A measure of the unpublished and undelivered work at the last check.
+    pub(in crate::engine) backlog: u64,
+    pub(in crate::engine) poll_at: BootInstant,
+    pub(in crate::engine) until: BootInstant,
+    pub(in crate::engine) report: LeaveReport,
+}
+
+/// The result of advancing an attempt.
+pub(in crate::engine) enum Step {
+    /// Something is under way; if it stalls, the command fails for this reason.
+    Wait(LeaveError),
+    /// The group's state can be deleted.
+    Done,
+}
+
+/// Proof that a member has this device's events and the contents that they name.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::engine) struct Delivery {
+    /// The size of this device's log.
+    pub(in crate::engine) size: u64,
+    /// The member, if it leaves out directories.
+    pub(in crate::engine) partial: Option<DeviceId>,
+}
+
+impl Leaving {
+    pub(in crate::engine) fn deadline(&self) -> Option<(BootInstant, &'static str)> {
+        Some((self.attempt.as_ref()?.poll_at, "continue leaving the group"))
+    }
+
+    /// Handles the end of a full scan that began after the attempt.
+    pub(in crate::engine) const fn scan_ended(&mut self) {
+        if let Some(attempt) = &mut self.attempt {
+            attempt.is_scanning = false;
+        }
+    }
+
+    /// Handles a new connection.
+    pub(in crate::engine) fn connected(&mut self, now: BootInstant) {
+        self.introduced_at = now.after(INTRODUCTIONS);
+    }
+
+    pub(in crate::engine) const fn is_active(&self) -> bool {
+        self.attempt.is_some()
+    }
+
+    /// Fails a waiting command, because the group's state is being deleted.
+    pub(in crate::engine) fn forget_group(&mut self, cx: &mut Context<'_>) {
+        self.delivered = None;
+        if let Some(attempt) = self.attempt.take() {
+            self.finish(attempt.command, Err(CommandError::NoGroup.into()), cx);
+        }
+    }
+
+    pub(in crate::engine) fn finish(
+        &mut self,
+        id: CommandId,
+        outcome: Result<LeaveReport, LeaveError>,
+        cx: &mut Context<'_>,
+    ) {
+        let reply = match &outcome {
+            Ok(report) => Ok(Reply::Left { group: report.group }),
+            Err(LeaveError::Command(error)) => Err(error.clone()),
+            Err(_) => Err(CommandError::Invalid("Cannot leave the group now")),
+        };
+        self.outcome = Some((id, outcome));
+        cx.emit(Output::Reply { id, reply });
+    }
+
+    /// Records that a member is in sync with this device. One that leaves out directories counts only if no other is connected.
+    pub(in crate::engine) fn note_delivery(&mut self, merge: &Merge, peers: &mut Peers) {
+        let size = merge.replica.own_seq();
+        let is_known = |known: Delivery| known.size == size && known.partial.is_none();
+        if self.delivered.is_some_and(is_known) {
+            return;
+        }
+        if self.is_active() {
+            peers.digest(merge);
+        }
+        let members = || {
+            peers
+                .connected()
+                .filter(|(device, _)| peers.is_online(device, merge))
+        };
+        let delivery = members()
+            .filter(|(_, peer)| peers.holds_all(peer))
+            .find(|(_, peer)| !peer.leaves_out || members().all(|(_, peer)| peer.leaves_out))
+            .map(|(device, peer)| Delivery {
+                size,
+                partial: peer.leaves_out.then_some(*device),
+            });
+        self.delivered = delivery.or(self.delivered);
+    }
+
+    /// Checks whether a response proves that its sender has stored this device's departure. An older release shows that in its
+    /// heads; this one refuses the request for them, and answers the proof of membership that follows with the removal.
+    pub(in crate::engine) fn note_confirmation(
+        &mut self,
+        from: DeviceId,
+        asked: Asked,
+        result: &Result<Response, RequestFailed>,
+        merge: &Merge,
+    ) {
+        if !self.is_active() || !merge.replica.has_departed() || !merge.replica.is_member(&from) {
+            return;
+        }
+        let replica = &merge.replica;
+        let confirms = match (asked, result) {
+            (Asked::Heads, Ok(Response::Same)) | (Asked::Present, Ok(Response::Removed { .. })) => true,
+            (Asked::Heads, Ok(Response::Heads(heads))) => {
+                (heads.iter()).any(|head| head.device == replica.me.short() && head.size >= replica.own_seq())
+            }
+            _ => false,
+        };
+        if confirms && let Some(attempt) = &mut self.attempt {
+            attempt.report.confirmed_by = Some(replica.display_name(&from));
+        }
+    }
+}

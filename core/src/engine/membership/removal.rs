@@ -1,0 +1,101 @@
+//! How a device learns that it is no longer a member. It then leaves its folder as it is, reports this to its user, and waits
+//! to be admitted again.
+
+use std::collections::BTreeMap;
+
+use super::Joining;
+use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, bytes_of, infallible};
+use crate::engine::context::Context;
+use crate::engine::folder::{Folder, Phase};
+use crate::engine::io::MAX_PRESENT_BYTES;
+use crate::engine::merge::Merge;
+use crate::engine::replica::group::Group;
+use crate::ledger::SignedEvent;
+
+/// Setting: present while other devices have proved that this device is no longer a member, though its own ledger does not
+/// contain the removal; the events that prove it, as an array of [header, signature, body].
+pub(in crate::engine) const REMOVED: &str = "removed";
+/// The maximum number of events in the setting: more than fit into the message that transfers them.
+const MAX_SHOWN: u64 = MAX_PRESENT_BYTES as u64;
+
+impl Joining {
+    /// Returns whether this device is no longer a member, as far as it knows.
+    pub(in crate::engine) fn is_removed(&self, merge: &Merge) -> bool {
+        let ended = |group: &Group| {
+            group.was_granted(&merge.replica.me) && !group.is_member(&merge.replica.me) && !self.must_compare
+        };
+        self.removed.is_some() || merge.replica.group.as_ref().is_some_and(ended)
+    }
+
+    /// Returns to the group after other devices accepted this device as a member again: it fetches the group's ledger, and
+    /// compares its folder as a joiner does.
+    pub(in crate::engine) fn admitted_again(
+        &mut self,
+        merge: &Merge,
+        folder: &mut Folder,
+        cx: &mut Context<'_>,
+    ) {
+        self.removed = None;
+        self.must_compare = true;
+        cx.pending.set_setting(REMOVED, None);
+        folder.phase = Phase::CatchingUp;
+        self.keep_join_settings(cx.pending, merge);
+        // These observations refer to the earlier state of the ledger, and may include held deletions.
+        folder.local.forget_seen();
+    }
+}
+
+/// Returns the events of a removal that is in the settings but not in the ledger.
+pub(super) fn shown_before(settings: &BTreeMap<String, Vec<u8>>) -> Option<Vec<SignedEvent>> {
+    let bytes = settings.get(REMOVED)?;
+    Some(read(bytes).unwrap_or_default())
+}
+
+pub(in crate::engine) fn write(events: &[SignedEvent]) -> Vec<u8> {
+    encoding::to_vec(|e| {
+        infallible(e.array(events.len() as u64));
+        for event in events {
+            infallible(e.array(3));
+            infallible(e.bytes(&event.header));
+            infallible(e.bytes(&event.signature));
+            infallible(e.bytes(&event.body));
+        }
+    })
+}
+
+fn read(bytes: &[u8]) -> Result<Vec<SignedEvent>, ShapeError> {
+    encoding::check(bytes).map_err(|_| ShapeError::new())?;
+    let mut d = Decoder::new(bytes);
+    let len = array_len(&mut d)?;
+    if len > MAX_SHOWN {
+        return Err(ShapeError::new());
+    }
+    let event = |d: &mut Decoder<'_>| {
+        array_of(d, 3)?;
+        Ok(SignedEvent {
+            header: d.bytes()?.into(),
+            signature: bytes_of(d)?,
+            body: d.bytes()?.into(),
+        })
+    };
+    (0..len).map(|_| event(&mut d)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::golden;
+
+    #[test]
+    fn what_others_showed_is_written_as_ever() {
+        let event = |n| SignedEvent {
+            header: [n; 3].as_slice().into(),
+            signature: [n; 64],
+            body: [n; 2].as_slice().into(),
+        };
+        let events = vec![event(1), event(2)];
+        let bytes = write(&events);
+        golden::assert_setting(REMOVED, &bytes);
+        assert_eq!(read(&bytes).unwrap(), events);
+    }
+}

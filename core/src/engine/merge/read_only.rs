@@ -1,0 +1,113 @@
+//! Files that another device has locked are read-only on this one, so that users see on opening one that their changes will
+//! not become the current version (docs/internals/locks.md).
+//!
+//! The write bits are removed from the wanted entry of a path, so they change like any other mode. The mode in the ledger is
+//! restored when the lock ends, and is the one published meanwhile. Leases do not remove write bits, because each save takes
+//! one; nor do locks on very large directories. Where a change requires a lock (`replica::locks`), all files are
+//! read-only that this device has not locked.
+
+use super::Merge;
+use crate::engine::context::Store;
+use crate::engine::io::{InstallAction, InstallJob};
+use crate::engine::replica::group::Group;
+use crate::fold::{Fences, PathState};
+use crate::ledger::Policy;
+use crate::rel_path::RelPath;
+use crate::tree::{Entry, Installed, Node};
+
+pub(super) const WRITE_BITS: u32 = 0o222;
+
+impl Merge {
+    /// Returns jobs that restore the write bits that were removed here, which is necessary when the group is left.
+    pub(in crate::engine) fn write_bits_back(&self, store: Store<'_>) -> Vec<InstallJob> {
+        let mut paths = Vec::new();
+        for place in &self.locks.read_only {
+            if let Some(grant) = store.read_grant(*place) {
+                paths.extend(store.installed_in(&grant.item.resources, usize::MAX));
+            }
+        }
+        let rules = self.replica.group.iter().flat_map(Group::rules);
+        for rule in rules.filter(|rule| self.keeps_modes && rule.policy == Policy::Required) {
+            store.add_installed(rule.path.as_ref(), usize::MAX, &mut paths);
+        }
+        paths.sort_unstable();
+        paths.dedup();
+        let jobs = paths.into_iter().filter_map(|path| {
+            let have = store.installed(&path)?;
+            let bits = self.removed_bits(&path, &have, store);
+            let entry = Entry {
+                mode: have.entry.mode | bits,
+                ..have.entry
+            };
+            (bits != 0).then_some(InstallJob {
+                path,
+                expect: Some(have.fingerprint),
+                action: InstallAction::SetMeta { entry },
+            })
+        });
+        jobs.collect()
+    }
+
+    /// Removes the write bits from a file that another device has locked, or that cannot be changed without a lock.
+    pub(super) fn take_write_bits(&self, path: &RelPath, state: &PathState, entry: &mut Entry) {
+        if matches!(entry.node, Node::File { .. })
+            && self.replica.mode.receives()
+            && (self.is_locked_by_other(path, state) || self.keeps_modes && self.lacks_lock(path, state))
+        {
+            entry.mode &= !WRITE_BITS;
+        }
+    }
+
+    fn is_locked_by_other(&self, path: &RelPath, state: &PathState) -> bool {
+        if self.locks.read_only.is_empty() {
+            return false;
+        }
+        let above = self.locks.above(path).into_iter();
+        let mut fences = above.chain([&state.fences]).flat_map(Fences::as_slice);
+        fences.any(|fence| self.locks.read_only.contains(&fence.grant))
+    }
+
+    /// Returns the entry to publish for the one found at a path: write bits that a lock removed are not a change by the user.
+    pub(in crate::engine) fn published_entry(
+        &self,
+        path: &RelPath,
+        have: Option<&Installed>,
+        found: &Entry,
+        store: Store<'_>,
+    ) -> Entry {
+        let removed = have.map_or(0, |have| self.removed_bits(path, have, store));
+        let is_read_only = found.mode & WRITE_BITS == 0;
+        Entry {
+            mode: found.mode | if is_read_only { removed } else { 0 },
+            ..found.clone()
+        }
+    }
+
+    /// Returns whether a file is as it was before a lock removed its write bits, because its user restored them.
+    pub(in crate::engine) fn has_bits_back(
+        &self,
+        path: &RelPath,
+        have: &Installed,
+        found: &Entry,
+        store: Store<'_>,
+    ) -> bool {
+        let removed = self.removed_bits(path, have, store);
+        let before = Entry {
+            mode: have.entry.mode | removed,
+            ..have.entry.clone()
+        };
+        removed != 0 && before == *found
+    }
+
+    /// Returns the write bits that a lock removed from the installed entry at a path.
+    fn removed_bits(&self, path: &RelPath, have: &Installed, store: Store<'_>) -> u32 {
+        let versions = have.dots.iter();
+        let mut versions = versions.filter_map(|dot| store.version(path, *dot)?.entry);
+        let known = versions.next().map_or(0, |entry| entry.mode);
+        if have.entry.mode == known & !WRITE_BITS {
+            known & WRITE_BITS
+        } else {
+            0
+        }
+    }
+}

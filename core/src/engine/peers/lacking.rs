@@ -1,0 +1,85 @@
+//! Reports to the other members on how much content this device lacks, so that they can display its progress.
+//!
+//! No decision depends on them. A report is sent only when the amount has changed, and none for work that finishes within
+//! [`REPORT_INTERVAL`], as most edits do. An idle group sends none, even if a path is stuck.
+
+use std::time::Duration;
+
+use super::{Asked, Peers};
+use crate::engine::context::Context;
+use crate::engine::folder::{Folder, Phase};
+use crate::engine::io::{Lacks, Request};
+use crate::engine::merge::Merge;
+use crate::ids::DeviceId;
+use crate::time::{BootInstant, Now};
+
+/// The time between two reports to a peer: short enough for a progress bar, and negligible next to the content.
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// When the next report is due, and the content of the last one.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct LackReports {
+    at: Option<BootInstant>,
+    /// The amount of work in the last report.
+    sent: Option<(usize, u64, u64)>,
+}
+
+impl LackReports {
+    /// Makes the next report go out even if nothing changed, because a newly connected peer has received none.
+    pub(in crate::engine) const fn resend(&mut self) {
+        self.sent = None;
+    }
+
+    pub(super) fn deadline(&self) -> Option<(BootInstant, &'static str)> {
+        Some((self.at?, "say what is missing here"))
+    }
+}
+
+impl Peers {
+    /// Records how much a peer lacks. It sends [`Request::InSync`] when it lacks nothing more.
+    pub(in crate::engine) fn note_lacks(&mut self, device: &DeviceId, lacks: Lacks) {
+        if let Some(peer) = self.map.get_mut(device) {
+            peer.lacks = Some(lacks);
+            peer.received_digest = None;
+            peer.in_sync = false;
+        }
+    }
+
+    /// Returns how much a connected device last reported to lack; `None` if it has reported nothing, or that it is in sync.
+    pub(in crate::engine) fn lacked_by(&self, device: &DeviceId) -> Option<Lacks> {
+        self.get(device)?.lacks
+    }
+
+    /// Schedules a report if the amount of work has changed since the last one.
+    pub(in crate::engine) fn note_lacking(&mut self, now: Now, folder: &Folder) {
+        if folder.phase != Phase::Running || folder.work.outstanding() == 0 {
+            self.lack_reports = LackReports::default();
+            return;
+        }
+        let changed = self.lack_reports.sent != Some(folder.work.amount());
+        if changed && self.lack_reports.at.is_none() && !self.map.is_empty() {
+            self.lack_reports.at = Some(now.boot.after(REPORT_INTERVAL));
+        }
+    }
+
+    /// Sends a report to the connected members, if one is due.
+    pub(in crate::engine) fn send_lacking(&mut self, merge: &Merge, folder: &Folder, cx: &mut Context<'_>) {
+        if self.lack_reports.at.is_none_or(|at| at > cx.now.boot) {
+            return;
+        }
+        self.lack_reports.at = None;
+        self.lack_reports.sent = Some(folder.work.amount());
+        let (digest, lacks) = (self.digest(merge), folder.work.lacking());
+        let connected = self.map.keys().copied();
+        let members: Vec<DeviceId> = connected
+            .filter(|device| merge.replica.is_member(device))
+            .collect();
+        for device in members {
+            if let Some(peer) = self.map.get_mut(&device) {
+                // When nothing is lacking any more, `InSync` must be sent again, even if the digest has not changed.
+                peer.sent_digest = None;
+            }
+            self.ask(device, Asked::Lacking, Request::Lacking { digest, lacks }, cx);
+        }
+    }
+}

@@ -1,0 +1,366 @@
+//! When a change must wait for other devices: for a lease, or for the device that made a move.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::{Asked, Peers};
+use crate::engine::context::lock_queries::Grant;
+use crate::engine::context::{Context, Store};
+use crate::engine::folder::Folder;
+use crate::engine::folder::leases::Stage;
+use crate::engine::folder::locks::Granted;
+use crate::engine::folder::publish::follow::carry::Carry;
+use crate::engine::folder::publish::renames::obstacle::locked;
+use crate::engine::folder::publish::{Change, entry_over};
+use crate::engine::io::Request;
+use crate::engine::merge::Merge;
+use crate::engine::merge::draft::Draft;
+use crate::ids::{DeviceId, ShortId};
+use crate::ledger::{EndReason, Item, LockEnd, Policy};
+use crate::lock::{Certificate, LockError, LockNo, Resource, quorum};
+use crate::rel_path::RelPath;
+use crate::time::Now;
+use crate::tree::Node;
+
+/// How long a rename waits for a connected device to end its lease.
+const RECALL: Duration = Duration::from_secs(5);
+/// How long a version waits for others that are still arriving, so that related files are carried in one event.
+pub(in crate::engine) const BATCH: Duration = Duration::from_secs(3);
+/// How long an author leaves the carrying to the device that made the move, while that is connected.
+const DEFER: Duration = Duration::from_secs(10);
+
+impl Peers {
+    /// Returns whether both this device and another connected one may change a path.
+    fn has_editors(&self, path: &RelPath, merge: &Merge) -> bool {
+        let Ok(resource) = Resource::file(path.clone()) else {
+            return false;
+        };
+        let one = std::slice::from_ref(&resource);
+        let mut others = self.connected();
+        merge.replica.mode.sends()
+            && merge.replica.may_lock(&merge.replica.me, one)
+            && others.any(|(device, _)| merge.replica.may_lock(device, one))
+    }
+
+    /// Returns the voters for which saves wait, without this device, and how many of them are needed; `None`: too few for a
+    /// majority.
+    pub(in crate::engine) fn reachable_voters(
+        &self,
+        now: Now,
+        merge: &Merge,
+        folder: &Folder,
+    ) -> Option<(usize, Vec<DeviceId>)> {
+        let voters = merge.electorate().voters;
+        let is_there =
+            |voter: &&DeviceId| self.get(voter).is_some() && folder.leasing.is_prompt(voter, now.boot);
+        let there: Vec<DeviceId> = voters.iter().filter(is_there).copied().collect();
+        let own = usize::from(voters.contains(&merge.replica.me));
+        let needed = quorum(voters.len()).saturating_sub(own);
+        (!voters.is_empty() && there.len() >= needed).then_some((needed, there))
+    }
+
+    /// Asks the holder of a lease to end it.
+    pub(in crate::engine) fn request_release(
+        &mut self,
+        holder: &DeviceId,
+        resources: Vec<Resource>,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        if *holder != merge.replica.me && self.get(holder).is_some() {
+            self.ask(*holder, Asked::Recall, Request::Recall { resources }, cx);
+        }
+    }
+
+    /// Releases the changes that need not wait any more.
+    pub(in crate::engine) fn end_waits(
+        &self,
+        now: Now,
+        merge: &Merge,
+        folder: &mut Folder,
+        store: Store<'_>,
+    ) -> Vec<Item> {
+        let waiting = folder.leasing.waiting.iter();
+        let taken = waiting.filter(|(_, wait)| matches!(wait.stage, Stage::Taken { .. }));
+        let taken: Vec<(RelPath, bool)> = taken
+            .map(|(path, wait)| (path.clone(), wait.is_unanswered))
+            .collect();
+        let has_voters = self.reachable_voters(now, merge, folder).is_some();
+        let mut ends = BTreeMap::new();
+        for (path, is_unanswered) in taken {
+            let is_stale = !folder.is_on_head(&path, store);
+            // If enough voters can be reached, their answer decides whether the other device's lease has ended.
+            let is_over = folder.leasing.is_wait_over(&path, now.boot) && (is_unanswered || !has_voters);
+            if !is_over && !is_stale && folder.takes_leases(merge) {
+                continue;
+            }
+            folder.leasing.set_stage(&path, Stage::Free);
+            let grant = merge
+                .open_lock_of_other(&path, store)
+                .filter(|_| is_over && !is_stale);
+            if let Some(grant) =
+                grant.filter(|grant| !grant.item.durable && self.get(&grant.holder).is_none())
+            {
+                ends.insert(grant.place, lapsed(&grant));
+            }
+        }
+        ends.into_values().collect()
+    }
+
+    /// Returns whether a change must wait for a lock: a change of an existing file that another device could change too; and
+    /// any change, including a deletion, of a file on which another device has a lease, since it would have no effect. Where
+    /// a lock is required, the user must acquire it.
+    pub(in crate::engine) fn is_lockable(
+        &self,
+        path: &RelPath,
+        change: &Change,
+        draft: &Draft,
+        merge: &Merge,
+        folder: &Folder,
+        store: Store<'_>,
+    ) -> bool {
+        if path.is_own() || change.is_import() || folder.work.is_busy(path) || folder.local.holds(path) {
+            return false;
+        }
+        // An entry observed before an install looks like an edit of the installed one.
+        if folder.is_outdated(path, change, store) {
+            return false;
+        }
+        let other = merge.open_lock_of_other(path, store);
+        // Only the mode or name of a suspect file is published, and a lease would let its bytes win afterwards.
+        let is_automatic = folder.leasing.is_automatic
+            && merge.replica.policy(path) == Policy::Auto
+            && !folder.scrub.suspects.contains_key(path);
+        if other.is_none() && !is_automatic || other.as_ref().is_some_and(|grant| grant.item.durable) {
+            return false;
+        }
+        let (have, after) = (store.installed(path), change.after());
+        let is_file = (have.as_ref()).is_some_and(|have| !matches!(have.entry.node, Node::Dir));
+        // The checks below read more from the store, and most entries that change in large numbers are new.
+        if other.is_none() && !(is_file && self.has_editors(path, merge)) {
+            return false;
+        }
+        let is_copy = have.as_ref().is_some_and(|have| have.copy_of.is_some());
+        let found = after.map(|after| {
+            have.as_ref()
+                .map_or(after.entry.clone(), |have| entry_over(have, after))
+        });
+        let is_same = have.as_ref().map(|have| &have.entry) == found.as_ref();
+        if is_copy || is_same || !folder.is_on_head(path, store) {
+            return false;
+        }
+        let Some((after, found)) = after.zip(found) else {
+            return other.is_some();
+        };
+        let want = merge.want(path, store);
+        if want.is_some_and(|want| want.is_met_by(&found)) {
+            return false;
+        }
+        other.is_some() || !draft.was_moved(after)
+    }
+
+    /// Makes changes wait for other devices' leases on their files, and asks the holders to end them.
+    pub(in crate::engine) fn wait_for_others(
+        &mut self,
+        paths: impl IntoIterator<Item = RelPath>,
+        merge: &Merge,
+        folder: &mut Folder,
+        cx: &mut Context<'_>,
+    ) {
+        let mut asked = BTreeMap::new();
+        for path in paths {
+            let grant = merge.open_lock_of_other(&path, cx.store());
+            if let Some(grant) = grant.filter(|grant| !grant.item.durable) {
+                folder.wait_for(path, Some(&grant), cx.now);
+                asked.insert(grant.place, grant);
+            }
+        }
+        for grant in asked.into_values() {
+            self.request_release(&grant.holder, grant.item.resources, merge, cx);
+        }
+    }
+
+    /// Gives up a request that the voters did not answer, so that its changes are published without a lock, except those on
+    /// whose files another device has a lease.
+    pub(in crate::engine) fn publish_without_lease(
+        &mut self,
+        lock: LockNo,
+        merge: &Merge,
+        folder: &mut Folder,
+        cx: &mut Context<'_>,
+    ) {
+        let paths = folder.leasing.give_up(lock);
+        if !folder.takes_leases(merge) {
+            return;
+        }
+        self.wait_for_others(paths.iter().cloned(), merge, folder, cx);
+        for path in paths {
+            folder.leasing.note_unanswered(&path, cx.now.boot);
+        }
+    }
+
+    /// Handles that the voters granted a lease.
+    pub(in crate::engine) fn lease_granted(
+        &mut self,
+        lock: LockNo,
+        certificate: Certificate,
+        has: BTreeMap<ShortId, u64>,
+        merge: &Merge,
+        folder: &mut Folder,
+        cx: &mut Context<'_>,
+    ) {
+        self.catch_up(certificate.votes.iter().map(|vote| vote.voter), &has, merge, cx);
+        if let Some(tried) = folder.leasing.tries.get_mut(&lock) {
+            tried.granted = Some(Granted {
+                certificate,
+                has,
+                until: tried.until,
+            });
+        }
+        folder.complete_tries(&merge.replica);
+    }
+
+    /// Handles that the voters refused a lease.
+    pub(in crate::engine) fn lease_refused(
+        &mut self,
+        lock: LockNo,
+        error: &LockError,
+        merge: &Merge,
+        folder: &mut Folder,
+        cx: &mut Context<'_>,
+    ) {
+        let LockError::Busy {
+            holder, resources, ..
+        } = error
+        else {
+            self.publish_without_lease(lock, merge, folder, cx);
+            return;
+        };
+        let Some(tried) = folder.leasing.tries.remove(&lock) else {
+            return;
+        };
+        let mut taken = BTreeSet::new();
+        for path in tried.paths {
+            if !resources.iter().any(|resource| resource.covers(&path)) {
+                // A lease for this file is requested again without the others.
+                folder.leasing.waiting.remove(&path);
+                continue;
+            }
+            match merge.open_lock_of_other(&path, cx.store()) {
+                // The previous run requested the lease and crashed, so no other device can have it.
+                None if *holder == merge.replica.me => folder.leasing.set_stage(&path, Stage::Free),
+                Some(grant) if grant.item.durable => folder.leasing.set_stage(&path, Stage::Free),
+                _ if folder.leasing.is_wait_over(&path, cx.now.boot) => {
+                    folder.leasing.set_stage(&path, Stage::Free);
+                }
+                grant => {
+                    taken.insert(path.clone());
+                    folder.wait_for(path, grant.as_ref(), cx.now);
+                }
+            }
+        }
+        if !taken.is_empty() {
+            self.request_release(holder, resources.clone(), merge, cx);
+        }
+    }
+
+    /// Queues the open renames for publishing once they are complete and allowed. They go together, since they may be nested.
+    pub(in crate::engine) fn release_renames(
+        &mut self,
+        merge: &Merge,
+        folder: &mut Folder,
+        cx: &mut Context<'_>,
+    ) {
+        let now = cx.now.boot;
+        folder.local.renames.deadline = None;
+        if folder.local.queue.is_empty() && now >= folder.local.renames.last_report_at.after(RECALL) {
+            folder.local.renames.parts.clear();
+            folder.local.renames.copies.clear();
+        }
+        if folder.local.renames.is_empty()
+            || folder.rests()
+            || !folder.takes_changes()
+            || !folder.may_publish()
+        {
+            return;
+        }
+        folder.retry_held(merge, cx);
+        let open = folder.local.renames.gathering();
+        if open.is_empty() {
+            return;
+        }
+        let waits = open
+            .iter()
+            .filter_map(|(from, rename)| folder.gathers_until(from, rename, cx.store()));
+        let due = waits.max().unwrap_or_default().max(folder.local.next_at());
+        if now < due {
+            folder.local.renames.deadline = Some(due);
+            return;
+        }
+        if folder.rescan_stale(cx) {
+            return;
+        }
+        let mut allowed: Vec<_> = open.into_iter().map(|(from, rename)| (from, rename.to)).collect();
+        folder.hold_forbidden(&mut allowed, merge, cx.store());
+        if self.waits_for_leases(&allowed, merge, folder, cx) {
+            return;
+        }
+        for (from, to) in allowed {
+            let Some(rename) = folder.local.renames.remove(&from) else {
+                continue;
+            };
+            if !merge.replica.may_write(&to) {
+                folder.restore_source(&from, merge, cx);
+            } else if merge.replica.may_write(&from) {
+                folder.pair_up(&from, &rename, cx.store());
+            }
+            folder.work.let_go_within([&from, &to]);
+        }
+        let parked = std::mem::take(&mut folder.local.renames.parked);
+        folder.local.queue.extend(parked);
+    }
+
+    /// Asks connected devices to end their leases at the ends of renames; returns whether to wait for that.
+    fn waits_for_leases(
+        &mut self,
+        renames: &[(RelPath, RelPath)],
+        merge: &Merge,
+        folder: &mut Folder,
+        cx: &mut Context<'_>,
+    ) -> bool {
+        let mut leases = merge.locks_of_others(cx.store());
+        leases.retain(|lease| {
+            self.get(&lease.holder).is_some()
+                && renames.iter().any(|(from, to)| locked(lease, from, to).is_some())
+        });
+        let open = &mut folder.local.renames;
+        let recalled = open.recalled_until.take();
+        let until = recalled.unwrap_or(cx.now.boot.after(RECALL));
+        if leases.is_empty() || cx.now.boot >= until {
+            return false;
+        }
+        (open.recalled_until, open.deadline) = (Some(until), Some(until));
+        for lease in leases.into_iter().filter(|_| recalled.is_none()) {
+            self.request_release(&lease.holder, lease.item.resources, merge, cx);
+        }
+        true
+    }
+
+    /// Returns how long to leave a version to the device that made the move.
+    pub(in crate::engine) fn delay_of(&self, carry: &Carry, merge: &Merge) -> Duration {
+        let mover = merge.replica.logs.get(&carry.route.moved.0.device);
+        match mover.and_then(|log| self.get(&log.author)) {
+            _ if !carry.is_fallback => Duration::ZERO,
+            Some(_) => DEFER,
+            None => BATCH,
+        }
+    }
+}
+
+/// Returns the item that ends another device's lease that was not renewed.
+pub(in crate::engine) fn lapsed(grant: &Grant) -> Item {
+    Item::LockEnd(LockEnd {
+        grant: grant.place,
+        reason: EndReason::Lapsed,
+    })
+}

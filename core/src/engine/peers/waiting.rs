@@ -1,0 +1,59 @@
+//! How long this device waits for the members before it reports that it is in sync.
+//!
+//! **A device is in sync when it has nothing left to do, it is not joining a group, and each connected member has answered and
+//! has no events that are missing here.** A member that gives no usable answer within [`ANSWER_TIMEOUT`] of its connection is no
+//! longer waited for. After a start, members that are not connected yet are waited for as well, but no longer than
+//! [`CONNECT_TIMEOUT`], so that a device whose peers are all off is in sync soon.
+
+use std::time::Duration;
+
+use super::Peers;
+use crate::engine::merge::Merge;
+use crate::ids::DeviceId;
+use crate::time::BootInstant;
+
+/// How long after a start the engine waits for members that are not connected. A peer that was connected before dials again after
+/// a second.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a connected member may take to answer. While its events arrive, the device is not in sync anyway.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+
+impl Peers {
+    /// Starts waiting for members to connect, after a start in a group.
+    pub(in crate::engine) fn meet(&mut self, now: BootInstant) {
+        self.connect_deadline = Some(now.after(CONNECT_TIMEOUT));
+    }
+
+    /// Starts waiting for the heads of a member that has connected.
+    pub(in crate::engine) fn wait_for(&mut self, device: &DeviceId, now: BootInstant) {
+        if let Some(peer) = self.get_mut(device) {
+            peer.answer_deadline = Some(now.after(ANSWER_TIMEOUT));
+        }
+    }
+
+    /// Stops waiting for members whose deadline has passed.
+    pub(in crate::engine) fn stop_waiting(&mut self, now: BootInstant) {
+        let is_open = |until: &BootInstant| now < *until;
+        self.connect_deadline = self.connect_deadline.filter(is_open);
+        for peer in self.all_mut() {
+            peer.answer_deadline = peer.answer_deadline.filter(is_open);
+        }
+    }
+
+    pub(in crate::engine) fn waiting_deadline(&self) -> Option<(BootInstant, &'static str)> {
+        let unanswered = self.connected().filter_map(|(_, peer)| peer.answer_deadline);
+        let first = unanswered.chain(self.connect_deadline).min()?;
+        Some((first, "wait for a member no longer"))
+    }
+
+    /// Returns whether a member may have events that are missing here, and is expected to report them soon.
+    pub(in crate::engine) fn waits_for_members(&self, merge: &Merge) -> bool {
+        let mut connected = self.connected();
+        if connected.any(|(_, peer)| peer.answer_deadline.is_some()) {
+            return true;
+        }
+        let mut members = merge.replica.group.iter().flat_map(|group| group.members());
+        let has_answered = |device: &DeviceId| *device == merge.replica.me || self.has_caught_up(device);
+        self.connect_deadline.is_some() && !members.all(|(device, ..)| has_answered(device))
+    }
+}

@@ -1,0 +1,315 @@
+//! The directory moves in the ledger, and which versions each of them applies to.
+//!
+//! A move applies to a version below its old path if the version was written in the directory that was moved, and not in a
+//! later directory of the same name. Causality decides this, so it does not depend on the order in which events arrive.
+
+use std::collections::BTreeMap;
+
+use super::Replica;
+use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, infallible};
+use crate::engine::context::{Context, Store};
+use crate::engine::io::StateView;
+use crate::fold::Version;
+use crate::ids::Dot;
+use crate::ledger::{DirMove, Item, LogState, VerifiedEvent, read_dot, read_path, write_dot};
+use crate::rel_path::RelPath;
+use crate::time::Hlc;
+
+/// Setting: the most recent moves. CBOR: `[1, [[from bstr, to bstr, dot, hlc uint, vacated bool] …]]`.
+const DIR_MOVES: &str = "dir_moves";
+const FORMAT: u64 = 1;
+/// The number of moves that are kept. A file written concurrently with an older move stays at its old path.
+const MAX_MOVES: usize = 4_096;
+
+/// An item and the clock of its event.
+pub(in crate::engine) type At = (Dot, Hlc);
+
+/// A recorded move.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(in crate::engine) struct Recorded {
+    pub(in crate::engine) from: RelPath,
+    to: RelPath,
+    /// The first item of its event.
+    pub(in crate::engine) at: At,
+    /// Whether the event deleted the old path. It does not if the user created a new directory there at once.
+    vacated: bool,
+}
+
+/// The recorded moves, by old path.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(in crate::engine) struct DirMoves(BTreeMap<RelPath, Vec<Recorded>>);
+
+impl DirMoves {
+    pub(in crate::engine) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Self {
+        let stored = settings.get(DIR_MOVES);
+        stored
+            .and_then(|bytes| Self::from_bytes(bytes).ok())
+            .unwrap_or_default()
+    }
+
+    /// Returns the durable moves, oldest first. A move that fills several events is listed once.
+    pub(in crate::engine) fn stored(view: &dyn StateView) -> Vec<Rename> {
+        let stored = view.setting(DIR_MOVES);
+        let moves = stored.and_then(|bytes| Self::from_bytes(&bytes).ok());
+        let mut renames = Vec::new();
+        for moves in moves.unwrap_or_default().0.values() {
+            let firsts = moves
+                .chunk_by(|last, next| next.continues(last))
+                .flat_map(<[_]>::first);
+            renames.extend(firsts.map(|moved| (moved.from.clone(), moved.to.clone(), moved.at.1)));
+        }
+        renames.sort_by_key(|(.., at)| *at);
+        renames
+    }
+
+    /// Records the authorized moves of an applied event, and returns the old paths of those that do not merely continue
+    /// a move of the previous event.
+    pub(in crate::engine) fn record(
+        &mut self,
+        event: &VerifiedEvent,
+        log: &LogState,
+        replica: &Replica,
+        cx: &mut Context<'_>,
+    ) -> Vec<RelPath> {
+        let dot = Dot {
+            device: log.name,
+            seq: event.header.seq,
+            item: 0,
+        };
+        let (mut sources, mut has_changed) = (Vec::new(), false);
+        for DirMove { from, to } in replica.authorized_moves(event, log) {
+            let deletes = |item: &Item| matches!(item, Item::Del { path, .. } if *path == from);
+            let vacated = event.body.items.iter().any(deletes) || !cx.store().is_live(&from);
+            let moved = Recorded {
+                from,
+                to,
+                at: (dot, event.header.hlc),
+                vacated,
+            };
+            let last = self.0.get(&moved.from).and_then(|moves| moves.last());
+            if !last.is_some_and(|last| moved.continues(last)) {
+                sources.push(moved.from.clone());
+            }
+            has_changed = true;
+            self.insert(moved);
+        }
+        if has_changed {
+            let mut all: Vec<Recorded> = std::mem::take(&mut self.0).into_values().flatten().collect();
+            all.sort_by_key(|moved| moved.at.1);
+            let excess = all.len().saturating_sub(MAX_MOVES);
+            all.into_iter().skip(excess).for_each(|moved| self.insert(moved));
+            cx.pending.set_setting(DIR_MOVES, Some(self.to_bytes()));
+        }
+        sources
+    }
+
+    fn insert(&mut self, moved: Recorded) {
+        self.0.entry(moved.from.clone()).or_default().push(moved);
+    }
+
+    /// Returns the moves of a path and of the directories above it, innermost first.
+    fn covering(&self, path: &RelPath) -> impl Iterator<Item = &Recorded> + use<'_> {
+        let first = (!self.0.is_empty()).then(|| path.clone());
+        let dirs = std::iter::successors(first, RelPath::parent);
+        dirs.filter_map(|dir| self.0.get(&dir)).flatten()
+    }
+
+    /// Returns the innermost move by which the event of an item moved a path with its directory.
+    pub(in crate::engine) fn move_in_event(&self, path: &RelPath, item: Dot) -> Option<&Recorded> {
+        self.covering(path)
+            .find(|moved| moved.at.0 == Dot { item: 0, ..item })
+    }
+
+    /// Returns the paths at or above `path` from which a directory was moved, and where none was published since.
+    pub(in crate::engine) fn vacated(&self, path: &RelPath, store: Store<'_>) -> Vec<RelPath> {
+        let moves = self
+            .covering(path)
+            .filter(|moved| moved.vacated && !store.is_live(&moved.from));
+        moves.map(|moved| moved.from.clone()).collect()
+    }
+
+    /// Returns whether a move may apply to a write in the last event of a log. This is a cheap filter for [`Self::route`].
+    pub(in crate::engine) fn may_apply(&self, path: &RelPath, log: &LogState, store: Store<'_>) -> bool {
+        self.covering(path).any(|moved| {
+            let (dot, hlc) = moved.at;
+            let is_recreated = || {
+                let state = store.path_state(&moved.from).unwrap_or_default();
+                state
+                    .winner()
+                    .is_some_and(|dir| is_creation(dir) && dir.hlc >= hlc)
+            };
+            !log.has_seen(dot.device, dot.seq) || (moved.vacated && !is_recreated())
+        })
+    }
+
+    /// Returns the path that an entry has after all moves that apply to it, and the first of them. `written` is the item that
+    /// wrote the entry; `None` for an entry that is not in the ledger.
+    pub(in crate::engine) fn route(
+        &self,
+        path: &RelPath,
+        written: Option<At>,
+        replica: &Replica,
+        store: Store<'_>,
+    ) -> Option<(RelPath, &Recorded)> {
+        self.route_outside(path, None, written, replica, store)
+    }
+
+    /// Like [`Self::route`], but starts with a move of a directory above `inner`.
+    pub(in crate::engine) fn route_outside(
+        &self,
+        path: &RelPath,
+        inner: Option<&RelPath>,
+        written: Option<At>,
+        replica: &Replica,
+        store: Store<'_>,
+    ) -> Option<(RelPath, &Recorded)> {
+        let applies = |moved: &Recorded, at| self.applies(moved, at, replica, store);
+        let is_outside = |moved: &Recorded| inner.is_none_or(|inner| inner.is_below(&moved.from));
+        let first = self
+            .covering(path)
+            .filter(|moved| is_outside(moved) && applies(moved, written));
+        let first = first.min_by_key(|moved| moved.at.1)?;
+        let mut to = path.clone();
+        let mut taken: Vec<At> = Vec::new();
+        let mut next = Some(first);
+        while let Some(step) = next {
+            to = to.rebased(&step.from, &step.to)?;
+            taken.push(step.at);
+            let continues = |moved: &&Recorded| {
+                let is_later = || moved.is_authorized(replica) && replica.is_before(step.at, moved.at, store);
+                !taken.contains(&moved.at) && (is_later() || applies(moved, Some(step.at)))
+            };
+            next = self
+                .covering(&to)
+                .filter(continues)
+                .min_by_key(|moved| moved.at.1);
+        }
+        // Two directories that were moved into each other would pass an entry back and forth forever.
+        let is_cycle = to == *path || self.covering(&to).any(|moved| applies(moved, None));
+        (!is_cycle).then_some((to, first))
+    }
+
+    /// Returns whether an entry below the old path of a move was written in the directory that was moved.
+    fn applies(&self, moved: &Recorded, written: Option<At>, replica: &Replica, store: Store<'_>) -> bool {
+        let writer_saw = |other: At| {
+            written.is_none_or(|at| {
+                (other.0.device, other.0.seq) == (at.0.device, at.0.seq)
+                    || replica.is_before(other, at, store)
+            })
+        };
+        let mover_saw = |other: At| replica.is_before(other, moved.at, store);
+        let is_concurrent = || !writer_saw(moved.at) && !written.is_some_and(mover_saw);
+        if !moved.is_authorized(replica) || !(moved.vacated || is_concurrent()) {
+            return false;
+        }
+        // A new directory has a version of its own, unless it directly replaced one that was moved away.
+        let created = store.versions_of(&moved.from).into_values().filter(is_creation);
+        let replaced = self
+            .covering(&moved.from)
+            .filter(|other| !other.vacated && other.at != moved.at);
+        let mut new_dirs = created
+            .map(|dir| (dir.dot, dir.hlc))
+            .chain(replaced.map(|other| other.at));
+        !new_dirs.any(|at| !mover_saw(at) && writer_saw(at))
+    }
+
+    fn to_bytes(&self) -> Vec<u8> {
+        encoding::to_vec(|e| {
+            infallible(e.array(2));
+            infallible(e.u64(FORMAT));
+            infallible(e.array(self.0.values().flatten().count() as u64));
+            for moved in self.0.values().flatten() {
+                infallible(e.array(5));
+                infallible(e.bytes(moved.from.as_bytes()));
+                infallible(e.bytes(moved.to.as_bytes()));
+                write_dot(e, &moved.at.0);
+                infallible(e.u64(moved.at.1.bits()));
+                infallible(e.bool(moved.vacated));
+            }
+        })
+    }
+
+    fn from_bytes(bytes: &[u8]) -> Result<Self, ShapeError> {
+        let d = &mut Decoder::new(bytes);
+        array_of(d, 2)?;
+        if d.u64()? != FORMAT {
+            return Err(ShapeError::new());
+        }
+        let mut moves = Self::default();
+        for _ in 0..array_len(d)? {
+            array_of(d, 5)?;
+            moves.insert(Recorded {
+                from: read_path(d)?,
+                to: read_path(d)?,
+                at: (read_dot(d)?, Hlc::from_bits(d.u64()?)),
+                vacated: d.bool()?,
+            });
+        }
+        Ok(moves)
+    }
+}
+
+impl Recorded {
+    fn continues(&self, last: &Self) -> bool {
+        let is_next = self.at.0.device == last.at.0.device && self.at.0.seq == last.at.0.seq + 1;
+        is_next && self.to == last.to && self.vacated == last.vacated
+    }
+
+    /// Returns whether the move came before an item.
+    pub(in crate::engine) fn is_before(&self, item: At, replica: &Replica, store: Store<'_>) -> bool {
+        replica.is_before(self.at, item, store)
+    }
+
+    /// Returns whether the author could write both paths. A later removal can change the answer.
+    fn is_authorized(&self, replica: &Replica) -> bool {
+        replica.may_have_moved(self.at.0, &self.from, &self.to)
+    }
+}
+
+/// A directory rename: the old path, the new path, and the clock of its event.
+pub(in crate::engine) type Rename = (RelPath, RelPath, Hlc);
+
+impl Replica {
+    /// Returns the directory moves that the last event of a log records and that its author was allowed to make.
+    pub(in crate::engine) fn authorized_moves(&self, event: &VerifiedEvent, log: &LogState) -> Vec<DirMove> {
+        let dot = Dot {
+            device: log.name,
+            seq: event.header.seq,
+            item: 0,
+        };
+        let mut moves = event.dir_moves();
+        moves.retain(|moved| self.may_have_moved(dot, &moved.from, &moved.to));
+        moves
+    }
+
+    fn may_have_moved(&self, dot: Dot, from: &RelPath, to: &RelPath) -> bool {
+        self.may_have_written(dot, from) && self.may_have_written(dot, to)
+    }
+}
+
+/// Returns whether a version creates an entry, as opposed to deleting one or changing its metadata.
+fn is_creation(version: &Version) -> bool {
+    version.entry.is_some() && version.origins.is_empty()
+}
+
+/// Returns whether a path is in a trash directory: a user who moves a file there gives it up, and an edit takes precedence.
+pub(in crate::engine) fn is_trash(path: &RelPath) -> bool {
+    path.components().any(|name| name.starts_with(b".Trash"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stored_format_is_stable() {
+        let bytes = b"\x82\x01\x81\x85\x41a\x41b\x83\x4812345678\x03\x00\x07\xf5";
+        let moves = DirMoves::from_bytes(bytes).unwrap();
+        let moved = moves.covering(&RelPath::parse("a/x").unwrap()).next().unwrap();
+        assert_eq!(
+            (moved.to.as_bytes(), moved.at.0.seq, moved.vacated),
+            (&b"b"[..], 3, true)
+        );
+        assert_eq!(moves.to_bytes(), bytes);
+    }
+}
