@@ -7,9 +7,9 @@ pub(super) mod admit;
 pub(super) mod elsewhere;
 mod first_scan;
 pub(super) mod handshake;
+pub(super) mod identity;
 pub(super) mod lan;
 pub(super) mod leaving;
-pub(super) mod members;
 mod pairing;
 pub(super) mod removal;
 
@@ -20,7 +20,6 @@ use self::handshake::ActiveJoin;
 use self::pairing::asking::Asking;
 use self::pairing::requests::Requests;
 use self::removal::shown_before;
-use crate::access::Role;
 use crate::engine::context::Context;
 use crate::engine::context::pending::Pending;
 use crate::engine::folder::{Folder, Phase};
@@ -30,7 +29,7 @@ use crate::engine::peers::{Asked, Peers};
 use crate::engine::replica::group::role_changes::nonce_message;
 use crate::engine::replica::{COMPARE, COMPARE_NOW, GROUP, PRESENTED, member_set};
 use crate::ids::{DeviceId, GroupId};
-use crate::ledger::{GrantVia, Person, SignedEvent, grant_message};
+use crate::ledger::{SignedEvent, grant_message};
 use crate::signature;
 use crate::ticket::Ticket;
 use crate::time::BootInstant;
@@ -84,17 +83,6 @@ pub(super) struct Joining {
     pub(super) removed: Option<Vec<SignedEvent>>,
     /// The secret of the recovery key, until its words have been written down.
     pub(super) recovery: Option<RecoverySecret>,
-}
-
-/// What a new member's Grant contains.
-#[derive(Debug)]
-pub(super) struct NewMember {
-    pub(super) role: Role,
-    /// The name that it sent.
-    pub(super) name: String,
-    pub(super) via: GrantVia,
-    /// The person whose device it is, if given; for a device that redeems an invite, taken from the invite.
-    pub(super) person: Option<Person>,
 }
 
 impl Joining {

@@ -1,14 +1,14 @@
 //! Publishes invites, and the grants that admit devices by ticket, pairing code or trusted network.
 
 use super::Parts;
-use crate::access::{GrantFlags, Role, Scopes};
+use crate::access::Role;
 use crate::engine::context::Context;
 use crate::engine::io::{
     CommandError, InboundId, JoinRequest, PairReply, Redeem, RefuseReason, Reply, Response,
 };
-use crate::engine::membership::NewMember;
+use crate::engine::replica::member_commands::NewMember;
 use crate::ids::DeviceId;
-use crate::ledger::{EventKind, Grant, GrantVia, Invite, Item, Person};
+use crate::ledger::{EventKind, GrantVia, Invite, Item, Person};
 
 impl Parts {
     pub(super) fn create_invite(
@@ -17,19 +17,7 @@ impl Parts {
         secret: [u8; 32],
         cx: &mut Context<'_>,
     ) -> Result<Reply, CommandError> {
-        let group = self.merge.replica.group.as_ref().ok_or(CommandError::NoGroup)?;
-        if invite.role == Role::Owner || invite.max_uses == 0 {
-            return Err(CommandError::Invalid(
-                "An invite needs the role admin, editor or viewer, and at least one use",
-            ));
-        }
-        if !group.may_give(&self.merge.replica.me, invite.role, &invite.scopes) {
-            return Err(CommandError::NotAllowed);
-        }
-        if self.merge.replica.own_events_missing() > 0 {
-            return Err(CommandError::OwnEventsMissing);
-        }
-        let group = group.id;
+        let group = self.merge.replica.check_invite(&invite)?;
         self.joining.is_meant_to_be_here(cx);
         self.publish(EventKind::Admin, vec![Item::Invite(invite)], cx);
         Ok(Reply::Invited { group, secret })
@@ -98,15 +86,6 @@ impl Parts {
 
     /// Makes a device a member, unless it is one, and returns the events that prove its membership.
     fn admit(&mut self, device: DeviceId, member: NewMember, cx: &mut Context<'_>) -> Response {
-        let NewMember {
-            role,
-            mut name,
-            via,
-            mut person,
-        } = member;
-        while name.len() > crate::ledger::MAX_NAME {
-            name.pop();
-        }
         if !self
             .merge
             .replica
@@ -117,26 +96,7 @@ impl Parts {
             if self.merge.replica.own_events_missing() > 0 {
                 return Response::Refused(RefuseReason::Busy);
             }
-            let group = self.merge.replica.group.as_ref();
-            let scopes = match &via {
-                GrantVia::Invite { key, .. } => {
-                    let invite = group.and_then(|group| Some(&group.invite(key)?.invite));
-                    person = invite.and_then(|invite| invite.person.clone());
-                    invite.map(|invite| invite.scopes.clone())
-                }
-                GrantVia::Author => {
-                    group.and_then(|group| group.scopes_to_give(&self.merge.replica.me, role))
-                }
-            };
-            let grant = Item::Grant(Grant {
-                device,
-                role,
-                name,
-                via,
-                scopes: scopes.unwrap_or_default(),
-                flags: GrantFlags::default(),
-                person,
-            });
+            let grant = self.merge.replica.grant_for(device, member);
             self.joining.is_meant_to_be_here(cx);
             self.publish(EventKind::Admin, vec![grant], cx);
         }
@@ -153,17 +113,7 @@ impl Parts {
         (role, person): (Role, Option<Person>),
         cx: &mut Context<'_>,
     ) -> Result<Reply, CommandError> {
-        let group = self.merge.replica.group.as_ref().ok_or(CommandError::NoGroup)?;
-        if role == Role::Owner {
-            let why = "The role must be admin, editor or viewer";
-            return Err(CommandError::Invalid(why));
-        }
-        if !group.may_give(&self.merge.replica.me, role, &Scopes::whole()) {
-            return Err(CommandError::NotAllowed);
-        }
-        if self.merge.replica.own_events_missing() > 0 {
-            return Err(CommandError::OwnEventsMissing);
-        }
+        self.merge.replica.check_approval(role)?;
         let request = self
             .joining
             .requests

@@ -15,6 +15,7 @@ use crate::engine::io::{Notification, StoredEvent};
 use crate::engine::replica::accept::Refused;
 use crate::engine::replica::group::role_changes::heads_in;
 use crate::engine::replica::group::{Change, Group};
+use crate::engine::replica::members::notify_member_changes;
 use crate::ids::{DeviceId, Dot, ShortId};
 use crate::ledger::{EventKind, Header, Item, LogHead, LogState, SignedEvent, VerifiedEvent};
 use crate::rel_path::RelPath;
@@ -258,28 +259,7 @@ impl Parts {
         let Some(group) = &self.merge.replica.group else {
             return;
         };
-        let mut notifications = Vec::new();
-        for device in &change.added {
-            let name = group.name_of(device).to_owned();
-            if let Some(role) = group.role(device)
-                && group.members().any(|(member, ..)| member == device)
-            {
-                notifications.push(Notification::MemberAdded {
-                    device: *device,
-                    name,
-                    role,
-                });
-            }
-        }
-        for device in &change.removed {
-            notifications.push(Notification::MemberRemoved {
-                device: *device,
-                name: group.name_of(device).to_owned(),
-            });
-        }
-        notifications
-            .into_iter()
-            .for_each(|notification| cx.notify(notification));
+        notify_member_changes(group, change, cx);
         let unknown = |device: &DeviceId| {
             *device != self.merge.replica.me && !self.merge.replica.presented.contains(device)
         };

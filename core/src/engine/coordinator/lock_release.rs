@@ -6,16 +6,15 @@
 use std::time::Duration;
 
 use super::Parts;
-use crate::access::Role;
 use crate::engine::context::{Context, NO_COMMAND};
 use crate::engine::folder::Phase;
-use crate::engine::folder::leases::{Held, Try};
+use crate::engine::folder::leases::Held;
 use crate::engine::folder::locks::{LockMove, is_in_use};
 use crate::engine::io::{CommandError, LockReply, LockReport};
 use crate::engine::locks::holding::{PUBLISH_TIMEOUT, Wish};
 use crate::ids::Dot;
-use crate::ledger::{EndReason, EventKind, Item, LockBreak, LockEnd, MAX_REASON};
-use crate::lock::{LockNo, Resource};
+use crate::ledger::EventKind;
+use crate::lock::Resource;
 use crate::rel_path::RelPath;
 
 /// How long both locks are held. Some editors save by renaming the file and writing a new one at its path.
@@ -32,44 +31,9 @@ impl Parts {
         reason: String,
         cx: &mut Context<'_>,
     ) -> Result<LockReply, CommandError> {
-        self.folder.may_hold(&self.merge)?;
-        if reason.len() > MAX_REASON {
-            return Err(CommandError::Invalid(
-                "The reason is too long (at most 1024 bytes)",
-            ));
-        }
-        let locks = self.holding.reports(cx.now, &self.merge, cx.store()).into_iter();
-        let Some(lock) = locks
-            .filter(|lock| lock.resources.contains(resource))
-            .max_by_key(|lock| lock.token)
-        else {
-            return Err(CommandError::NoLock);
-        };
-        let is_over = lock.until_ms.is_some_and(|until| cx.now.wall_ms >= until);
-        let allowed = lock.is_own
-            || is_over
-            || self
-                .merge
-                .replica
-                .my_role()
-                .is_some_and(|role| role >= Role::Admin);
-        if !allowed
-            || !self
-                .merge
-                .replica
-                .may_lock(&self.merge.replica.me, &lock.resources)
-        {
-            return Err(CommandError::NotAllowed);
-        }
-        let grant = lock.place;
-        let item = if lock.is_own {
-            Item::LockEnd(LockEnd {
-                grant,
-                reason: EndReason::Released,
-            })
-        } else {
-            Item::LockBreak(LockBreak { grant, reason })
-        };
+        let (lock, item) = self
+            .holding
+            .plan_break(resource, reason, &self.merge, &self.folder, cx)?;
         self.publish(EventKind::Work, vec![item], cx);
         Ok(LockReply::Ended {
             lock,
@@ -230,28 +194,8 @@ impl Parts {
     /// Advances the requests for leases, and ends leases that are no longer used.
     pub(super) fn lease(&mut self, cx: &mut Context<'_>) {
         self.end_leases(cx);
-        self.folder.forget_done();
-        self.folder.complete_tries(&self.merge.replica);
-        let takes = self.folder.takes_leases(&self.merge);
-        let tries = self.folder.leasing.tries.iter();
-        let is_over = |tried: &Try| {
-            let mut paths = tried.paths.iter();
-            match tried.is_complete {
-                true => !paths.any(|path| self.folder.local.queued(path).is_some()),
-                false => cx.now.boot >= tried.until,
-            }
-        };
-        let over = tries.filter(|(_, tried)| !takes || is_over(tried));
-        let over: Vec<LockNo> = over.map(|(lock, _)| *lock).collect();
-        for lock in over {
-            let tried = self.folder.leasing.tries.get(&lock);
-            if let Some(started) = tried.filter(|t| t.granted.is_none()).map(|t| t.started) {
-                self.folder.leasing.note_misses(started, cx.now.boot);
-            }
-            self.peers
-                .publish_without_lease(lock, &self.merge, &mut self.folder, cx);
-            self.holding.release_try(lock, cx.now);
-        }
+        self.holding
+            .advance_tries(&self.merge, &mut self.folder, &mut self.peers, cx);
     }
 
     /// Ends the leases that were not used for a while, and those of the previous run.

@@ -4,24 +4,22 @@
 //! devices. A reserved note (`users_note`) distinguishes them from a user's locks, even after a restart. A user's own lock
 //! replaces them.
 
+use std::ops::ControlFlow;
 use std::time::Duration;
 
 use super::Parts;
 use crate::access::Role;
 use crate::engine::context::Context;
 use crate::engine::io::locks::NOTE;
-use crate::engine::io::{CommandError, CommandId, LockCommand, LockReply, LockReport, Request};
+use crate::engine::io::{CommandError, CommandId, LockCommand, LockReply, Request};
 use crate::engine::locks::holding::Wish;
 use crate::engine::locks::holding::ending::users_note;
 use crate::engine::peers::Asked;
-use crate::ids::{DeviceId, Dot};
-use crate::ledger::{EndReason, EventKind, Item, LockEnd, LockGrant, MAX_ITEMS, MAX_NOTE, Policy};
-use crate::lock::{LockError, LockNo, LockOutput, Resource, Voter, Wanted};
+use crate::ids::Dot;
+use crate::ledger::{EndReason, EventKind, Item, LockEnd, LockGrant, MAX_ITEMS, Policy};
+use crate::lock::{LockError, LockNo, LockOutput, Wanted};
 use crate::rel_path::RelPath;
-use crate::tree::Node;
 
-/// How long to wait for the event of a conflicting lock that a voter reported.
-const HEAR_TIMEOUT: Duration = Duration::from_secs(2);
 /// The minimum time for a request while another device has a lease, which that device ends on request.
 const GIVE_WAY: Duration = Duration::from_secs(3);
 
@@ -164,23 +162,8 @@ impl Parts {
             self.holding.own.remove(&place);
             self.publish_ends(&[place], cx);
         }
-        let until = match &error {
-            LockError::Busy { .. } => cx.now.boot.after(HEAR_TIMEOUT),
-            _ => cx.now.boot,
-        };
-        let error = match error {
-            // The request failed as soon as too many voters were known to be unreachable, before the others could answer.
-            LockError::NoQuorum { reached, needed } => {
-                let voters = self.merge.electorate().voters;
-                let is_there =
-                    |voter: &&DeviceId| **voter == self.merge.replica.me || self.peers.get(voter).is_some();
-                let there = voters.iter().filter(is_there).count();
-                let reached = reached.max(there.min(needed.saturating_sub(1)));
-                LockError::NoQuorum { reached, needed }
-            }
-            error => error,
-        };
-        self.holding.refused.push((wish.command, error, until));
+        self.holding
+            .refuse(wish.command, error, cx.now, &self.merge, &self.peers);
     }
 
     /// Records the ends of locks, in one event unless there are very many.
@@ -202,56 +185,12 @@ impl Parts {
         wait: Duration,
         cx: &mut Context<'_>,
     ) -> Result<Option<LockReply>, CommandError> {
-        self.folder.may_hold(&self.merge)?;
-        self.merge.replica.mode.check_sends()?;
+        wish.check(&self.merge, &self.folder, cx)?;
         let resource = wish.resource.clone();
-        if wish.note.len() > MAX_NOTE {
-            return Err(CommandError::Invalid("The note is too long (at most 1024 bytes)"));
-        }
-        if wish.until_ms.is_some_and(|until| until <= cx.now.wall_ms) {
-            return Err(CommandError::Invalid("The expiry time is in the past"));
-        }
-        if !self
-            .merge
-            .replica
-            .may_lock(&self.merge.replica.me, std::slice::from_ref(&resource))
-        {
-            return Err(CommandError::NotAllowed);
-        }
-        let is_dir = self
-            .merge
-            .want(resource.path(), cx.store())
-            .is_some_and(|want| want.entry.node.is_dir());
-        if is_dir && !resource.is_subtree() {
-            return Err(CommandError::Invalid(
-                "The path is a directory; add a trailing slash to lock everything in it",
-            ));
-        }
-        let mut overlapping = self.holding.reports(cx.now, &self.merge, cx.store());
-        let held = overlapping
-            .iter()
-            .filter(|lock| lock.is_own && lock.durable)
-            .count();
-        overlapping.retain(|lock| lock.resources.iter().any(|other| other.overlaps(&resource)));
-        let leases: Vec<LockReport> = overlapping.extract_if(.., |lock| !lock.durable).collect();
-        let documents = wish.take_documents(&mut overlapping);
-        if let Some(own) = overlapping
-            .iter()
-            .find(|lock| lock.is_own && lock.resources == [resource.clone()])
-        {
-            return Ok(Some(LockReply::Held(own.clone())));
-        }
-        if let Some(own) = overlapping.iter().find(|lock| lock.is_own) {
-            return Err(CommandError::Locked(Box::new(own.clone())));
-        }
-        if let Some(other) = overlapping.into_iter().next().filter(|_| wait.is_zero()) {
-            return Err(CommandError::Locked(Box::new(other)));
-        }
-        // Voters would grant one more as a lease, and only then refuse to keep it.
-        let requested = self.holding.wishes.values().filter(|wish| wish.place.is_none());
-        if held + requested.count() >= Voter::MAX_DURABLE + documents.len() {
-            return Err(CommandError::Lock(LockError::TooMany));
-        }
+        let (leases, documents) = match self.holding.find_overlaps(&wish, wait, &self.merge, cx)? {
+            ControlFlow::Break(own) => return Ok(Some(LockReply::Held(own))),
+            ControlFlow::Continue(yielding) => yielding,
+        };
         // Leases give way to a user's lock, including this device's own.
         for lease in &leases {
             if lease.is_own {
@@ -288,19 +227,7 @@ impl Parts {
         until_ms: u64,
         cx: &mut Context<'_>,
     ) -> Result<Option<LockReply>, CommandError> {
-        if self.merge.replica.policy(&path) == Policy::Off {
-            return Err(CommandError::Invalid("Automatic locking is off for this path"));
-        }
-        let want = self.merge.want(&path, cx.store());
-        if !want.is_some_and(|want| matches!(want.entry.node, Node::File { .. })) {
-            return Err(CommandError::Invalid("No such file in the synced folder"));
-        }
-        let resource = Resource::file(path).map_err(|_| CommandError::NotAllowed)?;
-        if !self.merge.replica.has_other_editor(&resource) {
-            return Err(CommandError::Invalid(
-                "No other device has write access to this path",
-            ));
-        }
+        let resource = self.merge.document_resource(path, cx.store())?;
         let wish = Wish::new(id, resource, Some(until_ms), NOTE.to_owned());
         self.acquire_lock(wish, Duration::ZERO, cx)
     }

@@ -9,23 +9,16 @@
 //! That owner is senior to all others. Two devices that use the words independently would both write event 0 of that log, and
 //! each would refuse the other's; so the words must be used on one device only.
 
-use std::collections::BTreeSet;
-
-use ed25519_dalek::SigningKey;
-
 use super::Parts;
-use crate::access::{GrantFlags, LiveGrant, Role, Scopes};
 use crate::engine::context::Context;
 use crate::engine::folder::Phase;
 use crate::engine::io::{
     CommandError, MembersCommand, MembersReply, Membership, RecoverySecret, Removal, Reply,
 };
-use crate::engine::membership::members::{add_admitted, former_revoke, readmitted};
+use crate::engine::replica::member_commands::PlannedRemoval;
 use crate::ids::DeviceId;
-use crate::ledger::{EventKind, Grant, GrantVia, Item, Keep, MAX_NAME, MAX_REASON, Person, Revoke};
+use crate::ledger::{EventKind, Item, MAX_NAME, MAX_REASON, Person};
 
-/// The maximum number of Revokes that are reissued because a removal would undo them.
-const MAX_REISSUED: usize = 256;
 /// The maximum number of locks that one event breaks: with reasons of full length, they fit.
 const MAX_BROKEN: usize = 256;
 
@@ -69,41 +62,10 @@ impl Parts {
         cx: &mut Context<'_>,
     ) -> Result<Reply, CommandError> {
         let group = self.folder.group_to_manage(&self.merge)?;
-        if !group.is_member(&device) {
-            return Err(CommandError::NoMember);
-        }
-        let exceeds = |grant: &LiveGrant| {
-            let flags = GrantFlags::bits(grant.flags) & !wanted.flags.bits() != 0;
-            grant.role > wanted.role || flags || !grant.scopes.within(&wanted.scopes)
-        };
-        let lowers = group.current_grants(&device).any(exceeds);
-        let mut items = Vec::new();
-        if lowers {
-            let keep = if at_once {
-                Keep::Heads(self.merge.replica.heads_of(&device, None, cx.store()))
-            } else {
-                Keep::UntilSeen
-            };
-            items.push(Item::Revoke(Revoke {
-                device,
-                keep,
-                reason: String::new(),
-            }));
-        }
-        items.push(Item::Grant(Grant {
-            device,
-            role: wanted.role,
-            name: group.name_of(&device).to_owned(),
-            via: GrantVia::Author,
-            scopes: wanted.scopes.clone(),
-            flags: wanted.flags,
-            person: None,
-        }));
-        let outcome = self.merge.replica.imagine(&items, cx.store());
-        let mut current = outcome.current_grants(&device);
-        if outcome.role(&device) != Some(wanted.role) || current.any(exceeds) {
-            return Err(CommandError::Outranked);
-        }
+        let items = self
+            .merge
+            .replica
+            .role_change(group, device, wanted, at_once, cx.store())?;
         self.publish(EventKind::Admin, items, cx);
         Ok(Reply::Done)
     }
@@ -121,52 +83,12 @@ impl Parts {
             ));
         }
         let group = self.folder.group_to_manage(&self.merge)?;
-        let mut removed: BTreeSet<DeviceId> = devices.iter().copied().collect();
-        if removed.iter().any(|device| !group.has_log_of(device)) {
-            return Err(CommandError::NoMember);
-        }
-        if how.with_admitted {
-            add_admitted(group, &mut removed);
-        }
-        if removed.contains(&self.merge.replica.me) {
-            return Err(CommandError::Invalid(
-                "A device cannot remove itself; run: syncctl leave",
-            ));
-        }
-        let before: BTreeSet<DeviceId> = group.members().map(|(device, ..)| *device).collect();
-        let revoke = |device: &DeviceId| {
-            Item::Revoke(Revoke {
-                device: *device,
-                keep: Keep::Heads(self.merge.replica.heads_of(device, how.cut, cx.store())),
-                reason: how.reason.clone(),
-            })
-        };
-        let mut items: Vec<Item> = removed.iter().map(revoke).collect();
-        let mut reissued = Vec::new();
-        let mut outcome = self.merge.replica.imagine(&items, cx.store());
-        // Revokes in the events of a device that no longer count have no effect any more, so the devices that it had removed
-        // would become members again.
-        while let Some(back) = readmitted(&outcome, &before)
-            && reissued.len() < MAX_REISSUED
-        {
-            let known = self
-                .merge
-                .replica
-                .group
-                .as_ref()
-                .and_then(|group| former_revoke(group, &back));
-            let Some(again) = known else { break };
-            items.push(Item::Revoke(again));
-            reissued.push(back);
-            outcome = self.merge.replica.imagine(&items, cx.store());
-        }
-        // Removing a device that has left already is meant to end its key's authority.
-        let remains = |device: &DeviceId| {
-            outcome.is_member(device) || !before.contains(device) && outcome.has_authority(device)
-        };
-        if removed.iter().any(remains) || reissued.iter().any(|device| outcome.is_member(device)) {
-            return Err(CommandError::Outranked);
-        }
+        let PlannedRemoval {
+            removed,
+            reissued,
+            items,
+            outcome,
+        } = self.merge.replica.plan_removal(group, devices, how, cx.store())?;
         let broken = self.merge.breaks_of(&removed, &outcome, &how.reason, cx.store());
         for some in broken.chunks(MAX_BROKEN) {
             self.publish(EventKind::Work, some.to_vec(), cx);
@@ -181,16 +103,7 @@ impl Parts {
     /// Ends an invite.
     fn cancel_invite(&mut self, key: [u8; 32], cx: &mut Context<'_>) -> Result<Reply, CommandError> {
         let group = self.folder.group_to_change(&self.merge)?;
-        let role = group.invite(&key).ok_or(CommandError::NoInvite)?.invite.role;
-        let items = vec![Item::Cancel { key }];
-        let mine = group.role(&self.merge.replica.me);
-        if !mine.is_some_and(|mine| mine.may_give(role)) {
-            return Err(if mine >= Some(Role::Admin) {
-                CommandError::Outranked
-            } else {
-                CommandError::NotAllowed
-            });
-        }
+        let items = self.merge.replica.cancellation(group, key)?;
         self.publish(EventKind::Admin, items, cx);
         Ok(Reply::Done)
     }
@@ -221,45 +134,20 @@ impl Parts {
         cx: &mut Context<'_>,
     ) -> Result<Reply, CommandError> {
         let group = self.folder.group_to_manage(&self.merge)?;
-        if !group.is_member(&device) {
-            return Err(CommandError::NoMember);
-        }
-        if group.person_of(&device) == person.as_ref() {
+        let Some(items) = self
+            .merge
+            .replica
+            .person_change(group, device, person, cx.store())?
+        else {
             return Ok(Reply::Done);
-        }
-        let items = vec![Item::Person {
-            device,
-            person: person.clone(),
-        }];
-        if self.merge.replica.imagine(&items, cx.store()).person_of(&device) != person.as_ref() {
-            return Err(CommandError::Outranked);
-        }
+        };
         self.publish(EventKind::Admin, items, cx);
         Ok(Reply::Done)
     }
 
     /// Makes this device an owner, with the recovery key. This also makes a removed device a member again.
     fn use_recovery(&mut self, secret: &RecoverySecret, cx: &mut Context<'_>) -> Result<Reply, CommandError> {
-        let group = self.merge.replica.group.as_ref().ok_or(CommandError::NoGroup)?;
-        if self.merge.replica.own_events_missing() > 0 {
-            return Err(CommandError::OwnEventsMissing);
-        }
-        let key = SigningKey::from_bytes(secret.as_bytes());
-        if group.recovery() != Some(DeviceId::new(key.verifying_key().to_bytes())) {
-            return Err(CommandError::WrongRecovery);
-        }
-        if !group.has_log_of(&self.merge.replica.me) {
-            return Err(CommandError::NotAllowed);
-        }
-        let grant = Grant {
-            device: self.merge.replica.me,
-            role: Role::Owner,
-            name: group.name_of(&self.merge.replica.me).to_owned(),
-            via: GrantVia::Author,
-            scopes: Scopes::whole(),
-            flags: GrantFlags::default(),
-            person: None,
-        };
+        let (key, grant) = self.merge.replica.recovery_grant(secret)?;
         self.publish_as(&key, EventKind::Admin, vec![Item::Grant(grant)], Vec::new(), cx);
         // If the removal is known only from events that other devices sent, nothing in this device's ledger ends it.
         if self.folder.phase == Phase::Removed {

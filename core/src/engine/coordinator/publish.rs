@@ -5,12 +5,10 @@ use std::time::Duration;
 
 use super::Parts;
 use crate::engine::context::Context;
-use crate::engine::context::path_map::below;
 use crate::engine::folder::Phase;
 use crate::engine::folder::publish::overriding::{OverrideOutcome, OverrideReport};
 use crate::engine::io::{BatchNo, JoinChoice, Notification, Output};
 use crate::engine::merge::draft::{Draft, MovedCopy};
-use crate::engine::peers::publishing::BATCH;
 use crate::ledger::{EndReason, EventKind, Item, LockEnd, MAX_ITEMS, Put, PutFlags};
 use crate::rel_path::RelPath;
 
@@ -44,10 +42,9 @@ impl Parts {
             wall_ms: cx.now.wall_ms,
             ..Draft::default()
         };
-        let mut outdated = Vec::new();
         let counts = self.folder.local.counts;
         self.folder.find_moves(&mut draft, cx.store());
-        let (recorded, mut locked) = self.holding.record_leases(
+        let (recorded, locked) = self.holding.record_leases(
             &mut draft,
             cx.now,
             &self.merge,
@@ -59,44 +56,7 @@ impl Parts {
             .holding
             .ask_leases(&draft, &self.merge, &mut self.folder, &mut self.peers, cx);
         lapsed.into_iter().for_each(|item| draft.add(item));
-        let mut blocked = self.folder.take_blocked();
-        while !draft.is_full() {
-            // The changes that a lock was granted for belong in the event that records the lock.
-            let next = locked
-                .pop_first()
-                .and_then(|path| self.folder.local.queue.remove_entry(&path));
-            let Some((path, change)) = next.or_else(|| self.folder.local.queue.pop_first()) else {
-                break;
-            };
-            self.folder.leasing.published(&path, cx.now.boot);
-            let other = self.folder.local.other_end(&path, &change, &mut draft);
-            for (path, change) in std::iter::once((path, change)).chain(other) {
-                if self.folder.work.is_busy(&path) && change.import {
-                    // A rescan would report the file as an edit.
-                    self.folder.local.behind_installs.insert(path, change);
-                } else if self.folder.work.is_busy(&path) {
-                    self.folder.work.rescan_after(path);
-                } else if self.folder.is_outdated(&path, &change, cx.store()) {
-                    outdated.push(path);
-                } else if !change.claims
-                    && self
-                        .folder
-                        .needs_lock_first(&path, &change, &self.merge, cx.store())
-                {
-                    self.folder.leasing.bar(&path);
-                    blocked.insert(path, change);
-                } else if change.claims {
-                    self.folder.claim(path, &mut draft, &self.merge, cx);
-                } else {
-                    self.folder.local.renames.annotate(&path, &mut draft);
-                    self.folder.take_change(path, change, &mut draft, &self.merge, cx);
-                }
-            }
-        }
-        for (path, change) in blocked {
-            self.folder.local.queue.entry(path).or_insert(change);
-        }
-        draft.finish();
+        let outdated = self.folder.fill_draft(&mut draft, locked, &self.merge, cx);
         let adopted = std::mem::take(&mut draft.adopted);
         let copies = std::mem::take(&mut draft.moved_copies);
         if !draft.items.is_empty() {
@@ -180,38 +140,7 @@ impl Parts {
         if due.is_none_or(|(at, _)| cx.now.boot < at) {
             return;
         }
-        let mut draft = Draft {
-            seq: self.merge.replica.own_log().size(),
-            ..Draft::default()
-        };
-        let is_receiving = self.peers.is_pulling() || !self.folder.work.is_empty();
-        for (path, since) in self.folder.local.followers.ready.clone() {
-            let waited = cx.now.boot.since(since);
-            if draft.is_full() || (is_receiving && waited < BATCH) {
-                continue;
-            }
-            if let Some(carry) =
-                self.folder
-                    .check_carry(&path, !self.folder.work.needs(&path), &self.merge, cx)
-                && waited >= self.peers.delay_of(&carry, &self.merge)
-                && [&path, &carry.route.to]
-                    .iter()
-                    .all(|end| !draft.written.contains(*end))
-                && carry.credit_author(&self.merge.replica, &mut draft, cx.store())
-            {
-                carry.add_to(path, &mut draft, cx.store());
-            }
-        }
-        while !draft.is_full()
-            && let Some((path, base)) = self.folder.local.followers.remade.pop_first()
-        {
-            let state = cx.store().path_state(&path).unwrap_or_default();
-            let is_there = base.iter().any(|dot| state.head(*dot).is_some());
-            if is_there && draft.written.insert(path.clone()) {
-                let moved_to = None;
-                draft.add(Item::Del { path, base, moved_to });
-            }
-        }
+        let draft = self.peers.draft_followers(&self.merge, &mut self.folder, cx);
         if draft.items.is_empty() {
             self.folder.local.followers.not_before = cx.now.boot.after(RETRY);
         } else {
@@ -226,22 +155,7 @@ impl Parts {
         if self.folder.phase != Phase::Running || self.folder.rests() {
             return;
         }
-        let paths = std::mem::take(&mut self.folder.local.followers.deleted);
-        let (folder, store) = (&self.folder, cx.store());
-        let mut revived = BTreeMap::new();
-        // Entries come before their directory, which is deleted only if it ends up empty.
-        for path in paths.iter().rev() {
-            if let Some((to, dot)) = folder.revived_by_move(path, &self.merge, store)
-                && folder.may_repeat_deletion(path, &to, &self.merge, store)
-                && (store.installed(&to).is_none() || below(&revived, &to).next().is_some())
-                && store
-                    .live_within(&to)
-                    .iter()
-                    .all(|entry| *entry == to || revived.contains_key(entry))
-            {
-                revived.insert(to, dot);
-            }
-        }
+        let mut revived = self.folder.take_revived(&self.merge, cx.store());
         while !revived.is_empty() {
             let mut draft = Draft::default();
             while !draft.is_full()

@@ -215,7 +215,7 @@ impl Leasing {
     }
 
     /// Handles that a change was published, which extends the leases on its path.
-    pub(in crate::engine) fn published(&mut self, path: &RelPath, now: BootInstant) {
+    pub(super) fn published(&mut self, path: &RelPath, now: BootInstant) {
         self.waiting.remove(path);
         for held in self.held.values_mut() {
             if held.resources.iter().any(|resource| resource.covers(path)) {

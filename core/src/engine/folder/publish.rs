@@ -38,6 +38,8 @@ use crate::engine::context::Context;
 use crate::engine::context::path_map::{below, first_below};
 use crate::engine::context::times::Times;
 use crate::engine::io::{BatchNo, JoinCounts, LocalChange, Observed};
+use crate::engine::merge::Merge;
+use crate::engine::merge::draft::Draft;
 use crate::engine::replica::dir_moves::DirMoves;
 use crate::lock::Resource;
 use crate::rel_path::RelPath;
@@ -63,7 +65,7 @@ pub(in crate::engine) struct Local {
     /// Whether files that were `held` may still be waiting to be published.
     pub(in crate::engine) releasing: bool,
     /// Those of them at whose paths an install is in progress.
-    pub(in crate::engine) behind_installs: BTreeMap<RelPath, Change>,
+    behind_installs: BTreeMap<RelPath, Change>,
     guard: Guard,
     /// Paths with an installed entry, and when the engine learned that the store contains it: a scanner that looked earlier may
     /// not have found it there.
@@ -308,7 +310,7 @@ impl Folder {
     }
 
     /// Removes from the queue the changes that wait for a lock, or for a program to finish a file; returns them.
-    pub(in crate::engine) fn take_blocked(&mut self) -> BTreeMap<RelPath, Change> {
+    fn take_blocked(&mut self) -> BTreeMap<RelPath, Change> {
         if self.leasing.is_idle() && self.local.unfinished.is_empty() {
             return BTreeMap::new();
         }
@@ -319,5 +321,51 @@ impl Folder {
         let blocked = queue.extract_if(.., blocks).collect();
         self.local.queue = queue;
         blocked
+    }
+
+    /// Moves waiting changes into a draft until it is full, those in `locked` first. Returns the paths whose reports are outdated.
+    pub(in crate::engine) fn fill_draft(
+        &mut self,
+        draft: &mut Draft,
+        mut locked: BTreeSet<RelPath>,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) -> Vec<RelPath> {
+        let mut outdated = Vec::new();
+        let mut blocked = self.take_blocked();
+        while !draft.is_full() {
+            // The changes that a lock was granted for belong in the event that records the lock.
+            let next = locked
+                .pop_first()
+                .and_then(|path| self.local.queue.remove_entry(&path));
+            let Some((path, change)) = next.or_else(|| self.local.queue.pop_first()) else {
+                break;
+            };
+            self.leasing.published(&path, cx.now.boot);
+            let other = self.local.other_end(&path, &change, draft);
+            for (path, change) in std::iter::once((path, change)).chain(other) {
+                if self.work.is_busy(&path) && change.import {
+                    // A rescan would report the file as an edit.
+                    self.local.behind_installs.insert(path, change);
+                } else if self.work.is_busy(&path) {
+                    self.work.rescan_after(path);
+                } else if self.is_outdated(&path, &change, cx.store()) {
+                    outdated.push(path);
+                } else if !change.claims && self.needs_lock_first(&path, &change, merge, cx.store()) {
+                    self.leasing.bar(&path);
+                    blocked.insert(path, change);
+                } else if change.claims {
+                    self.claim(path, draft, merge, cx);
+                } else {
+                    self.local.renames.annotate(&path, draft);
+                    self.take_change(path, change, draft, merge, cx);
+                }
+            }
+        }
+        for (path, change) in blocked {
+            self.local.queue.entry(path).or_insert(change);
+        }
+        draft.finish();
+        outdated
     }
 }

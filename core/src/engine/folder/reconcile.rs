@@ -234,7 +234,7 @@ impl Work {
     }
 
     /// Requests a rescan of a path for when its install has ended.
-    pub(in crate::engine) fn rescan_after(&mut self, path: RelPath) {
+    pub(super) fn rescan_after(&mut self, path: RelPath) {
         self.rescan_after.insert(path);
     }
 

@@ -7,6 +7,7 @@
 
 pub(in crate::engine) mod ending;
 mod leases;
+mod requests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,12 +20,14 @@ use crate::engine::io::{CommandError, CommandId, LockReply, LockReport, LookNo};
 use crate::engine::merge::Merge;
 use crate::engine::peers::Peers;
 use crate::ids::{DeviceId, Dot, ShortId};
-use crate::lock::{AskNo, Certificate, LockError, LockManager, LockNo, Resource, Voted, Wanted};
+use crate::lock::{AskNo, Certificate, LockError, LockManager, LockNo, Resource, Voted};
 use crate::rel_path::RelPath;
 use crate::time::{BootInstant, Now};
 
 /// How long to wait for missing events and content after the voters granted a lock.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long to wait for the event of a conflicting lock that a voter reported.
+const HEAR_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long to wait for pending changes to be published before their lock is released.
 pub(in crate::engine) const PUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -40,11 +43,11 @@ pub(in crate::engine) struct Holding {
     /// When locks are to be released because they expire.
     pub(in crate::engine) expires: BTreeMap<Dot, BootInstant>,
     /// Refused commands whose conflicting lock is not in the ledger yet, with the time until which to wait for it.
-    pub(in crate::engine) refused: Vec<(CommandId, LockError, BootInstant)>,
+    refused: Vec<(CommandId, LockError, BootInstant)>,
     pub(in crate::engine) lock_moves: LockMoves,
     looks: u64,
     /// The hash of the set of voters that the manager knows.
-    pub(in crate::engine) voters: [u8; 32],
+    voters: [u8; 32],
 }
 
 /// A lock that the user requested.
@@ -381,16 +384,5 @@ impl Holding {
     pub(in crate::engine) fn own_locked(&self, store: Store<'_>) -> BTreeSet<Resource> {
         let grants = self.own_locks().filter_map(|place| store.read_grant(place));
         grants.flat_map(|grant| grant.item.resources).collect()
-    }
-
-    pub(in crate::engine) fn ask_voters(
-        &mut self,
-        wanted: Wanted,
-        merge: &Merge,
-        cx: &mut Context<'_>,
-    ) -> LockNo {
-        let electorate = merge.electorate();
-        let (random, manager) = (&mut *cx.random, &mut self.manager);
-        manager.acquire_lock(wanted, electorate, cx.now.boot, &mut || random.bytes16())
     }
 }

@@ -6,12 +6,14 @@ use super::Merge;
 use crate::access::Role;
 use crate::engine::context::lock_queries::Grant;
 use crate::engine::context::{Context, Store};
+use crate::engine::io::CommandError;
 use crate::engine::replica::group::Group;
 use crate::fold::{Fences, PathState};
 use crate::ids::{DeviceId, ShortId};
 use crate::ledger::{Item, LockBreak, LogState, Policy};
 use crate::lock::{Electorate, Resource, Slot, SlotId};
 use crate::rel_path::RelPath;
+use crate::tree::Node;
 
 impl Merge {
     pub(in crate::engine) fn electorate(&self) -> Electorate {
@@ -23,6 +25,28 @@ impl Merge {
             voters: group.and_then(|group| group.voters(epoch)).unwrap_or_default(),
             highest: self.locks.highest(epoch),
         }
+    }
+
+    /// Returns the resource to lock for a document that was opened, or why it needs no lock.
+    pub(in crate::engine) fn document_resource(
+        &self,
+        path: RelPath,
+        store: Store<'_>,
+    ) -> Result<Resource, CommandError> {
+        if self.replica.policy(&path) == Policy::Off {
+            return Err(CommandError::Invalid("Automatic locking is off for this path"));
+        }
+        let want = self.want(&path, store);
+        if !want.is_some_and(|want| matches!(want.entry.node, Node::File { .. })) {
+            return Err(CommandError::Invalid("No such file in the synced folder"));
+        }
+        let resource = Resource::file(path).map_err(|_| CommandError::NotAllowed)?;
+        if !self.replica.has_other_editor(&resource) {
+            return Err(CommandError::Invalid(
+                "No other device has write access to this path",
+            ));
+        }
+        Ok(resource)
     }
 
     /// Returns the items that break the locks of devices that are about to be removed, as far as this device may; the holders

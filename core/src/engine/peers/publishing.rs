@@ -25,7 +25,7 @@ use crate::tree::Node;
 /// How long a rename waits for a connected device to end its lease.
 const RECALL: Duration = Duration::from_secs(5);
 /// How long a version waits for others that are still arriving, so that related files are carried in one event.
-pub(in crate::engine) const BATCH: Duration = Duration::from_secs(3);
+const BATCH: Duration = Duration::from_secs(3);
 /// How long an author leaves the carrying to the device that made the move, while that is connected.
 const DEFER: Duration = Duration::from_secs(10);
 
@@ -346,8 +346,48 @@ impl Peers {
         true
     }
 
+    /// Drafts an event with the versions that are ready to be carried to their new paths.
+    pub(in crate::engine) fn draft_followers(
+        &self,
+        merge: &Merge,
+        folder: &mut Folder,
+        cx: &mut Context<'_>,
+    ) -> Draft {
+        let mut draft = Draft {
+            seq: merge.replica.own_log().size(),
+            ..Draft::default()
+        };
+        let is_receiving = self.is_pulling() || !folder.work.is_empty();
+        for (path, since) in folder.local.followers.ready.clone() {
+            let waited = cx.now.boot.since(since);
+            if draft.is_full() || (is_receiving && waited < BATCH) {
+                continue;
+            }
+            if let Some(carry) = folder.check_carry(&path, !folder.work.needs(&path), merge, cx)
+                && waited >= self.delay_of(&carry, merge)
+                && [&path, &carry.route.to]
+                    .iter()
+                    .all(|end| !draft.written.contains(*end))
+                && carry.credit_author(&merge.replica, &mut draft, cx.store())
+            {
+                carry.add_to(path, &mut draft, cx.store());
+            }
+        }
+        while !draft.is_full()
+            && let Some((path, base)) = folder.local.followers.remade.pop_first()
+        {
+            let state = cx.store().path_state(&path).unwrap_or_default();
+            let is_there = base.iter().any(|dot| state.head(*dot).is_some());
+            if is_there && draft.written.insert(path.clone()) {
+                let moved_to = None;
+                draft.add(Item::Del { path, base, moved_to });
+            }
+        }
+        draft
+    }
+
     /// Returns how long to leave a version to the device that made the move.
-    pub(in crate::engine) fn delay_of(&self, carry: &Carry, merge: &Merge) -> Duration {
+    fn delay_of(&self, carry: &Carry, merge: &Merge) -> Duration {
         let mover = merge.replica.logs.get(&carry.route.moved.0.device);
         match mover.and_then(|log| self.get(&log.author)) {
             _ if !carry.is_fallback => Duration::ZERO,

@@ -208,7 +208,7 @@ impl Group {
     }
 
     /// Returns whether a device is or was a member: its log is part of the group's ledger.
-    pub(in crate::engine) fn has_log_of(&self, device: &DeviceId) -> bool {
+    pub(super) fn has_log_of(&self, device: &DeviceId) -> bool {
         !self.rights.grants(device).is_empty()
     }
 
@@ -233,7 +233,7 @@ impl Group {
     }
 
     /// Returns the valid grants of a device, including those that have ended.
-    pub(in crate::engine) fn grants(&self, device: &DeviceId) -> &[LiveGrant] {
+    pub(super) fn grants(&self, device: &DeviceId) -> &[LiveGrant] {
         self.rights.grants(device)
     }
 
@@ -247,7 +247,7 @@ impl Group {
     }
 
     /// Returns the device id of the recovery key; `None` until the Genesis has arrived.
-    pub(in crate::engine) fn recovery(&self) -> Option<DeviceId> {
+    pub(super) fn recovery(&self) -> Option<DeviceId> {
         self.history.as_ref().map(|history| history.recovery)
     }
 
@@ -271,7 +271,7 @@ impl Group {
     }
 
     /// Returns the group as it would be if the author of a log, having seen all events, published these items next.
-    pub(in crate::engine) fn imagine(
+    pub(super) fn imagine(
         &self,
         log: &LogState,
         items: &[Item],

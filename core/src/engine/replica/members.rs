@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::group::{Group, KnownInvite};
+use super::group::{Change, Group, KnownInvite};
 use super::{GROUP, Replica};
 use crate::access::{LiveGrant, LogPoint, Role};
 use crate::engine::context::{Context, Store};
-use crate::engine::io::{CommandError, Cut, InviteReport, LeaveError, MemberReport};
+use crate::engine::io::{CommandError, Cut, InviteReport, LeaveError, MemberReport, Notification};
 use crate::ids::{DeviceId, Dot};
 use crate::ledger::annotation::Capabilities;
 use crate::ledger::{Annotation as _, Header, Item, LogHead, LogState, Person};
@@ -14,7 +14,7 @@ use crate::merkle::Peaks;
 
 impl Replica {
     /// Returns the group as it would be if this device published these items now.
-    pub(in crate::engine) fn imagine(&self, items: &[Item], store: Store<'_>) -> Group {
+    pub(super) fn imagine(&self, items: &[Item], store: Store<'_>) -> Group {
         let log = self.next_own_log();
         let group = self.group.as_ref().map(|group| {
             group.imagine(&log, items, |device, head| {
@@ -36,12 +36,7 @@ impl Replica {
     }
 
     /// Returns the heads of a device's log on each branch: the newest, or the last before the cut.
-    pub(in crate::engine) fn heads_of(
-        &self,
-        device: &DeviceId,
-        cut: Option<Cut>,
-        store: Store<'_>,
-    ) -> Vec<LogHead> {
+    pub(super) fn heads_of(&self, device: &DeviceId, cut: Option<Cut>, store: Store<'_>) -> Vec<LogHead> {
         let heads = self.logs_of(device.short()).filter_map(|log| {
             let size = match cut {
                 Some(Cut::Number(seq)) => seq.min(log.size()),
@@ -252,4 +247,30 @@ fn reason_of(group: &Group, end: Dot) -> String {
         Some(Item::Revoke(revoke)) => revoke.reason.clone(),
         _ => String::new(),
     }
+}
+
+/// Notifies the user of the members that a change added and removed.
+pub(in crate::engine) fn notify_member_changes(group: &Group, change: &Change, cx: &mut Context<'_>) {
+    let mut notifications = Vec::new();
+    for device in &change.added {
+        let name = group.name_of(device).to_owned();
+        if let Some(role) = group.role(device)
+            && group.members().any(|(member, ..)| member == device)
+        {
+            notifications.push(Notification::MemberAdded {
+                device: *device,
+                name,
+                role,
+            });
+        }
+    }
+    for device in &change.removed {
+        notifications.push(Notification::MemberRemoved {
+            device: *device,
+            name: group.name_of(device).to_owned(),
+        });
+    }
+    notifications
+        .into_iter()
+        .for_each(|notification| cx.notify(notification));
 }

@@ -15,7 +15,7 @@ use crate::rel_path::RelPath;
 
 impl Leasing {
     /// Makes a change wait until this device has locked its file.
-    pub(in crate::engine) fn bar(&mut self, path: &RelPath) {
+    pub(in crate::engine::folder) fn bar(&mut self, path: &RelPath) {
         self.waiting.entry(path.clone()).or_default().stage = Stage::Barred;
     }
 
@@ -46,7 +46,7 @@ impl Folder {
     }
 
     /// Returns whether a change must wait until this device has locked its file.
-    pub(in crate::engine) fn needs_lock_first(
+    pub(in crate::engine::folder) fn needs_lock_first(
         &self,
         path: &RelPath,
         change: &Change,

@@ -38,13 +38,7 @@ impl Folder {
         cx.pending.set_need(path, true);
     }
 
-    pub(in crate::engine) fn claim(
-        &mut self,
-        path: RelPath,
-        draft: &mut Draft,
-        merge: &Merge,
-        cx: &mut Context<'_>,
-    ) {
+    pub(super) fn claim(&mut self, path: RelPath, draft: &mut Draft, merge: &Merge, cx: &mut Context<'_>) {
         if !self.work.needs(&path) {
             cx.pending.set_need(&path, false);
         }

@@ -38,7 +38,7 @@ pub(in crate::engine) struct Followers {
     /// Paths to check once they need nothing else.
     unchecked: BTreeSet<RelPath>,
     /// Paths with concurrent deletions, one of which may be a move.
-    pub(in crate::engine) deleted: BTreeSet<RelPath>,
+    deleted: BTreeSet<RelPath>,
     /// Paths with a version to carry, and since when.
     pub(in crate::engine) ready: BTreeMap<RelPath, BootInstant>,
     /// Paths with a version that a lock keeps in place, with the reason to report.

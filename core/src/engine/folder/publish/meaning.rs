@@ -13,7 +13,7 @@ use crate::tree::Installed;
 
 impl Folder {
     /// Interprets one change, and adds the resulting items to the draft.
-    pub(in crate::engine) fn take_change(
+    pub(in crate::engine::folder) fn take_change(
         &mut self,
         path: RelPath,
         mut change: Change,

@@ -174,7 +174,7 @@ impl Local {
     }
 
     /// Removes the other end of a rename from the queue, and notes the rename in the draft.
-    pub(in crate::engine) fn other_end(
+    pub(super) fn other_end(
         &mut self,
         path: &RelPath,
         change: &Change,

@@ -1,18 +1,20 @@
-//! Releases this device's locks: on command, when a document is closed, and when the device is removed.
+//! Ends locks: releases this device's on command, when a document is closed or the device is removed, and breaks others.
 
 use super::{Ending, Holding, PUBLISH_TIMEOUT, Wish};
+use crate::access::Role;
 use crate::engine::context::Context;
 use crate::engine::folder::{Folder, Phase};
 use crate::engine::io::locks::NOTE;
 use crate::engine::io::{CommandError, CommandId, LockReply, LockReport, LookNo, Output};
 use crate::engine::merge::Merge;
 use crate::ids::Dot;
+use crate::ledger::{EndReason, Item, LockBreak, LockEnd, MAX_REASON};
 use crate::lock::Resource;
 use crate::rel_path::RelPath;
 
 impl Wish {
     /// Takes the locks on documents that this device has open out of these, if the wish is a user's: they give way to it.
-    pub(in crate::engine) fn take_documents(&self, locks: &mut Vec<LockReport>) -> Vec<LockReport> {
+    pub(super) fn take_documents(&self, locks: &mut Vec<LockReport>) -> Vec<LockReport> {
         let gives_way = |lock: &mut LockReport| self.note != NOTE && lock.is_own && lock.is_of_document();
         locks.extract_if(.., gives_way).collect()
     }
@@ -91,6 +93,46 @@ impl Holding {
         }
         self.look_and_release(lock, Some(id), cx);
         Ok(())
+    }
+
+    /// Returns the newest lock on a resource and the item that ends it, if this device may end it.
+    pub(in crate::engine) fn plan_break(
+        &self,
+        resource: &Resource,
+        reason: String,
+        merge: &Merge,
+        folder: &Folder,
+        cx: &Context<'_>,
+    ) -> Result<(LockReport, Item), CommandError> {
+        folder.may_hold(merge)?;
+        if reason.len() > MAX_REASON {
+            return Err(CommandError::Invalid(
+                "The reason is too long (at most 1024 bytes)",
+            ));
+        }
+        let locks = self.reports(cx.now, merge, cx.store()).into_iter();
+        let Some(lock) = locks
+            .filter(|lock| lock.resources.contains(resource))
+            .max_by_key(|lock| lock.token)
+        else {
+            return Err(CommandError::NoLock);
+        };
+        let is_over = lock.until_ms.is_some_and(|until| cx.now.wall_ms >= until);
+        let allowed =
+            lock.is_own || is_over || merge.replica.my_role().is_some_and(|role| role >= Role::Admin);
+        if !allowed || !merge.replica.may_lock(&merge.replica.me, &lock.resources) {
+            return Err(CommandError::NotAllowed);
+        }
+        let grant = lock.place;
+        let item = if lock.is_own {
+            Item::LockEnd(LockEnd {
+                grant,
+                reason: EndReason::Released,
+            })
+        } else {
+            Item::LockBreak(LockBreak { grant, reason })
+        };
+        Ok((lock, item))
     }
 
     pub(in crate::engine) fn document_closed(

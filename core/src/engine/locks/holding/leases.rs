@@ -33,6 +33,37 @@ const MAX_WAIT: Duration = Duration::from_millis(300);
 const UNKNOWN_TRIP: Duration = Duration::from_millis(75);
 
 impl Holding {
+    /// Completes the requests for leases, and gives up those that are over.
+    pub(in crate::engine) fn advance_tries(
+        &mut self,
+        merge: &Merge,
+        folder: &mut Folder,
+        peers: &mut Peers,
+        cx: &mut Context<'_>,
+    ) {
+        folder.forget_done();
+        folder.complete_tries(&merge.replica);
+        let takes = folder.takes_leases(merge);
+        let tries = folder.leasing.tries.iter();
+        let is_over = |tried: &Try| {
+            let mut paths = tried.paths.iter();
+            match tried.is_complete {
+                true => !paths.any(|path| folder.local.queued(path).is_some()),
+                false => cx.now.boot >= tried.until,
+            }
+        };
+        let over = tries.filter(|(_, tried)| !takes || is_over(tried));
+        let over: Vec<LockNo> = over.map(|(lock, _)| *lock).collect();
+        for lock in over {
+            let tried = folder.leasing.tries.get(&lock);
+            if let Some(started) = tried.filter(|t| t.granted.is_none()).map(|t| t.started) {
+                folder.leasing.note_misses(started, cx.now.boot);
+            }
+            peers.publish_without_lease(lock, merge, folder, cx);
+            self.release_try(lock, cx.now);
+        }
+    }
+
     /// Releases a lease of which some files are no longer to be published under it; for the others a new one is requested.
     fn release_stale(&mut self, lock: LockNo, stale: &[RelPath], now: Now, folder: &mut Folder) {
         if let Some(tried) = folder.leasing.tries.remove(&lock) {

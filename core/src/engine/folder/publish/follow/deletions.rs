@@ -4,7 +4,10 @@
 //! Only the deleting device does this, and only before it has installed the moved file: a user who has both may have deleted
 //! a duplicate. Whenever a condition fails, the file stays.
 
+use std::collections::BTreeMap;
+
 use crate::engine::context::Store;
+use crate::engine::context::path_map::below;
 use crate::engine::folder::{Folder, Phase};
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;
@@ -24,12 +27,7 @@ impl Folder {
     }
 
     /// Returns the path and version that a move gave to an entry which this device deleted or renamed.
-    pub(in crate::engine) fn revived_by_move(
-        &self,
-        path: &RelPath,
-        merge: &Merge,
-        store: Store<'_>,
-    ) -> Option<(RelPath, Dot)> {
+    fn revived_by_move(&self, path: &RelPath, merge: &Merge, store: Store<'_>) -> Option<(RelPath, Dot)> {
         let (replica, moves) = (&merge.replica, &self.local.dir_moves);
         let state = store.path_state(path)?;
         let deletions = || state.heads.iter().filter(|head| head.entry.is_none());
@@ -114,13 +112,7 @@ impl Folder {
         }
     }
 
-    pub(in crate::engine) fn may_repeat_deletion(
-        &self,
-        from: &RelPath,
-        to: &RelPath,
-        merge: &Merge,
-        store: Store<'_>,
-    ) -> bool {
+    fn may_repeat_deletion(&self, from: &RelPath, to: &RelPath, merge: &Merge, store: Store<'_>) -> bool {
         let is_changing = |path: &RelPath| self.local.is_waiting(path) || self.local.renames.covers(path);
         merge.replica.may_write(to)
             && merge.is_free(to, store)
@@ -128,5 +120,29 @@ impl Folder {
             && !self.is_ignored(to, None, None)
             && !is_changing(from)
             && !is_changing(to)
+    }
+
+    /// Takes the recorded deletions, and returns the versions at which they must be repeated.
+    pub(in crate::engine) fn take_revived(
+        &mut self,
+        merge: &Merge,
+        store: Store<'_>,
+    ) -> BTreeMap<RelPath, Dot> {
+        let paths = std::mem::take(&mut self.local.followers.deleted);
+        let mut revived = BTreeMap::new();
+        // Entries come before their directory, which is deleted only if it ends up empty.
+        for path in paths.iter().rev() {
+            if let Some((to, dot)) = self.revived_by_move(path, merge, store)
+                && self.may_repeat_deletion(path, &to, merge, store)
+                && (store.installed(&to).is_none() || below(&revived, &to).next().is_some())
+                && store
+                    .live_within(&to)
+                    .iter()
+                    .all(|entry| *entry == to || revived.contains_key(entry))
+            {
+                revived.insert(to, dot);
+            }
+        }
+        revived
     }
 }
