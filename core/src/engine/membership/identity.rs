@@ -1,0 +1,50 @@
+//! This device's name, and the recovery words until they are written down.
+
+use std::collections::BTreeMap;
+
+use super::{Joining, RECOVERY};
+use crate::engine::context::Context;
+use crate::engine::io::{CommandError, MembersReply, Reply};
+use crate::engine::replica::group::Group;
+use crate::ids::DeviceId;
+
+/// Setting: the name that the user gave this device, which overrides the configured one.
+const NAME: &str = "name";
+
+impl Joining {
+    /// Stores the name that the user gave this device, so that it survives a restart and a change of groups.
+    pub(in crate::engine) fn keep_name(&mut self, cx: &mut Context<'_>) {
+        if self.is_renamed {
+            let name = self.name.clone().into_bytes();
+            cx.pending.set_setting(NAME, Some(name));
+        }
+    }
+
+    /// Returns the secret of the recovery key.
+    pub(in crate::engine) fn show_recovery(&self) -> Result<Reply, CommandError> {
+        let secret = self.recovery.clone().ok_or(CommandError::NoRecovery)?;
+        Ok(Reply::Members(MembersReply::Recovery(secret)))
+    }
+
+    /// Erases the secret of the recovery key.
+    pub(in crate::engine) fn forget_recovery(&mut self, cx: &mut Context<'_>) -> Result<Reply, CommandError> {
+        if self.recovery.take().is_none() {
+            return Err(CommandError::NoRecovery);
+        }
+        cx.pending.set_setting(RECOVERY, None);
+        Ok(Reply::Done)
+    }
+}
+
+/// Returns the name that the user gave this device. Earlier releases have no setting for it, and recorded it only in the
+/// group.
+pub(in crate::engine) fn renamed(
+    settings: &BTreeMap<String, Vec<u8>>,
+    group: Option<&Group>,
+    me: &DeviceId,
+) -> Option<String> {
+    let stored = settings
+        .get(NAME)
+        .and_then(|name| String::from_utf8(name.clone()).ok());
+    stored.or_else(|| group?.renamed(me).map(str::to_owned))
+}
