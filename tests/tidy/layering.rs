@@ -204,8 +204,8 @@ fn core_depends_only_on_its_list() -> Result<()> {
 fn core_names_no_file_socket_clock_or_runtime() -> Result<()> {
     let mut findings = Vec::new();
     // An example is a command-line tool that uses the core, and no part of it.
-    let mut files = source::rust_files("core")?;
-    files.retain(|path| !path.starts_with("core/examples"));
+    let mut files = source::rust_files("crates/core")?;
+    files.retain(|path| !path.starts_with("crates/core/examples"));
     for path in files {
         let text = source::read(&path)?;
         for (number, line) in source::without_tests(&text) {
@@ -224,7 +224,7 @@ fn core_names_no_file_socket_clock_or_runtime() -> Result<()> {
 fn core_modules_use_only_those_before_them() -> Result<()> {
     let rank = |name: &str| CORE_ORDER.iter().position(|module| *module == name);
     let mut findings = Vec::new();
-    for edge in edges("core/src", "crate::")? {
+    for edge in edges("crates/core/src", "crate::")? {
         let (Some(from), Some(to)) = (rank(&edge.from), rank(&edge.to)) else {
             continue;
         };
@@ -241,7 +241,7 @@ fn core_modules_use_only_those_before_them() -> Result<()> {
 #[test]
 fn core_order_names_all_modules() -> Result<()> {
     let known: BTreeSet<&str> = CORE_ORDER.into();
-    let unknown: Vec<String> = modules("core/src")?
+    let unknown: Vec<String> = modules("crates/core/src")?
         .into_iter()
         .filter(|name| name != "lib" && !known.contains(name.as_str()))
         .collect();
@@ -285,7 +285,7 @@ fn only_control_and_device_name_grpc_types() -> Result<()> {
 #[test]
 fn folder_services_are_independent() -> Result<()> {
     let mut findings = Vec::new();
-    for Edge { from, to, place } in edges("folder/src", "crate::")? {
+    for Edge { from, to, place } in edges("crates/folder/src", "crate::")? {
         let is_allowed = from == to || (from.as_str(), to.as_str()) == SERVICE_MAY_USE;
         if FOLDER_SERVICES.contains(&to.as_str()) && !is_allowed {
             findings.push(format!("{place}: {from} uses {to}"));

@@ -107,16 +107,14 @@ fn modules_are_files_of_their_own_name() -> Result<()> {
 fn the_top_has_no_other_folders() -> Result<()> {
     let known = [
         "cli",
-        "core",
+        "crates",
         "daemon",
         "docs",
-        "folder",
         "fuzz",
         "packaging",
         "proto",
         "systemd",
         "tests",
-        "texts",
     ];
     let files = source::files("")?;
     let mut tops: Vec<String> = files

@@ -88,7 +88,7 @@ impl Upkeep {
             match prune_manifests(c, is_kept) {
                 Ok(has_run) => self.pruned_at = has_run.then(Instant::now),
                 Err(error) => {
-                    warn!(error = %p2p_sync_folder::error_chain(&error), "Cannot delete unused manifests")
+                    warn!(error = %p2p_sync_folder::error_chain(&error), "Cannot delete unused manifests");
                 }
             }
         }

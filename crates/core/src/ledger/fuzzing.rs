@@ -88,7 +88,7 @@ pub(crate) mod tests {
     /// Returns the stored inputs of a fuzz target.
     #[expect(clippy::disallowed_methods, reason = "kept inputs are files")]
     pub(crate) fn corpus(target: &str) -> Vec<Vec<u8>> {
-        let dir = format!("{}/../fuzz/corpus/{target}", env!("CARGO_MANIFEST_DIR"));
+        let dir = format!("{}/../../fuzz/corpus/{target}", env!("CARGO_MANIFEST_DIR"));
         let mut paths: Vec<_> = std::fs::read_dir(&dir)
             .unwrap_or_else(|error| panic!("{dir}: {error}"))
             .map(|entry| entry.unwrap().path())

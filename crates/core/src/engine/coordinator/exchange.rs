@@ -97,7 +97,7 @@ impl Parts {
                 .join_ask(from, id, (group, name, commitment), &self.merge, &self.peers, cx),
             Request::JoinReveal { nonce } => {
                 self.joining
-                    .join_reveal(from, id, &nonce, &self.merge, &self.peers, cx)
+                    .join_reveal(from, id, &nonce, &self.merge, &self.peers, cx);
             }
             Request::Present { events } => {
                 self.joining

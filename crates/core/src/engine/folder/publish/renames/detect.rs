@@ -74,7 +74,7 @@ impl Folder {
     }
 
     /// Checks a new directory with this inode again, if one was reported: an install has found its old path empty.
-    pub(in crate::engine::publish) fn recheck_new_dir(&mut self, ino: u64) {
+    pub(in crate::engine::folder::publish) fn recheck_new_dir(&mut self, ino: u64) {
         let renames = &mut self.local.renames;
         renames.reported.extend(renames.new_dirs.get(&ino).cloned());
     }
