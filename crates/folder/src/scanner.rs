@@ -98,8 +98,8 @@ pub enum ScanError {
     Io(#[from] PathError),
     /// The folder is not the one that was opened, or has moved, so nothing found in it is valid.
     #[error(
-        "The folder was moved, replaced or unmounted; put it back and run: syncctl rescan. If it was \
-         remounted, restart the daemon"
+        "The folder was moved, replaced or unmounted; put it back and run: syncctl rescan. To keep it at \
+         its new path, use: syncctl folder move. If it was remounted, restart the daemon"
     )]
     RootChanged,
     /// The folder is in its place, but the daemon's own directory is missing.

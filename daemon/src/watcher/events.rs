@@ -38,7 +38,9 @@ impl Shared {
 impl State {
     /// Returns whether there is something to be done.
     pub(super) fn take_event(&mut self, event: &Event, root: &Path, now: Instant) -> bool {
-        if event.need_rescan() {
+        let is_root_moved = matches!(event.kind, EventKind::Modify(ModifyKind::Name(_)))
+            && event.paths.iter().any(|path| path == root);
+        if event.need_rescan() || is_root_moved {
             self.lost(now);
             return true;
         }

@@ -320,11 +320,14 @@ impl ScanWorker {
                 give_back();
             }
             self.look_again(&scanner);
-            self.report_looked();
             if self.root_at <= Instant::now() {
                 self.check_root(&scanner);
                 scanner.expire_snapshots();
+            } else if self.rest.is_some() && !self.root_lost {
+                // No event tells of a renamed parent directory.
+                scanner.check_root().unwrap_or_else(|error| self.failed(&error));
             }
+            self.report_looked();
             if self.full_at <= Instant::now() {
                 self.full(&mut scanner, &BTreeSet::new(), inbox);
             }
