@@ -147,6 +147,12 @@ pub(super) fn check_place(
             path.display()
         )))
     };
+    let mounts = std::fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
+    if let Some(dir) = private_tmp(&mounts, path) {
+        return refuse(format!(
+            "the service has its own private {dir}, which you cannot see; choose a directory outside it"
+        ));
+    }
     if let Some(other) = others.iter().find(|other| overlap(path, other.path())) {
         let (name, place) = (&other.name, other.path().display());
         return refuse(
@@ -182,6 +188,18 @@ pub(super) fn check_place(
         )),
         None => Ok(()),
     }
+}
+
+/// Returns the directory above a path that systemd's `PrivateTmp` has replaced, according to a `mountinfo` table.
+fn private_tmp<'m>(mounts: &'m str, path: &Path) -> Option<&'m str> {
+    let mounts = mounts.lines().filter_map(|line| {
+        let mut fields = line.split(' ').skip(3);
+        fields.next().zip(fields.next())
+    });
+    let (source, point) = mounts
+        .filter(|(_, point)| path.starts_with(point))
+        .max_by_key(|(_, point)| point.len())?;
+    source.contains("/systemd-private-").then_some(point)
 }
 
 /// Creates a directory if it is missing, and checks that the daemon can write to it.
@@ -233,4 +251,19 @@ fn sandbox_remedy(unit: &str, path: &Path) -> String {
          printf '[Service]\\n%s\\n' {line} | sudo tee -a {dir}/folders.conf\n  sudo systemctl daemon-reload\n  \
          sudo systemctl restart {unit}"
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_private_tmp_is_recognized_unless_a_shared_directory_is_mounted_in_it() {
+        let mounts = "1 0 8:1 / / ro - ext4 /dev/a rw\n\
+                      2 1 8:1 /var/tmp/systemd-private-1f-p2p-sync.service-x/tmp /var/tmp rw - ext4 /dev/a rw\n\
+                      3 2 8:1 /var/tmp/shared /var/tmp/shared rw - ext4 /dev/a rw\n";
+        let found = ["/var/tmp/a", "/var/tmp/shared/a", "/var/tmp2", "/srv/a"];
+        let found = found.map(|path| private_tmp(mounts, Path::new(path)));
+        assert_eq!(found, [Some("/var/tmp"), None, None, None]);
+    }
 }
