@@ -126,6 +126,7 @@ impl Node {
             path: std::path::absolute(path).unwrap_or_else(|_| path.to_owned()),
             name: None,
             mode: Some(mode),
+            is_for_join: false,
             group: None,
         };
         Ok(Folder(self.0.add(addition).await?.0))

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use p2p_sync_tests::harness::{Ctl, Device, DeviceOptions, PATIENCE, wait_until};
@@ -271,6 +272,55 @@ fn a_folder_keeps_its_state_when_it_is_moved_or_added_again() -> Result<()> {
     })?;
     ensure!(!status(&anna, "work")?.to_string().contains("FORKED"));
     Ok(())
+}
+
+#[test]
+fn a_join_never_resumes_a_removed_folder_of_another_group() -> Result<()> {
+    let (anna, ben) = (Device::started("anna")?, Device::started("ben")?);
+    let work = dir(&ben, "work");
+    for name in ["work", "other"] {
+        add(&anna, name)?;
+    }
+    share(&anna, &ben, "work")?;
+    arrives(&ben, &anna, "work", "first")?;
+    let copy = dir(&ben, "copy");
+    ensure!(
+        Command::new("cp")
+            .arg("-a")
+            .args([&work, &copy])
+            .status()?
+            .success()
+    );
+    refused(&ben, ["folder", "add", text(&copy)], "a copy of it")?;
+
+    ben.ctl_ok(["--folder", "work", "lock", "first"])?;
+    ensure!(ben.ctl_ok(["folder", "remove", "work"])?.contains("holds 1 lock"));
+    fs::write(work.join("secret"), "")?;
+    let ticket = invite(&anna, "other")?;
+    let joining = ["join", &ticket, "--path", text(&work)];
+    refused(&ben, joining, "synced with another group")?;
+    fs::remove_dir_all(work.join(".p2p-sync"))?;
+    // A folder that was never shared may be used.
+    ben.ctl_ok(["folder", "add", text(&work), "--name", "alone"])?;
+    ben.ctl_ok(["folder", "remove", "alone"])?;
+    ben.ctl_ok(joining)?;
+    until("the file", || Ok(dir(&anna, "other").join("secret").exists()))?;
+    ensure!(!dir(&anna, "work").join("secret").exists());
+    Ok(())
+}
+
+#[test]
+fn a_folder_whose_parent_was_renamed_is_not_in_sync() -> Result<()> {
+    let anna = Device::started("anna")?;
+    let work = add(&anna, "parent/work")?;
+    let waiting = ["--folder", "work", "wait", "--for", "in-sync", "--timeout"];
+    anna.ctl_ok(waiting.into_iter().chain(["90s"]))?;
+    fs::rename(dir(&anna, "parent"), dir(&anna, "moved"))?;
+    fs::create_dir_all(&work)?;
+    ensure!(anna.ctl(waiting.into_iter().chain(["2s"]))?.code != Some(0));
+    until("the advice", || {
+        Ok(status(&anna, "work")?.to_string().contains("syncctl folder move"))
+    })
 }
 
 #[test]

@@ -74,7 +74,7 @@ pub(crate) async fn run(session: &mut Session<'_>, command: Option<FolderCommand
     match command.unwrap_or(FolderCommand::List) {
         FolderCommand::List => list(session).await,
         FolderCommand::Add { directory, new } => {
-            let added = add(session, &directory, new, "").await?;
+            let added = add(session, &directory, new, None).await?;
             let folder = added.folder.unwrap_or_default();
             let (name, path) = (&folder.name, escape(&folder.path));
             show(session, &folder, || match added.is_resumed {
@@ -87,13 +87,25 @@ pub(crate) async fn run(session: &mut Session<'_>, command: Option<FolderCommand
             })
         }
         FolderCommand::Remove { name } => {
+            let selected = session.global.folder.replace(name.clone());
+            // A folder that has failed cannot list its locks, and must still be removable.
+            let locks = super::locks::count_own(session).await.unwrap_or_default();
+            session.global.folder = selected;
             let folder = remove(session, name).await?;
+            let name = &folder.name;
             show(session, &folder, || {
-                format!(
-                    "Stopped syncing {}; its files were kept\nTo resume: syncctl folder add {}",
+                let mut text = format!(
+                    "Stopped syncing {}; its files were kept\nTo resume: syncctl folder add {} --name {name}",
                     escape(&folder.path),
                     shell(&folder.path)
-                )
+                );
+                if locks > 0 {
+                    text += &format!(
+                        "\nThis device still holds {} there; resume and unlock, or break from another device",
+                        counted(locks, "lock", "locks")
+                    );
+                }
+                text
             })
         }
         FolderCommand::Move { name, directory } => {
@@ -150,11 +162,12 @@ fn show(session: &mut Session<'_>, folder: &v1::Folder, text: impl FnOnce() -> S
     session.out.answer(&Json { schema, folder }, text)
 }
 
+/// Adds a folder. `join` is the ticket or device name with which it will join a group.
 async fn add(
     session: &Session<'_>,
     directory: &Path,
     new: NewFolder,
-    ticket: &str,
+    join: Option<&str>,
 ) -> Result<v1::AddFolderResponse, Failure> {
     let mode = match new.mode {
         None => v1::FolderMode::Unspecified,
@@ -162,11 +175,13 @@ async fn add(
         Some(Mode::SendOnly) => v1::FolderMode::SendOnly,
         Some(Mode::ReceiveOnly) => v1::FolderMode::ReceiveOnly,
     };
+    let ticket = join.filter(|join| super::pairing::lan_name(join).is_none());
     let request = v1::AddFolderRequest {
         path: absolute(session, directory),
         name: new.name.unwrap_or_default(),
         mode: mode.into(),
-        ticket: ticket.to_owned(),
+        ticket: ticket.unwrap_or_default().to_owned(),
+        for_join: join.is_some(),
     };
     call(session, CHANGE_TIMEOUT, async |mut client| {
         client.add_folder(request).await
@@ -196,18 +211,8 @@ pub(crate) async fn join_at(
     let (folder, is_added) = match folders.find(|folder| folder.path == path && is_plain) {
         Some(folder) => (folder, false),
         None => {
-            let redeemed = if super::pairing::lan_name(&ticket).is_some() {
-                ""
-            } else {
-                &ticket
-            };
-            (
-                add(session, directory, new, redeemed)
-                    .await?
-                    .folder
-                    .unwrap_or_default(),
-                true,
-            )
+            let added = add(session, directory, new, Some(&ticket)).await?;
+            (added.folder.unwrap_or_default(), true)
         }
     };
     if !session.out.json {

@@ -155,15 +155,25 @@ fn ended(session: &mut Session<'_>, lock: Option<v1::Lock>, by_majority: bool) -
     session.out.answer(&json, || text)
 }
 
-/// Lists the locks; `mine`: this device's only, or others' only.
-pub(crate) async fn list(session: &mut Session<'_>, mine: Option<bool>) -> Result<(), Stop> {
+async fn fetch(session: &Session<'_>) -> Result<v1::ListLocksResponse, Stop> {
     let call = async |channel: Channel| {
         Locks::new(channel)
             .max_decoding_message_size(MAX_RESPONSE)
             .list_locks(v1::ListLocksRequest {})
             .await
     };
-    let mut all = session.call_on(CALL_TIMEOUT, call).await?;
+    Ok(session.call_on(CALL_TIMEOUT, call).await?)
+}
+
+/// Returns the number of locks that this device holds.
+pub(super) async fn count_own(session: &Session<'_>) -> Result<u64, Stop> {
+    let all = fetch(session).await?;
+    Ok(all.locks.iter().filter(|lock| lock.mine).count() as u64)
+}
+
+/// Lists the locks; `mine`: this device's only, or others' only.
+pub(crate) async fn list(session: &mut Session<'_>, mine: Option<bool>) -> Result<(), Stop> {
+    let mut all = fetch(session).await?;
     all.locks.retain(|lock| mine.is_none_or(|mine| lock.mine == mine));
     let text = render(&all);
     let voter = |voter: v1::Voter| VoterJson {

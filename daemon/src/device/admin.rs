@@ -34,7 +34,9 @@ pub(crate) struct Addition {
     pub(crate) name: Option<String>,
     /// `None`: as when the folder last ran, else in both directions.
     pub(crate) mode: Option<FolderMode>,
-    /// The group that the folder is about to join.
+    /// Whether the folder is about to join a group.
+    pub(crate) is_for_join: bool,
+    /// That group, if it is known.
     pub(crate) group: Option<GroupId>,
 }
 
@@ -69,6 +71,7 @@ impl Device {
             contents
                 .removed
                 .retain(|removed| removed.state_dir != entry.state_dir);
+            contents.unshared.remove(&entry.state_dir);
             contents
                 .folders
                 .retain(|known| known.state_dir != entry.state_dir);
@@ -106,8 +109,10 @@ impl Device {
                 "This device already syncs that folder as {name} ({place})"
             ));
         }
-        let removed = locked(&self.registry).contents().removed.clone();
-        let is_own = |state: &PathBuf| {
+        let Contents {
+            removed, unshared, ..
+        } = locked(&self.registry).contents().clone();
+        let is_own = |state: &Path| {
             states::id_of_state(state).is_some_and(|id| Some(id) == states::id_of_folder(&path))
         };
         let mut known = removed
@@ -116,10 +121,7 @@ impl Device {
             .chain([&settings.state_dir]);
         let own = states::by_id(&settings.folders.states, &path)
             .or_else(|| known.find(|state| is_own(state)).cloned());
-        if let Some(other) = others
-            .iter()
-            .find(|other| own.as_deref() == Some(other.state_dir()))
-        {
+        if let Some(other) = others.iter().find(|other| is_own(other.state_dir())) {
             let (name, quoted) = (&other.name, shell_word(&path));
             return refused(format!(
                 "{} is the folder {name} or a copy of it. If it was moved, run: syncctl folder move {name} {quoted}\n\
@@ -128,7 +130,7 @@ impl Device {
             ));
         }
         let was_here = |removed: &Removed| states::last_path(&removed.state_dir).as_ref() == Some(&path);
-        if own.is_none() && addition.group.is_none() && !is_named && removed.iter().any(was_here) {
+        if own.is_none() && !addition.is_for_join && !is_named && removed.iter().any(was_here) {
             return refused(format!(
                 "The folder that was synced at {} is missing. Mount its disk and try again\n\
                  To download it again, join it with a new ticket\n\
@@ -141,6 +143,16 @@ impl Device {
         let of_group = removed
             .iter()
             .find(|removed| Some(&removed.group) == group.as_ref() && removed.state_dir.exists());
+        // A resumed state would publish the directory to its former group before the join is refused.
+        let may_be_shared = own.as_ref().is_some_and(|own| !unshared.contains(own));
+        if addition.is_for_join && of_group.is_none() && may_be_shared {
+            return refused(format!(
+                "{0} was synced with another group. To resume that, run: syncctl folder add {1}\n\
+                 To sync it with this group, first delete {0}/.p2p-sync, which holds its old versions",
+                path.display(),
+                shell_word(&path)
+            ));
+        }
         let state_dir = of_group
             .map(|removed| removed.state_dir.clone())
             .or_else(|| own.clone());
@@ -167,9 +179,12 @@ impl Device {
             state_dir: plan.state_dir().to_owned(),
             group: group.to_hex(),
         });
+        let is_loaded = folder.current().is_some_and(|run| run.live.is_some());
+        let unshared = (is_loaded && !is_shared).then(|| plan.state_dir().to_owned());
         self.change_registry(|contents| {
             forget(contents, plan);
             contents.removed.extend(removed);
+            contents.unshared.extend(unshared);
         })?;
         tracing::info!(name = plan.name, "Removed a folder");
         self.stop_folder(&folder).await

@@ -26,6 +26,9 @@ pub(super) struct Contents {
     /// The configured folder whose place an entry has taken, or that was removed.
     pub(super) replaced: Option<PathBuf>,
     pub(super) removed: Vec<Removed>,
+    /// The states of removed folders that had no other members.
+    #[serde(default)]
+    pub(super) unshared: BTreeSet<PathBuf>,
     pub(super) offers: Vec<StoredOffer>,
 }
 

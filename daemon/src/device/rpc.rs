@@ -141,6 +141,7 @@ impl FolderService for FolderRpcs {
             path: path_of(request.path),
             name: Some(request.name).filter(|name| !name.is_empty()),
             mode,
+            is_for_join: request.for_join || ticket.is_some(),
             group: ticket.transpose().map_err(bad_ticket)?.map(|ticket| ticket.group),
         };
         let (device, adding) = (self.device()?, self.device()?);

@@ -108,6 +108,7 @@ pub(super) async fn accept(
         name: form.text("name"),
         mode: mode_of(form),
         ticket: String::new(),
+        for_join: true,
     });
     // `AddFolder` checks the user whose link opened this session.
     request.extensions_mut().insert(Caller {
