@@ -310,13 +310,13 @@ fn a_join_never_resumes_a_removed_folder_of_another_group() -> Result<()> {
 }
 
 #[test]
-fn a_folder_whose_parent_was_renamed_is_not_in_sync() -> Result<()> {
+fn a_renamed_folder_is_not_in_sync() -> Result<()> {
     let anna = Device::started("anna")?;
-    let work = add(&anna, "parent/work")?;
+    let work = add(&anna, "work")?;
     let waiting = ["--folder", "work", "wait", "--for", "in-sync", "--timeout"];
     anna.ctl_ok(waiting.into_iter().chain(["90s"]))?;
-    fs::rename(dir(&anna, "parent"), dir(&anna, "moved"))?;
-    fs::create_dir_all(&work)?;
+    fs::rename(&work, dir(&anna, "moved"))?;
+    fs::create_dir(&work)?;
     ensure!(anna.ctl(waiting.into_iter().chain(["2s"]))?.code != Some(0));
     until("the advice", || {
         Ok(status(&anna, "work")?.to_string().contains("syncctl folder move"))

@@ -69,7 +69,7 @@ pub(crate) enum ScanCommand {
     /// Nothing; answered by [`ScanEvent::Rested`] once all that was hinted at or asked for before was looked at, and nothing
     /// is to be looked at again. Of several only the newest is answered.
     Rest(u64),
-    /// Retry postponed files soon, because a user is waiting.
+    /// Retry postponed files soon and check the root, because a user is waiting.
     Hasten,
     /// Scan these paths and everything below them.
     Paths(Vec<RelPath>),
@@ -323,9 +323,6 @@ impl ScanWorker {
             if self.root_at <= Instant::now() {
                 self.check_root(&scanner);
                 scanner.expire_snapshots();
-            } else if self.rest.is_some() && !self.root_lost {
-                // No event tells of a renamed parent directory.
-                scanner.check_root().unwrap_or_else(|error| self.failed(&error));
             }
             self.report_looked();
             if self.full_at <= Instant::now() {
@@ -408,7 +405,11 @@ impl ScanWorker {
                     self.looks.push((no, more));
                 }
                 ScanCommand::Rest(no) => self.rest = Some(no),
-                ScanCommand::Hasten => self.again.hasten(Instant::now() + RETRY_AWAITED),
+                ScanCommand::Hasten => {
+                    self.again.hasten(Instant::now() + RETRY_AWAITED);
+                    // No event tells of a renamed parent directory.
+                    self.root_at = Instant::now();
+                }
             }
         }
         asked
