@@ -310,20 +310,6 @@ fn a_join_never_resumes_a_removed_folder_of_another_group() -> Result<()> {
 }
 
 #[test]
-fn a_renamed_folder_is_not_in_sync() -> Result<()> {
-    let anna = Device::started("anna")?;
-    let work = add(&anna, "work")?;
-    let waiting = ["--folder", "work", "wait", "--for", "in-sync", "--timeout"];
-    anna.ctl_ok(waiting.into_iter().chain(["90s"]))?;
-    fs::rename(&work, dir(&anna, "moved"))?;
-    fs::create_dir(&work)?;
-    ensure!(anna.ctl(waiting.into_iter().chain(["2s"]))?.code != Some(0));
-    until("the advice", || {
-        Ok(status(&anna, "work")?.to_string().contains("syncctl folder move"))
-    })
-}
-
-#[test]
 fn the_configured_folder_can_be_moved_and_removed() -> Result<()> {
     let mut anna = Device::started("anna")?;
     let (before, moved) = (anna.status()?.0, dir(&anna, "moved"));

@@ -43,6 +43,18 @@ async fn changes_in_watched_directories_are_hinted_at() {
 }
 
 #[tokio::test]
+async fn a_rename_of_the_folder_asks_for_a_full_scan() {
+    let dir = tempfile::tempdir().unwrap();
+    let root = dir.path().join("folder");
+    fs::create_dir(&root).unwrap();
+    let (watcher, mut hints) = FileWatcher::start(&root);
+    watcher.watch(Path::new(""), 1);
+    fs::rename(&root, dir.path().join("moved")).unwrap();
+    let hint = tokio::time::timeout(std::time::Duration::from_secs(90), hints.next()).await;
+    assert_eq!(hint, Ok(Hint::Overflow));
+}
+
+#[tokio::test]
 async fn whatever_changed_before_is_known_when_the_watcher_has_caught_up() {
     const COUNT: usize = 300;
     let dir = tempfile::tempdir().unwrap();

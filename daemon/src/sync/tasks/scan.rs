@@ -186,6 +186,8 @@ struct ScanWorker {
 #[derive(Debug, Default)]
 struct Asked {
     full: bool,
+    /// Whether a user has asked for the status.
+    is_awaited: bool,
     /// Paths with an observed change.
     hints: BTreeSet<RelPath>,
     /// To be looked at with everything below.
@@ -305,6 +307,10 @@ impl ScanWorker {
                 Ok(command) => {
                     let asked =
                         self.gather(std::iter::once(command).chain(inbox.try_iter().take(MAX_COMMANDS)));
+                    if asked.is_awaited {
+                        // No event tells of a renamed parent directory.
+                        self.check_root(&scanner);
+                    }
                     if asked.full || asked.paths.len() + asked.hints.len() > MAX_PATHS {
                         self.full(&mut scanner, &asked.hints, inbox);
                         self.read_again(&scanner, asked.doubted);
@@ -321,6 +327,7 @@ impl ScanWorker {
             }
             self.look_again(&scanner);
             if self.root_at <= Instant::now() {
+                self.root_at = Instant::now() + ROOT_INTERVAL;
                 self.check_root(&scanner);
                 scanner.expire_snapshots();
             }
@@ -355,7 +362,6 @@ impl ScanWorker {
 
     /// Reports a missing folder; once it is back, all of it is scanned.
     fn check_root(&mut self, scanner: &Scanner) {
-        self.root_at = Instant::now() + ROOT_INTERVAL;
         match scanner.check_root() {
             Ok(()) if self.root_lost => self.full_at = Instant::now(),
             Err(error) if !self.root_lost => self.failed(&error),
@@ -407,8 +413,7 @@ impl ScanWorker {
                 ScanCommand::Rest(no) => self.rest = Some(no),
                 ScanCommand::Hasten => {
                     self.again.hasten(Instant::now() + RETRY_AWAITED);
-                    // No event tells of a renamed parent directory.
-                    self.root_at = Instant::now();
+                    asked.is_awaited = true;
                 }
             }
         }
