@@ -337,11 +337,15 @@ fn the_configured_folder_can_be_moved_and_removed() -> Result<()> {
 fn declared_folders_follow_the_configuration_and_adopt_an_existing_state() -> Result<()> {
     let (mut single, ben) = (Device::started("single")?, Device::started("ben")?);
     share(&single, &ben, "folder")?;
+    arrives(&ben, &single, "folder", "first")?;
     let id = single.status()?.0["device"]["id"].clone();
     single.stop()?;
 
     let config = tempfile::NamedTempFile::new()?;
-    let args = vec!["--config".to_owned(), text(config.path()).to_owned()];
+    // The adopted folder gets another port, and there is no mDNS to find it.
+    let args = ["--config", text(config.path()), "--peer", &ben.address()]
+        .map(str::to_owned)
+        .to_vec();
     let mut anna = Device::with_options(
         "anna",
         DeviceOptions {

@@ -218,6 +218,10 @@ fn a_rewrite_after_a_rename_is_held_by_a_device_that_was_offline() -> Result<()>
     let (mut anna, mut nas) = pair("editor")?;
     anna.stop()?;
     fs::rename(nas.path("photos"), nas.path("pics"))?;
+    wait_until("the rename to be published", PATIENCE, || {
+        let log = nas.ctl(["log", "pics/149.jpg", "--json"])?.stdout;
+        Ok(log.contains("photos/149.jpg").then_some(()).ok_or(log))
+    })?;
     overwrite(&nas, "pics", 0..150)?;
     wait_for_question(&mut nas)?;
     anna.start()?;
