@@ -10,12 +10,13 @@
 //!
 //! Changes go out in batches over a bounded channel, so that a scan waits for the engine and not the other way round.
 
+mod again;
 mod first;
 mod full;
 mod outlet;
 mod problems;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
@@ -30,10 +31,10 @@ use p2p_sync_folder::scanner::{Below, ScanError, ScanReport, Scanner};
 use tokio::sync::mpsc;
 use tracing::{debug, error, trace};
 
+use self::again::Again;
 use self::full::BETWEEN;
 use self::outlet::Outlet;
 use self::problems::Problems;
-use crate::support::backoff::next_wait;
 use crate::support::memory::{REST_AFTER, give_back};
 use crate::watcher::{FileWatcher, GONE_DELAY};
 
@@ -48,11 +49,7 @@ const UNWATCHED_LENGTHS: u32 = 20;
 const FAILED_SCAN_INTERVAL: Duration = Duration::from_secs(5);
 /// The time between two checks that the folder is there: a scan would notice, but an idle folder is not scanned.
 const ROOT_INTERVAL: Duration = Duration::from_secs(30);
-/// The first wait before a file is scanned again that changed while, or just before, it was read; it doubles each time.
-const RETRY_AFTER: Duration = Duration::from_millis(60);
-/// Longest wait for a file that changes all the time.
-const RETRY_MAX: Duration = Duration::from_secs(60);
-/// Longest remaining wait for such a file when `syncctl wait` starts; its writer may have stopped.
+/// The longest remaining wait for a postponed file when `syncctl wait` starts; its writer may have stopped.
 const RETRY_AWAITED: Duration = Duration::from_secs(1);
 /// Commands taken together.
 const MAX_COMMANDS: usize = 1024;
@@ -196,70 +193,6 @@ struct Asked {
     doubted: BTreeSet<RelPath>,
 }
 
-/// Files to look at again. Each waits longer the more often it was found unfit, and none waits for another.
-#[derive(Debug, Default)]
-struct Again {
-    due: BTreeSet<(Instant, RelPath)>,
-    /// The last wait of each recent path, and when it is due.
-    waits: BTreeMap<RelPath, (Duration, Instant)>,
-}
-
-impl Again {
-    fn add(&mut self, path: RelPath, now: Instant) {
-        let before = self.waits.get(&path).copied();
-        if let Some((_, due)) = before
-            && !self.due.insert((due, path.clone()))
-        {
-            return;
-        }
-        let wait = before.map_or(RETRY_AFTER, |(wait, due)| {
-            self.due.remove(&(due, path.clone()));
-            if now.saturating_duration_since(due) > RETRY_MAX {
-                RETRY_AFTER
-            } else {
-                next_wait(wait, RETRY_MAX)
-            }
-        });
-        let at = now + wait;
-        self.due.insert((at, path.clone()));
-        self.waits.insert(path, (wait, at));
-    }
-
-    /// Brings later retries forward to this time, once.
-    fn hasten(&mut self, latest: Instant) {
-        for (path, (_, due)) in &mut self.waits {
-            if *due > latest && self.due.remove(&(*due, path.clone())) {
-                *due = latest;
-                self.due.insert((latest, path.clone()));
-            }
-        }
-    }
-
-    fn next(&self) -> Option<Instant> {
-        self.due.first().map(|(at, _)| *at)
-    }
-
-    /// Returns whether one of these paths, or something below one, is to be looked at again.
-    fn waits_in(&self, paths: &[RelPath]) -> bool {
-        let mut due = self.due.iter().map(|(_, path)| path);
-        due.any(|path| paths.iter().any(|above| path == above || path.is_below(above)))
-    }
-
-    fn take_due(&mut self, now: Instant) -> BTreeSet<RelPath> {
-        let mut paths = BTreeSet::new();
-        while let Some((at, path)) = self.due.pop_first() {
-            if at > now {
-                self.due.insert((at, path));
-                break;
-            }
-            paths.insert(path);
-        }
-        self.waits
-            .retain(|_, (_, due)| now.saturating_duration_since(*due) <= RETRY_MAX);
-        paths
-    }
-}
-
 impl ScanWorker {
     fn new(
         source: RuleSource,
@@ -353,7 +286,7 @@ impl ScanWorker {
         for (no, _) in self.looks.extract_if(.., |(_, paths)| !again.waits_in(paths)) {
             let _ = self.events.blocking_send(ScanEvent::Looked(no));
         }
-        if again.due.is_empty()
+        if again.next().is_none()
             && let Some(no) = self.rest.take()
         {
             let _ = self.events.blocking_send(ScanEvent::Rested(no));
@@ -495,11 +428,7 @@ impl ScanWorker {
         if let Ok(report) = &result {
             // A retry that has backed off would delay `syncctl wait` long after the writer has stopped.
             for path in paths.iter().filter(|path| hints.contains(*path)) {
-                if let Some((_, due)) = self.again.waits.get(path)
-                    && !report.retry.contains(path)
-                {
-                    self.again.due.remove(&(*due, path.clone()));
-                }
+                self.again.cancel_unless(path, &report.retry);
             }
         }
         let report = self.report(result)?;
@@ -594,28 +523,5 @@ mod tests {
         let reported = witnessed(changes, &BTreeSet::from([rel("a"), rel("d")]));
         let found_by: Vec<FoundBy> = reported.iter().map(|change| change.found_by).collect();
         assert_eq!(found_by, [FoundBy::Watcher, FoundBy::Watcher, FoundBy::Scan]);
-    }
-
-    #[test]
-    fn a_file_that_never_rests_waits_longer_and_keeps_no_other_waiting() {
-        let (hot, calm) = (RelPath::parse("hot").unwrap(), RelPath::parse("calm").unwrap());
-        let mut again = Again::default();
-        let mut now = Instant::now();
-        let mut waits = Vec::new();
-        for _ in 0..12 {
-            again.add(hot.clone(), now);
-            again.add(hot.clone(), now);
-            waits.push(again.next().unwrap() - now);
-            now = again.next().unwrap();
-            assert_eq!(again.take_due(now), BTreeSet::from([hot.clone()]));
-        }
-        assert!(waits.windows(2).all(|pair| pair[0] <= pair[1]), "{waits:?}");
-        assert_eq!((waits[0], waits[11]), (RETRY_AFTER, RETRY_MAX));
-        again.add(hot, now);
-        again.add(calm.clone(), now);
-        assert_eq!(again.next(), Some(now + RETRY_AFTER));
-        assert_eq!(again.take_due(now + RETRY_AFTER), BTreeSet::from([calm]));
-        again.hasten(now + RETRY_AWAITED);
-        assert_eq!(again.next(), Some(now + RETRY_AWAITED));
     }
 }
