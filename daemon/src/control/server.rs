@@ -205,11 +205,9 @@ impl ControlService {
             .add_service(VersionServiceServer::new(rpcs.clone()))
             .add_service(RecoveryServiceServer::new(rpcs.clone()))
             .add_service(health);
-        let runtime = tokio::runtime::Handle::current();
         Served {
             routes: routes.prepare(),
-            site: Arc::new(Site::new(rpcs, runtime.clone())),
-            runtime,
+            site: Arc::new(Site::new(rpcs, tokio::runtime::Handle::current())),
         }
     }
 }

@@ -72,8 +72,8 @@ impl Site {
         self.rpcs.backend.status.borrow().name.clone()
     }
 
-    /// Runs `work` on the folder's runtime. Dropping the future cancels it.
-    pub(super) async fn run<T: Send + 'static>(
+    /// Runs `work` on the folder's runtime, so that it ends with the run. Dropping the future cancels it.
+    pub(in crate::control) async fn run<T: Send + 'static>(
         &self,
         work: impl Future<Output = T> + Send + 'static,
     ) -> Result<T, Status> {

@@ -7,7 +7,6 @@ use std::task::{Context, Poll};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use p2p_sync_proto::FOLDER_METADATA;
-use tokio::runtime::Handle;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
@@ -15,8 +14,6 @@ use tonic::service::Routes;
 use tower::Service;
 
 use crate::control::page::Site;
-use crate::control::status::from_error;
-use crate::sync::api::ControlError;
 
 /// The prefixes of the calls that the device answers itself.
 const DEVICE_SERVICES: [&str; 2] = ["/p2psync.v1.FolderService/", "/p2psync.v1.PageService/"];
@@ -43,9 +40,7 @@ fn reflection() -> Routes {
 #[derive(Debug, Clone)]
 pub(crate) struct Served {
     pub(super) routes: Routes,
-    /// Calls run here, so that their tasks end with the run, and block no other folder.
-    pub(super) runtime: Handle,
-    /// The same services, for the web UI.
+    /// The same services, for the web UI, and the runtime on which all calls run.
     pub(in crate::control) site: Arc<Site>,
 }
 
@@ -99,19 +94,12 @@ impl Service<Request<Body>> for Router {
             None => Target::Default,
         });
         async move {
-            let Served {
-                mut routes, runtime, ..
-            } = match found.await {
+            let Served { mut routes, site } = match found.await {
                 Ok(served) => served,
                 Err(status) => return Ok(status.into_http()),
             };
-            // Dropping the set cancels the call, as when its caller goes away.
-            let mut call = tokio::task::JoinSet::new();
-            call.spawn_on(async move { routes.call(request).await }, &runtime);
-            match call.join_next().await {
-                Some(Ok(response)) => response,
-                _ => Ok(from_error(&ControlError::Stopping).into_http()),
-            }
+            let response = site.run(async move { routes.call(request).await }).await;
+            response.unwrap_or_else(|status| Ok(status.into_http()))
         }
         .boxed()
     }
