@@ -112,9 +112,8 @@ impl Device {
         let Contents {
             removed, unshared, ..
         } = locked(&self.registry).contents().clone();
-        let is_own = |state: &Path| {
-            states::id_of_state(state).is_some_and(|id| Some(id) == states::id_of_folder(&path))
-        };
+        let id = states::id_of_folder(&path);
+        let is_own = |state: &Path| id.is_some() && states::id_of_state(state) == id;
         let mut known = removed
             .iter()
             .map(|removed| &removed.state_dir)
