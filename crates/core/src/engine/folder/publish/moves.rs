@@ -237,8 +237,8 @@ impl Folder {
                 && let Some(have) = store.installed(path)
                 && matches!(have.entry.node, Node::File { .. })
             {
-                // A file in the daemon's own directory that is no conflict copy has no origin, and no event may contain its path.
                 copies.extend(have.copy_of.is_some().then_some(have.fingerprint.ino));
+                // A file in the daemon's own directory that is no conflict copy has no origin, and no event may contain its path.
                 let from = have.copy_of.unwrap_or_else(|| path.clone());
                 if !from.is_own() {
                     vanished.insert((have.fingerprint.ino, have.entry.node), from);

@@ -86,11 +86,12 @@ impl Folder {
             return Vec::new();
         }
         let parents: BTreeSet<RelPath> = reported.iter().filter_map(RelPath::parent).collect();
+        let others = reported.iter().filter(|path| !parents.contains(*path));
         let moved = |to: &RelPath| {
             let from = known.get(&self.dir_inode(to, store)?)?;
             (from != to && self.has_entries_of(from, to, &[], store)).then(|| (from.clone(), to.clone()))
         };
-        reported.iter().chain(&parents).filter_map(moved).collect()
+        others.chain(&parents).filter_map(moved).collect()
     }
 
     /// Returns the fingerprint and node of the entry at a path, by the newest report or else by its row.
