@@ -15,7 +15,7 @@ use crate::device::Device;
 use crate::support::logging::Log;
 use crate::support::systemd;
 
-/// Reads the configuration anew for a running daemon.
+/// Reloads the configuration of a running daemon.
 #[derive(Debug)]
 pub struct Reloader {
     cli: Cli,

@@ -351,7 +351,7 @@ pub enum ConflictCommand {
 /// A user's command about the directories that this device holds.
 #[derive(Debug)]
 pub enum ChoiceCommand {
-    /// Say what lies in a directory of the group's folder; `None`: the folder itself.
+    /// List a directory of the group's folder; `None`: the folder itself.
     List(Option<RelPath>, ReplyTo<Parts>),
     /// Remove directories from this device; reports its progress. A closed receiver stops nothing.
     LeaveOut(Vec<RelPath>, mpsc::Sender<Result<LeaveStep, ControlError>>),

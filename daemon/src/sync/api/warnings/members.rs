@@ -168,7 +168,7 @@ mod tests {
         let mut snapshot = StatusSnapshot::starting("atlas".into(), "/srv".into(), SystemTime::UNIX_EPOCH);
         snapshot.engine = engine(&[Role::Owner, Role::Editor, Role::Viewer]);
         snapshot.engine.peers[1].name = "laptop".into();
-        // The last is no member any more.
+        // The last one is a former member.
         let bytes = [(0, 2_000), (1, 3 << 20), (2, 1_000), (3, 9 << 30)];
         snapshot.author_bytes = bytes
             .map(|(seed, bytes)| (DeviceId::new([seed; 32]), bytes))
