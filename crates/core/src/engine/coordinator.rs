@@ -212,10 +212,9 @@ impl Parts {
             self.leaving.deadline(),
             self.voting.recovery_deadline(),
             self.folder.followers_deadline(may_publish),
-            self.folder.local.deadline(may_publish, |path, is_dir| {
-                self.folder.leasing.allows_publishing(path, is_dir)
-                    && !self.folder.local.is_unfinished(path, is_dir)
-            }),
+            self.folder
+                .local
+                .deadline(may_publish && self.folder.has_publishable()),
         ];
         deadlines.into_iter().flatten().min()
     }

@@ -5,6 +5,7 @@
 //! by then has no effect. Both ends of a rename go into one event (`moves`).
 
 mod behind;
+mod blocked;
 mod claim;
 mod dates;
 pub(in crate::engine) mod follow;
@@ -162,16 +163,9 @@ impl Local {
         self.queue.iter()
     }
 
-    /// Returns when to publish. `allows_publishing` returns whether a path may be published now; its second argument is true if a directory
-    /// is there.
-    pub(in crate::engine) fn deadline(
-        &self,
-        may_publish: bool,
-        allows_publishing: impl Fn(&RelPath, bool) -> bool,
-    ) -> Option<(BootInstant, &'static str)> {
-        let mut queue = self.queue.iter();
-        let mut goes = || queue.any(|(path, change)| allows_publishing(path, change.is_dir()));
-        let publish = (may_publish && goes()).then(|| self.next_at());
+    /// Returns when to publish. `is_ready`: whether a queued change can be published.
+    pub(in crate::engine) fn deadline(&self, is_ready: bool) -> Option<(BootInstant, &'static str)> {
+        let publish = is_ready.then(|| self.next_at());
         let publish = publish.map(|at| (at, "publish local changes"));
         let moved = self.moves.deadline();
         let moved = moved.map(|at| (at, "publish files without what they were moved from"));
@@ -307,20 +301,6 @@ impl Folder {
     /// Returns whether this device's last event is durable.
     pub(in crate::engine) fn may_publish(&self) -> bool {
         self.local.published_in <= self.local.persisted
-    }
-
-    /// Removes from the queue the changes that wait for a lock, or for a program to finish a file; returns them.
-    fn take_blocked(&mut self) -> BTreeMap<RelPath, Change> {
-        if self.leasing.is_idle() && self.local.unfinished.is_empty() {
-            return BTreeMap::new();
-        }
-        let mut queue = std::mem::take(&mut self.local.queue);
-        let blocks = |path: &RelPath, change: &mut Change| {
-            self.leasing.blocks(path, change.is_dir()) || self.local.is_unfinished(path, change.is_dir())
-        };
-        let blocked = queue.extract_if(.., blocks).collect();
-        self.local.queue = queue;
-        blocked
     }
 
     /// Moves waiting changes into a draft until it is full, those in `locked` first. Returns the paths whose reports are outdated.

@@ -78,11 +78,7 @@ impl Folder {
         if self.local.dates.is_empty() || self.phase == (Phase::Scanning { joining: true }) {
             return;
         }
-        let (local, leasing) = (&self.local, &self.leasing);
-        let mut queue = local.queue.iter().map(|(path, change)| (path, change.is_dir()));
-        if queue.any(|(path, is_dir)| {
-            leasing.allows_publishing(path, is_dir) && !local.is_unfinished(path, is_dir)
-        }) {
+        if self.has_publishable() {
             // Other changes go first; afterwards there are few left to compare the dates with.
             return;
         }

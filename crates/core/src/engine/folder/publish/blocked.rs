@@ -1,0 +1,66 @@
+//! Queued changes that cannot be published yet: they wait for a lock, or for a program to finish a file.
+//!
+//! A move waits as a whole. If its target went first and then lost its authority, the deletion of its source would remove the
+//! files everywhere.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Change, Local};
+use crate::engine::folder::Folder;
+use crate::engine::folder::leases::Leasing;
+use crate::rel_path::RelPath;
+
+impl Local {
+    /// Returns a test for whether a queued change waits. `lacks_lock` has the arguments of [`Leasing::blocks`].
+    fn blocked<'l>(
+        &'l self,
+        leasing: &'l Leasing,
+        lacks_lock: impl Fn(&RelPath, bool) -> bool + 'l,
+    ) -> impl Fn(&RelPath, &Change) -> bool + 'l {
+        let mut waiting = BTreeSet::new();
+        for path in leasing.waiting.keys() {
+            if (self.queue.get(path)).is_some_and(|change| lacks_lock(path, change.is_dir())) {
+                waiting.insert(path);
+            }
+        }
+        let parts = &self.renames.parts;
+        let dirs: BTreeSet<_> = waiting.iter().filter_map(|path| parts.get(*path)).collect();
+        move |path, change| {
+            let other_end = || self.moves.target(path).or_else(|| self.moves.source(path));
+            lacks_lock(path, change.is_dir())
+                || self.is_unfinished(path, change.is_dir())
+                || (!waiting.is_empty() && other_end().is_some_and(|other| waiting.contains(other)))
+                || (!dirs.is_empty() && parts.get(path).is_some_and(|moved| dirs.contains(moved)))
+        }
+    }
+}
+
+impl Folder {
+    /// Returns whether a queued change waits for nothing, or only for a lease that was granted.
+    pub(in crate::engine) fn has_publishable(&self) -> bool {
+        let leasing = &self.leasing;
+        let lacks_lock = |path: &RelPath, is_dir| !leasing.allows_publishing(path, is_dir);
+        let is_blocked = self.local.blocked(leasing, lacks_lock);
+        self.local.queue().any(|(path, change)| !is_blocked(path, change))
+    }
+
+    /// Removes the changes that wait from the queue, and returns them.
+    pub(super) fn take_blocked(&mut self) -> BTreeMap<RelPath, Change> {
+        let leasing = &self.leasing;
+        if leasing.is_idle() && self.local.unfinished.is_empty() {
+            return BTreeMap::new();
+        }
+        let paths: Vec<RelPath> = {
+            let is_blocked = self
+                .local
+                .blocked(leasing, |path, is_dir| leasing.blocks(path, is_dir));
+            let blocked = self
+                .local
+                .queue()
+                .filter(|(path, change)| is_blocked(path, change));
+            blocked.map(|(path, _)| path.clone()).collect()
+        };
+        let queue = &mut self.local.queue;
+        paths.iter().filter_map(|path| queue.remove_entry(path)).collect()
+    }
+}
