@@ -327,6 +327,43 @@ fn a_move_ends_another_devices_lease() {
 }
 
 #[test]
+fn a_move_waits_whole_for_the_lease_of_an_absent_device() {
+    let plan = Plan {
+        lan: true,
+        automatic_locks: true,
+        ..Plan::quiet(3)
+    };
+    let mut group = Group(World::with_plan(plan, Sink::Drop, Vec::new()));
+    group.play("rest; 0 write a/x 1 & 0 write a/s/y 2");
+    group.0.play("1 write a/x 3; 1 offline; 2 mv a b").unwrap();
+    group
+        .has(0, "a/s/y=2 a/x=3")
+        .reports(2, "another device is editing");
+    group.play("1 online").all_have("b/s/y=2 b/x=3");
+}
+
+#[test]
+fn a_move_onto_a_locked_file_deletes_nothing_across_a_restart() {
+    each_timing(|group| {
+        group
+            .play("1 lock a/x; 2 stop; 2 mv a/s/y a/x; 2 start")
+            .has(1, "a/s/y=2 a/x=1")
+            .reports(2, "has locked a/x");
+        group.play("1 unlock a/x").all_have("a/s/ a/x=2");
+    });
+}
+
+#[test]
+fn a_move_that_a_role_change_overtakes_deletes_nothing() {
+    each_timing(|group| {
+        group
+            .play("2 offline; 2 mv a/s t")
+            .set_role(2, Role::Editor, &["a"]);
+        group.play("2 online").has(0, "a/s/y=2 a/x=1");
+    });
+}
+
+#[test]
 fn a_lock_follows_its_holders_moves() {
     each_timing(|group| {
         group.play("1 lock a/x; 1 mv a/x a/w").has(2, "a/s/y=2 a/w=1!");

@@ -123,7 +123,15 @@ impl Folder {
                 .get(&after.fingerprint.ino)
                 .copied()
                 .or_else(|| local.moves.source(to));
-            let known = known.and_then(|from| Some((from.clone(), store.installed(from)?)));
+            // A full scan's deletions wait in the guard until it ends.
+            let scanned = || {
+                let content = after.entry.node.content().filter(|_| local.guard.is_scanning())?;
+                let from = store.view.path_with_file(&content, after.fingerprint.ino)?;
+                let has_replaced = store.installed(to)?.fingerprint.ino != after.fingerprint.ino;
+                (has_replaced && from != *to && !from.is_own()).then_some(from)
+            };
+            let known = known.cloned().or_else(scanned);
+            let known = known.and_then(|from| store.installed(&from).map(|row| (from, row)));
             let (from, row) = known.or_else(|| local.vanished.file(to, after).cloned())?;
             let is_same =
                 row.entry.node == after.entry.node && row.fingerprint.mtime_ns == after.fingerprint.mtime_ns;
