@@ -66,7 +66,14 @@ pub(super) fn check(world: &World, oracle: &Oracle) -> Result<(), String> {
         let visible = tree
             .iter()
             .filter(|(path, _)| !path.is_own() && writable.covers(path));
-        if let Some((path, inode)) = visible.into_iter().find(|(path, _)| !wanted.contains_key(path)) {
+        // A conflict copy stays until the version that resolved the conflict has arrived.
+        let awaits_origin = |path: &RelPath| {
+            let row = device.store.durable().installed.get(path);
+            let origin = row.and_then(|row| wanted.get(row.copy_of.as_ref()?));
+            (origin.and_then(content_of)).is_some_and(|content| world.is_out_of_reach(&content))
+        };
+        let mut extra = visible.filter(|(path, _)| !wanted.contains_key(path));
+        if let Some((path, inode)) = extra.find(|(path, _)| !awaits_origin(path)) {
             let entry = inode.entry();
             return Err(format!(
                 "device {} has {entry:?} at {path}, where nothing should be",

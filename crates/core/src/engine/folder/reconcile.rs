@@ -135,6 +135,8 @@ pub(in crate::engine) struct Work {
     /// Paths that wait for another path to make room (`waiting`).
     waiting: Vec<Queued>,
     ordering: Ordering,
+    /// Conflict copies that are removed once the file at another path has its new content, by that path.
+    resolved_copies: BTreeMap<RelPath, BTreeSet<RelPath>>,
     /// Whether anything has changed since `waiting` was last checked.
     moved_on: bool,
     pub(in crate::engine) fetching: Fetching,
@@ -247,6 +249,7 @@ impl Work {
     /// Sets the need of a path; returns whether it had one before.
     pub(super) fn set(&mut self, path: &RelPath, need: Option<Need>) -> bool {
         self.moved_on = true;
+        self.release_copies_of(path);
         let old = self.needs.get(path).map(|state| (state.need, state.stage));
         if old.map(|(was, _)| was) != need {
             self.lingering.remove(path);

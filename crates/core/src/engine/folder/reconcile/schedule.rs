@@ -107,7 +107,7 @@ impl Folder {
             if self.hold_if_pending(&path, have.as_ref(), store) {
                 continue;
             }
-            if self.work.waits_for_set(&path, store) {
+            if self.work.waits_for_set(&path, store) || self.work.waits_for_origin(&path, have.as_ref()) {
                 continue;
             }
             self.work.enqueue(Queued {

@@ -46,6 +46,31 @@ impl Work {
         self.needs.get(path).is_some_and(|state| state.attempts > 0)
     }
 
+    /// Holds back the removal of a conflict copy while its file lacks the version that resolved the conflict; returns whether it
+    /// does. That version may never arrive, and the copy is then the only visible place of a user's work.
+    pub(super) fn waits_for_origin(&mut self, path: &RelPath, have: Option<&Installed>) -> bool {
+        let Some((origin, copy)) = have.and_then(|have| Some((have.copy_of.as_ref()?, have))) else {
+            return false;
+        };
+        let waits = matches!(
+            self.need(origin),
+            Some(Need::Put { content: Some(content), .. }) if Some(content) != copy.entry.node.content()
+        );
+        if waits {
+            self.hold_back(path);
+            let copies = self.resolved_copies.entry(origin.clone()).or_default();
+            copies.insert(path.clone());
+        }
+        waits
+    }
+
+    /// Ends [`Work::waits_for_origin`], because the need of the file changes.
+    pub(super) fn release_copies_of(&mut self, origin: &RelPath) {
+        for path in self.resolved_copies.remove(origin).unwrap_or_default() {
+            self.let_go(&path);
+        }
+    }
+
     /// Returns whether something below a path is to be removed and its removal is not in progress.
     fn is_to_be_emptied(&self, path: &RelPath) -> bool {
         let below = below(&self.needs, path);
