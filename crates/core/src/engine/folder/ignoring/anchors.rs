@@ -13,7 +13,7 @@ use std::time::Duration;
 use super::{Ignoring, inferred};
 use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, infallible};
 use crate::engine::context::Context;
-use crate::engine::io::LocalChange;
+use crate::engine::io::{FoundBy, LocalChange};
 use crate::ids::ShortId;
 use crate::ignore::{IgnoreRules, MovedPattern};
 use crate::ledger::{DirMove, VerifiedEvent};
@@ -26,7 +26,8 @@ const MOVED_PATTERNS: &str = "moved_patterns";
 const FORMAT: u64 = 1;
 /// The maximum number of moved patterns, and of renames that wait for the group's rules. The oldest give way.
 const MAX_MOVED: usize = 1000;
-/// How long a vanished directory may take to be reported under its new name. File systems reuse inode numbers, so this is short.
+/// How long the watcher may take to report a vanished directory under its new name. File systems reuse inode numbers, so this is
+/// short. A directory that the watcher missed is recognized by a full scan at any later time.
 const REAPPEARS_WITHIN: Duration = Duration::from_secs(2);
 /// The same if another directory took its place: the scanner reads all of that one first.
 const SWAPPED_WITHIN: Duration = Duration::from_secs(60);
@@ -37,7 +38,7 @@ pub(in crate::engine) struct Anchors {
     pub(in crate::engine) moved: Vec<MovedPattern>,
     /// The last reported inode of each directory that a pattern names, for those without an installed row.
     reported: BTreeMap<RelPath, u64>,
-    /// The inodes that have just left such a path, each with the path and the time at which it is forgotten.
+    /// The inodes that have left such a path, each with the path and the time after which only a full scan's report counts.
     departed: BTreeMap<u64, (RelPath, BootInstant)>,
     /// Renames that arrived before the content of the group's rules.
     pub(super) early: VecDeque<(RelPath, RelPath)>,
@@ -147,13 +148,18 @@ impl Ignoring {
         for (from, to) in inferred::renames_of_removed(changes, cx.store()) {
             self.follow_rename(&from, &to, cx);
         }
-        self.anchors
-            .departed
-            .retain(|_, (_, until)| cx.now.boot <= *until);
-        for (ino, to) in &dirs {
-            if let Some((anchor, _)) = self.anchors.departed.remove(ino) {
-                self.follow_rename(&anchor, to, cx);
+        for change in changes {
+            let departure = dir_inode(change).and_then(|ino| self.anchors.departed.remove(&ino));
+            let was_missed =
+                || change.found_by == FoundBy::Scan && cx.store().installed(&change.path).is_none();
+            if let Some((anchor, _)) = departure.filter(|(_, until)| cx.now.boot <= *until || was_missed()) {
+                self.follow_rename(&anchor, &change.path, cx);
             }
+        }
+        if self.anchors.departed.len() >= MAX_MOVED {
+            self.anchors
+                .departed
+                .retain(|_, (_, until)| cx.now.boot <= *until);
         }
         for change in changes {
             if self.rules.anchors().binary_search(&change.path).is_err() {
@@ -192,7 +198,10 @@ impl Ignoring {
             && ino != new.fingerprint.ino;
         if has_left && self.rules.anchors().binary_search(path).is_ok() {
             let departure = (path.clone(), now.after(REAPPEARS_WITHIN));
-            self.anchors.departed.entry(ino).or_insert(departure);
+            let departed = &mut self.anchors.departed;
+            if departed.get(&ino).is_none_or(|(_, until)| *until < now) {
+                departed.insert(ino, departure);
+            }
         }
     }
 
