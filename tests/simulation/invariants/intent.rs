@@ -5,6 +5,7 @@
 
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::ledger::Item;
+use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
 use p2p_sync_tests::sim::device::Device;
 use p2p_sync_tests::sim::disk::Kind;
@@ -32,7 +33,10 @@ pub(crate) fn check(world: &World, oracle: &Oracle) -> Result<(), String> {
             || world.plan.restores()
             || (users.crossed(&content) && !world.plan.has_action("populate"))
             || is_refused(save, world, oracle)
-            || is_stranded(&content, world, oracle);
+            || is_stranded(save, world, oracle)
+            || is_cut_off(&content, world)
+            || (world.ignored_at_end.contains(&(save.device, content))
+                && members.iter().all(|device| device.index != save.device));
         if !(is_kept && is_exempt) {
             return Err(format!(
                 "the save {} [{:?} at {:?} on device {}]",
@@ -87,11 +91,44 @@ fn is_refused(save: &Save, world: &World, oracle: &Oracle) -> bool {
         })
 }
 
-/// Returns whether the members want a content and report it as missing, because only a removed device has it.
-fn is_stranded(content: &ContentHash, world: &World, oracle: &Oracle) -> bool {
-    let mut heads = oracle
-        .states
-        .values()
-        .flat_map(|state| state.heads.iter().chain(&state.fenced));
-    world.is_out_of_reach(content) && heads.any(|head| head.node().and_then(Node::content) == Some(*content))
+/// Returns whether the members want a save, or a merge with it, and report it as missing because only a removed device has it.
+fn is_stranded(save: &Save, world: &World, oracle: &Oracle) -> bool {
+    let trees: Vec<_> = world.devices.iter().map(|device| device.disk.tree()).collect();
+    let inodes = trees.iter().flat_map(|tree| tree.values());
+    let merges = inodes.filter_map(|inode| match &inode.kind {
+        Kind::File(bytes) if save.is_contained_in(bytes) => Some(ContentHash::of(bytes)),
+        _ => None,
+    });
+    merges.chain([ContentHash::of(&save.bytes)]).any(|content| {
+        let mut heads = (oracle.states.values()).flat_map(|state| state.heads.iter().chain(&state.fenced));
+        world.is_out_of_reach(&content)
+            && heads.any(|head| head.node().and_then(Node::content) == Some(content))
+    })
+}
+
+/// Returns whether an admin's cut fell between the two events of a rename: the removed device's deletion counts, and its new
+/// file is in the quarantine.
+fn is_cut_off(content: &ContentHash, world: &World) -> bool {
+    let (tables, members) = (world.devices[0].store.durable(), world.insiders());
+    let removed =
+        (tables.events.values()).filter(|stored| members.iter().all(|device| device.id != stored.author));
+    let mut events = removed.filter_map(|stored| stored.event.read_stored().ok());
+    events.any(|event| {
+        let items = &event.body.items;
+        let lacks_source = |from: &RelPath| {
+            !(items.iter()).any(|item| matches!(item, Item::Del { path, .. } if path == from))
+        };
+        items.iter().any(|item| {
+            let Item::Put(put) = item else { return false };
+            let versions = tables
+                .versions
+                .get(&put.path)
+                .into_iter()
+                .flat_map(|all| all.values());
+            let mut contents = versions.filter_map(|version| version.node()?.content());
+            put.entry.node.content() == Some(*content)
+                && put.moved_from.as_ref().is_some_and(lacks_source)
+                && contents.all(|counted| counted != *content)
+        })
+    })
 }

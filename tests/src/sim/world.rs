@@ -18,7 +18,7 @@ mod selection;
 mod services;
 mod spelling;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use p2p_sync_core::engine::merging::MergePlan;
@@ -183,6 +183,8 @@ pub struct World {
     patterns: BTreeMap<usize, Vec<String>>,
     /// The names of the files that must stay on their device.
     secrets: Vec<Vec<u8>>,
+    /// The files that each device ignored when all patterns were dropped.
+    pub ignored_at_end: BTreeSet<(usize, ContentHash)>,
     next_command: u64,
     tickets: BTreeMap<usize, String>,
     invite_asked: BTreeMap<CommandId, usize>,
@@ -228,6 +230,7 @@ impl World {
             merges: merging::Merges::default(),
             patterns: BTreeMap::new(),
             secrets: Vec::new(),
+            ignored_at_end: BTreeSet::new(),
             next_command: 0,
             tickets: BTreeMap::new(),
             invite_asked: BTreeMap::new(),

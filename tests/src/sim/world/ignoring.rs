@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 
@@ -107,6 +108,14 @@ impl World {
                 .find(is_secret)
             {
                 return Err(format!("ignored: {path} was published"));
+            }
+            let here = &self.devices[device];
+            for (path, inode) in here.disk.tree().iter() {
+                if let Kind::File(bytes) = &inode.kind
+                    && here.rules.is_ignored(path, false)
+                {
+                    self.ignored_at_end.insert((device, ContentHash::of(bytes)));
+                }
             }
             self.edit_patterns(device, Vec::clear)?;
         }
