@@ -87,6 +87,8 @@ struct State {
     drains: u64,
     /// Files that vanished, with the time until which they may be in the middle of a save.
     gaps: Recent<BootInstant>,
+    /// Entries that were moved away, with the time until which only the scan for that hint may report them missing.
+    moved: Recent<BootInstant>,
     evidence: evidence::Evidence,
     /// The time of each path's last hint.
     hinted: Recent<SystemTime>,

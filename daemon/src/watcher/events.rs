@@ -91,6 +91,7 @@ impl State {
                 self.evidence.written(&path);
             } else if event.kind == EventKind::Modify(ModifyKind::Name(RenameMode::From)) {
                 self.evidence.moved(&path, now);
+                self.begin_move(&path);
             }
             self.coalescer.hint(path, kind, now);
         }
