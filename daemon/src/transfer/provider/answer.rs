@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 use p2p_sync_core::content::{ChunkHash, Manifest, chunk_count};
 use p2p_sync_core::ids::ContentHash;
@@ -26,6 +27,8 @@ const MAX_CACHED_HASHES: usize = 2 << 20;
 const MAX_CACHED_MANIFESTS: usize = 256;
 /// Files of more than one chunk that a stream keeps open between requests; a fetcher rarely has more under way.
 const MAX_OPEN_FILES: usize = 16;
+/// How long a file is not reported again for the same content. Each report has all of it hashed.
+const REPORT_AGAIN: Duration = Duration::from_secs(30);
 
 /// What all streams serve from.
 pub(super) struct Source {
@@ -34,6 +37,8 @@ pub(super) struct Source {
     on_stale: Arc<dyn Fn(RelPath) + Send + Sync>,
     /// Most recently used last.
     manifests: Mutex<Vec<Arc<Manifest>>>,
+    /// The files in which a chunk was wrong, oldest first. Several streams read one file.
+    reported: Mutex<VecDeque<(Place, ContentHash, Instant)>>,
     pub(super) paused: AtomicBool,
 }
 
@@ -48,6 +53,7 @@ impl Source {
             index,
             on_stale,
             manifests: Mutex::new(Vec::new()),
+            reported: Mutex::default(),
             paused: AtomicBool::new(false),
         }
     }
@@ -109,6 +115,20 @@ impl Source {
         }
     }
 
+    fn report_wrong_chunk(&self, open: &OpenFile) {
+        let mut reported = self.reported.lock().unwrap_or_else(PoisonError::into_inner);
+        reported.retain(|(_, _, at)| at.elapsed() < REPORT_AGAIN);
+        if (reported.iter()).any(|(place, content, _)| *place == open.place && *content == open.content) {
+            return;
+        }
+        if reported.len() >= MAX_OPEN_FILES {
+            reported.pop_front();
+        }
+        reported.push_back((open.place.clone(), open.content, Instant::now()));
+        drop(reported);
+        self.report_stale(&open.place);
+    }
+
     fn report_stale(&self, place: &Place) {
         match place {
             Place::User(path) => (self.on_stale)(path.clone()),
@@ -139,8 +159,6 @@ struct OpenFile {
     content: ContentHash,
     place: Place,
     file: LocalCopy,
-    /// Whether it was reported to differ from the index.
-    is_reported: bool,
     /// Of a file of the user's, for as long as it is open.
     _using: Option<Using>,
 }
@@ -288,7 +306,6 @@ impl Answerer {
                 content,
                 place,
                 file,
-                is_reported: false,
                 _using,
             };
             if let Some(answer) = self.try_read(&mut open, request, index, expected, out) {
@@ -315,9 +332,7 @@ impl Answerer {
         let read = read_unchecked(open.file.reader(), request.size, index, out);
         let is_right = |bytes: &&[u8]| self.checksums.matches(request.size, index, bytes, expected);
         let Some(bytes) = read.ok().flatten().filter(is_right) else {
-            if !std::mem::replace(&mut open.is_reported, true) {
-                self.source.report_stale(&open.place);
-            }
+            self.source.report_wrong_chunk(open);
             return None;
         };
         Some(if is_zero(bytes) {
