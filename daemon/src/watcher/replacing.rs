@@ -3,7 +3,8 @@
 //! The hint for a removal is delayed to skip that gap, but a scan that runs for another reason (a retry, an earlier hint, a full
 //! scan) can fall into it. So every deletion that a scan finds is checked against the time of the removal.
 //!
-//! The old end of a rename is left to the scan for its hint, which reports the new end with it.
+//! The old end of a rename is left to the scan for its hint, which reports the new end with it. A write in a directory that
+//! was just renamed is hinted at first, and under the old name.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -98,7 +99,7 @@ impl State {
     fn is_in_move(&self, change: &LocalChange) -> bool {
         let is_moving = |path: &RelPath| self.moved.get(path).is_some_and(|end| change.seen_at < *end);
         change.after.is_none()
-            && change.found_by == FoundBy::Look
+            && change.found_by != FoundBy::Scan
             && (is_moving(&change.path) || change.path.ancestors().any(|dir| is_moving(&dir)))
     }
 
@@ -150,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_retry_leaves_the_files_of_a_renamed_directory_to_the_hint() {
+    fn the_files_of_a_renamed_directory_are_reported_missing_with_it() {
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir(dir.path().join("d")).unwrap();
         let (watcher, _hints) = FileWatcher::start(dir.path());
@@ -170,6 +171,7 @@ mod tests {
                 .len()
         };
         assert_eq!(early(FoundBy::Look, &["d/f", "other"]), 1);
+        assert_eq!(early(FoundBy::Watcher, &["d/f"]), 1);
         assert_eq!(early(FoundBy::Watcher, &["d", "d/f"]), 0);
         assert_eq!(early(FoundBy::Look, &["d/f"]), 0);
     }
