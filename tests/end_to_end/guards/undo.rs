@@ -214,6 +214,20 @@ fn a_held_rewrite_follows_a_rename_on_either_device() -> Result<()> {
 }
 
 #[test]
+fn a_rewrite_in_the_same_moment_as_a_rename_is_held_and_restored() -> Result<()> {
+    let (mut anna, mut nas) = pair("editor")?;
+    anna.stop()?;
+    fs::rename(nas.path("photos"), nas.path("pics"))?;
+    for n in 0..150 {
+        fs::write(nas.path(&format!("pics/{n}.jpg")), format!("encrypted {n}"))?;
+    }
+    wait_for_question(&mut nas)?;
+    anna.start()?;
+    wait_for_question(&mut anna)?;
+    restore_pics(&mut anna, &mut nas)
+}
+
+#[test]
 fn a_rewrite_after_a_rename_is_held_by_a_device_that_was_offline() -> Result<()> {
     let (mut anna, mut nas) = pair("editor")?;
     anna.stop()?;

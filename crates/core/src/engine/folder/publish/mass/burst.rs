@@ -10,11 +10,14 @@ use crate::ids::{ContentHash, Dot, ShortId};
 use crate::ledger::{DirMove, Item, Put, VerifiedEvent};
 use crate::rel_path::RelPath;
 use crate::time::Hlc;
+use crate::tree::Node;
 
 /// The time within which the changes of one device count together.
 pub(super) const WINDOW_MS: u64 = 10 * 60 * 1_000;
 /// Two writes of a file within this time are steps of one operation.
 const STEP_MS: u64 = 1_000;
+/// The same if the first write left the file empty: a scan fell between the truncation and the write.
+const FILL_MS: u64 = 10_000;
 /// Programs rewrite their own files again and again; a user's file is rarely written twice in this time.
 const OWN_WORK_MS: u64 = 24 * 3_600 * 1_000;
 /// Larger bursts are evaluated only when they have grown by an eighth, which keeps the total cost linear.
@@ -134,7 +137,7 @@ impl Burst {
                 self.add_change(path, dot, moved_to.is_some(), false, store);
             }
             if dir_moves.iter().any(|moved| path.is_within(&moved.from)) {
-                moves.push((path, &crate::tree::Node::Dir));
+                moves.push((path, &Node::Dir));
             } else if let Some(change) = self.changes.get_mut(path).filter(|change| change.last == dot) {
                 // A file that is overwritten and then renamed is published either in two steps or as one deletion.
                 (change.kind, change.keep_both) = (Kind::Deletion, false);
@@ -220,7 +223,8 @@ impl Burst {
         });
         let continues_counted = earlier.as_ref().is_some_and(|change| !change.is_routine);
         if let Some(change) = earlier {
-            let is_step = elapsed_ms(change.hlc, version.hlc) <= STEP_MS;
+            let is_truncated = matches!(change.written, Some(Node::File { size: 0, .. }));
+            let is_step = elapsed_ms(change.hlc, version.hlc) <= if is_truncated { FILL_MS } else { STEP_MS };
             let is_second_write =
                 is_step && version.entry.is_some() && !change.is_routine && !change.keep_both;
             if is_second_write || is_lossless || change.after.is_none() || self.selected.contains(path) {
