@@ -327,7 +327,8 @@ impl Folder {
                 if self.work.is_busy(&path) && change.import {
                     // A rescan would report the file as an edit.
                     self.local.behind_installs.insert(path, change);
-                } else if self.work.is_busy(&path) {
+                } else if self.work.is_busy(&path) || self.may_be_made_by_install(&path, &change, cx.store())
+                {
                     self.work.rescan_after(path);
                 } else if self.is_outdated(&path, &change, cx.store()) {
                     outdated.push(path);

@@ -28,6 +28,7 @@ use self::fetching::Fetching;
 use self::file_sets::Ordering;
 use self::overtaken::Overtaken;
 use self::ready::ReadyPuts;
+use crate::engine::context::path_map::first_below;
 use crate::engine::context::times::Times;
 use crate::engine::io::InstallJob;
 use crate::engine::replica::versions::Want;
@@ -238,6 +239,12 @@ impl Work {
     /// Requests a rescan of a path for when its install has ended.
     pub(super) fn rescan_after(&mut self, path: RelPath) {
         self.rescan_after.insert(path);
+    }
+
+    /// Returns whether an install is in progress below a directory.
+    pub(super) fn is_busy_below(&self, dir: &RelPath) -> bool {
+        let next = first_below(dir).and_then(|first| self.busy.range(first..).next());
+        next.is_some_and(|next| next.is_below(dir))
     }
 
     /// Like [`Work::rescan_after`], for all paths below another with an install in progress.

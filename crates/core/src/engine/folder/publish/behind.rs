@@ -27,4 +27,9 @@ impl Folder {
         let outdated = change.seen_at.is_some_and(|at| self.work.is_outdated(path, at));
         outdated && !(change.import && store.installed(path).is_none())
     }
+
+    /// Returns whether a new directory may be one that an install in progress has created for its file.
+    pub(super) fn may_be_made_by_install(&self, path: &RelPath, change: &Change, store: Store<'_>) -> bool {
+        change.is_dir() && !change.import && self.work.is_busy_below(path) && store.installed(path).is_none()
+    }
 }
