@@ -63,6 +63,29 @@ fn imports_between_directories_point_down() -> Result<()> {
 }
 
 #[test]
+fn the_coordinator_has_no_limits_timers_or_error_texts() -> Result<()> {
+    none(
+        "Move these decisions to the layer that owns them",
+        &check(decisions)?,
+    )
+}
+
+#[test]
+fn a_decision_in_the_coordinator_is_found() {
+    for line in [
+        "const MAX_DIAL: usize = 64;",
+        "self.peers.round = Some(cx.now.boot.after(ROUND));",
+        "if cx.now.boot >= attempt.until {",
+        "let jitter = cx.random.below(10);",
+        "return Err(CommandError::Invalid(text));",
+    ] {
+        assert_eq!(decisions(&["coordinator", "locks"], line).len(), 1, "{line}");
+        assert_eq!(decisions(&["peers", "exchange"], line), [], "{line}");
+    }
+    assert_eq!(decisions(&["coordinator"], "self.peers.meet(cx.now.boot);"), []);
+}
+
+#[test]
 fn a_misplaced_impl_is_found() {
     for line in [
         "impl Folder {",
@@ -150,6 +173,29 @@ fn misplaced(module: &[&str], text: &str) -> Vec<Finding> {
         (*home != module[0]).then(|| (number, format!("{name} belongs in {home}")))
     });
     found.collect()
+}
+
+/// Returns the lines of the coordinator that set a limit, compute with time, draw a random number or word a refusal.
+fn decisions(module: &[&str], text: &str) -> Vec<Finding> {
+    const SIGNS: [&str; 9] = [
+        "const ",
+        "Duration::from",
+        ".after(",
+        "now.boot <",
+        "now.boot >",
+        "<= cx.now",
+        "> cx.now",
+        "cx.random",
+        "CommandError::Invalid",
+    ];
+    if module[0] != "coordinator" {
+        return Vec::new();
+    }
+    let lines = source::without_tests(text).into_iter();
+    let found = lines.filter(|(_, line)| SIGNS.iter().any(|sign| source::code(line).contains(sign)));
+    found
+        .map(|(number, line)| (number, line.trim().to_owned()))
+        .collect()
 }
 
 /// Returns the paths that lead to a module of the same or a higher rank, or to a re-export in `engine.rs`, which could hide one.

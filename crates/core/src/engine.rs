@@ -8,7 +8,7 @@
 //! | module | types | responsibility |
 //! |---|---|---|
 //! | `api` | [`SyncEngine`] | the public methods that are not in this file |
-//! | `coordinator` | `Parts` | routes inputs; applies and publishes events, which reach every layer |
+//! | `coordinator` | `Parts` | routing only: dispatches inputs, and passes events and results between the layers |
 //! | `membership`; `locks` | `Joining`; `Holding`, `Choosing`, `Voting` | joining and leaving; the lock protocol |
 //! | `peers` | `Peers` | connected devices, and the exchanges in progress with them |
 //! | `folder` | `Folder` | changes to publish, contents to fetch, versions to install |

@@ -1,7 +1,8 @@
-//! The coordinator: owns the layers, routes inputs to them, and runs the operations that span sibling layers.
+//! The coordinator: owns the layers, routes inputs to them, and passes results between them.
 //!
-//! Applying an event reaches every layer, and a device applies its own events like received ones. So an operation that publishes
-//! an event is here too; the layers provide its checks and state changes.
+//! Applying an event reaches every layer, and a device applies its own events like received ones. So a layer cannot publish an
+//! event itself: it returns the items or the next step, and the coordinator publishes them. Rules, limits and timers belong in
+//! the layers.
 
 mod admission;
 mod commands;
@@ -18,31 +19,22 @@ mod publish;
 mod upgrade;
 mod voters;
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use crate::engine::context::Context;
 use crate::engine::folder::purges::Purges;
 use crate::engine::folder::reconcile::explain::MAX_STUCK;
 use crate::engine::folder::{Folder, Phase};
-use crate::engine::io::{EngineConfig, FolderMode, Input, Recovered, Status};
+use crate::engine::io::{EngineConfig, Input, Recovered, Status};
 use crate::engine::locks::choosing::Choosing;
 use crate::engine::locks::holding::Holding;
 use crate::engine::locks::status::Breaks;
 use crate::engine::locks::voting::Voting;
 use crate::engine::membership::Joining;
-use crate::engine::membership::identity::renamed;
 use crate::engine::membership::leaving::Leaving;
 use crate::engine::merge::Merge;
 use crate::engine::merge::locks::Locks;
 use crate::engine::peers::{Peers, Place};
-use crate::engine::replica::forks::Forks;
-use crate::engine::replica::group::Group;
-use crate::engine::replica::rollback::OwnLogSize;
-use crate::engine::replica::upgrade::Upgrades;
-use crate::engine::replica::{GROUP, PRESENTED, Replica, rebuild};
-use crate::ids::DeviceId;
-use crate::ledger::LogState;
-use crate::signature;
+use crate::engine::replica::Replica;
+use crate::ledger::{EventKind, LogState};
 use crate::time::BootInstant;
 
 /// The in-memory state of the engine, by layer. Everything else that the layers need comes with each input, as a [`Context`].
@@ -63,54 +55,22 @@ pub(super) struct Parts {
 impl Parts {
     /// Creates the layers from the recovered durable state.
     pub(super) fn new(config: EngineConfig, recovered: Recovered) -> Self {
-        let key = signature::key_pair(&config.secret);
-        let me = DeviceId::new(key.verifying_key().to_bytes());
-        let mut group = recovered
-            .settings
-            .get(GROUP)
-            .and_then(|bytes| Group::from_bytes(bytes).ok());
-        if let Some(group) = &mut group {
-            let forks = recovered.logs.values();
-            group.add_forks(forks.filter_map(|log| Some((log.name, log.fork()?))));
-        }
-        let renamed = renamed(&recovered.settings, group.as_ref(), &me);
-        let is_renamed = renamed.is_some();
-        let mut name = renamed.unwrap_or(config.name.clone());
-        while name.len() > crate::ledger::MAX_NAME {
-            name.pop();
-        }
-        let locks = Locks::recover(&recovered);
-        let voting = Voting::recover(&recovered, group.is_some());
-        let mut joining = Joining::recover(&recovered.settings);
-        (joining.name, joining.is_renamed) = (name, is_renamed);
-        (joining.trust_lan, joining.lan_pairing) = (config.trust_lan, config.lan_pairing);
-        let folder = Folder::recover(&config, &recovered);
+        let replica = Replica::recover(&config, &recovered);
         Self {
-            merge: Merge {
-                replica: Replica {
-                    me,
-                    key,
-                    group,
-                    forks: Forks::among(&recovered.logs),
-                    presented: presented(&recovered.settings),
-                    upgrades: Upgrades::recover(&recovered.settings),
-                    mode: FolderMode::default(),
-                    logs: recovered.logs,
-                    expected_log: OwnLogSize::default(),
-                    rebuild: rebuild::recover(&recovered.settings),
-                },
-                locks,
-                keeps_modes: config.keeps_modes,
-            },
-            folder,
+            folder: Folder::recover(&config, &recovered),
             peers: Peers::default(),
-            voting,
-            holding: Holding::new(me),
+            voting: Voting::recover(&recovered, replica.group.is_some()),
+            holding: Holding::new(replica.me),
+            choosing: Choosing::recover(&recovered.settings),
+            joining: Joining::recover(&config, &recovered.settings, &replica),
             leaving: Leaving::default(),
             breaks: Breaks::recover(&recovered.settings),
             purges: Purges::recover(&recovered.settings),
-            choosing: Choosing::recover(&recovered.settings),
-            joining,
+            merge: Merge {
+                replica,
+                locks: Locks::recover(&recovered),
+                keeps_modes: config.keeps_modes,
+            },
         }
     }
 
@@ -180,9 +140,17 @@ impl Parts {
 
     /// Performs all actions whose deadline has passed.
     pub(super) fn handle_timeout(&mut self, cx: &mut Context<'_>) {
-        self.sync_timeout(cx);
+        self.peers.sync_timeout(
+            self.joining.is_about_to_compare(&self.folder),
+            &self.merge,
+            &self.folder,
+            cx,
+        );
         self.peers.stop_waiting(cx.now.boot);
-        self.join_timeout(cx);
+        if self.joining.join_timeout(&mut self.merge, &mut self.peers, cx) {
+            self.found_group(cx);
+            self.joining.founded_on_lan(&mut self.peers, cx);
+        }
         self.peers.work_timeout(cx.now, &mut self.folder);
         self.folder.ignoring_timeout(&self.merge, cx);
         self.folder.merging_timeout(&self.merge, cx);
@@ -191,31 +159,16 @@ impl Parts {
 
     /// Returns the next deadline and its reason.
     pub(super) fn deadline(&self) -> Option<(BootInstant, &'static str)> {
-        let may_publish =
-            self.folder.may_publish() && !self.folder.rests() && self.folder.phase != Phase::Removed;
         let deadlines = [
+            self.folder.next_deadline(),
             self.peers.deadline(),
             self.peers.waiting_deadline(),
             self.joining.deadline(),
-            self.folder.work.deadline(),
-            self.folder.pause_deadline(),
-            self.folder.mass.deadline(),
-            self.folder.ignoring_deadline(),
-            self.folder.merging_deadline(),
             self.purges.deadline(),
-            self.folder.scrub.deadline(),
             self.holding.deadline(),
-            self.folder
-                .leasing
-                .deadline(may_publish.then(|| self.folder.local.next_at())),
             self.choosing.deadline(),
             self.leaving.deadline(),
             self.voting.recovery_deadline(),
-            self.folder.followers_deadline(may_publish),
-            self.folder.local.deadline(may_publish, |path, is_dir| {
-                self.folder.leasing.allows_publishing(path, is_dir)
-                    && !self.folder.local.is_unfinished(path, is_dir)
-            }),
         ];
         deadlines.into_iter().flatten().min()
     }
@@ -239,7 +192,11 @@ impl Parts {
                 .replica
                 .my_role()
                 .filter(|_| self.folder.phase != Phase::Removed),
-            state: self.folder_state(),
+            state: self.peers.folder_state(
+                self.joining.is_joining() || self.joining.is_turned_away(&self.merge),
+                &self.merge,
+                &self.folder,
+            ),
             files_total: self.folder.installed_count,
             files_needed: self.folder.work.outstanding() as u64,
             bytes_needed: self.folder.work.bytes(),
@@ -274,12 +231,22 @@ impl Parts {
 
     /// Publishes and schedules everything that the last input made possible.
     pub(super) fn settle(&mut self, cx: &mut Context<'_>) {
-        self.end_timed_pause(cx);
-        self.advertise(cx);
+        if self.folder.end_timed_pause(cx) {
+            self.peers.announce_again();
+        }
+        if let Some(annotations) = self.peers.due_advertisement(&mut self.merge, &self.folder, cx) {
+            self.publish_annotated(EventKind::Work, Vec::new(), annotations, cx);
+        }
         self.publish_local(cx);
         self.voting
             .recover_voter(&self.merge, &self.folder, &mut self.peers, cx);
-        self.review_voters(cx);
+        self.choosing.review_voters(
+            self.leaving.is_active(),
+            &self.merge,
+            &self.folder,
+            &self.peers,
+            cx,
+        );
         self.choose(cx);
         self.hold(cx);
         if self.folder.leasing.is_ready() {
@@ -302,11 +269,4 @@ impl Parts {
             cx.pending.forget_recent();
         }
     }
-}
-
-/// Returns the stored devices that had presented an admission which the ledger did not contain yet.
-fn presented(settings: &BTreeMap<String, Vec<u8>>) -> BTreeSet<DeviceId> {
-    let bytes = settings.get(PRESENTED).map_or(&[][..], Vec::as_slice);
-    let ids = bytes.chunks_exact(DeviceId::LEN);
-    ids.filter_map(|id| DeviceId::from_slice(id).ok()).collect()
 }

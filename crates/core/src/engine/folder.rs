@@ -1,9 +1,14 @@
 //! The folder on this device: local changes to publish, contents to fetch, versions to install, and ignored paths.
 
+pub(super) mod answers;
+pub(super) mod drafts;
+pub(super) mod events;
 mod explain;
 mod ignoring;
 pub(super) mod leases;
+mod lifecycle;
 pub(super) mod locks;
+pub(super) mod member_commands;
 mod merges;
 mod needs;
 pub(super) mod pause;

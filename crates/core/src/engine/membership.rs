@@ -4,32 +4,39 @@
 //! It then leaves its own group of one, fetches the new group's ledger, and only then scans its folder.
 
 pub(super) mod admit;
+mod departure;
 pub(super) mod elsewhere;
+pub(super) mod entry;
 mod first_scan;
+mod grants;
 pub(super) mod handshake;
 pub(super) mod identity;
 pub(super) mod lan;
 pub(super) mod leaving;
 mod pairing;
 pub(super) mod removal;
+pub(super) mod startup;
 
 use std::collections::{BTreeMap, VecDeque};
 
 use self::elsewhere::Elsewhere;
 use self::handshake::ActiveJoin;
+use self::identity::renamed;
 use self::pairing::asking::Asking;
 use self::pairing::requests::Requests;
 use self::removal::shown_before;
 use crate::engine::context::Context;
 use crate::engine::context::pending::Pending;
 use crate::engine::folder::{Folder, Phase};
-use crate::engine::io::{CommandError, CommandId, Output, RecoverySecret, Redeem, Reply, Request};
+use crate::engine::io::{
+    CommandError, CommandId, EngineConfig, Output, RecoverySecret, Redeem, Reply, Request,
+};
 use crate::engine::merge::Merge;
 use crate::engine::peers::{Asked, Peers};
 use crate::engine::replica::group::role_changes::nonce_message;
-use crate::engine::replica::{COMPARE, COMPARE_NOW, GROUP, PRESENTED, member_set};
+use crate::engine::replica::{COMPARE, COMPARE_NOW, GROUP, PRESENTED, Replica, member_set};
 use crate::ids::{DeviceId, GroupId};
-use crate::ledger::{SignedEvent, grant_message};
+use crate::ledger::{MAX_NAME, SignedEvent, grant_message};
 use crate::signature;
 use crate::ticket::Ticket;
 use crate::time::BootInstant;
@@ -86,7 +93,17 @@ pub(super) struct Joining {
 }
 
 impl Joining {
-    pub(super) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Self {
+    pub(super) fn recover(
+        config: &EngineConfig,
+        settings: &BTreeMap<String, Vec<u8>>,
+        replica: &Replica,
+    ) -> Self {
+        let renamed = renamed(settings, replica.group.as_ref(), &replica.me);
+        let is_renamed = renamed.is_some();
+        let mut name = renamed.unwrap_or(config.name.clone());
+        while name.len() > MAX_NAME {
+            name.pop();
+        }
         let dial = settings.get(DIAL).map(|bytes| {
             String::from_utf8_lossy(bytes)
                 .lines()
@@ -94,6 +111,10 @@ impl Joining {
                 .collect::<Vec<_>>()
         });
         Self {
+            name,
+            is_renamed,
+            trust_lan: config.trust_lan,
+            lan_pairing: config.lan_pairing,
             dial: dial.unwrap_or_default(),
             must_compare: settings.contains_key(COMPARE),
             compare_now: settings.get(COMPARE).is_some_and(|value| value == COMPARE_NOW),

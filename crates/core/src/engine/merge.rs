@@ -3,6 +3,7 @@
 
 mod databases;
 pub(super) mod draft;
+pub(super) mod lock_events;
 mod lock_queries;
 pub(super) mod locks;
 mod read_only;

@@ -5,6 +5,8 @@
 //! responder. That order respects `seen`, so each event can be applied when it is received and nothing is buffered; events
 //! that do not fit are pulled instead.
 
+mod drafts;
+pub(super) mod exchange;
 mod fetch;
 mod heads;
 mod holders;
@@ -14,6 +16,7 @@ pub(super) mod members;
 pub(super) mod pace;
 pub(super) mod publishing;
 pub(super) mod restore;
+mod state;
 mod waiting;
 
 use std::collections::BTreeMap;

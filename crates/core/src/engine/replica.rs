@@ -1,8 +1,10 @@
 //! This device's replica of the group's ledger: the logs of all authors, their forks, and the members' roles.
 
 pub(super) mod accept;
+pub(super) mod append;
 mod causal_order;
 pub(super) mod dir_moves;
+mod effects;
 pub(super) mod forks;
 pub(super) mod group;
 pub(super) mod heads;
@@ -26,10 +28,11 @@ use self::rebuild::LogSizes;
 use self::rollback::OwnLogSize;
 use self::upgrade::Upgrades;
 use crate::access::Role;
-use crate::engine::io::FolderMode;
+use crate::engine::io::{EngineConfig, FolderMode, Recovered};
 use crate::ids::{DeviceId, ShortId};
 use crate::ledger::LogState;
 use crate::rel_path::RelPath;
+use crate::signature;
 
 /// Setting: the evaluated group.
 pub(super) const GROUP: &str = "group";
@@ -62,6 +65,32 @@ pub(super) struct Replica {
 }
 
 impl Replica {
+    /// Takes up the durable state.
+    pub(super) fn recover(config: &EngineConfig, recovered: &Recovered) -> Self {
+        let key = signature::key_pair(&config.secret);
+        let me = DeviceId::new(key.verifying_key().to_bytes());
+        let mut group = recovered
+            .settings
+            .get(GROUP)
+            .and_then(|bytes| Group::from_bytes(bytes).ok());
+        if let Some(group) = &mut group {
+            let forks = recovered.logs.values();
+            group.add_forks(forks.filter_map(|log| Some((log.name, log.fork()?))));
+        }
+        Self {
+            me,
+            key,
+            group,
+            forks: Forks::among(&recovered.logs),
+            presented: presented(&recovered.settings),
+            upgrades: Upgrades::recover(&recovered.settings),
+            mode: FolderMode::default(),
+            logs: recovered.logs.clone(),
+            expected_log: OwnLogSize::default(),
+            rebuild: rebuild::recover(&recovered.settings),
+        }
+    }
+
     /// Returns the number of events in this device's own log.
     pub(super) fn own_seq(&self) -> u64 {
         self.logs.get(&self.me.short()).map_or(0, LogState::size)
@@ -99,4 +128,11 @@ pub(super) fn member_set(group: &Group, presented: &BTreeSet<DeviceId>, me: &Dev
         .map(|(device, ..)| *device)
         .chain(presented.iter().copied());
     members.filter(|device| device != me).collect()
+}
+
+/// Returns the stored devices that had presented an admission which the ledger did not contain yet.
+fn presented(settings: &BTreeMap<String, Vec<u8>>) -> BTreeSet<DeviceId> {
+    let bytes = settings.get(PRESENTED).map_or(&[][..], Vec::as_slice);
+    let ids = bytes.chunks_exact(DeviceId::LEN);
+    ids.filter_map(|id| DeviceId::from_slice(id).ok()).collect()
 }

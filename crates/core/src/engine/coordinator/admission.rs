@@ -3,12 +3,10 @@
 use super::Parts;
 use crate::access::Role;
 use crate::engine::context::Context;
-use crate::engine::io::{
-    CommandError, InboundId, JoinRequest, PairReply, Redeem, RefuseReason, Reply, Response,
-};
+use crate::engine::io::{CommandError, PairReply, RefuseReason, Reply, Response};
 use crate::engine::replica::member_commands::NewMember;
 use crate::ids::DeviceId;
-use crate::ledger::{EventKind, GrantVia, Invite, Item, Person};
+use crate::ledger::{EventKind, Invite, Item, Person};
 
 impl Parts {
     pub(super) fn create_invite(
@@ -23,82 +21,17 @@ impl Parts {
         Ok(Reply::Invited { group, secret })
     }
 
-    pub(super) fn join_redeem(
+    /// Makes a device a member, unless it is one or was refused, and returns the events that prove its membership.
+    pub(super) fn admit(
         &mut self,
-        from: DeviceId,
-        id: InboundId,
-        redeem: &Redeem,
+        device: DeviceId,
+        member: Result<NewMember, RefuseReason>,
         cx: &mut Context<'_>,
-    ) {
-        let response = match self.joining.check_redeem(from, redeem, cx.now, &self.merge) {
-            Ok(role) => {
-                let via = GrantVia::Invite {
-                    key: redeem.invite,
-                    sig: redeem.grant_sig,
-                };
-                let member = NewMember {
-                    role,
-                    name: redeem.name.clone(),
-                    via,
-                    person: None,
-                };
-                self.admit(from, member, cx)
-            }
-            Err(reason) => Response::Refused(reason),
-        };
-        cx.respond(id, response);
-    }
-
-    pub(super) fn join_trust_lan(
-        &mut self,
-        from: DeviceId,
-        id: InboundId,
-        name: String,
-        cx: &mut Context<'_>,
-    ) {
-        let local = self.peers.get(&from).is_some_and(|peer| peer.local);
-        let may = self
-            .merge
-            .replica
-            .my_role()
-            .is_some_and(|mine| mine.may_give(Role::Editor));
-        let known = self
-            .merge
-            .replica
-            .group
-            .as_ref()
-            .is_some_and(|group| group.is_member(&from));
-        let response = if self.joining.gives_way(&from, &self.merge) {
-            Response::Refused(RefuseReason::Busy)
-        } else if self.joining.trust_lan && local && (may || known) {
-            let member = NewMember {
-                role: Role::Editor,
-                name,
-                via: GrantVia::Author,
-                person: None,
-            };
-            self.admit(from, member, cx)
-        } else {
-            Response::Refused(RefuseReason::MayNotAdmit)
-        };
-        cx.respond(id, response);
-    }
-
-    /// Makes a device a member, unless it is one, and returns the events that prove its membership.
-    fn admit(&mut self, device: DeviceId, member: NewMember, cx: &mut Context<'_>) -> Response {
-        if !self
-            .merge
-            .replica
-            .group
-            .as_ref()
-            .is_some_and(|group| group.is_member(&device))
-        {
-            if self.merge.replica.own_events_missing() > 0 {
-                return Response::Refused(RefuseReason::Busy);
-            }
-            let grant = self.merge.replica.grant_for(device, member);
-            self.joining.is_meant_to_be_here(cx);
-            self.publish(EventKind::Admin, vec![grant], cx);
+    ) -> Response {
+        match member.and_then(|member| self.joining.admission_grant(device, member, &self.merge, cx)) {
+            Ok(Some(grant)) => self.publish(EventKind::Admin, vec![grant], cx),
+            Ok(None) => {}
+            Err(reason) => return Response::Refused(reason),
         }
         Response::Accepted {
             events: self.merge.replica.chain_of(&device, cx.store()),
@@ -113,21 +46,12 @@ impl Parts {
         (role, person): (Role, Option<Person>),
         cx: &mut Context<'_>,
     ) -> Result<Reply, CommandError> {
-        self.merge.replica.check_approval(role)?;
-        let request = self
-            .joining
-            .requests
-            .approve(device, code, cx.now)
-            .map_err(CommandError::Pair)?;
-        let JoinRequest { device, name, .. } = request;
+        let (device, member) =
+            self.joining
+                .approved_member((device, code), (role, person), &self.merge, cx)?;
+        let name = member.name.clone();
         // The device receives the result when it next repeats its nonce.
-        let member = NewMember {
-            role,
-            name: name.clone(),
-            via: GrantVia::Author,
-            person,
-        };
-        self.admit(device, member, cx);
+        self.admit(device, Ok(member), cx);
         let role = self
             .merge
             .replica

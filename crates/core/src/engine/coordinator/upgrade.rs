@@ -1,22 +1,11 @@
-//! Applies the parts of an event that this release understands, and replays at startup what an earlier release skipped.
-//!
-//! The effects of a replay and the new record are written in one batch, so a crash repeats the whole replay or none of it.
-
-use std::collections::{BTreeMap, BTreeSet};
+//! Passes the parts of an event that this release understands to every layer, also in the replay after an upgrade.
 
 use super::Parts;
 use crate::engine::context::Context;
-use crate::engine::folder::Phase;
-use crate::engine::io::Notification;
-use crate::engine::replica::upgrade::{
-    conflicts_with_byline, extension_tags, is_critical, stored_events, understands,
-};
+use crate::engine::replica::upgrade::{extension_tags, is_critical, stored_events, understands};
 use crate::ledger::annotation::Capabilities;
 use crate::ledger::annotation::merge_note::MergeNote;
 use crate::ledger::{Annotation, DirMove, EventKind, LogState, VerifiedEvent};
-
-/// The record is saved after this many bytes of events without annotations, which bounds what a start reads again.
-const SAVE_INTERVAL_BYTES: usize = 256 << 10;
 
 impl Parts {
     /// Applies an event's annotations of one tag, after its ordinary items. All state that is derived from annotations is
@@ -45,12 +34,9 @@ impl Parts {
                 self.apply_annotations(tag, event, log, cx);
             }
         }
-        let replica = &mut self.merge.replica;
-        replica.note_newcomers(event, cx.now.boot);
-        replica.upgrades.unsaved_bytes += event.signed.len();
-        if is_critical || !tags.is_empty() || replica.upgrades.unsaved_bytes >= SAVE_INTERVAL_BYTES {
-            replica.save_upgrade_record(cx);
-        }
+        self.merge
+            .replica
+            .note_interpreted(event, is_critical || !tags.is_empty(), cx);
         self.folder.update_halt(&self.merge, cx);
     }
 
@@ -68,60 +54,23 @@ impl Parts {
         header_only.header.kind = EventKind::Work;
         header_only.body.items.clear();
         self.apply_to_group(&header_only, log, cx);
-
-        let replica = &mut self.merge.replica;
-        let is_understood = understands(&replica.upgrades.supported, event);
-        if !is_understood {
-            replica.track_skipped(log.name, event.header.seq);
-        }
-        let is_by_owner = replica.is_by_owner(log.name, event.header.seq);
-        if !is_by_owner {
-            let device = event.header.author;
-            cx.notify(Notification::Denied { device, path: None });
-        }
-        is_understood && is_by_owner
+        self.merge.replica.takes_critical(event, log, cx)
     }
 
     /// Replays the whole ledger if the capabilities have changed, and otherwise the events that the record does not cover.
     pub(super) fn replay(&mut self, cx: &mut Context<'_>) {
-        let upgrades = &mut self.merge.replica.upgrades;
-        let (reader, covered) = (upgrades.record.reader.clone(), upgrades.record.sizes.clone());
-        let is_other_release = reader != upgrades.supported;
-        let mut start = covered.clone();
-        if is_other_release {
-            start.clear();
-            upgrades.record.skipped.clear();
-        }
-        let no_capabilities = Capabilities::default();
-        let (mut rebuilt, mut conflicts, mut must_save) = (BTreeMap::new(), BTreeSet::new(), false);
-        for (name, event) in stored_events(cx.view, start) {
-            let seq = event.header.seq;
-            let is_covered = covered.get(&name).is_some_and(|size| seq < *size);
-            if is_other_release && !is_covered {
-                conflicts.extend(conflicts_with_byline(&event, cx.view));
-            }
-            let is_extended = is_critical(&event) || !extension_tags(&event).is_empty();
-            must_save |= is_other_release || is_extended;
-            let replica = &mut self.merge.replica;
-            replica.upgrades.unsaved_bytes += event.signed.len();
-            if is_extended && let Some(log) = replica.log_after((name, seq), &mut rebuilt, cx.store()) {
-                let reader = if is_covered { &reader } else { &no_capabilities };
-                self.replay_event(&event, log, reader, cx);
+        let mut replay = self.merge.replica.begin_replay();
+        for (name, event) in stored_events(cx.view, replay.start()) {
+            if let Some((log, reader)) = self.merge.replica.examine(&mut replay, name, &event, cx) {
+                self.replay_event(&event, &log, &reader, cx);
             }
         }
-        let conflicts = conflicts.into_iter().map(|path| {
-            let is_live = cx.store().is_live(&path);
-            (path, is_live)
-        });
-        self.folder.refresh_touched(conflicts.collect(), &self.merge, cx);
-        if is_other_release && let Some(group) = &self.merge.replica.group {
-            // Earlier releases did not count a cut as the end of a lock.
-            let cuts = group.log_limits();
+        self.folder
+            .refresh_touched(replay.renamed_conflicts(cx.store()), &self.merge, cx);
+        if let Some(cuts) = self.merge.replica.cuts_to_replay(&replay) {
             self.judge_locks_at_cuts(&cuts, cx);
         }
-        if must_save {
-            self.merge.replica.save_upgrade_record(cx);
-        }
+        self.merge.replica.end_replay(&replay, cx);
         self.folder.update_halt(&self.merge, cx);
     }
 
@@ -149,29 +98,6 @@ impl Parts {
             if was_skipped || !reader.contains(tag) {
                 self.apply_annotations(tag, event, log, cx);
             }
-        }
-    }
-
-    /// Publishes this release's capabilities unless the ledger has them already.
-    pub(super) fn advertise(&mut self, cx: &mut Context<'_>) {
-        let newcomers = &mut self.merge.replica.upgrades.newcomers;
-        newcomers.retain(|_, until| cx.now.boot < *until);
-        let replica = &self.merge.replica;
-        let upgrades = &replica.upgrades;
-        if upgrades.has_advertised || upgrades.advertised_by(&replica.me) == Some(&upgrades.supported) {
-            return;
-        }
-        // A device restored from a backup first gets its own events back from a member; otherwise this would fork its log.
-        let is_current =
-            self.peers.connected().any(|(_, peer)| peer.caught_up) && replica.own_events_missing() == 0;
-        let is_active = matches!(self.folder.phase, Phase::Scanning { .. } | Phase::Running);
-        if !is_current || !is_active || self.folder.stopping || replica.my_role().is_none() {
-            return;
-        }
-        let annotations = upgrades.advertisement();
-        self.merge.replica.upgrades.has_advertised = true;
-        if !annotations.is_empty() {
-            self.publish_annotated(EventKind::Work, Vec::new(), annotations, cx);
         }
     }
 }

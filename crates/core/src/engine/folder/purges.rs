@@ -1,5 +1,6 @@
 //! The purges that this device knows, and the guard that bounds them. [`purging`](crate::engine::purging) states the rules.
 
+mod schedule;
 pub(in crate::engine) mod state;
 
 use std::collections::{BTreeMap, BTreeSet};

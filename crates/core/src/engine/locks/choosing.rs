@@ -8,6 +8,7 @@
 mod asking;
 pub(in crate::engine) mod automatic;
 mod presence;
+pub(in crate::engine) mod steps;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -5,8 +5,12 @@
 //! for its path are present, in the ledger and on the disk (the *quorum read*), so the holder of a lock has the newest
 //! version. A lock is released after its user's last changes were scanned and published, so the next holder has those.
 
+pub(in crate::engine) mod acquiring;
+pub(in crate::engine) mod drafting;
 pub(in crate::engine) mod ending;
 mod leases;
+mod moving;
+mod releasing;
 mod requests;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,4 @@
-//! The progress of an attempt to leave the group. `coordinator::leaving` describes the steps.
+//! The progress of an attempt to leave the group. `membership::departure` describes the steps.
 
 use std::time::Duration;
 
@@ -44,6 +44,10 @@ pub(in crate::engine) struct Attempt {
 pub(in crate::engine) enum Step {
     /// Something is under way; if it stalls, the command fails for this reason.
     Wait(LeaveError),
+    /// The voters must be replaced by a set without this device, preferably with this successor.
+    HandOver(Option<DeviceId>),
+    /// The departure can be recorded, after this successor has been made an owner.
+    Depart(Option<DeviceId>),
     /// The group's state can be deleted.
     Done,
 }

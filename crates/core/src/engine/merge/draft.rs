@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::engine::io::Observed;
+use crate::engine::context::Context;
+use crate::engine::io::{Notification, Observed};
 use crate::ids::{Dot, ShortId};
-use crate::ledger::{Annotation, Byline, DirMove, Item, MAX_ITEMS};
+use crate::ledger::{Annotation, Byline, DirMove, Item, MAX_ITEMS, Put};
 use crate::rel_path::RelPath;
 use crate::tree::{Installed, Node};
 
@@ -44,6 +45,34 @@ pub(in crate::engine) struct Draft {
 }
 
 impl Draft {
+    /// Distributes items over as few drafts as possible, each of which starts as `empty()`.
+    pub(in crate::engine) fn split(items: impl Iterator<Item = Item>, empty: impl Fn() -> Self) -> Vec<Self> {
+        let (mut items, mut drafts) = (items.peekable(), Vec::new());
+        while items.peek().is_some() {
+            let mut draft = empty();
+            while !draft.is_full()
+                && let Some(item) = items.next()
+            {
+                draft.add(item);
+            }
+            drafts.push(draft);
+        }
+        drafts
+    }
+
+    /// Reports the paths that the event changes.
+    pub(in crate::engine) fn notify_paths(&self, cx: &mut Context<'_>) {
+        for item in &self.items {
+            if let Item::Put(Put { path, .. }) | Item::Del { path, .. } = item {
+                let removed = matches!(item, Item::Del { .. });
+                cx.notify(Notification::PathPublished {
+                    path: path.clone(),
+                    removed,
+                });
+            }
+        }
+    }
+
     /// Returns whether a new file is one that vanished from another path.
     pub(in crate::engine) fn was_moved(&self, after: &Observed) -> bool {
         self.vanished

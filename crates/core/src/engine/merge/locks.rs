@@ -3,7 +3,7 @@
 //! The path state of a file contains what its locks decide about writes; for directories, whose locks are few, this module
 //! holds it. A lock that arrives is compared with the events that its holder had not seen, that is, those not in its past,
 //! however long ago they arrived. An item about a lock is a **mention** of each path that it names, whether it counts or not,
-//! so that all such items are found again when the rights of a device turn out to be different (`coordinator::lock_events`).
+//! so that all such items are found again when the rights of a device turn out to be different (`merge::lock_events`).
 //!
 //! A lock ends when its holder releases it; a lease also when any device that may write there reports that it lapsed; and any
 //! lock when it is broken: by an admin of the path, or, after the time that the holder gave, by any device that may write

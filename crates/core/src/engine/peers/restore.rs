@@ -1,5 +1,7 @@
 //! Plans the restore of a mass change, and fetches its former contents from the members.
 
+pub(in crate::engine) mod steps;
+
 use std::time::Duration;
 
 use super::Peers;

@@ -1,12 +1,13 @@
 //! Groups whose members run different releases (docs/internals/ledger.md, "Extending the ledger").
 //!
 //! **Each annotation that this release understands is applied exactly once: when its event arrives, or at the first start
-//! after an upgrade** (`coordinator::upgrade`). An event with a critical item applies only if an owner made it and this
+//! after an upgrade** (`replay`). An event with a critical item applies only if an owner made it and this
 //! release understands the item. While an owner's event cannot be applied, the wanted tree may be wrong, so no file is published
 //! or installed.
 
 pub(in crate::engine) mod capabilities;
 mod record;
+pub(in crate::engine) mod replay;
 
 use std::collections::{BTreeMap, BTreeSet};
 

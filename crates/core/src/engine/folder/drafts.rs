@@ -1,0 +1,118 @@
+//! Drafts the events that accompany local changes: repeated deletions, moved conflict copies and overrides.
+
+use crate::engine::context::{Context, Store};
+use crate::engine::folder::publish::overriding::{OverrideOutcome, OverrideReport};
+use crate::engine::folder::{Folder, Phase};
+use crate::engine::merge::Merge;
+use crate::engine::merge::draft::{Draft, MovedCopy};
+use crate::ledger::{Item, Put, PutFlags};
+use crate::rel_path::RelPath;
+
+/// The maximum number of passes over the differing paths. Overriding a path can make a conflict copy the file, or rename a copy,
+/// which the next pass corrects.
+pub(in crate::engine) const MAX_OVERRIDE_PASSES: usize = 4;
+
+impl Folder {
+    /// Drafts the deletions that follow a move.
+    pub(in crate::engine) fn repeated_deletions(&mut self, merge: &Merge, store: Store<'_>) -> Vec<Draft> {
+        if self.phase != Phase::Running || self.rests() {
+            return Vec::new();
+        }
+        let revived = self.take_revived(merge, store).into_iter();
+        Draft::split(
+            revived.map(|(path, dot)| Item::Del {
+                path,
+                base: vec![dot],
+                moved_to: None,
+            }),
+            Draft::default,
+        )
+    }
+
+    /// Drafts one author's moved conflict copies as versions of their files, and removes them from `rest`. Returns the draft and
+    /// the paths of the copies, to which an install then gives their new names.
+    pub(in crate::engine) fn draft_moved_copies(
+        &mut self,
+        rest: &mut Vec<(Option<String>, MovedCopy)>,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) -> Option<(Draft, Vec<RelPath>)> {
+        let (author, _) = rest.first()?;
+        let log = merge.replica.own_log();
+        let mut draft = Draft {
+            seq: log.size(),
+            author: author.clone(),
+            ..Draft::default()
+        };
+        let mut paths = Vec::new();
+        for (author, mut copy) in std::mem::take(rest) {
+            if author != draft.author || draft.is_full() || !draft.written.insert(copy.origin.clone()) {
+                rest.push((author, copy));
+                continue;
+            }
+            copy.row.dots = vec![draft.next_dot(log.name)];
+            draft.add(Item::Put(Put {
+                moved_from: copy.row.copy_of.replace(copy.origin.clone()),
+                path: copy.origin,
+                entry: copy.row.entry.clone(),
+                base: Vec::new(),
+                flags: PutFlags {
+                    import: true,
+                    metadata: false,
+                },
+            }));
+            self.record_installed(&copy.path, Some(copy.row), cx);
+            paths.push(copy.path);
+        }
+        Some((draft, paths))
+    }
+
+    /// Returns the differing paths that an override does not skip.
+    pub(in crate::engine) fn paths_to_override(&self, merge: &Merge, store: Store<'_>) -> OverrideReport {
+        let mut paths = self.differences(merge, store);
+        paths.retain(|_, outcome| !matches!(outcome, OverrideOutcome::Skipped(_)));
+        paths
+    }
+
+    /// Drafts the overrides of the first paths, and removes those from `paths`. Returns `None` when nothing is left to publish.
+    pub(in crate::engine) fn draft_override(
+        &mut self,
+        paths: &mut OverrideReport,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) -> Option<Draft> {
+        while !paths.is_empty() {
+            let mut draft = Draft {
+                seq: merge.replica.own_log().size(),
+                ..Draft::default()
+            };
+            while !draft.is_full()
+                && let Some((path, _)) = paths.pop_first()
+            {
+                if self.work.needs(&path) {
+                    self.override_path(path, &mut draft, merge, cx);
+                }
+            }
+            if !draft.items.is_empty() {
+                return Some(draft);
+            }
+        }
+        None
+    }
+
+    /// Marks the paths that still differ after an override as skipped.
+    pub(in crate::engine) fn report_remaining(
+        &self,
+        report: &mut OverrideReport,
+        merge: &Merge,
+        store: Store<'_>,
+    ) {
+        for (path, outcome) in self.differences(merge, store) {
+            let skipped = match outcome {
+                OverrideOutcome::Skipped(_) => outcome,
+                _ => OverrideOutcome::Skipped("it still differs; see syncctl why"),
+            };
+            report.insert(path, skipped);
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! Applies the items of a work event to the paths.
+
+use std::collections::BTreeSet;
+
+use crate::access::Writable;
+use crate::engine::context::Context;
+use crate::engine::folder::Folder;
+use crate::engine::merge::Merge;
+use crate::ids::Dot;
+use crate::ledger::{Item, LogState, VerifiedEvent};
+use crate::lock::Resource;
+use crate::rel_path::RelPath;
+
+/// The effects of the items of a work event so far.
+pub(in crate::engine) struct Applied {
+    writable: Writable,
+    written: BTreeSet<RelPath>,
+    /// The paths whose state changed, with whether each was live.
+    pub(in crate::engine) touched: Vec<(RelPath, bool)>,
+    /// The first path that the author may not write.
+    denied: Option<RelPath>,
+}
+
+impl Folder {
+    /// Prepares to apply a work event; its author's log already ends with it. Returns `None` without a group.
+    pub(in crate::engine) fn begin_event(
+        &mut self,
+        event: &VerifiedEvent,
+        log: &LogState,
+        merge: &Merge,
+    ) -> Option<Applied> {
+        self.note_edits(event, log, &merge.replica);
+        let group = merge.replica.group.as_ref()?;
+        Some(Applied {
+            writable: group.writable_at(&event.header.author, log.name, event.header.seq),
+            written: BTreeSet::new(),
+            touched: Vec::new(),
+            denied: None,
+        })
+    }
+
+    /// Applies an item if its author may write the path. Otherwise it is recorded as a mention, since the author's rights can
+    /// change retroactively.
+    pub(in crate::engine) fn apply_path_item(
+        &mut self,
+        event: &VerifiedEvent,
+        (dot, log): (Dot, &LogState),
+        (path, item): (&RelPath, &Item),
+        applied: &mut Applied,
+        merge: &mut Merge,
+        cx: &mut Context<'_>,
+    ) {
+        let second = !matches!(item, Item::Discard { .. }) && !applied.written.insert(path.clone());
+        let named = merge.replica.localize(item, log, event.header.seq, cx.store());
+        let Some(item) = named.filter(|_| !second) else {
+            return;
+        };
+        let may = applied.writable.covers(path);
+        if !may || matches!(&item, Item::Discard { .. }) {
+            cx.pending.set_mention(path, dot, true);
+        }
+        if !may {
+            applied.denied.get_or_insert_with(|| path.clone());
+            return;
+        }
+        let mut state = cx.store().path_state_to_change(path);
+        let was_live = state.is_live(path);
+        merge.apply_item(event, (dot, log), &item, &mut state, cx);
+        self.note_edit(log, &item, path, &state, cx.store());
+        cx.pending.set_path_state(path, Some(state));
+        applied.touched.push((path.clone(), was_live));
+    }
+
+    /// Updates the folder's work after all items of an event were applied.
+    pub(in crate::engine) fn end_event(
+        &mut self,
+        event: &VerifiedEvent,
+        log: &LogState,
+        applied: Applied,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        if !merge.replica.was_applied_before(&event.header) {
+            self.follow_renames(event, log, merge, cx);
+        }
+        self.refresh_touched(applied.touched, merge, cx);
+        self.track_mass_changes(event, log.name, merge, cx);
+        self.look_behind_moves(event, merge, cx);
+        if applied.denied.is_some() {
+            merge
+                .replica
+                .report_denied(event.header.author, applied.denied, cx);
+        }
+    }
+
+    /// Reconsiders the needed paths of a lock that has ended: this device's changes there may become the current version.
+    pub(in crate::engine) fn update_needs_in(
+        &mut self,
+        resources: &[Resource],
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        let waiting = resources
+            .iter()
+            .flat_map(|resource| self.work.all_needed_in(resource));
+        let waiting: Vec<RelPath> = waiting.cloned().collect();
+        for path in waiting {
+            self.update_need(&path, merge, cx);
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! Pauses and resumes the folder, ends its scans, and resets it when the device leaves its group.
+
+use std::time::Duration;
+
+use crate::engine::context::{Context, Store};
+use crate::engine::folder::{Folder, Phase};
+use crate::engine::io::BatchNo;
+use crate::engine::merge::Merge;
+use crate::ids::Dot;
+use crate::lock::Resource;
+use crate::time::BootInstant;
+
+/// The longest time between two looks at the wall clock, which can be set while the folder is paused.
+const CHECK_INTERVAL: Duration = Duration::from_secs(60);
+/// The maximum number of files of unknown origin that a joiner publishes without asking.
+const MAX_UNASKED_IMPORTS: usize = 100;
+
+impl Folder {
+    /// Pauses indefinitely, or resumes; returns whether the folder has resumed.
+    pub(in crate::engine) fn set_paused(&mut self, paused: bool, cx: &mut Context<'_>) -> bool {
+        if self.pause_end.take().is_none() && self.paused == paused {
+            return false;
+        }
+        self.paused = paused;
+        self.save_pause(cx);
+        if paused {
+            return false;
+        }
+        // Results of the scan were not compared while the folder was paused.
+        if self.phase == (Phase::Scanning { joining: true }) {
+            self.ask_scan(cx);
+        }
+        true
+    }
+
+    /// Resumes if a timed pause is over; returns whether the folder has resumed.
+    pub(in crate::engine) fn end_timed_pause(&mut self, cx: &mut Context<'_>) -> bool {
+        let Some(end) = &mut self.pause_end else {
+            return false;
+        };
+        match end.wall_ms.saturating_sub(cx.now.wall_ms) {
+            0 => self.set_paused(false, cx),
+            left => {
+                end.check_at = cx.now.boot.after(Duration::from_millis(left).min(CHECK_INTERVAL));
+                false
+            }
+        }
+    }
+
+    /// Handles the end of a full scan. If it was the first one, returns whether it was a joiner's; the folder is running once
+    /// [`Self::end_first_scan`] has been called.
+    pub(in crate::engine) fn scan_ended(&mut self, merge: &Merge, cx: &mut Context<'_>) -> Option<bool> {
+        let joins_paused = self.rests() && self.phase == (Phase::Scanning { joining: true });
+        if joins_paused || !self.takes_changes() {
+            // Nothing was compared; the folder is scanned again when it is resumed or the group's events have arrived.
+            self.scan_failed();
+            return None;
+        }
+        if !self.ignoring_scanned() {
+            return None;
+        }
+        self.judge_deletions(merge, cx);
+        self.work.retry_given_up();
+        match self.phase {
+            Phase::Scanning { joining } => Some(joining),
+            _ => None,
+        }
+    }
+
+    /// Lets the next event be published at once; returns the number of waiting changes, if there are any.
+    pub(in crate::engine) fn hurry_publishing(&mut self) -> Option<usize> {
+        if self.local.queue.is_empty() {
+            return None;
+        }
+        self.local.published_at = None;
+        self.local.published_in = BatchNo(0);
+        Some(self.local.queue.len())
+    }
+
+    /// Starts normal operation; returns whether a joiner's files of unknown origin are few enough to publish without asking.
+    pub(in crate::engine) fn end_first_scan(
+        &mut self,
+        joining: bool,
+        merge: &Merge,
+        store: Store<'_>,
+    ) -> bool {
+        if joining {
+            self.forget_joiners_dates(&merge.replica, store);
+        }
+        self.phase = Phase::Running;
+        joining && self.local.held.len() <= MAX_UNASKED_IMPORTS
+    }
+
+    /// Returns the folder's next deadline and its reason.
+    pub(in crate::engine) fn next_deadline(&self) -> Option<(BootInstant, &'static str)> {
+        let may_publish = self.may_publish() && !self.rests() && self.phase != Phase::Removed;
+        let deadlines = [
+            self.work.deadline(),
+            self.pause_deadline(),
+            self.mass.deadline(),
+            self.ignoring_deadline(),
+            self.merging_deadline(),
+            self.scrub.deadline(),
+            self.leasing.deadline(may_publish.then(|| self.local.next_at())),
+            self.followers_deadline(may_publish),
+            self.local.deadline(may_publish, |path, is_dir| {
+                self.leasing.allows_publishing(path, is_dir) && !self.local.is_unfinished(path, is_dir)
+            }),
+        ];
+        deadlines.into_iter().flatten().min()
+    }
+
+    /// Deletes the folder's state of the group, but keeps whether it is paused.
+    pub(in crate::engine) fn forget_folder(&mut self, cx: &mut Context<'_>) {
+        self.work.forget();
+        self.local.clear();
+        self.scrub.forget_group();
+        self.mass.clear(cx);
+        self.installed_count = 0;
+        self.copies_count = 0;
+        self.ignoring_left_group(cx);
+        if self.paused {
+            self.save_pause(cx);
+        }
+    }
+
+    /// Returns the leases without waiting changes: all of them, or those that overlap one of some resources.
+    pub(in crate::engine) fn unused_leases(&self, among: Option<&[Resource]>, merge: &Merge) -> Vec<Dot> {
+        if self.may_hold(merge).is_err() {
+            return Vec::new();
+        }
+        let overlaps =
+            |own: &Resource| among.is_none_or(|others| others.iter().any(|other| own.overlaps(other)));
+        let held = self.leasing.held.iter();
+        let wanted = held.filter(|(_, held)| among.is_none() || held.resources.iter().any(overlaps));
+        wanted
+            .map(|(place, _)| *place)
+            .filter(|place| self.is_unused(*place))
+            .collect()
+    }
+}

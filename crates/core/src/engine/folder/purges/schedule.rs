@@ -1,0 +1,54 @@
+//! Starts purge jobs, and decides when finished ones are confirmed.
+
+use std::collections::BTreeSet;
+
+use crate::engine::context::Context;
+use crate::engine::folder::purges::state::Order;
+use crate::engine::folder::purges::{Purges, SETTING, state};
+use crate::engine::folder::{Folder, Phase};
+use crate::engine::merge::Merge;
+use crate::engine::purging::PurgeStage;
+use crate::ids::EventId;
+use crate::ledger::annotation::purge::PurgeDone;
+
+impl Purges {
+    /// Applies the guard and starts the next job. Returns the purges that are erased here and can be confirmed now.
+    pub(in crate::engine) fn advance(
+        &mut self,
+        merge: &Merge,
+        folder: &Folder,
+        cx: &Context<'_>,
+    ) -> Option<PurgeDone> {
+        self.retry_at.take_if(|at| *at <= cx.now.boot);
+        let has_due = self.orders.iter().any(Order::is_due);
+        if has_due {
+            self.guard_purges(merge, folder);
+        }
+        if folder.phase != Phase::Running || folder.rests() || self.is_running {
+            return None;
+        }
+        if has_due && self.retry_at.is_none() {
+            let mut due = self.orders.iter().filter(|order| order.is_due());
+            let job = due.find_map(|order| self.purge_job(order, merge, folder, cx));
+            self.is_running = job.is_some();
+            match job {
+                Some(job) => self.job = Some(job),
+                None => self.retry_later(cx.now),
+            }
+        }
+        let me = merge.replica.me;
+        let erased = self
+            .orders
+            .iter()
+            .filter(|order| order.stage == PurgeStage::Erased && !order.confirmed.contains(&me));
+        let ids: BTreeSet<EventId> = erased.map(|order| order.id).collect();
+        let is_due = !self.is_running && !ids.is_empty() && folder.group_to_change(merge).is_ok();
+        is_due.then_some(PurgeDone(ids))
+    }
+
+    pub(in crate::engine) fn save_orders(&mut self, cx: &mut Context<'_>) {
+        if std::mem::take(&mut self.is_dirty) {
+            cx.pending.set_setting(SETTING, Some(state::encode(&self.orders)));
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! Drafts the event for waiting local changes, together with the leases that they need.
+
+use crate::engine::context::Context;
+use crate::engine::folder::Folder;
+use crate::engine::io::{JoinCounts, Output};
+use crate::engine::locks::holding::Holding;
+use crate::engine::merge::Merge;
+use crate::engine::merge::draft::Draft;
+use crate::engine::peers::Peers;
+use crate::lock::LockNo;
+use crate::rel_path::RelPath;
+
+/// What remains to be done when an event with local changes has been published.
+pub(in crate::engine) struct Drafted {
+    /// The leases that the event records.
+    recorded: Vec<LockNo>,
+    adopted: Vec<RelPath>,
+    /// The counts of a join before the event.
+    counts: JoinCounts,
+    /// The paths that changed again, and must be scanned.
+    outdated: Vec<RelPath>,
+}
+
+impl Holding {
+    pub(in crate::engine) fn draft_local(
+        &mut self,
+        merge: &Merge,
+        folder: &mut Folder,
+        peers: &mut Peers,
+        cx: &mut Context<'_>,
+    ) -> (Draft, Drafted) {
+        let mut draft = Draft {
+            seq: merge.replica.own_log().size(),
+            wall_ms: cx.now.wall_ms,
+            ..Draft::default()
+        };
+        let counts = folder.local.counts;
+        folder.find_moves(&mut draft, cx.store());
+        let (recorded, locked) = self.record_leases(&mut draft, cx.now, merge, folder, peers, cx.store());
+        let lapsed = self.ask_leases(&draft, merge, folder, peers, cx);
+        lapsed.into_iter().for_each(|item| draft.add(item));
+        let outdated = folder.fill_draft(&mut draft, locked, merge, cx);
+        let adopted = std::mem::take(&mut draft.adopted);
+        (
+            draft,
+            Drafted {
+                recorded,
+                adopted,
+                counts,
+                outdated,
+            },
+        )
+    }
+
+    pub(in crate::engine) fn local_published(
+        &mut self,
+        drafted: Drafted,
+        merge: &Merge,
+        folder: &mut Folder,
+        cx: &mut Context<'_>,
+    ) {
+        let Drafted {
+            recorded,
+            adopted,
+            counts,
+            outdated,
+        } = drafted;
+        for lock in recorded {
+            self.manager.recorded(lock, cx.now.boot);
+        }
+        for path in adopted {
+            folder.update_need(&path, merge, cx);
+        }
+        if counts != folder.local.counts {
+            folder.keep_join_counts(cx);
+        }
+        folder.note_released(cx);
+        if !outdated.is_empty() {
+            cx.emit_now(Output::Rescan(outdated));
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! Makes explicit locks follow their files.
+//!
+//! A lock covers a path, so after a move the holder acquires a second lock on the new path and then releases the first. The new
+//! path is derived from the ledger, so this resumes after a restart. Locks on open documents follow their lock files instead.
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+use std::time::Duration;
+
+use crate::engine::context::{Context, NO_COMMAND};
+use crate::engine::folder::locks::{LockMove, is_in_use};
+use crate::engine::folder::{Folder, Phase};
+use crate::engine::io::LockReport;
+use crate::engine::locks::holding::{Holding, Wish};
+use crate::engine::merge::Merge;
+use crate::engine::peers::Peers;
+use crate::ids::Dot;
+
+/// How long both locks are held. Some editors save by renaming the file and writing a new one at its path.
+const OVERLAP: Duration = Duration::from_secs(2);
+/// The number of requests after which the next one waits for a new event or connection.
+const MAX_ATTEMPTS: u32 = 3;
+
+impl Holding {
+    /// Begins a pass over the locks, if one may have to move: returns them, and takes the moves in progress.
+    pub(in crate::engine) fn begin_moves(
+        &mut self,
+        merge: &Merge,
+        folder: &mut Folder,
+        peers: &Peers,
+        cx: &Context<'_>,
+    ) -> Option<(Vec<LockReport>, BTreeMap<Dot, LockMove>)> {
+        let now = cx.now.boot;
+        if folder.rests() || folder.phase != Phase::Running || folder.may_hold(merge).is_err() {
+            self.lock_moves
+                .moves
+                .values_mut()
+                .for_each(|moving| moving.due = None);
+            self.lock_moves.tried_at = (0, 0);
+            return None;
+        }
+        let has_moved = folder.local.take_has_moved() && !self.own.is_empty();
+        if !has_moved && self.lock_moves.moves.is_empty() {
+            return None;
+        }
+        let state = (merge.rights_version(), peers.connected().count());
+        let is_news = std::mem::replace(&mut self.lock_moves.tried_at, state) != state;
+        if !has_moved && !is_news && self.lock_moves.deadline().is_none_or(|due| now < due) {
+            return None;
+        }
+        let mut locks = self.reports(cx.now, merge, cx.store());
+        locks.retain(|lock| {
+            lock.is_own && lock.durable && !lock.is_of_document() && !self.ending.contains_key(&lock.place)
+        });
+        Some((locks, std::mem::take(&mut self.lock_moves.moves)))
+    }
+
+    /// Returns the move that a lock has to make, given the one that was in progress.
+    pub(in crate::engine) fn current_move(
+        known: Option<LockMove>,
+        lock: &LockReport,
+        merge: &Merge,
+        folder: &Folder,
+        cx: &Context<'_>,
+    ) -> Option<LockMove> {
+        let found = folder.lock_move(lock, merge, cx.store());
+        let is_current =
+            |known: &LockMove| known.is_acquired || found.as_ref().is_none_or(|found| found.to == known.to);
+        known.filter(is_current).or(found)
+    }
+
+    /// Advances the move of a lock; breaks when it is over, and otherwise returns the lock to request, if any.
+    pub(in crate::engine) fn step_lock_move(
+        &mut self,
+        lock: &LockReport,
+        moving: &mut LockMove,
+        locks: &[LockReport],
+        cx: &mut Context<'_>,
+    ) -> ControlFlow<(), Option<Wish>> {
+        let covers = |other: &&LockReport| {
+            other
+                .resources
+                .iter()
+                .any(|resource| resource.covers(moving.to.path()))
+        };
+        let new = locks.iter().find(covers);
+        moving.is_acquired |= new.is_some();
+        if moving.due.is_some_and(|due| cx.now.boot < due) {
+            return ControlFlow::Continue(None);
+        }
+        moving.due = Some(cx.now.boot.after(OVERLAP));
+        if self.wishes.values().any(|wish| wish.resource == moving.to) {
+            return ControlFlow::Continue(None);
+        }
+        if is_in_use(moving.from.path(), cx.store()) {
+            // The user locked a name that is in use again, so the lock stays there.
+            if let Some(new) = new.filter(|new| moving.attempts > 0 && new.resources.contains(&moving.to)) {
+                self.look_and_release(new, None, cx);
+            }
+            return ControlFlow::Break(());
+        }
+        if moving.is_acquired {
+            self.look_and_release(lock, None, cx);
+            return ControlFlow::Break(());
+        }
+        moving.attempts += 1;
+        moving.due = moving.due.filter(|_| moving.attempts < MAX_ATTEMPTS);
+        let wish = Wish::new(NO_COMMAND, moving.to.clone(), lock.until_ms, lock.note.clone());
+        ControlFlow::Continue(Some(wish))
+    }
+}

@@ -1,0 +1,143 @@
+//! Decides when explicit locks and leases end.
+
+use std::time::Duration;
+
+use crate::engine::context::Context;
+use crate::engine::folder::{Folder, Phase};
+use crate::engine::io::{CommandError, LockReport};
+use crate::engine::locks::holding::{Holding, PUBLISH_TIMEOUT};
+use crate::engine::merge::Merge;
+use crate::ids::Dot;
+use crate::lock::{LockNo, Resource};
+use crate::rel_path::RelPath;
+
+/// Leases that would end within this time end together with the first one, in one event.
+const SOON: Duration = Duration::from_secs(5);
+
+impl Holding {
+    /// Returns the locks that are being released, with the reports of all locks; `None` if none can end now.
+    pub(in crate::engine) fn open_endings(
+        &mut self,
+        merge: &Merge,
+        folder: &Folder,
+        cx: &Context<'_>,
+    ) -> Option<(Vec<Dot>, Vec<LockReport>)> {
+        let open = self.ending.iter().filter(|(_, ending)| ending.report.is_none());
+        let open: Vec<Dot> = open.map(|(place, _)| *place).collect();
+        if open.is_empty() {
+            return None;
+        }
+        if folder.may_hold(merge).is_err() {
+            // Nothing may be published now, so the locks wait.
+            let later = cx.now.boot.after(PUBLISH_TIMEOUT);
+            let endings = self.ending.values_mut();
+            endings.for_each(|ending| ending.until = later.max(ending.until));
+            return None;
+        }
+        Some((open, self.reports(cx.now, merge, cx.store())))
+    }
+
+    /// Returns whether a lock ends now: its paths were examined, and no change in them waits to be published.
+    pub(in crate::engine) fn may_end(
+        &mut self,
+        place: Dot,
+        reports: &[LockReport],
+        folder: &mut Folder,
+        cx: &mut Context<'_>,
+    ) -> bool {
+        let Some(ending) = self.ending.get_mut(&place) else {
+            return false;
+        };
+        let Some(report) = reports.iter().find(|report| report.place == place) else {
+            // The lock was broken in the meantime.
+            let command = ending.command;
+            self.ending.remove(&place);
+            self.forget_lock(place, folder, cx);
+            if let Some(id) = command {
+                cx.reply_lock(id, Err(CommandError::NoLock));
+            }
+            return false;
+        };
+        let is_barred = |path: &RelPath| folder.leasing.is_barred(path);
+        let waits = |resource: &Resource| folder.local.waits_in(resource, is_barred);
+        if ending.is_looked && !report.resources.iter().any(waits) {
+            ending.report = Some(report.clone());
+            return true;
+        }
+        if cx.now.boot >= ending.until {
+            let command = ending.command;
+            self.ending.remove(&place);
+            if let Some(id) = command {
+                let text = "Cannot unlock: a locked file is still being written or is unreadable; try again";
+                cx.reply_lock(id, Err(CommandError::Invalid(text)));
+            } else {
+                self.expires.insert(place, cx.now.boot.after(PUBLISH_TIMEOUT));
+            }
+        }
+        false
+    }
+
+    /// Returns, once per run, this device's leases that are in the ledger but unknown to this run; resumes such durable locks.
+    pub(in crate::engine) fn left_over_leases(
+        &mut self,
+        merge: &Merge,
+        folder: &mut Folder,
+        cx: &Context<'_>,
+    ) -> Vec<Dot> {
+        let is_due = folder.may_hold(merge).is_ok() && folder.phase == Phase::Running;
+        if !is_due || std::mem::replace(&mut folder.leasing.is_swept, true) {
+            return Vec::new();
+        }
+        let mut over = Vec::new();
+        for grant in merge.held_locks(cx.store()) {
+            if grant.holder != merge.replica.me || self.own.contains_key(&grant.place) {
+                continue;
+            }
+            if grant.item.durable {
+                self.resume_lock(&grant, cx.now, merge);
+            } else {
+                over.push(grant.place);
+            }
+        }
+        over
+    }
+
+    /// Returns the leases that were not used for a while.
+    pub(in crate::engine) fn idle_leases(
+        &mut self,
+        merge: &Merge,
+        folder: &mut Folder,
+        cx: &Context<'_>,
+    ) -> Vec<Dot> {
+        let held = &folder.leasing.held;
+        if !held.values().any(|held| held.idle_at() <= cx.now.boot) {
+            return Vec::new();
+        }
+        let soon = cx.now.boot.after(SOON);
+        let idle = held.iter().filter(|(_, held)| held.idle_at() <= soon);
+        let idle: Vec<Dot> = idle.map(|(place, _)| *place).collect();
+        let may = folder.may_hold(merge).is_ok();
+        let mut over = Vec::new();
+        for place in idle {
+            if !may {
+                // The voters drop the lease when it is not renewed; its end is recorded in the ledger once that is possible.
+                self.drop_lease(place, folder);
+            } else if folder.is_unused(place) {
+                over.push(place);
+            } else if let Some(held) = folder.leasing.held.get_mut(&place) {
+                held.used_at = cx.now.boot;
+            }
+        }
+        over
+    }
+
+    /// Stops using leases; returns their numbers in the lock manager.
+    pub(in crate::engine) fn take_leases(&mut self, places: &[Dot], folder: &mut Folder) -> Vec<LockNo> {
+        let mut locks = Vec::new();
+        for place in places {
+            self.own.remove(place);
+            locks.extend(folder.leasing.held.remove(place).map(|held| held.lock));
+        }
+        locks
+    }
+}

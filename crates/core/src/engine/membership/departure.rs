@@ -1,0 +1,322 @@
+//! Leaves a group without harming it (docs/internals/roles.md, "Leaving").
+//!
+//! **A device deletes its copy of the ledger only after a member has its changes and its departure, and the group keeps an
+//! owner and a majority of its voters.** It scans the folder, waits until a member is in sync, and hands over its vote. Then it
+//! releases its locks, appoints its successor and records the departure in one batch, and waits for a member to confirm.
+//!
+//! A crash or a refusal before that batch leaves an ordinary member. After it, the device has stopped syncing, and repeating
+//! the command only waits for the confirmation.
+//!
+//! In the last step, which is all that a forced leave does, the device deletes the group's state and founds a group of its own;
+//! its files stay where they are. Members that have no record of the departure may continue to dial it and to present their
+//! grants; it refuses them, and they ask only rarely.
+
+use std::ops::ControlFlow;
+use std::time::Duration;
+
+use crate::access::Role;
+use crate::engine::context::{Context, Store};
+use crate::engine::folder::{Folder, Phase};
+use crate::engine::io::{CommandError, CommandId, LeaveError, LeaveReport, Output, Reply};
+use crate::engine::membership::Joining;
+use crate::engine::membership::elsewhere::Elsewhere;
+use crate::engine::membership::leaving::{Attempt, INTRODUCTIONS, Leaving, Step};
+use crate::engine::merge::Merge;
+use crate::engine::peers::Peers;
+use crate::ids::{DeviceId, Dot, GroupId};
+use crate::ledger::Item;
+use crate::lock::quorum;
+
+/// How long a step may make no progress before the command fails.
+const PATIENCE: Duration = Duration::from_secs(20);
+/// The time between two checks of the progress, and between two requests for a confirmation.
+const POLL: Duration = Duration::from_secs(1);
+
+impl Leaving {
+    /// Begins an attempt to leave. Returns the report if there is nothing to wait for, and the group's state can be deleted.
+    pub(in crate::engine) fn begin(
+        &mut self,
+        command: CommandId,
+        successor: Option<DeviceId>,
+        is_joining: bool,
+        merge: &Merge,
+        folder: &mut Folder,
+        cx: &mut Context<'_>,
+    ) -> Result<Option<LeaveReport>, LeaveError> {
+        let replica = &merge.replica;
+        let group = replica.group.as_ref().ok_or(CommandError::NoGroup)?;
+        if self.is_active() {
+            return Err(CommandError::Invalid("This device is already leaving the group").into());
+        }
+        if is_joining {
+            return Err(CommandError::Busy.into());
+        }
+        let report = LeaveReport::new(group.id);
+        let has_others = group.members().any(|(device, ..)| *device != replica.me);
+        let is_unconfirmed = merge.replica.has_departed() && folder.phase == Phase::Removed && has_others;
+        if !is_unconfirmed {
+            // A departure from a forked log would also remove the other machine with this key.
+            let can_record =
+                folder.group_to_change(merge).is_ok() && !replica.forks.forked(replica.me.short());
+            if successor.is_some() {
+                folder.group_to_change(merge)?;
+                if !can_record {
+                    let text =
+                        "Cannot hand over: another machine may have this device's key; see: syncctl status";
+                    return Err(CommandError::Invalid(text).into());
+                }
+                merge.replica.successor(group, successor)?;
+            }
+            if !can_record || !has_others {
+                let is_still_listed = has_others && folder.phase != Phase::Removed;
+                let report = LeaveReport {
+                    is_still_listed,
+                    ..report
+                };
+                return Ok(Some(report));
+            }
+            merge.replica.successor(group, successor)?;
+        }
+        let is_scanning = replica.my_role().is_some_and(Role::may_write);
+        if is_scanning {
+            folder.ask_scan(cx);
+        }
+        self.attempt = Some(Attempt {
+            command,
+            successor,
+            is_scanning,
+            has_tried_handover: false,
+            backlog: 0,
+            poll_at: cx.now.boot,
+            until: cx.now.boot.after(PATIENCE),
+            report,
+        });
+        Ok(None)
+    }
+
+    /// Takes the attempt, if there is one, and returns it with its next step. `is_choosing` while the voters are being changed.
+    pub(in crate::engine) fn next_step(
+        &mut self,
+        is_choosing: bool,
+        merge: &Merge,
+        folder: &Folder,
+        peers: &mut Peers,
+        cx: &mut Context<'_>,
+    ) -> Option<(Attempt, Result<Step, LeaveError>)> {
+        self.note_delivery(merge, peers);
+        let mut attempt = self.attempt.take()?;
+        let is_due = attempt.poll_at <= cx.now.boot;
+        if is_due {
+            attempt.poll_at = cx.now.boot.after(POLL);
+        }
+        let step = if merge.replica.has_departed() {
+            Ok(attempt.await_confirmation(is_due, merge, peers, cx))
+        } else {
+            self.prepare_departure(&mut attempt, is_choosing, merge, folder, peers, cx)
+        };
+        Some((attempt, step))
+    }
+
+    /// Keeps the attempt for its next step, or fails it for this reason if it has stalled.
+    pub(in crate::engine) fn wait(&mut self, attempt: Attempt, reason: LeaveError, cx: &mut Context<'_>) {
+        if cx.now.boot < attempt.until {
+            self.attempt = Some(attempt);
+        } else {
+            self.finish(attempt.command, Err(reason), cx);
+        }
+    }
+
+    /// Checks everything that precedes the departure.
+    fn prepare_departure(
+        &self,
+        attempt: &mut Attempt,
+        is_choosing: bool,
+        merge: &Merge,
+        folder: &Folder,
+        peers: &Peers,
+        cx: &mut Context<'_>,
+    ) -> Result<Step, LeaveError> {
+        if folder.phase == Phase::Removed {
+            return Ok(Step::Done);
+        }
+        let successor = merge
+            .replica
+            .successor(folder.group_to_change(merge)?, attempt.successor)?;
+        let online = peers.online_members(merge);
+        let lacks = online.iter().filter_map(|device| peers.lacked_by(device));
+        let backlog = lacks.fold(folder.local.queue_len() as u64, |sum, lacks| {
+            sum.saturating_add(lacks.bytes).saturating_add(lacks.paths)
+        });
+        let has_shrunk = backlog < std::mem::replace(&mut attempt.backlog, backlog);
+        if has_shrunk || attempt.is_scanning || is_choosing {
+            attempt.until = cx.now.boot.after(PATIENCE);
+        }
+        if attempt.is_scanning || peers.connect_deadline.is_some() && online.is_empty() {
+            return Ok(Step::Wait(LeaveError::Unpublished));
+        }
+        let may_write = merge.replica.my_role().is_some_and(Role::may_write);
+        if may_write && folder.has_unpublished_changes() {
+            if folder.paused {
+                return Err(LeaveError::Paused);
+            }
+            return Ok(Step::Wait(LeaveError::Unpublished));
+        }
+        let delivery = (self.delivered).filter(|known| known.size == merge.replica.own_seq());
+        let is_delivered = delivery.is_some() || !may_write;
+        let partial = delivery.and_then(|delivery| delivery.partial);
+        attempt.report.partial_copy_on = partial.map(|device| merge.replica.display_name(&device));
+        if online.is_empty() {
+            attempt.report.is_still_listed = true;
+            return merge
+                .duty(is_delivered, cx)
+                .map_or(Ok(Step::Done), |duty| Err(LeaveError::Alone(duty)));
+        }
+        if let Some(device) = successor.filter(|device| !online.contains(device)) {
+            return Err(LeaveError::SuccessorOffline(merge.replica.display_name(&device)));
+        }
+        if !is_delivered {
+            return Ok(Step::Wait(LeaveError::Undelivered(
+                merge.replica.display_names(&online),
+            )));
+        }
+        if is_choosing {
+            return Ok(Step::Wait(LeaveError::StillVoter));
+        }
+        if attempt.must_hand_over(merge, peers)? {
+            return Ok(Step::HandOver(successor.or(attempt.successor)));
+        }
+        // Connections that keep changing must not delay the departure until the command fails.
+        let is_patient = cx.now.boot.after(INTRODUCTIONS) < attempt.until;
+        if online.len() > 1 && cx.now.boot < self.introduced_at && is_patient {
+            return Ok(Step::Wait(LeaveError::Undelivered(
+                merge.replica.display_names(&online),
+            )));
+        }
+        Ok(Step::Depart(successor))
+    }
+}
+
+impl Attempt {
+    /// Returns whether the voters must be changed before locks can be granted without this device.
+    fn must_hand_over(&mut self, merge: &Merge, peers: &Peers) -> Result<bool, LeaveError> {
+        let (me, voters) = (merge.replica.me, merge.electorate().voters);
+
+        if !voters.contains(&me) {
+            if self.has_tried_handover {
+                self.report.new_voters = merge.replica.display_names(&voters);
+            }
+            return Ok(false);
+        }
+        // Only an owner can change the voters. For any other device an owner does so later, which the others must suffice for.
+        let is_owner = merge.replica.my_role() == Some(Role::Owner);
+        let counts = |voter: &&DeviceId| peers.is_online(voter, merge) && (is_owner || **voter != me);
+        if voters.iter().filter(counts).count() < quorum(voters.len()) {
+            let is_offline =
+                |voter: &DeviceId| merge.replica.is_member(voter) && !peers.is_online(voter, merge);
+            let offline: Vec<DeviceId> = voters.into_iter().filter(is_offline).collect();
+            return Err(if offline.is_empty() {
+                LeaveError::StillVoter
+            } else {
+                LeaveError::VotersOffline(merge.replica.display_names(&offline))
+            });
+        }
+        if !is_owner {
+            return Ok(false);
+        }
+        if std::mem::replace(&mut self.has_tried_handover, true) {
+            return Err(LeaveError::StillVoter);
+        }
+        Ok(true)
+    }
+
+    fn await_confirmation(
+        &self,
+        is_due: bool,
+        merge: &Merge,
+        peers: &mut Peers,
+        cx: &mut Context<'_>,
+    ) -> Step {
+        if self.report.confirmed_by.is_some() {
+            return Step::Done;
+        }
+        if is_due {
+            let connected = peers.connected().map(|(device, _)| *device);
+            let members: Vec<DeviceId> = connected
+                .filter(|device| merge.replica.is_member(device))
+                .collect();
+            for device in members {
+                peers.ask_heads(device, merge, cx);
+            }
+        }
+        Step::Wait(LeaveError::Unconfirmed)
+    }
+
+    /// Returns this device's locks, which it releases as it departs.
+    pub(in crate::engine) fn locks_to_release(&mut self, merge: &Merge, store: Store<'_>) -> Vec<Dot> {
+        let mut locks = merge.held_locks(store);
+        locks.retain(|lock| lock.holder == merge.replica.me);
+        self.report.released_locks = locks.iter().filter(|lock| lock.item.durable).count() as u64;
+        locks.iter().map(|lock| lock.place).collect()
+    }
+
+    /// Starts to wait for a confirmation of the departure.
+    pub(in crate::engine) fn departed(&mut self, merge: &Merge, peers: &mut Peers, cx: &Context<'_>) {
+        // Answers to earlier requests say nothing about the departure.
+        peers.compare_again(merge, cx.now.boot);
+        self.until = cx.now.boot.after(PATIENCE);
+    }
+}
+
+impl Joining {
+    /// Returns the item that withdraws this device's departure after it has joined again through an older release, which issued
+    /// no new Grant.
+    pub(in crate::engine) fn departure_withdrawal(&self, merge: &Merge, peers: &Peers) -> Option<Item> {
+        let replica = &merge.replica;
+        let has_authority = (replica.group.as_ref()).is_some_and(|group| group.has_authority(&replica.me));
+        let is_due = has_authority && replica.has_departed() && !peers.awaits_lost_events(merge);
+        is_due.then(|| Item::Name(self.name.clone()))
+    }
+
+    /// Ends this device's membership of its group, and returns the group. Breaks with the reply if it is the only member.
+    pub(in crate::engine) fn quit(
+        &mut self,
+        merge: &mut Merge,
+        cx: &mut Context<'_>,
+    ) -> Result<ControlFlow<Reply, GroupId>, CommandError> {
+        let group = merge.replica.group.as_ref().ok_or(CommandError::NoGroup)?;
+        if self.is_joining() {
+            return Err(CommandError::Busy);
+        }
+        if group.members().all(|(device, ..)| *device == merge.replica.me)
+            && !self.must_compare
+            && !merge.replica.has_departed()
+        {
+            let alone =
+                CommandError::Invalid("Nothing to leave: this device is the only member of its group");
+            return self.leave_former(merge, cx).map(ControlFlow::Break).ok_or(alone);
+        }
+        let left = group.id;
+        let former = std::mem::take(self);
+        for address in former.dial {
+            cx.emit(Output::Undial { address });
+        }
+        *self = Self {
+            name: former.name,
+            is_renamed: former.is_renamed,
+            trust_lan: former.trust_lan,
+            lan_pairing: former.lan_pairing,
+            lan: former.lan,
+            left: Some(left),
+            ..Self::default()
+        };
+        merge.replica.presented.clear();
+        Ok(ControlFlow::Continue(left))
+    }
+
+    /// Drops what belongs to the group whose state is being deleted.
+    pub(in crate::engine) fn forget_membership(&mut self) {
+        self.requests.clear();
+        self.recovery = None;
+        self.elsewhere = Elsewhere::default();
+    }
+}

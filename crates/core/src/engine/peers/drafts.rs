@@ -1,0 +1,110 @@
+//! Decides when this device's events are due, where that depends on its peers.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::engine::context::Context;
+use crate::engine::folder::{Folder, Phase};
+use crate::engine::merge::Merge;
+use crate::engine::merge::draft::Draft;
+use crate::engine::peers::Peers;
+use crate::ledger::{EndReason, Item, LockEnd};
+use crate::rel_path::RelPath;
+
+/// The time between two attempts while versions wait.
+const RETRY: Duration = Duration::from_millis(500);
+
+impl Peers {
+    /// Returns whether some peer has no events that this device lacks.
+    pub(in crate::engine) fn has_compared_heads(&self) -> bool {
+        self.connected().any(|(_, peer)| peer.caught_up)
+    }
+
+    /// Releases the local changes that have waited long enough; returns whether an event is due.
+    pub(in crate::engine) fn prepare_publishing(
+        &mut self,
+        merge: &Merge,
+        folder: &mut Folder,
+        cx: &mut Context<'_>,
+    ) -> bool {
+        folder.local.vanished.expire(cx.now.boot);
+        folder.detect_renames(merge, cx);
+        self.release_renames(merge, folder, cx);
+        folder.local.give_up_waiting(cx.now.boot);
+        folder.release_behind_installs(cx);
+        folder.release_dates();
+        !folder.rests()
+            && folder.phase != Phase::Removed
+            && !folder.local.queue.is_empty()
+            && folder.may_publish()
+            && cx.now.boot >= folder.local.next_at()
+    }
+
+    /// Drafts the versions that follow a move, if some are ready and an event may be published now.
+    pub(in crate::engine) fn due_followers(
+        &mut self,
+        merge: &Merge,
+        folder: &mut Folder,
+        cx: &mut Context<'_>,
+    ) -> Option<Draft> {
+        folder.retry_blocked(merge, cx);
+        let due = folder.followers_deadline(folder.may_publish() && !folder.rests());
+        if due.is_none_or(|(at, _)| cx.now.boot < at) {
+            return None;
+        }
+        let draft = self.draft_followers(merge, folder, cx);
+        if draft.items.is_empty() {
+            folder.local.followers.not_before = cx.now.boot.after(RETRY);
+            return None;
+        }
+        folder.local.followers.has_moved = true;
+        Some(draft)
+    }
+
+    /// Returns the ends of the other devices' leases on these paths, which would fence the override. Waiting would not help: a holder that is
+    /// off never ends its lease. A save that the holder makes meanwhile is an ordinary conflict.
+    pub(in crate::engine) fn end_leases_of_others<'p>(
+        &mut self,
+        paths: impl Iterator<Item = &'p RelPath>,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) -> Vec<Item> {
+        let grants = paths.filter_map(|path| merge.open_lock_of_other(path, cx.store()));
+        let leases: BTreeMap<_, _> = grants
+            .filter(|grant| !grant.item.durable)
+            .map(|grant| (grant.place, grant))
+            .collect();
+        let mut ends = Vec::new();
+        for (grant, lease) in leases {
+            self.request_release(&lease.holder, lease.item.resources, merge, cx);
+            let reason = EndReason::Lapsed;
+            ends.push(Item::LockEnd(LockEnd { grant, reason }));
+        }
+        ends
+    }
+
+    /// Returns this release's capabilities if they are to be published now.
+    pub(in crate::engine) fn due_advertisement(
+        &self,
+        merge: &mut Merge,
+        folder: &Folder,
+        cx: &Context<'_>,
+    ) -> Option<Vec<Vec<u8>>> {
+        let newcomers = &mut merge.replica.upgrades.newcomers;
+        newcomers.retain(|_, until| cx.now.boot < *until);
+        let replica = &merge.replica;
+        let upgrades = &replica.upgrades;
+        if upgrades.has_advertised || upgrades.advertised_by(&replica.me) == Some(&upgrades.supported) {
+            return None;
+        }
+        // A device restored from a backup first gets its own events back from a member; otherwise this would fork its log.
+        let is_current = self.has_compared_heads() && replica.own_events_missing() == 0;
+        let is_active = matches!(folder.phase, Phase::Scanning { .. } | Phase::Running);
+        if !is_current || !is_active || folder.stopping || replica.my_role().is_none() {
+            return None;
+        }
+        let annotations = upgrades.advertisement();
+        merge.replica.upgrades.has_advertised = true;
+        (!annotations.is_empty()).then_some(annotations)
+    }
+}

@@ -1,0 +1,369 @@
+//! Compares heads with members and pulls events: what to request next after each answer, and when.
+
+use std::ops::ControlFlow;
+use std::time::Duration;
+
+use crate::engine::context::Context;
+use crate::engine::folder::{Folder, Phase};
+use crate::engine::io::{InboundId, RequestFailed, Response};
+use crate::engine::merge::Merge;
+use crate::engine::peers::pace::{FORKED_ROUND, PENALTY, PageSize};
+use crate::engine::peers::{Peer, Peers, Place};
+use crate::engine::replica::accept::Refused;
+use crate::engine::replica::rollback::OwnLogSize;
+use crate::ids::{DeviceId, ShortId};
+use crate::ledger::{SignedEvent, VerifiedEvent};
+use crate::time::BootInstant;
+
+/// The time between two comparisons of heads with a random neighbour while nothing happens.
+const ROUND: Duration = Duration::from_secs(60);
+/// The random variation of [`ROUND`], so that devices do not send their requests at the same time.
+const ROUND_JITTER_MS: u64 = 10_000;
+/// The time between the last change and the comparison of heads with a neighbour.
+const QUIET: Duration = Duration::from_secs(5);
+/// The delay before a peer that did not answer gets another request.
+const ASK_AGAIN: Duration = Duration::from_secs(2);
+/// The number of neighbours with whom heads are compared after events were pulled: the device that sent them has pushed them
+/// to no other device. With one neighbour, pulled events would take minutes to reach a group of hundreds; with three it takes
+/// a few times [`QUIET`].
+const SPREAD: usize = 3;
+
+/// Events that one peer has sent in one message, while they are applied.
+pub(in crate::engine) struct Intake {
+    from: DeviceId,
+    is_pull: bool,
+    /// Whether the author of one is unknown.
+    strangers: bool,
+}
+
+impl Intake {
+    pub(in crate::engine) const fn new(from: DeviceId, is_pull: bool) -> Self {
+        Self {
+            from,
+            is_pull,
+            strangers: false,
+        }
+    }
+}
+
+/// The answer to a pull without its events, and the state before they were applied.
+pub(in crate::engine) struct Page {
+    more: bool,
+    forked: Vec<ShortId>,
+    digest: [u8; 32],
+    doubts: usize,
+}
+
+impl Peers {
+    pub(in crate::engine) fn add_peer(
+        &mut self,
+        device: DeviceId,
+        address: String,
+        place: Place,
+        now: BootInstant,
+    ) {
+        let peer = Peer {
+            address,
+            local: place.local,
+            near: place.near,
+            pulling: false,
+            page: PageSize::default(),
+            pushes: 0,
+            sent_digest: None,
+            received_digest: None,
+            in_sync: false,
+            leaves_out: false,
+            lacks: None,
+            ask_at: None,
+            not_before: None,
+            caught_up: false,
+            answer_deadline: None,
+            refusals: 0,
+        };
+        self.map.insert(device, peer);
+        self.lack_reports.resend();
+        self.round.get_or_insert(now.after(ROUND));
+    }
+
+    /// Sends an event of this device to the members once it is durable.
+    pub(in crate::engine) fn spread(&mut self, event: &VerifiedEvent, merge: &Merge, cx: &mut Context<'_>) {
+        self.quiet = Some(cx.now.boot.after(QUIET));
+        self.broadcast(&event.signed, &event.header, event.id, merge, cx);
+    }
+
+    pub(in crate::engine) fn answer_heads(
+        &mut self,
+        from: DeviceId,
+        id: InboundId,
+        digest: [u8; 32],
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        if digest == self.digest(merge) {
+            cx.respond(id, Response::Same);
+        } else {
+            let heads = merge.replica.heads();
+            cx.respond(id, Response::Heads(heads));
+            self.ask_at(&from, cx.now.boot.after(Duration::from_millis(50)));
+        }
+    }
+
+    /// Records that a peer holds all content named by the heads with this digest.
+    pub(in crate::engine) fn note_in_sync(
+        &mut self,
+        from: DeviceId,
+        digest: [u8; 32],
+        leaves_out: bool,
+        merge: &Merge,
+    ) {
+        let same = digest == self.digest(merge);
+        if let Some(peer) = self.map.get_mut(&from) {
+            peer.received_digest = Some(digest);
+            peer.in_sync = same;
+            peer.leaves_out = leaves_out;
+            peer.lacks = None;
+        }
+    }
+
+    pub(in crate::engine) fn push_answered(&mut self, from: DeviceId) {
+        if let Some(peer) = self.map.get_mut(&from) {
+            peer.pushes = peer.pushes.saturating_sub(1);
+        }
+    }
+
+    /// Handles that a peer has not acknowledged [`Request::InSync`].
+    pub(in crate::engine) fn in_sync_refused(&mut self, from: DeviceId, cx: &Context<'_>) {
+        if let Some(peer) = self.map.get_mut(&from) {
+            // `InSync` is sent again only after the peer has answered a request for its heads: sent at once, it would
+            // be refused again.
+            peer.sent_digest = None;
+            peer.caught_up = false;
+            self.ask_at(&from, cx.now.boot.after(ASK_AGAIN));
+        }
+    }
+
+    /// Handles the answer to a request for heads; returns whether the peer has no events that this device lacks.
+    pub(in crate::engine) fn heads_answered(
+        &mut self,
+        from: DeviceId,
+        result: Result<Response, RequestFailed>,
+        merge: &mut Merge,
+        folder: &Folder,
+        cx: &mut Context<'_>,
+    ) -> bool {
+        match result {
+            Ok(Response::Same) => return true,
+            Ok(Response::Heads(heads)) => {
+                let lacking = heads
+                    .iter()
+                    .filter(|head| merge.replica.lacks(head, cx.store()))
+                    .count();
+                if self.push_own_branches(from, &heads, merge, cx) {
+                    self.ask_at(&from, cx.now.boot.after(ASK_AGAIN));
+                }
+                if lacking == 0 {
+                    return true;
+                }
+                self.pull(from, merge, cx);
+            }
+            Ok(Response::Refused(_)) | Err(RequestFailed) => {
+                let removed = folder.phase == Phase::Removed;
+                self.present(from, merge, cx);
+                self.ask_at(
+                    &from,
+                    cx.now.boot.after(if removed { PENALTY } else { ASK_AGAIN }),
+                );
+            }
+            Ok(_) => self.misbehaved(from, "a response of the wrong type", cx),
+        }
+        false
+    }
+
+    /// Handles the answer to a pull; returns its events, if it has a page of them.
+    pub(in crate::engine) fn page_arrived(
+        &mut self,
+        from: DeviceId,
+        result: Result<Response, RequestFailed>,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) -> Option<(Vec<SignedEvent>, Page)> {
+        if let Some(peer) = self.map.get_mut(&from) {
+            peer.pulling = false;
+            match &result {
+                Ok(_) => peer.page.arrived(),
+                Err(RequestFailed) => peer.page.failed(),
+            }
+        }
+        match result {
+            Ok(Response::Events { events, more, forked }) => {
+                let (digest, doubts) = (self.digest(merge), merge.replica.forks.doubts());
+                return Some((
+                    events,
+                    Page {
+                        more,
+                        forked,
+                        digest,
+                        doubts,
+                    },
+                ));
+            }
+            Ok(Response::Refused(_)) | Err(RequestFailed) => {
+                self.ask_at(&from, cx.now.boot.after(ASK_AGAIN));
+            }
+            Ok(_) => self.misbehaved(from, "a response of the wrong type", cx),
+        }
+        None
+    }
+
+    /// Continues after a page was applied, whose events were all valid if `good`; returns whether the pull is complete.
+    pub(in crate::engine) fn page_applied(
+        &mut self,
+        from: DeviceId,
+        page: Page,
+        good: bool,
+        merge: &mut Merge,
+        cx: &mut Context<'_>,
+    ) -> bool {
+        let Page {
+            more,
+            forked,
+            digest,
+            doubts,
+        } = page;
+        for device in forked {
+            merge.replica.forks.suspect(device);
+        }
+        let moved = digest != self.digest(merge);
+        if good && (doubts != merge.replica.forks.doubts() || (more && moved)) {
+            self.pull(from, merge, cx);
+        } else if good && !more {
+            return true;
+        } else {
+            self.ask_at(&from, cx.now.boot.after(PENALTY));
+        }
+        false
+    }
+
+    /// Keeps asking a peer while this device's log is forked.
+    pub(in crate::engine) fn ask_again_if_forked(&mut self, from: DeviceId, merge: &Merge, cx: &Context<'_>) {
+        if merge.replica.forks.forked(merge.replica.me.short()) {
+            // The peer may request the events that it lacks from another machine with this device's key.
+            self.ask_at(&from, cx.now.boot.after(ASK_AGAIN));
+        }
+    }
+
+    /// Handles the result of applying an event. Breaks if the rest is to be dropped, with `false` if the peer is at fault.
+    pub(in crate::engine) fn event_taken(
+        &mut self,
+        intake: &mut Intake,
+        event: &SignedEvent,
+        result: Result<(), Refused>,
+        merge: &mut Merge,
+        cx: &mut Context<'_>,
+    ) -> ControlFlow<bool> {
+        let Intake { from, is_pull, .. } = *intake;
+        match result {
+            Ok(()) => {
+                self.quiet = Some(cx.now.boot.after(QUIET));
+                self.pulled |= is_pull;
+                self.ask_all_of_branches(event, cx.now, merge);
+            }
+            Err(Refused::Known) => {}
+            Err(Refused::Stranger) => intake.strangers = true,
+            Err(Refused::Gap) => {
+                if !self.is_paused(&from, cx.now) {
+                    self.pull(from, merge, cx);
+                }
+                return ControlFlow::Break(true);
+            }
+            Err(Refused::Fork(device)) => {
+                // Once it has received earlier heads, a peer sends branches before the events that depend on them.
+                if !merge.replica.forks.suspect(device) && is_pull {
+                    self.misbehaved(from, "an event on an unknown branch of a log", cx);
+                    return ControlFlow::Break(false);
+                }
+                if !self.is_paused(&from, cx.now) {
+                    self.pull(from, merge, cx);
+                }
+                return ControlFlow::Break(true);
+            }
+            Err(Refused::Bad(reason)) => {
+                self.misbehaved(from, reason, cx);
+                return ControlFlow::Break(false);
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
+    /// Pulls the grants of unknown authors whose events were pushed.
+    pub(in crate::engine) fn end_intake(&mut self, intake: &Intake, merge: &Merge, cx: &mut Context<'_>) {
+        if intake.strangers && !intake.is_pull && !self.is_paused(&intake.from, cx.now) {
+            self.pull(intake.from, merge, cx);
+        }
+    }
+
+    pub(in crate::engine) fn note_caught_up(&mut self, from: DeviceId) {
+        if let Some(peer) = self.map.get_mut(&from) {
+            peer.caught_up = true;
+            peer.answer_deadline = None;
+        }
+    }
+
+    /// Sends all requests and reports that are due.
+    pub(in crate::engine) fn sync_timeout(
+        &mut self,
+        is_about_to_compare: bool,
+        merge: &Merge,
+        folder: &Folder,
+        cx: &mut Context<'_>,
+    ) {
+        let due: Vec<DeviceId> = self
+            .map
+            .iter()
+            .filter(|(_, peer)| peer.ask_at.is_some_and(|at| at <= cx.now.boot))
+            .map(|(device, _)| *device)
+            .collect();
+        for device in due {
+            if merge.replica.is_member(&device) {
+                self.ask_heads(device, merge, cx);
+            } else if let Some(peer) = self.map.get_mut(&device) {
+                peer.ask_at = None;
+            }
+        }
+        self.send_lacking(merge, folder, cx);
+        if self.quiet.is_some_and(|at| at <= cx.now.boot) {
+            self.quiet = None;
+            let pulled = std::mem::take(&mut self.pulled);
+            self.ask_neighbours(if pulled { SPREAD } else { 1 }, merge, cx);
+        }
+        if self.round.is_some_and(|at| at <= cx.now.boot) {
+            let jitter = Duration::from_millis(cx.random.below(2 * ROUND_JITTER_MS));
+            let next = ROUND - Duration::from_millis(ROUND_JITTER_MS) + jitter;
+            let forked = merge.replica.forks.forked(merge.replica.me.short());
+            self.round = Some(cx.now.boot.after(if forked { FORKED_ROUND } else { next }));
+            // A device that waits for the group's ledger may have neighbours that refuse to send it.
+            let count = if is_about_to_compare { SPREAD } else { 1 };
+            self.ask_neighbours(count, merge, cx);
+        }
+    }
+
+    /// Starts to compare the folder with the group's ledger, if that is complete.
+    pub(in crate::engine) fn compare_folder(
+        &self,
+        merge: &mut Merge,
+        folder: &mut Folder,
+        cx: &mut Context<'_>,
+    ) {
+        let granted = merge
+            .replica
+            .group
+            .as_ref()
+            .is_some_and(|group| group.is_member(&merge.replica.me));
+        if granted && !self.awaits_lost_events(merge) {
+            merge.replica.expected_log = OwnLogSize::default();
+            merge.replica.end_rebuild(cx.pending);
+            folder.recover_needs(merge, cx);
+            folder.scan(true, merge, cx);
+        }
+    }
+}

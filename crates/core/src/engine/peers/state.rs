@@ -1,0 +1,81 @@
+//! Reports whether the folder, or one path, is in sync.
+
+use crate::engine::context::Context;
+use crate::engine::folder::{Folder, Phase};
+use crate::engine::io::{Cause, FolderState, LockReport, WhyReport};
+use crate::engine::merge::Merge;
+use crate::engine::peers::Peers;
+use crate::engine::replica::versions::author_of;
+use crate::rel_path::RelPath;
+
+impl Peers {
+    /// Returns the folder's state. With `is_outside`, this device is joining a group or was turned away by its members.
+    pub(in crate::engine) fn folder_state(
+        &self,
+        is_outside: bool,
+        merge: &Merge,
+        folder: &Folder,
+    ) -> FolderState {
+        match folder.phase {
+            Phase::NoGroup | Phase::CatchingUp => FolderState::Starting,
+            Phase::Removed => FolderState::Removed,
+            _ if folder.paused || folder.halted => FolderState::Paused,
+            Phase::Scanning { .. } => FolderState::Scanning,
+            Phase::Running
+                if folder.work.outstanding() > 0
+                    || folder.ignoring.is_walking()
+                    || !folder.local.is_empty()
+                    || self.is_pulling() =>
+            {
+                FolderState::Syncing
+            }
+            Phase::Running if is_outside => FolderState::Starting,
+            Phase::Running if self.waits_for_members(merge) => FolderState::Syncing,
+            Phase::Running => FolderState::InSync,
+        }
+    }
+
+    /// Returns the reasons why a path is not in sync; `locks` are all locks.
+    pub(in crate::engine) fn explain(
+        &self,
+        path: RelPath,
+        mut locks: Vec<LockReport>,
+        merge: &Merge,
+        folder: &Folder,
+        cx: &Context<'_>,
+    ) -> WhyReport {
+        let want = merge.want(&path, cx.store());
+        let have = cx.store().installed(&path);
+        let state = cx.store().path_state(&path).unwrap_or_default();
+        let author = want.as_ref().and_then(|want| author_of(want.dot));
+        let author = author.or_else(|| Some(state.heads.first()?.dot.device));
+        let known_author = author.and_then(|short| merge.replica.group.as_ref()?.device(short));
+        let cause = folder.cause_of(&path, cx.now, merge, cx.store());
+        let cause = match cause {
+            Cause::Fetching { size, .. } => {
+                let from = want
+                    .as_ref()
+                    .map(|want| self.sources(want, merge).0)
+                    .unwrap_or_default();
+                Cause::Fetching { size, from }
+            }
+            other => other,
+        };
+        let copies = state.shown.iter().map(|(name, _)| name.clone()).collect();
+
+        locks.retain(|lock| lock.resources.iter().any(|resource| resource.covers(&path)));
+        WhyReport {
+            locks,
+            needs_lock: merge.lacks_lock(&path, &state),
+            removal: folder.work.is_removal(&path),
+            copy_of: want.as_ref().and_then(|want| want.copy_of.clone()),
+            present: have.is_some(),
+            paused: folder.paused,
+            author: known_author,
+            behind: self.behind(merge),
+            cause,
+            copies,
+            path,
+        }
+    }
+}
