@@ -223,11 +223,23 @@ impl Replica {
         same.flat_map(|fact| fact.ends).map(|(end, _)| end).collect()
     }
 
-    /// Returns whether the lock of a claim was recorded, and has ended.
+    /// Returns whether the lock of a claim was recorded, and has ended or was voided by a removal.
     pub(in crate::engine) fn is_claim_over(&self, claim: &Claim, store: Store<'_>) -> bool {
-        let facts = self.facts_at(claim.resources[0].path(), store);
-        let same = |fact: &&Fact| fact.grant.item.certificate(fact.grant.holder).claim == *claim;
-        facts.iter().find(same).is_some_and(|fact| !fact.ends.is_empty())
+        let path = claim.resources[0].path();
+        let is_same = |grant: &Grant| grant.item.certificate(grant.holder).claim == *claim;
+        match self
+            .facts_at(path, store)
+            .iter()
+            .find(|fact| is_same(&fact.grant))
+        {
+            Some(fact) => !fact.ends.is_empty(),
+            None => {
+                let places = store.mentions(path).into_iter();
+                places
+                    .filter_map(|place| store.read_grant(place))
+                    .any(|grant| is_same(&grant))
+            }
+        }
     }
 
     /// Returns an item that ends a lock: the lock, the item's place and clock, its author, and the item.
