@@ -65,14 +65,18 @@ impl Folder {
                         && ancestors(head, &there).is_empty()
                 };
                 let state = store.path_state(&to).unwrap_or_default();
-                let base: Vec<Dot> = state.heads.iter().filter(is_known).map(|head| head.dot).collect();
+                let mut base: Vec<Dot> = state.heads.iter().filter(is_known).map(|head| head.dot).collect();
                 // The mover reused the old path before the move was published: to its user they are two files.
                 let is_other_file = |dot: &Dot| {
                     dot.device == version.dot.device
-                        && dot.seq < version.dot.seq
                         && matches!(store.item_at(*dot), Some(Item::Put(put)) if put.moved_from.is_none() && !put.entry.node.is_dir())
                 };
-                (!base.iter().any(is_other_file)).then(|| Route {
+                if base.iter().any(|dot| is_other_file(dot) && dot.seq < version.dot.seq) {
+                    return None;
+                }
+                // In the event of the move, it is a new file in a directory that an install created again, and follows as one.
+                base.retain(|dot| !(is_other_file(dot) && dot.seq == version.dot.seq));
+                Some(Route {
                     to,
                     base,
                     earlier: Vec::new(),
