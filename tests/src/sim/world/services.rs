@@ -175,10 +175,21 @@ impl World {
         }
         let own = self.devices[device].disk.bytes_of(&job.content);
         let Some(bytes) = own.or_else(|| self.serve(device, &job)) else {
+            self.look_at_stale(device, &job);
             return self.tell(device, failed(FetchFailure::NoSource));
         };
         self.devices[device].disk.fetched(bytes);
         self.tell(device, Input::Fetched(vec![job.content]))
+    }
+
+    /// Scans the files that should have had a content, as the daemon's fetcher has it done.
+    fn look_at_stale(&mut self, device: usize, job: &FetchJob) {
+        let rows = self.devices[device].store.durable().installed.iter();
+        let stale = rows.filter(|(_, row)| row.entry.node.content() == Some(job.content));
+        let stale: Vec<RelPath> = stale.map(|(path, _)| path.clone()).collect();
+        if !stale.is_empty() {
+            self.later(device, 25, Work::Look(stale, FoundBy::Look));
+        }
     }
 
     /// What the peers have at this moment; a file that is being edited is gone for whoever asks too late.
