@@ -35,8 +35,7 @@ pub(crate) fn check(world: &World, oracle: &Oracle) -> Result<(), String> {
             || is_refused(save, world, oracle)
             || is_stranded(save, world, oracle)
             || is_cut_off(&content, world)
-            || (world.ignored_at_end.contains(&(save.device, content))
-                && members.iter().all(|device| device.index != save.device));
+            || is_withdrawn(&content, world, oracle);
         if !(is_kept && is_exempt) {
             return Err(format!(
                 "the save {} [{:?} at {:?} on device {}]",
@@ -130,5 +129,14 @@ fn is_cut_off(content: &ContentHash, world: &World) -> bool {
                 && put.moved_from.as_ref().is_some_and(lacks_source)
                 && contents.all(|counted| counted != *content)
         })
+    })
+}
+
+/// Returns whether a user kept a file in an ignored path, and lost the right to publish it before the patterns were dropped.
+fn is_withdrawn(content: &ContentHash, world: &World, oracle: &Oracle) -> bool {
+    let members = world.insiders();
+    world.ignored_at_end.iter().any(|(device, path, ignored)| {
+        let member = members.iter().find(|member| member.index == *device);
+        ignored == content && member.is_none_or(|member| !oracle.rights.writable(&member.id).covers(path))
     })
 }

@@ -114,7 +114,8 @@ impl World {
                 if let Kind::File(bytes) = &inode.kind
                     && here.rules.is_ignored(path, false)
                 {
-                    self.ignored_at_end.insert((device, ContentHash::of(bytes)));
+                    self.ignored_at_end
+                        .insert((device, path.clone(), ContentHash::of(bytes)));
                 }
             }
             self.edit_patterns(device, Vec::clear)?;
