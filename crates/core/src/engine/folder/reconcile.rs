@@ -28,6 +28,7 @@ use self::fetching::Fetching;
 use self::file_sets::Ordering;
 use self::overtaken::Overtaken;
 use self::ready::ReadyPuts;
+use crate::engine::context::path_map::first_below;
 use crate::engine::context::times::Times;
 use crate::engine::io::InstallJob;
 use crate::engine::replica::versions::Want;
@@ -135,6 +136,8 @@ pub(in crate::engine) struct Work {
     /// Paths that wait for another path to make room (`waiting`).
     waiting: Vec<Queued>,
     ordering: Ordering,
+    /// Conflict copies that are removed once the file at another path has its new content, by that path.
+    resolved_copies: BTreeMap<RelPath, BTreeSet<RelPath>>,
     /// Whether anything has changed since `waiting` was last checked.
     moved_on: bool,
     pub(in crate::engine) fetching: Fetching,
@@ -238,6 +241,12 @@ impl Work {
         self.rescan_after.insert(path);
     }
 
+    /// Returns whether an install is in progress below a directory.
+    pub(super) fn is_busy_below(&self, dir: &RelPath) -> bool {
+        let next = first_below(dir).and_then(|first| self.busy.range(first..).next());
+        next.is_some_and(|next| next.is_below(dir))
+    }
+
     /// Like [`Work::rescan_after`], for all paths below another with an install in progress.
     pub(super) fn rescan_below_after(&mut self, path: &RelPath) {
         let busy = self.busy.iter().filter(|busy| busy.is_below(path));
@@ -247,6 +256,7 @@ impl Work {
     /// Sets the need of a path; returns whether it had one before.
     pub(super) fn set(&mut self, path: &RelPath, need: Option<Need>) -> bool {
         self.moved_on = true;
+        self.release_copies_of(path);
         let old = self.needs.get(path).map(|state| (state.need, state.stage));
         if old.map(|(was, _)| was) != need {
             self.lingering.remove(path);
