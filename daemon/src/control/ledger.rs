@@ -14,7 +14,8 @@ use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use self::convert::{Shown, token};
+use self::convert::token;
+use self::items::Shown;
 use super::history::{Reply, STREAM_QUEUE};
 use super::service::Rpcs;
 use super::status::{from_error, invalid};

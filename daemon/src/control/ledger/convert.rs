@@ -1,40 +1,13 @@
 //! Converts ledger events to messages.
 
-use std::collections::BTreeSet;
-
-use p2p_sync_core::ids::Dot;
 use p2p_sync_core::ledger::{EventKind, Header};
-use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::error_chain;
 use p2p_sync_proto::v1;
 
+use super::items::Shown;
 use crate::control::{convert, history};
 use crate::sync::api::StatusSnapshot;
 use crate::sync::api::ledger::{FollowPart, JudgedEvent, VerifyStep};
-
-/// The parts of an event that are shown.
-#[derive(Debug, Clone)]
-pub(super) struct Shown {
-    /// Items at most.
-    pub(super) items: usize,
-    /// Only items of this path.
-    pub(super) path: Option<RelPath>,
-    /// The signed bytes, too.
-    pub(super) bytes: bool,
-    /// Set to omit bookkeeping; holds the automatic locks that the events end.
-    pub(super) brief: Option<BTreeSet<Dot>>,
-}
-
-impl Shown {
-    pub(super) const fn all() -> Self {
-        Self {
-            items: usize::MAX,
-            path: None,
-            bytes: true,
-            brief: None,
-        }
-    }
-}
 
 /// Returns an event as a message; `names` are the devices' names.
 pub(super) fn event(judged: &JudgedEvent, shown: &Shown, names: &StatusSnapshot) -> v1::Event {

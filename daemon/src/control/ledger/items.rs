@@ -10,11 +10,34 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::event_item::What;
 use p2p_sync_proto::words::device_text;
 
-use super::convert::Shown;
 use crate::control::service::Rpcs;
 use crate::control::{convert, history, merges};
 use crate::sync::api::ledger::{EventRef, JudgedEvent};
 use crate::sync::api::{ControlCommand, LedgerCommand, StatusSnapshot};
+
+/// The parts of an event that are shown.
+#[derive(Debug, Clone)]
+pub(super) struct Shown {
+    /// Items at most.
+    pub(super) items: usize,
+    /// Only items of this path.
+    pub(super) path: Option<RelPath>,
+    /// The signed bytes, too.
+    pub(super) bytes: bool,
+    /// Set to omit bookkeeping; holds the automatic locks that the events end.
+    pub(super) brief: Option<BTreeSet<Dot>>,
+}
+
+impl Shown {
+    pub(super) const fn all() -> Self {
+        Self {
+            items: usize::MAX,
+            path: None,
+            bytes: true,
+            brief: None,
+        }
+    }
+}
 
 const TAG_CAPABILITIES: u64 = 24;
 const TAG_DIR_MOVE: u64 = 25;

@@ -7,7 +7,7 @@
 use std::time::SystemTime;
 
 use p2p_sync_core::engine::StateView as _;
-use p2p_sync_core::engine::lineage::former_versions;
+use p2p_sync_core::engine::lineage::{DirRenames, former_versions};
 use p2p_sync_core::fold::names::{self, Words};
 use p2p_sync_core::fold::{Operation, PathState, Rebuilt, Version};
 use p2p_sync_core::ids::{ContentHash, Dot};
@@ -17,7 +17,6 @@ use p2p_sync_core::tree::{Entry, Node};
 use p2p_sync_folder::installer::{Kept, KeptFile};
 
 use super::events::Events;
-use super::renames::path_then;
 use crate::store::StoreView;
 use crate::sync::api::ControlError;
 use crate::sync::api::history::{AtHand, HistoryPage, PathVersion, Pick};
@@ -294,6 +293,29 @@ pub(super) fn then(view: &StoreView, path: &RelPath, before_ms: u64) -> Option<V
     let mut versions = view.versions_of(path);
     versions.retain(|version| version.hlc.wall_ms() < before_ms);
     fold(versions).winner().cloned()
+}
+
+/// Returns the name that a file or directory had at a time. Whatever had the given name at that time takes precedence.
+pub(super) fn path_then(view: &StoreView, path: &RelPath, before_ms: u64) -> RelPath {
+    if existed(view, path, before_ms) {
+        return path.clone();
+    }
+    let with_dir = DirRenames::since(view, before_ms).path_then(path);
+    if with_dir != *path && existed(view, &with_dir, before_ms) {
+        return with_dir;
+    }
+    let former = former_versions(view, path).into_iter().find(|(name, versions)| {
+        then(view, name, before_ms)
+            .is_some_and(|then| then.entry.is_some() && versions.iter().any(|own| own.dot == then.dot))
+    });
+    former.map_or_else(|| path.clone(), |(name, _)| name)
+}
+
+/// A directory can exist without a version of its own.
+pub(super) fn existed(view: &StoreView, path: &RelPath, before_ms: u64) -> bool {
+    let was_there = |path: &RelPath| then(view, path, before_ms).is_some_and(|it| it.entry.is_some());
+    let next = |after: Option<&RelPath>| view.next_with_history(Some(path), after);
+    was_there(path) || std::iter::successors(next(None), |after| next(Some(after))).any(|it| was_there(&it))
 }
 
 /// Folds versions; their order respects what each had seen.

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use p2p_sync_core::engine::StateView as _;
-use p2p_sync_core::engine::lineage::{DirRenames, former_versions};
+use p2p_sync_core::engine::lineage::DirRenames;
 use p2p_sync_core::rel_path::RelPath;
 
-use super::lookup;
+use super::lookup::{existed, path_then};
 use crate::store::StoreView;
 
 /// The part of the folder that a restore by time covers.
@@ -44,29 +44,6 @@ impl Scope {
         });
         moved.unwrap_or_else(|| path.clone())
     }
-}
-
-/// Returns the name that a file or directory had at a time. Whatever had the given name at that time takes precedence.
-pub(super) fn path_then(view: &StoreView, path: &RelPath, before_ms: u64) -> RelPath {
-    if existed(view, path, before_ms) {
-        return path.clone();
-    }
-    let with_dir = DirRenames::since(view, before_ms).path_then(path);
-    if with_dir != *path && existed(view, &with_dir, before_ms) {
-        return with_dir;
-    }
-    let former = former_versions(view, path).into_iter().find(|(name, versions)| {
-        lookup::then(view, name, before_ms)
-            .is_some_and(|then| then.entry.is_some() && versions.iter().any(|own| own.dot == then.dot))
-    });
-    former.map_or_else(|| path.clone(), |(name, _)| name)
-}
-
-/// A directory can exist without a version of its own.
-fn existed(view: &StoreView, path: &RelPath, before_ms: u64) -> bool {
-    let was_there = |path: &RelPath| lookup::then(view, path, before_ms).is_some_and(|it| it.entry.is_some());
-    let next = |after: Option<&RelPath>| view.next_with_history(Some(path), after);
-    was_there(path) || std::iter::successors(next(None), |after| next(Some(after))).any(|it| was_there(&it))
 }
 
 fn is_live(view: &StoreView, dir: &RelPath) -> bool {
