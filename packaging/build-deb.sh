@@ -45,6 +45,7 @@ put 644 systemd/p2p-sync-relay.service usr/lib/systemd/system/p2p-sync-relay.ser
 put 644 systemd/user/p2p-sync.service usr/lib/systemd/user/p2p-sync.service
 put 644 systemd/sysusers.conf usr/lib/sysusers.d/p2p-sync.conf
 put 644 systemd/tmpfiles.conf usr/lib/tmpfiles.d/p2p-sync.conf
+put 755 packaging/allow-folder usr/lib/p2p-sync/allow-folder
 put 644 packaging/config.toml etc/p2p-sync/config.toml
 put 644 packaging/prometheus/alerts.yml usr/share/p2p-sync/prometheus/alerts.yml
 put 644 packaging/debian/copyright usr/share/doc/p2p-sync/copyright

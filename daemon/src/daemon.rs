@@ -43,7 +43,7 @@ use crate::support::identity;
 use crate::sync::api::{Backend, COMMAND_QUEUE, ControlCommand, NOTIFICATION_QUEUE, StatusSnapshot};
 pub use crate::sync::event_loop::changing::{Changeable, Changer};
 use crate::sync::health::Health;
-pub(crate) use binding::make_private_dir;
+pub(crate) use binding::{make_folder_dir, make_private_dir};
 pub(crate) use repair::repair;
 pub(crate) use socket::bind_place as bind_socket;
 pub use socket::refuse_callers;
@@ -86,7 +86,7 @@ impl Daemon {
     pub(crate) fn start_with(options: Options, shared: Option<Shared>) -> Result<Self, DaemonError> {
         let started = SystemTime::now();
         binding::check(&options)?;
-        binding::make_private_dir(&options.folder)?;
+        binding::make_folder_dir(&options.folder)?;
         binding::make_private_dir(&options.state_dir)?;
         let (secret, fresh) = identity::load_or_create(&options.state_dir)?;
         let mut opened = tokio::task::block_in_place(|| Opened::open(&options))?;

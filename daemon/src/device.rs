@@ -13,6 +13,7 @@ mod plan;
 mod registry;
 mod reload;
 mod rpc;
+mod sandbox;
 mod sharing;
 mod sockets;
 mod supervisor;

@@ -163,7 +163,8 @@ fn serve(cli: &Cli, settings: Settings) -> ExitCode {
     });
     if let Err(error) = result {
         record_failure(Some(&folder), &error);
-        return fail(&error, EXIT_UNAVAILABLE);
+        let is_config = matches!(error, DaemonError::PrivateTmp { .. });
+        return fail(&error, if is_config { EXIT_CONFIG } else { EXIT_UNAVAILABLE });
     }
     ExitCode::SUCCESS
 }

@@ -191,10 +191,20 @@ fn place(options: &Options) -> PathBuf {
 
 /// Makes a directory, if it is missing, that only its owner can read.
 pub(crate) fn make_private_dir(path: &Path) -> Result<(), DaemonError> {
+    make_dir(path, 0o700)
+}
+
+/// Creates a missing folder. The system service's are open to its group where the parent's default ACL overrides the umask.
+pub(crate) fn make_folder_dir(path: &Path) -> Result<(), DaemonError> {
+    let is_shared = crate::support::systemd::sandboxed_unit().is_some_and(|unit| !unit.contains('@'));
+    make_dir(path, if is_shared { 0o770 } else { 0o700 })
+}
+
+fn make_dir(path: &Path, mode: u32) -> Result<(), DaemonError> {
     use std::os::unix::fs::DirBuilderExt;
     std::fs::DirBuilder::new()
         .recursive(true)
-        .mode(0o700)
+        .mode(mode)
         .create(path)
         .map_err(|source| DaemonError::MakeDir {
             path: path.to_owned(),

@@ -87,6 +87,15 @@ pub enum DaemonError {
         /// The folder that was added.
         added: PathBuf,
     },
+    /// The folder is in a directory of which the service has a private copy.
+    #[error("Cannot sync {}: the service has its own private {dir}, which you cannot see; choose a directory outside it",
+        folder.display())]
+    PrivateTmp {
+        /// The folder.
+        folder: PathBuf,
+        /// `/tmp` or `/var/tmp`.
+        dir: String,
+    },
     /// The network cannot be used.
     #[error("Cannot use the network")]
     Network(#[from] NetworkError),

@@ -116,7 +116,7 @@ fn former_state(
     salvage: &Salvage,
     me: ShortId,
 ) -> Result<Option<(Backup, bool)>, DaemonError> {
-    binding::make_private_dir(&options.folder)?;
+    binding::make_folder_dir(&options.folder)?;
     let journal = JournalService::new(&options.folder)?;
     let last = journal.last_own_log()?.map(|(log, _)| Backup::empty(log.group));
     let Some(mut backup) = salvage.backup().or(last) else {

@@ -10,7 +10,6 @@ use tokio::time::timeout;
 
 use super::hosts::Place;
 use super::plan::Plan;
-use super::supervisor::Supervisor;
 use super::{Device, locked};
 use crate::control::Served;
 use crate::daemon::{Changeable, Changer, DaemonError};
@@ -87,26 +86,6 @@ impl Folder {
             error: Mutex::default(),
             server: Mutex::default(),
         }
-    }
-
-    /// Starts the supervisor. With `must_start`, a first start that fails ends it, unless waiting can fix the cause.
-    pub(super) fn start(
-        self: &Arc<Self>,
-        device: &Arc<Device>,
-        rebind: bool,
-        must_start: bool,
-    ) -> Result<(), DaemonError> {
-        let spawned = Supervisor::new(Arc::clone(device), Arc::clone(self), rebind, must_start).and_then(
-            |supervisor| {
-                let thread = std::thread::Builder::new().name("folder".to_owned());
-                thread
-                    .spawn(|| supervisor.supervise())
-                    .map_err(DaemonError::Thread)
-            },
-        );
-        spawned
-            .map(drop)
-            .inspect_err(|_| drop(self.stage.send_replace(Stage::Ended)))
     }
 
     /// Waits until the folder runs or reports why it cannot.

@@ -1,18 +1,16 @@
 //! Combines the configuration and the registry into the list of folders, and checks that they do not overlap.
 
-use std::io::ErrorKind;
 use std::path::Path;
 
 use p2p_sync_core::engine::FolderMode;
 use p2p_sync_folder::word_file;
-use p2p_sync_proto::words::shell_word;
 
-use super::FolderError;
 use super::registry::{Entry, Registry};
+use super::{FolderError, sandbox};
 use crate::config::Settings;
 use crate::config::folders::{name_of_path, overlap};
 use crate::config::paths::states;
-use crate::daemon::{DaemonError, make_private_dir};
+use crate::daemon::{DaemonError, make_folder_dir};
 
 /// Where a folder is defined.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -147,12 +145,7 @@ pub(super) fn check_place(
             path.display()
         )))
     };
-    let mounts = std::fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
-    if let Some(dir) = private_tmp(&mounts, path) {
-        return refuse(format!(
-            "the service has its own private {dir}, which you cannot see; choose a directory outside it"
-        ));
-    }
+    sandbox::check_visible(path)?;
     if let Some(other) = others.iter().find(|other| overlap(path, other.path())) {
         let (name, place) = (&other.name, other.path().display());
         return refuse(
@@ -190,21 +183,9 @@ pub(super) fn check_place(
     }
 }
 
-/// Returns the directory above a path that systemd's `PrivateTmp` has replaced, according to a `mountinfo` table.
-fn private_tmp<'m>(mounts: &'m str, path: &Path) -> Option<&'m str> {
-    let mounts = mounts.lines().filter_map(|line| {
-        let mut fields = line.split(' ').skip(3);
-        fields.next().zip(fields.next())
-    });
-    let (source, point) = mounts
-        .filter(|(_, point)| path.starts_with(point))
-        .max_by_key(|(_, point)| point.len())?;
-    source.contains("/systemd-private-").then_some(point)
-}
-
 /// Creates a directory if it is missing, and checks that the daemon can write to it.
 pub(super) fn prepare(path: &Path) -> Result<(), FolderError> {
-    let made = match make_private_dir(path) {
+    let made = match make_folder_dir(path) {
         Err(DaemonError::MakeDir { source, .. }) => Err(source),
         _ => tempfile::tempfile_in(path).map(drop),
     };
@@ -213,57 +194,9 @@ pub(super) fn prepare(path: &Path) -> Result<(), FolderError> {
 
 /// Explains why a directory cannot be written.
 pub(super) fn unreachable(path: &Path, error: std::io::Error) -> FolderError {
-    let is_denied = matches!(
-        error.kind(),
-        ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem
-    );
-    // Only the sandboxed system units set this variable.
-    let unit = std::env::var("P2P_SYNC_UNIT").ok().filter(|_| is_denied);
     FolderError::Unreachable {
         path: path.to_owned(),
+        remedy: sandbox::remedy(path, error.kind()),
         error,
-        remedy: unit.map_or_else(String::new, |unit| sandbox_remedy(&unit, path)),
-    }
-}
-
-fn sandbox_remedy(unit: &str, path: &Path) -> String {
-    let (place, dir) = (shell_word(path), format!("/etc/systemd/system/{unit}.d"));
-    let user = unit
-        .split_once('@')
-        .map(|(_, user)| user.trim_end_matches(".service"));
-    let is_home = ["/home", "/root", "/run/user"]
-        .iter()
-        .any(|home| path.starts_with(home));
-    if is_home && user.is_none() {
-        return "\nThe system service cannot access home directories. Use the user service instead:\n  \
-            systemctl --user enable --now p2p-sync"
-            .to_owned();
-    }
-    let create = match user {
-        Some(user) => format!("sudo install -d -o {user} {place}"),
-        None => format!(
-            "sudo install -d -o p2p-sync -g p2p-sync -m 2770 {place}\n  sudo setfacl -m d:u::rwx,d:g::rwx,d:o::--- {place}"
-        ),
-    };
-    let line = shell_word(Path::new(&format!("ReadWritePaths=\"-{}\"", path.display())));
-    format!(
-        "\nThe service runs in a sandbox. Allow the path, then repeat the command:\n  {create}\n  sudo mkdir -p {dir}\n  \
-         printf '[Service]\\n%s\\n' {line} | sudo tee -a {dir}/folders.conf\n  sudo systemctl daemon-reload\n  \
-         sudo systemctl restart {unit}"
-    )
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_private_tmp_is_recognized_unless_a_shared_directory_is_mounted_in_it() {
-        let mounts = "1 0 8:1 / / ro - ext4 /dev/a rw\n\
-                      2 1 8:1 /var/tmp/systemd-private-1f-p2p-sync.service-x/tmp /var/tmp rw - ext4 /dev/a rw\n\
-                      3 2 8:1 /var/tmp/shared /var/tmp/shared rw - ext4 /dev/a rw\n";
-        let found = ["/var/tmp/a", "/var/tmp/shared/a", "/var/tmp2", "/srv/a"];
-        let found = found.map(|path| private_tmp(mounts, Path::new(path)));
-        assert_eq!(found, [Some("/var/tmp"), None, None, None]);
     }
 }

@@ -51,6 +51,28 @@ pub fn runtime() -> io::Result<Runtime> {
         .build()
 }
 
+impl Folder {
+    /// Starts the supervisor. With `must_start`, a first start that fails ends it, unless waiting can fix the cause.
+    pub(super) fn start(
+        self: &Arc<Self>,
+        device: &Arc<Device>,
+        rebind: bool,
+        must_start: bool,
+    ) -> Result<(), DaemonError> {
+        let spawned = Supervisor::new(Arc::clone(device), Arc::clone(self), rebind, must_start).and_then(
+            |supervisor| {
+                let thread = std::thread::Builder::new().name("folder".to_owned());
+                thread
+                    .spawn(|| supervisor.supervise())
+                    .map_err(DaemonError::Thread)
+            },
+        );
+        spawned
+            .map(drop)
+            .inspect_err(|_| drop(self.stage.send_replace(Stage::Ended)))
+    }
+}
+
 enum Next {
     Run,
     /// Report why the start failed until another attempt makes sense.
@@ -139,6 +161,9 @@ impl Supervisor {
     }
 
     async fn run(&mut self) -> Result<Next, DaemonError> {
+        if let Err(error) = super::sandbox::check_visible(&self.options.folder) {
+            return self.start_failed(error);
+        }
         let keep_alive = self.keep_alive();
         let (options, is_suspect) = (self.options.clone(), self.is_suspect);
         let repaired = tokio::select! {
@@ -256,6 +281,7 @@ impl Supervisor {
         let (name, chain) = (&self.folder.plan.name, error_chain(&error));
         let (why, damaged) = match &error {
             DaemonError::Unrecoverable { path, .. } => (error.to_string(), Some(path.clone())),
+            DaemonError::PrivateTmp { .. } => (chain.clone(), None),
             DaemonError::OtherFolder { folder, .. } => {
                 self.delay = self.delay.min(MAX_DELAY_MISSING);
                 let why = format!(

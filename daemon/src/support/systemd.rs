@@ -11,6 +11,11 @@ use sd_notify::NotifyState;
 /// Each part of a status line is cut to this many bytes; `systemctl status` shows one line.
 const MAX_STATUS_LEN: usize = 200;
 
+/// Returns the name of the unit, if it is one of the sandboxed system units; only those set the variable.
+pub(crate) fn sandboxed_unit() -> Option<String> {
+    std::env::var("P2P_SYNC_UNIT").ok()
+}
+
 /// Says that the daemon is ready: the control socket answers and recovery is done.
 pub fn ready() {
     send(&[NotifyState::Ready]);

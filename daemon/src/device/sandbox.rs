@@ -1,0 +1,122 @@
+//! The limits of the systemd units' sandboxes: which paths cannot be synced, and the command that allows one.
+
+use std::io::ErrorKind;
+use std::path::Path;
+
+use p2p_sync_proto::words::shell_word;
+
+use crate::daemon::DaemonError;
+use crate::support::systemd;
+
+/// Refuses a folder in a directory of which this service has a private copy, which no user sees.
+pub(super) fn check_visible(folder: &Path) -> Result<(), DaemonError> {
+    // A daemon that another service has started shares that service's /tmp with the programs that use the folder.
+    let is_main = std::env::var("SYSTEMD_EXEC_PID").is_ok_and(|pid| pid == std::process::id().to_string());
+    if !is_main && systemd::sandboxed_unit().is_none() {
+        return Ok(());
+    }
+    let mounts = std::fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
+    private_mount(&mounts, folder).map_or(Ok(()), |dir| {
+        Err(DaemonError::PrivateTmp {
+            folder: folder.to_owned(),
+            dir: dir.to_owned(),
+        })
+    })
+}
+
+/// Returns the directory above a path that systemd's `PrivateTmp` has replaced, according to a `mountinfo` table.
+fn private_mount<'m>(mounts: &'m str, path: &Path) -> Option<&'m str> {
+    let mounts = mounts.lines().filter_map(|line| {
+        let mut fields = line.split(' ').skip(3);
+        fields.next().zip(fields.next())
+    });
+    let (source, point) = mounts
+        .filter(|(_, point)| path.starts_with(point))
+        .max_by_key(|(_, point)| point.len())?;
+    source.contains("/systemd-private-").then_some(point)
+}
+
+/// Returns how to make a path writable for the service, on further lines; empty if the daemon is not sandboxed.
+pub(super) fn remedy(path: &Path, error: ErrorKind) -> String {
+    let is_denied = matches!(error, ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem);
+    let unit = systemd::sandboxed_unit().filter(|_| is_denied);
+    unit.map_or_else(String::new, |unit| remedy_for(&unit, path, error))
+}
+
+fn remedy_for(unit: &str, path: &Path, error: ErrorKind) -> String {
+    let (place, is_read_only) = (shell_word(path), error == ErrorKind::ReadOnlyFilesystem);
+    let is_home = ["/home", "/root", "/run/user"]
+        .iter()
+        .any(|home| path.starts_with(home));
+    let user = unit
+        .split_once('@')
+        .map(|(_, user)| user.trim_end_matches(".service"));
+    match user {
+        Some(_) if is_read_only => {
+            "\nSystem directories are read-only for the service; choose another path".to_owned()
+        }
+        Some(user) => format!(
+            "\nGive the directory to {user}, then repeat the command:\n  sudo install -d -o {user} {place}"
+        ),
+        None if is_home => {
+            "\nThe system service cannot access home directories. Use the user service instead:\n  \
+            systemctl --user enable --now p2p-sync"
+                .to_owned()
+        }
+        None if is_read_only || !path.exists() => format!(
+            "\nThe service is sandboxed. Use a directory in /srv/p2p-sync,\n\
+             or allow this one and then repeat the command:\n  sudo /usr/lib/p2p-sync/allow-folder {place}"
+        ),
+        None => format!(
+            "\nGive the service's group access to the files, then repeat the command:\n  \
+             sudo chgrp -R p2p-sync {place} && sudo chmod -R g+rwX {place}"
+        ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_private_tmp_is_recognized_unless_a_shared_directory_is_mounted_in_it() {
+        let mounts = "1 0 8:1 / / ro - ext4 /dev/a rw\n\
+                      2 1 8:1 /var/tmp/systemd-private-1f-p2p-sync.service-x/tmp /var/tmp rw - ext4 /dev/a rw\n\
+                      3 2 8:1 /var/tmp/shared /var/tmp/shared rw - ext4 /dev/a rw\n";
+        let found = ["/var/tmp/a", "/var/tmp/shared/a", "/var/tmp2", "/srv/a"];
+        let found = found.map(|path| private_mount(mounts, Path::new(path)));
+        assert_eq!(found, [Some("/var/tmp"), None, None, None]);
+    }
+
+    #[test]
+    fn each_remedy_is_one_command() {
+        let (denied, read_only) = (ErrorKind::PermissionDenied, ErrorKind::ReadOnlyFilesystem);
+        for (unit, path, error, command) in [
+            (
+                "p2p-sync.service",
+                Path::new("/opt/our team"),
+                read_only,
+                "allow-folder '/opt/our team'",
+            ),
+            (
+                "p2p-sync.service",
+                Path::new("/home/anna/Work"),
+                denied,
+                "systemctl --user",
+            ),
+            (
+                "p2p-sync@anna.service",
+                Path::new("/data"),
+                denied,
+                "install -d -o anna ",
+            ),
+        ] {
+            let remedy = remedy_for(unit, path, error);
+            let commands: Vec<_> = remedy.lines().filter(|line| line.starts_with("  ")).collect();
+            assert!(
+                matches!(commands[..], [only] if only.contains(command)),
+                "{remedy}"
+            );
+        }
+    }
+}
