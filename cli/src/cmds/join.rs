@@ -60,6 +60,9 @@ pub(crate) async fn run(
             name => pairing::join(session, name, choice).await,
         };
     }
+    if ticket.is_some() && !dry_run && !session.out.json && session.err_width().is_some() {
+        session.note("Contacting the group; if no member is reachable, this fails after a minute");
+    }
     let request = v1::JoinRequest {
         ticket: ticket.unwrap_or_default(),
         choice: choice.into(),

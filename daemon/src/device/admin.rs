@@ -27,6 +27,9 @@ use crate::sync::api::{ControlError, other_members};
 /// How long a folder may take to stop before a command gives up on it.
 const STOP_PATIENCE: Duration = Duration::from_secs(30);
 
+/// How long a change waits for the previous one, which can hang on a disk.
+const CHANGE_PATIENCE: Duration = Duration::from_secs(45);
+
 /// A request to add a folder.
 #[derive(Debug)]
 pub(crate) struct Addition {
@@ -269,7 +272,14 @@ impl Device {
     }
 
     pub(super) async fn begin_change(&self) -> Result<MutexGuard<'_, ()>, FolderError> {
-        let guard = self.changing.lock().await;
+        let guard = timeout(CHANGE_PATIENCE, self.changing.lock())
+            .await
+            .or_else(|_| {
+                refused(
+                    "Another change to the folders has not finished; check their disks and try again"
+                        .to_owned(),
+                )
+            })?;
         if *self.stopping.borrow() {
             return Err(ControlError::Stopping.into());
         }

@@ -14,16 +14,19 @@ use p2p_sync_core::ticket::Ticket;
 use p2p_sync_folder::clock;
 use p2p_sync_proto::words::escape;
 use tokio::sync::mpsc;
+use tokio::time::timeout;
 
 use super::plan::unique;
 use super::registry::StoredOffer;
 use super::{Device, Folder, FolderError, locked};
 use crate::config::folders::name_for;
 use crate::network::{Offer, ReceivedOffer};
-use crate::sync::api::{ControlCommand, Warning, other_members};
+use crate::sync::api::{ControlCommand, ControlError, Warning, other_members};
 use crate::sync::hooks::notices;
 
 const VALID_FOR: Duration = Duration::from_secs(7 * 24 * 3600);
+/// How long a folder may take to create the invite for an offer.
+const INVITE_PATIENCE: Duration = Duration::from_secs(20);
 /// Open offers of one device; further ones are refused, so that no member can displace another's.
 const MAX_OFFERS_PER_DEVICE: usize = 32;
 /// The shortest id prefix that selects a device.
@@ -104,7 +107,9 @@ impl Device {
         };
         let offer = Offer {
             name: name.clone(),
-            ticket: folder.ask(invite).await?,
+            ticket: timeout(INVITE_PATIENCE, folder.ask(invite))
+                .await
+                .map_err(|_| ControlError::TimedOut)??,
         };
         let sent = opener.send_offer(peer.device, &offer).await;
         sent.map_err(|_| {

@@ -69,6 +69,7 @@ impl EventLoop {
         | ControlCommand::Pairing(PairingCommand::Join { .. } | PairingCommand::List { .. }) = &command
         {
             self.let_users_join()?;
+            self.give_up_joins(true)?;
         }
         let (command, waiting) = match command {
             ControlCommand::Refresh { reply } => return self.refresh(reply),

@@ -24,7 +24,7 @@ impl EventLoop {
             PairingCommand::Join { name, choice, steps } => {
                 (PairCommand::Join { name }, WaitingPair::Join(steps, choice))
             }
-            PairingCommand::GivenUp => return self.give_up_joins(),
+            PairingCommand::GivenUp => return self.give_up_joins(false),
             PairingCommand::Approve {
                 device,
                 code,
@@ -51,11 +51,13 @@ impl EventLoop {
         self.input(Input::Command { id, command })
     }
 
-    /// Gives up the joins, and looks at the local network, whose callers are gone.
-    fn give_up_joins(&mut self) -> Result<(), LoopError> {
+    /// Gives up the joins, and looks at the local network, whose callers are gone. A join by ticket needs no caller, so it
+    /// continues until it `is_in_the_way` of another command.
+    pub(super) fn give_up_joins(&mut self, is_in_the_way: bool) -> Result<(), LoopError> {
         let is_gone = |waiting: &Waiting| match waiting {
             Waiting::Pair(WaitingPair::Join(steps, _)) => steps.is_closed(),
             Waiting::Pair(WaitingPair::List(reply)) => reply.is_closed(),
+            Waiting::Join(reply, _) => is_in_the_way && reply.is_closed(),
             _ => false,
         };
         let gone: Vec<CommandId> = self
