@@ -224,6 +224,18 @@ pub fn standing(progress: &Progress) -> Vec<String> {
         let verb = if is_one { one } else { many };
         Some(format!("{} {verb}", names(progress, holds)?))
     };
+    let away = line(Holds::Away, "is offline", "are offline");
+    if progress.differing > 0 {
+        let how = format!(
+            "from this folder in {}",
+            counted(progress.differing, "path", "paths")
+        );
+        let differs = |holds| line(holds, &format!("differs {how}"), &format!("differ {how}"));
+        return [differs(Holds::All), differs(Holds::Chosen), away]
+            .into_iter()
+            .flatten()
+            .collect();
+    }
     let all = if progress.local_only.is_empty() {
         line(Holds::All, "is up to date", "are up to date")
     } else {
@@ -238,7 +250,6 @@ pub fn standing(progress: &Progress) -> Vec<String> {
         "is up to date except for excluded directories",
         "are up to date except for excluded directories",
     );
-    let away = line(Holds::Away, "is offline", "are offline");
     all.into_iter().chain(chosen).chain(away).collect()
 }
 

@@ -102,6 +102,7 @@ fn progress(snapshot: &StatusSnapshot) -> v1::Progress {
         folder: Some(amount(&progress.folder)),
         unpublished: progress.unpublished,
         held: progress.held,
+        differing: snapshot.differing_paths(),
         local_only: local_only
             .map(|warning| warning.message.clone())
             .unwrap_or_default(),

@@ -71,6 +71,7 @@ pub(crate) fn sample() -> Progress {
         ],
         elsewhere: v1::Elsewhere::NotYet.into(),
         local_only: String::new(),
+        differing: 0,
     }
 }
 

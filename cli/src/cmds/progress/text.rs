@@ -27,7 +27,12 @@ pub(super) fn lines(progress: &v1::Progress, style: Style) -> Vec<String> {
     }
     let mut lines = Vec::new();
     let folder = progress.folder.unwrap_or_default();
-    if folder.files_to_go > 0 {
+    if progress.differing > 0 {
+        let paths = counted(progress.differing, "path differs", "paths differ");
+        lines.push(format!(
+            "This folder is send-only, and {paths}; see: syncctl status"
+        ));
+    } else if folder.files_to_go > 0 {
         lines.push(format!("Downloading {}", left(&folder)));
         lines.push(amount_line(&folder, style));
         lines.extend(files(progress, None, style));

@@ -78,7 +78,13 @@ fn describe(progress: &Progress) -> String {
     let have = names(progress, Holds::All).unwrap_or_default();
     let several = |holds: Holds| progress.devices.iter().filter(|it| it.holds() == holds).count() > 1;
     let verb = |holds| if several(holds) { "are" } else { "is" };
-    let mut text = format!("{have} {} up to date", verb(Holds::All));
+    let mut text = match progress.differing {
+        0 => format!("{have} {} up to date", verb(Holds::All)),
+        paths => format!(
+            "All changes were sent to {have}, but {}; see: syncctl status",
+            counted(paths, "path differs", "paths differ")
+        ),
+    };
     if let Some(away) = names(progress, Holds::Away) {
         text.push_str(&format!(
             "\n{away} {} offline and can sync from {have} later",

@@ -19,7 +19,7 @@ pub(in crate::control) fn peers(snapshot: &StatusSnapshot) -> Vec<v1::Peer> {
         .peers
         .iter()
         .filter(|p| Some(p.device) != own)
-        .map(peer);
+        .map(|status| peer(status, snapshot.differing_paths() > 0));
     let this = own.map(|id| v1::Peer {
         device: Some(own_device(id, snapshot)),
         role: optional_role(snapshot.engine.role).into(),
@@ -32,7 +32,7 @@ pub(in crate::control) fn peers(snapshot: &StatusSnapshot) -> Vec<v1::Peer> {
     this.into_iter().chain(listed).collect()
 }
 
-fn peer(peer: &PeerStatus) -> v1::Peer {
+fn peer(peer: &PeerStatus, differs: bool) -> v1::Peer {
     let state = match (peer.role, peer.connected) {
         (None, _) => v1::PeerState::Stranger,
         (Some(_), true) => v1::PeerState::Connected,
@@ -43,7 +43,7 @@ fn peer(peer: &PeerStatus) -> v1::Peer {
         role: optional_role(peer.role).into(),
         state: state.into(),
         address: peer.address.clone().unwrap_or_default(),
-        in_sync: peer.in_sync,
+        in_sync: peer.in_sync && !differs,
         near: peer.near,
         health: None,
     }

@@ -16,6 +16,15 @@ use super::{StatusSnapshot, Warning};
 const RESET_WARNING: Duration = Duration::from_secs(24 * 3600);
 
 impl StatusSnapshot {
+    /// Returns the number of paths in which a send-only folder differs from the group; 0 in the other modes.
+    pub(crate) fn differing_paths(&self) -> u64 {
+        let differs = self
+            .warnings
+            .iter()
+            .any(|warning| warning.code == crate::sync::progress::DIFFERS_WARNING);
+        if differs { self.engine.files_needed } else { 0 }
+    }
+
     /// Returns everything that needs the user's attention.
     #[must_use]
     pub fn all_warnings(&self) -> Vec<Warning> {

@@ -47,7 +47,7 @@ impl EventLoop {
     pub(super) fn mode_warning(&self, status: &Status) -> Option<Warning> {
         match self.engine.mode() {
             FolderMode::SendOnly if status.files_needed > 0 => Some(Warning {
-                code: "SEND_ONLY_DIFFERS",
+                code: crate::sync::progress::DIFFERS_WARNING,
                 message: format!(
                     "This folder is send-only, and {} from the group. To undo the other devices' changes: \
                      syncctl override",
