@@ -8,6 +8,7 @@ mod args;
 mod client;
 mod cmds;
 mod exit;
+mod hints;
 mod layout;
 mod output;
 mod view;
@@ -85,7 +86,7 @@ async fn run<'a>(
             Ok(parsed) => parsed,
             Err(error) => return show_usage(&error, out, err),
         };
-    let json = cli.global.json;
+    let (json, folder) = (cli.global.json, cli.global.folder.clone());
     let mut session = Session {
         ambiguity: announce::ambiguity(cli.command.as_ref()),
         path,
@@ -94,6 +95,7 @@ async fn run<'a>(
         input,
         out: Output {
             writer: out,
+            folder,
             json,
             is_terminal: pipe.is_some_and(|fd| fd.is_terminal()),
             pipe,
@@ -224,7 +226,8 @@ impl Session<'_> {
 
     /// Writes a message to stderr.
     pub(crate) fn note(&mut self, text: &str) {
-        let text = layout::wrap(text, self.err_width());
+        let text = hints::with_folder(text, self.out.folder.as_deref());
+        let text = layout::wrap(&text, self.err_width());
         // There is nowhere to report a failure of stderr.
         let _ = writeln!(self.err, "{text}");
     }

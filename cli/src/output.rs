@@ -21,6 +21,8 @@ const READER_CHECK: Duration = Duration::from_millis(250);
 pub(crate) struct Output<'a> {
     pub(crate) writer: &'a mut dyn Write,
     pub(crate) json: bool,
+    /// The folder that suggested commands must name.
+    pub(crate) folder: Option<String>,
     /// Whether it is a terminal.
     pub(crate) is_terminal: bool,
     /// What `writer` writes to, if that can lose its reader.
@@ -58,7 +60,10 @@ impl Output<'_> {
             to_json(json)
                 .map_err(|e| Failure::new(Exit::Software, "INTERNAL", format!("Cannot write JSON: {e}")))?
         } else {
-            layout::wrap(&text(), self.width())
+            layout::wrap(
+                &crate::hints::with_folder(&text(), self.folder.as_deref()),
+                self.width(),
+            )
         };
         if !out.ends_with('\n') {
             out.push('\n');
@@ -227,6 +232,7 @@ mod tests {
         let (reader, mut writer) = io::pipe().unwrap();
         let fd = writer.try_clone().unwrap();
         let output = Output {
+            folder: None,
             writer: &mut writer,
             json: false,
             is_terminal: false,

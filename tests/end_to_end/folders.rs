@@ -409,3 +409,83 @@ fn one_way_folders_neither_send_nor_apply_the_other_direction() -> Result<()> {
     ensure!(fs::read(source.join("first"))? != b"overwritten" && !source.join("local").exists());
     Ok(())
 }
+
+#[test]
+fn a_send_only_folder_that_differs_calls_no_peer_up_to_date() -> Result<()> {
+    let (anna, ben) = (Device::started("anna")?, Device::started("ben")?);
+    anna.ctl_ok([
+        "folder",
+        "add",
+        text(&dir(&anna, "photos")),
+        "--mode",
+        "send-only",
+    ])?;
+    let ticket = anna.ctl_ok(["--folder", "photos", "invite", "create", "--role", "editor"])?;
+    let joined = ben.ctl_ok(["join", ticket.trim(), "--path", text(&dir(&ben, "photos"))])?;
+    ensure!(joined.contains("see: syncctl --folder photos status"), "{joined}");
+    arrives(&anna, &ben, "photos", "first")?;
+    fs::write(dir(&ben, "photos").join("added"), "by ben")?;
+    let shown = |command| anna.ctl_ok(["--folder", "photos", command]);
+    for command in ["status", "progress"] {
+        let mut output = String::new();
+        until("the difference to be shown", || {
+            output = shown(command)?;
+            Ok(output.contains("ben differs from this folder in 1 path"))
+        })?;
+        ensure!(
+            !output.contains("up to date") && !output.contains("Download"),
+            "{output}"
+        );
+    }
+    let peers = anna.ctl_ok(["--folder", "photos", "peers", "--json"])?;
+    ensure!(!peers.contains(r#""in_sync":true"#), "{peers}");
+    let status = shown("status")?;
+    ensure!(status.contains(": syncctl --folder photos override"), "{status}");
+    anna.ctl_ok(["--folder", "photos", "override", "--yes"])?;
+    until("the folders to be equal", || {
+        Ok(shown("status")?.contains("ben is up to date"))
+    })
+}
+
+#[test]
+fn a_join_whose_caller_has_given_up_does_not_block_the_next() -> Result<()> {
+    let (mut gone, anna, ben) = (
+        Device::started("gone")?,
+        Device::started("anna")?,
+        Device::started("ben")?,
+    );
+    let unreachable = gone.invite()?;
+    gone.stop()?;
+    let work = dir(&ben, "work");
+    let place = ["--path", text(&work), "--name", "job", "--mode", "receive-only"];
+    // On a busy machine the time may be up before the folder is added.
+    until("an abandoned join", || {
+        let ctl = ben.ctl(["--timeout", "1s", "join", &unreachable].into_iter().chain(place))?;
+        ensure!(ctl.code == Some(75), "{ctl:?}");
+        Ok(ctl.stderr.contains("Folder: "))
+    })?;
+    ben.ctl_ok(["join", &anna.invite()?].into_iter().chain(place))?;
+    anna.write("note", "hello")?;
+    until("the file", || Ok(work.join("note").exists()))
+}
+
+#[test]
+fn an_offer_of_a_device_that_has_gone_can_be_accepted_later() -> Result<()> {
+    let (mut anna, ben) = (Device::started("anna")?, Device::started("ben")?);
+    ben.join(&anna.invite()?)?;
+    add(&anna, "work")?;
+    until("the offer to be sent", || {
+        Ok(anna.ctl(["folder", "share", "work", "ben"])?.code == Some(0))
+    })?;
+    anna.stop()?;
+    let work = dir(&ben, "work");
+    let accept = ["folder", "accept", "work", "--path", text(&work)];
+    refused(
+        &ben,
+        ["--timeout", "1s"].into_iter().chain(accept),
+        "did not respond",
+    )?;
+    anna.start()?;
+    ben.ctl_ok(accept)?;
+    arrives(&anna, &ben, "work", "note")
+}

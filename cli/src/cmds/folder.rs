@@ -8,13 +8,13 @@ use p2p_sync_proto::socket_path::real_path;
 use p2p_sync_proto::v1;
 use serde::Serialize;
 
-use super::{invite, join, status};
+use super::{invite, join};
 use crate::args::{FolderCommand, Mode, NewFolder};
 use crate::client::{self, Folders};
 use crate::exit::Failure;
-use crate::layout::table;
+use crate::layout::{WIDTH, table};
 use crate::output::{JsonPath, Stop, counted, escape, prose, shell, short};
-use crate::view::{StatusJson, role};
+use crate::view::{StatusJson, folder_state, role};
 use crate::{CALL_TIMEOUT, Session};
 
 /// Adding, moving and removing wait for a folder to start or stop.
@@ -47,6 +47,14 @@ const fn mode_name(mode: v1::FolderMode) -> &'static str {
         v1::FolderMode::Unspecified | v1::FolderMode::SendReceive => "send-receive",
         v1::FolderMode::SendOnly => "send-only",
         v1::FolderMode::ReceiveOnly => "receive-only",
+    }
+}
+
+const fn mode_to_proto(mode: Mode) -> v1::FolderMode {
+    match mode {
+        Mode::SendReceive => v1::FolderMode::SendReceive,
+        Mode::SendOnly => v1::FolderMode::SendOnly,
+        Mode::ReceiveOnly => v1::FolderMode::ReceiveOnly,
     }
 }
 
@@ -169,12 +177,7 @@ async fn add(
     new: NewFolder,
     join: Option<&str>,
 ) -> Result<v1::AddFolderResponse, Failure> {
-    let mode = match new.mode {
-        None => v1::FolderMode::Unspecified,
-        Some(Mode::SendReceive) => v1::FolderMode::SendReceive,
-        Some(Mode::SendOnly) => v1::FolderMode::SendOnly,
-        Some(Mode::ReceiveOnly) => v1::FolderMode::ReceiveOnly,
-    };
+    let mode = new.mode.map_or(v1::FolderMode::Unspecified, mode_to_proto);
     let ticket = join.filter(|join| super::pairing::lan_name(join).is_none());
     let request = v1::AddFolderRequest {
         path: absolute(session, directory),
@@ -206,9 +209,17 @@ pub(crate) async fn join_at(
     choice: v1::JoinChoice,
 ) -> Result<(), Stop> {
     let path = absolute(session, directory);
-    let is_plain = new.name.is_none() && new.mode.is_none();
+    // An earlier attempt that timed out may have added it.
+    let is_meant = |folder: &v1::Folder| {
+        folder.path == path
+            && new
+                .name
+                .as_ref()
+                .is_none_or(|name| name.eq_ignore_ascii_case(&folder.name))
+            && new.mode.is_none_or(|mode| mode_to_proto(mode) == folder.mode())
+    };
     let mut folders = fetch(session, true).await?.folders.into_iter();
-    let (folder, is_added) = match folders.find(|folder| folder.path == path && is_plain) {
+    let (folder, is_added) = match folders.find(is_meant) {
         Some(folder) => (folder, false),
         None => {
             let added = add(session, directory, new, Some(&ticket)).await?;
@@ -219,9 +230,11 @@ pub(crate) async fn join_at(
         session.note(&format!("Folder: {} ({})", escape(&folder.path), folder.name));
     }
     session.global.folder = Some(folder.name.clone());
+    session.out.folder = Some(folder.name.clone());
     let joined = join::run(session, Some(ticket), choice, false).await;
     // After a time-out the daemon may still be joining.
     if is_added && matches!(&joined, Err(Stop::Failed(failure)) if failure.grpc.is_some()) {
+        session.out.folder = None;
         remove(session, folder.name).await?;
     }
     joined
@@ -323,9 +336,15 @@ pub(super) fn render(list: &v1::ListFoldersResponse) -> String {
     let row = |folder: &v1::Folder| {
         let status = folder.status.clone().unwrap_or_default();
         let peers = status.peers.unwrap_or_default();
-        let mut state = match status.folder.as_ref().map(v1::FolderStatus::state) {
-            Some(v1::FolderState::Failed) => "failed".to_owned(),
-            _ => status::state(&status),
+        let mut state = match status
+            .folder
+            .as_ref()
+            .map(v1::FolderStatus::state)
+            .unwrap_or_default()
+        {
+            v1::FolderState::InSync if peers.total == 0 => "not shared yet".to_owned(),
+            v1::FolderState::InSync if peers.connected == 0 => "peers offline".to_owned(),
+            state => folder_state(state).replace('_', " "),
         };
         if !status.warnings.is_empty() {
             state += &format!(
@@ -349,7 +368,7 @@ pub(super) fn render(list: &v1::ListFoldersResponse) -> String {
         .collect();
     let mut text = match list.folders.len() {
         0 => "No folder is synced; add one with: syncctl folder add PATH\n".to_owned(),
-        _ => format!("{}\n", table(&rows).trim_end()),
+        _ => format!("{}\n", fitted(&rows).trim_end()),
     };
     let first = |test: fn(&v1::Status) -> bool| {
         list.folders
@@ -368,6 +387,29 @@ pub(super) fn render(list: &v1::ListFoldersResponse) -> String {
     text + &render_offers(list)
 }
 
+/// Aligns the rows of folders. If that is too wide, each path gets a line of its own below its row.
+fn fitted(rows: &[Vec<String>]) -> String {
+    let text = table(rows);
+    if text
+        .lines()
+        .all(|line| textwrap::core::display_width(line) <= WIDTH)
+    {
+        return text;
+    }
+    let (paths, cells): (Vec<_>, Vec<_>) = rows
+        .iter()
+        .filter_map(|row| row.split_last())
+        .map(|(path, cells)| (path, cells.to_vec()))
+        .unzip();
+    let narrow = table(&cells);
+    let lines = narrow.lines().zip(paths).enumerate();
+    let lines = lines.map(|(number, (line, path))| match number {
+        0 => format!("{line}\n"),
+        _ => format!("{line}\n  {path}\n"),
+    });
+    lines.collect()
+}
+
 pub(super) fn render_offers(list: &v1::ListFoldersResponse) -> String {
     let lines = list.offers.iter().map(|offer| {
         let (name, device) = (prose(&offer.name), offer.device.clone().unwrap_or_default());
@@ -379,4 +421,52 @@ pub(super) fn render_offers(list: &v1::ListFoldersResponse) -> String {
         )
     });
     lines.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn folder(name: &str, path: &str, state: v1::FolderState, total: u32) -> v1::Folder {
+        let mut status = crate::tests::sample_status();
+        status.warnings.clear();
+        status.folder.get_or_insert_default().set_state(state);
+        let peers = status.peers.get_or_insert_default();
+        (peers.connected, peers.total) = (0, total);
+        v1::Folder {
+            name: name.to_owned(),
+            path: path.into(),
+            status: Some(status),
+            ..v1::Folder::default()
+        }
+    }
+
+    #[test]
+    fn the_list_fits_80_columns() {
+        let mut list = v1::ListFoldersResponse {
+            folders: vec![
+                folder("sync", "/home/anna/Sync", v1::FolderState::InSync, 0),
+                folder("work", "/home/anna/Work", v1::FolderState::InSync, 2),
+                folder("club", "/home/anna/Club", v1::FolderState::Removed, 1),
+            ],
+            ..Default::default()
+        };
+        expect_test::expect![[r"
+            FOLDER  STATE           PEERS       PATH
+            sync    not shared yet  none        /home/anna/Sync
+            work    peers offline   0/2 online  /home/anna/Work
+            club    removed         0/1 online  /home/anna/Club
+        "]]
+        .assert_eq(&render(&list));
+        list.folders.truncate(2);
+        list.folders[1].path = "/home/anna/Documents/Customers/Northern region/Contracts".into();
+        expect_test::expect![[r"
+            FOLDER  STATE           PEERS
+            sync    not shared yet  none
+              /home/anna/Sync
+            work    peers offline   0/2 online
+              /home/anna/Documents/Customers/Northern region/Contracts
+        "]]
+        .assert_eq(&render(&list));
+    }
 }

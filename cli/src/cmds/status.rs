@@ -37,19 +37,7 @@ pub(crate) async fn run(session: &mut Session<'_>) -> Result<(), Stop> {
             peers: &peers,
         };
         let offers = folder::fetch(session, true).await.unwrap_or_default();
-        let mut text = text::render(&status, &rest, SystemTime::now(), session.out.width());
-        if let Some(name) = session
-            .global
-            .folder
-            .as_ref()
-            .filter(|_| text.contains("syncctl "))
-        {
-            text = format!(
-                "{}\n\nAdd --folder {} to these commands.\n",
-                text.trim_end(),
-                escape(name.as_bytes())
-            );
-        }
+        let text = text::render(&status, &rest, SystemTime::now());
         text + &folder::render_offers(&offers)
     };
     session.out.answer(&StatusJson::from(status), || text)

@@ -56,6 +56,7 @@ pub(crate) async fn run(
             is_terminal: false,
         },
         out: Output {
+            folder: session.out.folder.clone(),
             writer: &mut out,
             json: false,
             is_terminal: session.out.is_terminal,

@@ -10,7 +10,6 @@ pub(crate) use p2p_sync_proto::words::state;
 use crate::cmds::limit::speed as speed_limit;
 use crate::cmds::progress::{counted, lack, left, speed, standing};
 use crate::cmds::reach::{host_port, ways};
-use crate::layout::wrap;
 use crate::output::{escape, number, prose, short, span};
 use crate::view::role;
 use crate::when;
@@ -35,13 +34,8 @@ pub(super) struct Rest<'a> {
     pub(super) peers: &'a [v1::Peer],
 }
 
-/// Returns the status for people; lines are broken at `width` if there is one.
-pub(super) fn render(
-    status: &v1::Status,
-    Rest { progress, peers }: &Rest<'_>,
-    now: SystemTime,
-    width: Option<usize>,
-) -> String {
+/// Returns the status for people.
+pub(super) fn render(status: &v1::Status, Rest { progress, peers }: &Rest<'_>, now: SystemTime) -> String {
     let folder = status.folder.clone().unwrap_or_default();
     let mut rows = Rows::default();
     let until = folder
@@ -84,7 +78,7 @@ pub(super) fn render(
     rows.add("Device", &[device(status)]);
     rows.add("Address", &addresses(&status.listen_addresses));
     rows.add("Daemon", &[daemon(status, now)]);
-    wrap(&rows.text, width)
+    rows.text
 }
 
 #[derive(Default)]

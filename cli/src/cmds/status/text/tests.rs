@@ -4,6 +4,11 @@ use super::*;
 use crate::cmds::progress::tests::sample;
 use crate::tests::sample_status;
 
+/// Returns the status as a terminal of this width shows it.
+fn render(status: &v1::Status, rest: &Rest<'_>, now: SystemTime, width: Option<usize>) -> String {
+    crate::layout::wrap(&super::render(status, rest, now), width)
+}
+
 fn now() -> SystemTime {
     SystemTime::UNIX_EPOCH + Duration::from_secs(1_000_000 + 90_000)
 }
