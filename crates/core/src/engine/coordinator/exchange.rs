@@ -121,8 +121,7 @@ impl Parts {
             Asked::Hello | Asked::Redeem | Asked::TrustLan | Asked::Present => {
                 match self.joining.join_answered(
                     from,
-                    asked,
-                    result,
+                    (asked, result),
                     &self.merge,
                     &mut self.folder,
                     &mut self.peers,

@@ -40,8 +40,8 @@ impl Parts {
             match self.choosing.next_choice_step(&self.merge, &self.folder, cx) {
                 ChoiceStep::Ask => {}
                 ChoiceStep::Wait => return,
-                ChoiceStep::Publish(item, chosen) => {
-                    self.publish(EventKind::Admin, vec![item], cx);
+                ChoiceStep::Publish(items, chosen) => {
+                    self.publish(EventKind::Admin, items, cx);
                     return chosen.reply(&self.merge, &self.peers, cx);
                 }
             }

@@ -112,14 +112,13 @@ impl Joining {
     pub(in crate::engine) fn join_answered(
         &mut self,
         from: DeviceId,
-        asked: Asked,
-        result: Result<Response, RequestFailed>,
+        exchange: (Asked, Result<Response, RequestFailed>),
         merge: &Merge,
         folder: &mut Folder,
         peers: &mut Peers,
         cx: &mut Context<'_>,
     ) -> Option<JoinOutcome> {
-        match (asked, result) {
+        match exchange {
             (Asked::Hello, Ok(Response::Challenge { nonce })) => {
                 self.redeem(from, &nonce, merge, peers, cx);
             }

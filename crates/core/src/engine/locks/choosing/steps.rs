@@ -12,8 +12,7 @@ use crate::engine::peers::members::ChoiceNo;
 use crate::engine::peers::{Asked, Peers};
 use crate::ids::DeviceId;
 use crate::ledger::{Item, Voters};
-use crate::lock;
-use crate::lock::quorum;
+use crate::lock::{self, quorum};
 use crate::time::BootInstant;
 
 /// The time before a voter is notified again that a set was abandoned.
@@ -29,7 +28,7 @@ pub(in crate::engine) enum ChoiceStep {
     /// There are new questions for the voters.
     Ask,
     /// The new set is to be published.
-    Publish(Item, Box<Chosen>),
+    Publish(Vec<Item>, Chosen),
 }
 
 /// A set of voters that is being published.
@@ -103,7 +102,7 @@ impl Choosing {
             epoch: trying.next.epoch,
             set: trying.set,
         };
-        ChoiceStep::Publish(item, Box::new(chosen))
+        ChoiceStep::Publish(vec![item], chosen)
     }
 
     /// Returns the due notifications for the voters that may be sealed for abandoned sets.
