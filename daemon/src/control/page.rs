@@ -17,6 +17,7 @@ mod files;
 mod folders;
 mod frame;
 mod guard;
+mod icons;
 mod locks;
 mod log;
 mod mass_change;
@@ -34,6 +35,7 @@ mod server;
 mod sessions;
 mod site;
 mod time;
+mod ui;
 mod views;
 
 use std::io;

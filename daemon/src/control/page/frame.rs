@@ -16,15 +16,16 @@ use super::dashboard::DASHBOARD;
 use super::folders::List;
 use super::guard::Refusal;
 use super::sessions::Visitor;
+use super::ui::{self, icon};
 use super::{Server, questions};
 
-/// The views of a folder that can be reached from all others.
-const VIEWS: [(&str, &str); 5] = [
-    ("/", "Overview"),
-    ("/files", "Files"),
-    (QUESTIONS, "Pending"),
-    ("/members", "Members"),
-    ("/log", "Log"),
+/// The navigation of a folder: each view's path, name and icon.
+const VIEWS: &[(&str, &str, &str)] = &[
+    ("/", "Overview", "dashboard"),
+    ("/files", "Files", "folder"),
+    (QUESTIONS, "Pending", "inbox"),
+    ("/members", "Members", "members"),
+    ("/log", "Log", "log"),
 ];
 /// The one with a number beside its name.
 pub(super) const QUESTIONS: &str = "/questions";
@@ -68,44 +69,49 @@ impl Frame<'_> {
     pub(super) fn around(&self, title: &str, place: &str, view: &Markup) -> Response<Body> {
         let site = |folder: &v1::Folder| self.server.folders.site(&folder.name);
         let any = self.folder.into_iter().chain(&self.list.folders).find_map(site);
-        let device = any.map_or_else(
-            || "p2p-sync".to_owned(),
-            |site| escape(site.device_name().as_bytes()),
-        );
+        let device = any.map(|site| escape(site.device_name().as_bytes()));
+        let owner = device.as_deref().unwrap_or("p2p-sync");
         let suffix = match self.folder.filter(|_| !self.list.is_single()) {
-            Some(folder) => format!(" \u{b7} {} \u{b7} {device}", folder.name),
-            None => format!(" \u{b7} {device}"),
+            Some(folder) => format!(" \u{b7} {} \u{b7} {owner}", folder.name),
+            None => format!(" \u{b7} {owner}"),
         };
         let notice = self.server.sessions().told(self.visitor);
         let questions = self
             .folder
             .and_then(site)
             .map_or(0, |site| questions::count(&site));
-        let offers = self.list.offers.len();
-        let has_switcher = !self.list.is_single() || offers > 0 || self.folder.is_none();
+        let sign_out =
+            html! { button.quiet aria-label="Sign out" { (icon("sign-out")) span { "Sign out" } } };
         let page = html! {
             (DOCTYPE)
             html lang="en" {
                 (head(&format!("{title}{suffix}")))
-                body data-layout=(self.list.layout()) data-suffix=(suffix) {
+                body.app data-layout=(self.list.layout()) data-suffix=(suffix) {
                     a.skip href="#main" { "Skip to content" }
-                    header {
-                        p.device { (device) }
-                        @if has_switcher { (self.switcher(place)) }
+                    header.sidebar {
+                        (brand(device.as_deref()))
+                        (self.switcher(place))
                         @if self.folder.is_some() {
                             nav aria-label="Views" {
-                                @for (to, name) in VIEWS {
-                                    a href=(self.visitor.at(to)) aria-current=[(to == place).then_some("page")] {
-                                        (name)
-                                        @if to == QUESTIONS { (count(questions)) }
+                                @for (to, name, symbol) in VIEWS {
+                                    a href=(self.visitor.at(to)) aria-current=[(*to == place).then_some("page")] {
+                                        (icon(symbol)) (name)
+                                        @if *to == QUESTIONS { (count(questions)) }
                                     }
                                 }
                             }
+                        } @else {
+                            nav.folders aria-label="Folders" {
+                                a href=(DASHBOARD) aria-current=[(place == DASHBOARD).then_some("page")] {
+                                    (icon("dashboard")) "Dashboard"
+                                }
+                                @for folder in &self.list.folders { (self.folder_link(folder, "/")) }
+                            }
                         }
-                        (self.visitor.outside().form("/leave", &html! { button.quiet { "Sign out" } }))
+                        (self.visitor.outside().form("/leave", &sign_out))
                     }
-                    main id="main" {
-                        @if let Some(notice) = notice { p.notice role="status" { (notice) } }
+                    main id="main" tabindex="-1" {
+                        @if let Some(notice) = notice { (ui::notice(&notice)) }
                         (view)
                     }
                 }
@@ -114,25 +120,41 @@ impl Frame<'_> {
         page_of(&page)
     }
 
-    /// Returns the menu that leads to the same view of another folder.
+    /// Returns the menu that names the current folder, and leads to the same view of another.
     fn switcher(&self, place: &str) -> Markup {
         let current = self.folder.map(|folder| &*folder.name);
         let place = if current.is_some() { place } else { "/" };
-        let offers = count(self.list.offers.len());
+        let offers = self.list.offers.len();
         html! {
             details.switcher {
-                summary { (current.unwrap_or("All folders")) (offers) }
+                summary { (icon("folder")) span.clip { (current.unwrap_or("All folders")) } (count(offers)) (icon("chevron")) }
                 ul {
-                    li { a href=(DASHBOARD) aria-current=[current.is_none().then_some("true")] { "All folders" (offers) } }
-                    @for folder in &self.list.folders {
+                    @if !self.list.is_single() || offers > 0 {
                         li {
-                            a href={ (self.list.base(folder)) (place) }
-                                aria-current=[(current == Some(&*folder.name)).then_some("true")] { (folder.name) }
+                            a href=(DASHBOARD) aria-current=[current.is_none().then_some("true")] {
+                                (icon("dashboard")) "All folders" (count(offers))
+                            }
                         }
                     }
+                    @for folder in &self.list.folders { li { (self.folder_link(folder, place)) } }
                 }
             }
         }
+    }
+
+    fn folder_link(&self, folder: &v1::Folder, place: &str) -> Markup {
+        let is_current = self.folder.is_some_and(|current| current.name == folder.name);
+        html! {
+            a href={ (self.list.base(folder)) (place) } aria-current=[is_current.then_some("true")] {
+                (icon("folder")) span.clip { (folder.name) }
+            }
+        }
+    }
+}
+
+fn brand(device: Option<&str>) -> Markup {
+    html! {
+        div.brand { (icon("sync")) div { strong { "p2p-sync" } @if let Some(device) = device { span { (device) } } } }
     }
 }
 
@@ -195,7 +217,7 @@ pub(super) fn plain(title: &str, content: &Markup) -> Response<Body> {
         (DOCTYPE)
         html lang="en" {
             (head(title))
-            body { main { h1 { (title) } (content) } }
+            body.plain { main { (brand(None)) section { h1 { (title) } (content) } } }
         }
     };
     page_of(&page)
@@ -205,7 +227,7 @@ pub(super) fn plain(title: &str, content: &Markup) -> Response<Body> {
 pub(super) fn refusal(refusal: &Refusal) -> Response<Body> {
     let title = refusal.status.canonical_reason().unwrap_or("Error");
     let content = html! {
-        p { (refusal.why) }
+        p { (ui::message(&refusal.why)) }
         p { a href="/" { "Go to the overview" } }
     };
     let mut response = plain(title, &content);

@@ -12,6 +12,7 @@ use tonic::{Request, Status};
 use super::samples::{Graph, HEIGHT, WIDTH};
 use super::sessions::Visitor;
 use super::site::Report;
+use super::ui::Mood;
 use super::{Site, controls, locked};
 
 /// Lines of one kind that are shown; the rest is counted.
@@ -28,24 +29,6 @@ pub(super) struct Now {
     pub(super) peers: Vec<v1::Peer>,
     pub(super) progress: v1::Progress,
     graph: Option<Graph>,
-}
-
-/// How a person should feel.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Mood {
-    Well,
-    Busy,
-    Look,
-}
-
-impl Mood {
-    pub(super) const fn class(self) -> &'static str {
-        match self {
-            Self::Well => "well",
-            Self::Busy => "busy",
-            Self::Look => "look",
-        }
-    }
 }
 
 impl Report {

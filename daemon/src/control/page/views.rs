@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use maud::html;
-use p2p_sync_proto::words::escape;
 
 use super::dashboard::DASHBOARD;
 use super::frame::{self, QUESTIONS, Reply};
@@ -14,7 +13,9 @@ use super::now::Now;
 use super::query::{Query, link};
 use super::routes::Call;
 use super::site::{HUNG_AFTER, Report};
-use super::{Site, conflicts, controls, differences, files, locks, log, members, merges, parts, questions};
+use super::{
+    Site, conflicts, controls, differences, files, locks, log, members, merges, parts, questions, ui,
+};
 
 /// How long a view of one of several folders may take. A browser has only six connections for all folders.
 const VIEW_PATIENCE: Duration = Duration::from_secs(30);
@@ -118,6 +119,6 @@ async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply, Refusal> {
         None => visitor.at(&back),
     };
     // A failure is reported in the view that has the button.
-    let notice = outcome.unwrap_or_else(|status| escape(status.message().as_bytes()));
+    let notice = outcome.unwrap_or_else(|status| ui::failure(&status));
     Ok(Reply::Done { back, notice })
 }

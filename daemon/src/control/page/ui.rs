@@ -1,0 +1,128 @@
+//! The components that views are built from. `style.css` has their styles.
+
+use maud::{Markup, html};
+use p2p_sync_proto::words::escape;
+use tonic::Status;
+
+pub(super) use super::icons::icon;
+
+/// Marks a notice as a failure.
+const FAILURE: &str = "Error: ";
+
+/// The colour and icon of a state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Mood {
+    Well,
+    Busy,
+    /// Neither good nor bad, such as offline.
+    Idle,
+    /// Needs attention.
+    Look,
+    Bad,
+}
+
+impl Mood {
+    pub(super) const fn class(self) -> &'static str {
+        match self {
+            Self::Well => "well",
+            Self::Busy => "busy",
+            Self::Idle => "idle",
+            Self::Look => "look",
+            Self::Bad => "bad",
+        }
+    }
+
+    pub(super) const fn icon(self) -> &'static str {
+        match self {
+            Self::Well => "check",
+            Self::Busy => "sync",
+            Self::Idle => "info",
+            Self::Look => "alert",
+            Self::Bad => "error",
+        }
+    }
+}
+
+/// Returns a short state in its colour.
+pub(super) fn badge(mood: Mood, text: &str) -> Markup {
+    html! { span class={ "badge " (mood.class()) } { (text) } }
+}
+
+/// Returns an icon on a coloured square.
+pub(super) fn tile(mood: Mood, name: &str) -> Markup {
+    html! { span class={ "tile " (mood.class()) } { (icon(name)) } }
+}
+
+/// Returns a page's title, with a line below it unless `about` is empty, and its main buttons.
+pub(super) fn heading(title: &str, about: &str, actions: &Markup) -> Markup {
+    html! {
+        div.heading {
+            div { h1 { (title) } @if !about.is_empty() { p { (about) } } }
+            (acts(actions))
+        }
+    }
+}
+
+/// Returns an entry of a `ul.rows`.
+pub(super) fn row(tile: &Markup, content: &Markup, actions: &Markup) -> Markup {
+    html! { li { (tile) div.row { div { (content) } (acts(actions)) } } }
+}
+
+fn acts(actions: &Markup) -> Markup {
+    html! { @if !actions.0.is_empty() { div.acts { (actions) } } }
+}
+
+/// Returns the placeholder for an empty list.
+pub(super) fn empty(name: &str, title: &str, about: &str) -> Markup {
+    html! { div.empty { (icon(name)) strong { (title) } p { (about) } } }
+}
+
+/// Returns the text of the notice about a failed action.
+pub(super) fn failure(status: &Status) -> String {
+    let lines: Vec<String> = status
+        .message()
+        .lines()
+        .map(|line| escape(line.as_bytes()))
+        .collect();
+    format!("{FAILURE}{}", lines.join("\n"))
+}
+
+/// Returns the banner with an action's result, which is a success unless it comes from [`failure`].
+pub(super) fn notice(text: &str) -> Markup {
+    let (mood, role, text) = match text.strip_prefix(FAILURE) {
+        Some(text) => (Mood::Bad, "alert", text),
+        None => (Mood::Well, "status", text),
+    };
+    html! {
+        div class={ "notice " (mood.class()) } role=(role) {
+            (icon(mood.icon()))
+            div { @for line in text.lines() { p { (message(line)) } } }
+        }
+    }
+}
+
+/// Returns a message of the daemon with its commands set as code.
+pub(super) fn message(text: &str) -> Markup {
+    let Some(start) = text.find("syncctl ") else {
+        return html! { (text) };
+    };
+    let (before, rest) = text.split_at(start);
+    let ends = ["; ", ". ", ", ", " (", " or "]
+        .iter()
+        .filter_map(|end| rest.find(end));
+    let (command, after) = rest.split_at(ends.min().unwrap_or(rest.len()));
+    html! { (before) code { (command) } (message(after)) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn commands_in_a_message_are_code_and_everything_is_escaped() {
+        assert_eq!(
+            message("<a> failed. Run: syncctl why <a>; then: syncctl rescan").0,
+            "&lt;a&gt; failed. Run: <code>syncctl why &lt;a&gt;</code>; then: <code>syncctl rescan</code>"
+        );
+    }
+}
