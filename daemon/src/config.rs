@@ -20,6 +20,7 @@ mod retention;
 mod scrub;
 mod show;
 mod values;
+pub(crate) mod web;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -44,6 +45,8 @@ pub(crate) use notify::NOTICE;
 pub use retention::MaxSize;
 pub(crate) use scrub::DEFAULT as DEFAULT_SCRUB_INTERVAL;
 use values::Values;
+pub(crate) use web::Origin;
+pub use web::Web;
 
 /// The exit code for a configuration error (EX_CONFIG); systemd does not start the daemon again after it.
 pub const EXIT_CONFIG: u8 = 78;
@@ -59,7 +62,7 @@ const ENV_LOG: &str = "P2P_SYNC_LOG";
 const DEFAULT_LOG: &str = "info";
 
 /// The keys that a reload applies; all others need a restart.
-pub(crate) const CHANGEABLE: [&str; 17] = [
+pub(crate) const CHANGEABLE: [&str; 24] = [
     "daemon.log",
     "folder.default_ignores",
     "folder.ignore",
@@ -77,6 +80,13 @@ pub(crate) const CHANGEABLE: [&str; 17] = [
     "network.peers",
     "versions.keep",
     "versions.max_size",
+    "web.add_folders",
+    "web.cert",
+    "web.key",
+    "web.listen",
+    "web.public_urls",
+    "web.tls",
+    "web.trusted_proxies",
 ];
 
 /// Why the daemon cannot be configured.
@@ -184,6 +194,8 @@ pub struct Settings {
     pub absent_after: Duration,
     /// Where Prometheus metrics are served; `None`: nowhere.
     pub metrics_listen: Option<SocketAddr>,
+    /// The web UI's fixed address.
+    pub web: Web,
     /// Bytes of one author's events in the ledger above which there is a warning; 0: never.
     pub author_quota: u64,
     /// What the log shows: a level, or `target=level,…`.
@@ -216,6 +228,7 @@ impl Settings {
             peers: next.peers,
             keep_versions: next.keep_versions,
             max_versions: next.max_versions,
+            web: next.web,
             ..self.clone()
         };
         now.folders.declared = next.folders.declared;
@@ -272,6 +285,7 @@ impl Settings {
             return Err(mistakes.into_error());
         };
         merge_with::check_outside(&places.folder, &values.merge_with, environment)?;
+        values.web.check()?;
         let (log, passed_over) = log(layer.daemon.log, environment);
         Ok(Self {
             name: values.name,
@@ -308,6 +322,7 @@ impl Settings {
             arrived_command: layer.notify.arrived.unwrap_or_default(),
             absent_after: values.absent_after,
             metrics_listen: values.metrics_listen,
+            web: values.web,
             speed_limits: values.speed_limits,
             keep_versions: values.keep_versions,
             merge_texts: layer.folder.merge_texts.unwrap_or(true),

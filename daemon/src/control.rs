@@ -51,7 +51,7 @@ pub(crate) use caller::require_own_user;
 pub use caller::{Access, Reach};
 pub(crate) use convert::summary;
 pub(crate) use merges::describe as describe_merge;
-pub(crate) use page::{FolderSource, Pages, WebUi};
+pub(crate) use page::{FolderSource, Pages, WebAccess, WebUi};
 pub use server::{ControlService, ServeError, refuse_waiting};
 pub(crate) use server::{Router, Served, Target, serve_folders};
 pub use socket::{ControlSocket, SocketError};

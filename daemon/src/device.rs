@@ -32,6 +32,7 @@ use self::registry::Registry;
 pub use self::supervisor::runtime;
 use crate::config::Settings;
 use crate::control::metrics::Exporter;
+use crate::control::{WebAccess, WebUi};
 use crate::daemon::DaemonError;
 use crate::network::ReceivedOffer;
 use crate::support::systemd;
@@ -61,7 +62,8 @@ pub(crate) struct Device {
     runtime: tokio::runtime::Handle,
     stopping: watch::Sender<bool>,
     servers: Mutex<Vec<JoinHandle<()>>>,
-    web_ui: crate::control::WebUi,
+    web_ui: WebUi,
+    web_access: WebAccess,
 }
 
 /// No invariant spans a panic under these locks.
@@ -83,10 +85,13 @@ impl Device {
             .unwrap_or(&settings.state_dir);
         let metrics = settings.metrics_listen.map(Exporter::start).transpose();
         let (offers, received) = mpsc::channel(OFFER_QUEUE);
+        let web_ui = WebUi::default();
         let device = Arc::new(Self {
             hosts: Hosts::new(&settings, home, &plans)?,
             limiter: Limiter::new(home, settings.speed_limits.clone()),
             metrics: metrics.map_err(DaemonError::Thread)?,
+            web_access: WebAccess::new(&settings.folders.registry, web_ui.clone()),
+            web_ui,
             settings: Mutex::new(settings),
             folders: watch::Sender::default(),
             registry: Mutex::new(registry),
@@ -96,7 +101,6 @@ impl Device {
             runtime: tokio::runtime::Handle::current(),
             stopping: watch::Sender::new(false),
             servers: Mutex::default(),
-            web_ui: crate::control::WebUi::default(),
         });
         device.publish_retired();
         // All get their place at the port before the first one runs.
@@ -129,6 +133,7 @@ impl Device {
             result = settled => result?,
             () = systemd::keep_alive() => {}
         }
+        self.serve_web_ui().await;
         self.serve_sockets()?;
         tokio::spawn(feed_watchdog(self.folders.subscribe()));
         systemd::ready();
@@ -142,6 +147,7 @@ impl Device {
         }
         self.stopping.send_replace(true);
         let _changing = self.changing.lock().await;
+        self.web_access.stop().await;
         let folders = self.folders.send_replace(Vec::new());
         let mut results = futures::future::join_all(folders.iter().map(|folder| folder.stop())).await;
         self.hosts.stop().await;

@@ -58,6 +58,7 @@ mod switching_off;
 mod three_devices;
 mod waiting;
 mod watching;
+mod web_access;
 
 use anyhow::{Result, ensure};
 use p2p_sync_tests::harness::{Device, Group, PATIENCE, Tree, wait_until};

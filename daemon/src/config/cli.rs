@@ -5,7 +5,9 @@ use std::path::PathBuf;
 use clap::Parser;
 use p2p_sync_manual::Shell;
 
-use super::layer::{Control, Daemon, Folder, Layer, Ledger, Limit, Lock, Metrics, Network, Notify, Versions};
+use super::layer::{
+    Control, Daemon, Folder, Layer, Ledger, Limit, Lock, Metrics, Network, Notify, Versions, Web,
+};
 use crate::transfer::bandwidth::Rule;
 
 /// Sync a folder between devices, peer to peer.
@@ -188,6 +190,7 @@ impl Cli {
             versions: Versions::default(),
             ledger: Ledger::default(),
             notify: Notify::default(),
+            web: Web::default(),
             metrics: Metrics::default(),
         }
     }

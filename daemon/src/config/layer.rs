@@ -10,7 +10,7 @@ use super::ConfigError;
 use crate::config::paths::Environment;
 
 /// The sections and their keys, as the file and the environment spell them.
-pub(super) const KEYS: [(&str, &[&str]); 10] = [
+pub(super) const KEYS: [(&str, &[&str]); 11] = [
     ("daemon", &["name", "state_dir", "log"]),
     (
         "folder",
@@ -58,6 +58,18 @@ pub(super) const KEYS: [(&str, &[&str]); 10] = [
     ("notify", &["command", "arrived", "absent_after"]),
     ("metrics", &["listen"]),
     ("lock", &["automatic", "documents"]),
+    (
+        "web",
+        &[
+            "listen",
+            "tls",
+            "cert",
+            "key",
+            "public_urls",
+            "trusted_proxies",
+            "add_folders",
+        ],
+    ),
 ];
 
 /// Variables that begin like configuration but are not.
@@ -94,6 +106,8 @@ pub struct Layer {
     pub metrics: Metrics,
     /// `[lock]`.
     pub lock: Lock,
+    /// `[web]`.
+    pub web: Web,
 }
 
 /// `[daemon]`.
@@ -238,6 +252,26 @@ pub struct Metrics {
     pub listen: Option<String>,
 }
 
+/// `[web]`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(default)]
+pub struct Web {
+    /// The fixed address of the web UI.
+    pub listen: Option<String>,
+    /// Whether it uses HTTPS.
+    pub tls: Option<bool>,
+    /// The file with the certificate chain.
+    pub cert: Option<PathBuf>,
+    /// The file with the certificate's private key.
+    pub key: Option<PathBuf>,
+    /// Further URLs under which browsers reach it.
+    pub public_urls: Option<Vec<String>>,
+    /// The proxies whose `X-Forwarded-For` header is believed.
+    pub trusted_proxies: Option<Vec<String>>,
+    /// Whether a password session may add folders.
+    pub add_folders: Option<bool>,
+}
+
 /// The value of `folder.mode`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
@@ -323,6 +357,13 @@ impl Layer {
         fill(&mut self.notify.arrived, lower.notify.arrived);
         fill(&mut self.notify.absent_after, lower.notify.absent_after);
         fill(&mut self.metrics.listen, lower.metrics.listen);
+        fill(&mut self.web.listen, lower.web.listen);
+        fill(&mut self.web.tls, lower.web.tls);
+        fill(&mut self.web.cert, lower.web.cert);
+        fill(&mut self.web.key, lower.web.key);
+        fill(&mut self.web.public_urls, lower.web.public_urls);
+        fill(&mut self.web.trusted_proxies, lower.web.trusted_proxies);
+        fill(&mut self.web.add_folders, lower.web.add_folders);
     }
 }
 
@@ -408,6 +449,11 @@ impl Layer {
             ("metrics", "listen") => self.metrics.listen = Some(text.to_owned()),
             ("versions", "keep_deleted") => self.versions.keep_deleted = Some(boolean()?),
             ("versions", "max_size") => self.versions.max_size = Some(text.to_owned()),
+            ("web", "listen") => self.web.listen = Some(text.to_owned()),
+            ("web", "tls") => self.web.tls = Some(boolean()?),
+            ("web", "public_urls") => self.web.public_urls = Some(list()),
+            ("web", "trusted_proxies") => self.web.trusted_proxies = Some(list()),
+            ("web", "add_folders") => self.web.add_folders = Some(boolean()?),
             _ => return self.set_path(section, key, PathBuf::from(text)),
         }
         Ok(())
@@ -418,6 +464,8 @@ impl Layer {
             ("daemon", "state_dir") => self.daemon.state_dir = Some(path),
             ("folder", "path") => self.folder.path = Some(path),
             ("control", "socket") => self.control.socket = Some(path),
+            ("web", "cert") => self.web.cert = Some(path),
+            ("web", "key") => self.web.key = Some(path),
             _ => {
                 let keys = KEYS
                     .iter()

@@ -8,7 +8,7 @@ use p2p_sync_folder::free_space::Reserve;
 use toml::Value;
 
 use super::retention::{self, MaxSize};
-use super::{Settings, monitoring};
+use super::{Settings, Web, monitoring};
 use crate::config::paths::SocketPlace;
 use crate::transfer::bandwidth::Rule;
 
@@ -108,7 +108,7 @@ impl Settings {
         };
         let limits = &self.speed_limits;
         let rule = |rule: &Option<Rule>| text(&rule.clone().unwrap_or_default().to_string());
-        vec![
+        let mut entries = vec![
             set("daemon.name", text(&self.name)),
             primary_path("daemon.state_dir", &self.state_dir),
             set("daemon.log", text(&self.log)),
@@ -174,8 +174,26 @@ impl Settings {
                         .unwrap_or_default(),
                 ),
             ),
-        ]
+        ];
+        entries.extend(web_entries(&self.web));
+        entries
     }
+}
+
+fn web_entries(web: &Web) -> [Entry; 7] {
+    fn texts<T: ToString>(values: &[T]) -> Value {
+        list(&values.iter().map(T::to_string).collect::<Vec<_>>())
+    }
+    let listen = web.listen.map(|address| address.to_string()).unwrap_or_default();
+    [
+        entry("web.listen", text(&listen), false),
+        entry("web.tls", web.uses_tls().into(), web.tls.is_none()),
+        path("web.cert", &web.cert.clone().unwrap_or_default()),
+        path("web.key", &web.key.clone().unwrap_or_default()),
+        entry("web.public_urls", texts(&web.public_urls), false),
+        entry("web.trusted_proxies", texts(&web.trusted_proxies), false),
+        entry("web.add_folders", web.add_folders.into(), false),
+    ]
 }
 
 fn entry(key: &'static str, value: Value, is_open: bool) -> Entry {

@@ -10,7 +10,7 @@ use p2p_sync_folder::ignore_rules;
 use super::merge_with::{self, Programs};
 use super::mistakes::Mistakes;
 use super::retention::{self, MaxSize};
-use super::{ConfigError, Layer, ledger, limit, monitoring, notify, scrub};
+use super::{ConfigError, Layer, Web, ledger, limit, monitoring, notify, scrub};
 use crate::config::paths::Environment;
 use crate::support::address;
 use crate::transfer::bandwidth::Limits;
@@ -39,6 +39,7 @@ pub(super) struct Values {
     pub(super) max_versions: MaxSize,
     pub(super) author_quota: u64,
     pub(super) speed_limits: Limits,
+    pub(super) web: Web,
 }
 
 impl Values {
@@ -62,6 +63,7 @@ impl Values {
         let max_versions = mistakes.take(retention::max_size(versions.max_size.as_deref()));
         let author_quota = mistakes.take(ledger::author_quota(layer.ledger.author_quota.as_deref()));
         let speed_limits = limit::limits(&layer.limit, mistakes);
+        let web = Web::read(&layer.web, environment, mistakes);
         ignore?;
         Some(Self {
             name: name?,
@@ -79,6 +81,7 @@ impl Values {
             max_versions: max_versions?,
             author_quota: author_quota?,
             speed_limits: speed_limits?,
+            web: web?,
         })
     }
 }

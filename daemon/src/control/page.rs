@@ -1,15 +1,17 @@
-//! The web UI, for browsers on this machine.
+//! The web UI.
 //!
-//! It is off until `OpenPage` is called (`syncctl open`). One server for all folders then listens on a free port of
-//! 127.0.0.1 until the last session ends. All queries and actions are in-process RPCs. Its only state is the sessions, and each
-//! folder's last status and throughput samples, which are not persisted.
+//! One server serves all folders. `OpenPage` (`syncctl open`) starts a temporary one on a free port of 127.0.0.1, which runs until
+//! its last session ends; `page/access.rs` runs one at a fixed address, with a password. All queries and actions are in-process
+//! RPCs. Sessions, and each folder's last status and throughput samples, are not persisted.
 //!
 //! Any local user can connect to loopback, and browsers send the cookies of 127.0.0.1 to every port, so
-//! neither the login URL nor the cookie is sufficient. Each session is bound to one local user, and the
-//! kernel identifies the owner of each connection (`page/owner.rs`). `page/guard.rs` protects against other
+//! neither the login URL nor the cookie is sufficient there. Such a session is bound to one local user, and the
+//! kernel identifies the owner of each connection (`page/owner.rs`). `page/guard.rs` and `page/origin.rs` protect against other
 //! sites in the same browser.
 
+mod access;
 mod conflicts;
+mod connections;
 mod controls;
 mod dashboard;
 mod differences;
@@ -20,13 +22,16 @@ mod guard;
 mod icons;
 mod locks;
 mod log;
+mod login;
 mod mass_change;
 mod members;
 mod merges;
 mod now;
 mod offers;
+mod origin;
 mod owner;
 mod parts;
+mod password;
 mod query;
 mod questions;
 mod routes;
@@ -34,12 +39,14 @@ mod samples;
 mod server;
 mod sessions;
 mod site;
+mod throttle;
 mod time;
+mod tls;
 mod ui;
 mod views;
 
 use std::io;
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
@@ -48,6 +55,8 @@ use p2p_sync_proto::{FOLDER_METADATA, reason, v1};
 use tokio::sync::watch;
 use tonic::{Request, Response, Status};
 
+use self::access::Fixed;
+pub(crate) use self::access::WebAccess;
 pub(crate) use self::folders::FolderSource;
 use self::folders::Folders;
 use self::sessions::{Sessions, TOKEN_LIFE};
@@ -55,10 +64,16 @@ pub(super) use self::site::Site;
 use super::caller::Caller;
 use super::status::{not_permitted, refused};
 
-/// A daemon's web UI server while it runs. The server takes itself out under this lock, so that no token is issued for one
-/// that is ending.
+/// The servers that accept links. A server is taken out under this lock, so that no token is issued for one that is ending.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct WebUi(Arc<Mutex<Option<Arc<Server>>>>);
+pub(crate) struct WebUi(Arc<Mutex<Servers>>);
+
+#[derive(Debug, Default)]
+struct Servers {
+    temporary: Option<Arc<Server>>,
+    /// The server at the fixed address, if it is for local browsers only.
+    fixed: Option<Arc<Server>>,
+}
 
 /// Answers `OpenPage` on one control socket.
 #[derive(Debug, Clone)]
@@ -73,12 +88,18 @@ pub(crate) struct Pages {
 /// The state of a running server.
 #[derive(Debug)]
 struct Server {
-    address: SocketAddrV4,
+    address: SocketAddr,
     folders: Folders,
     sessions: Mutex<Sessions>,
+    /// `None` for a temporary server.
+    fixed: Option<Fixed>,
 }
 
 impl Server {
+    fn web(&self) -> Option<&crate::config::Web> {
+        self.fixed.as_ref().map(|fixed| &fixed.web)
+    }
+
     fn sessions(&self) -> MutexGuard<'_, Sessions> {
         locked(&self.sessions)
     }
@@ -119,9 +140,9 @@ impl Pages {
     fn open(&self, uid: u32, base: &str) -> io::Result<String> {
         let secret = sessions::secret()?;
         let mut running = locked(&self.web_ui.0);
-        let server = match &*running {
+        let server = match running.fixed.as_ref().or(running.temporary.as_ref()) {
             Some(server) => Arc::clone(server),
-            None => Arc::clone(running.insert(self.start()?)),
+            None => Arc::clone(running.temporary.insert(self.start()?)),
         };
         server.sessions().issue(&secret, uid, Instant::now());
         Ok(format!("http://{}{base}/open?token={secret}", server.address))
@@ -130,11 +151,11 @@ impl Pages {
     fn start(&self) -> io::Result<Arc<Server>> {
         let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         listener.set_nonblocking(true)?;
-        let port = listener.local_addr()?.port();
         let server = Arc::new(Server {
-            address: SocketAddrV4::new(Ipv4Addr::LOCALHOST, port),
+            address: listener.local_addr()?,
             folders: self.folders.clone(),
             sessions: Mutex::default(),
+            fixed: None,
         });
         let listener = tokio::net::TcpListener::from_std(listener)?;
         tracing::info!(address = %server.address, "Web UI started");

@@ -53,6 +53,7 @@ impl Device {
             *locked(&folder.reloaded) = Some(to);
         }
         self.limiter.configure(next.speed_limits.clone());
+        self.web_access.configure(next.web.clone()).await;
         *locked(&self.settings) = next;
         let mut problems = Vec::new();
         for folder in ended {

@@ -7,6 +7,7 @@ use p2p_sync_folder::error_chain;
 use p2p_sync_proto::socket_path::folder_socket_name;
 use p2p_sync_proto::v1::folder_service_server::FolderServiceServer;
 use p2p_sync_proto::v1::page_service_server::PageServiceServer;
+use p2p_sync_proto::v1::web_service_server::WebServiceServer;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tonic::service::Routes;
@@ -22,6 +23,16 @@ impl Device {
     fn access(&self) -> Access {
         let settings = locked(&self.settings);
         Access::current(settings.group.clone(), settings.read_only_group.clone())
+    }
+
+    /// Starts the web UI at its fixed address, if one is configured.
+    pub(super) async fn serve_web_ui(self: &Arc<Self>) {
+        let web = locked(&self.settings).web.clone();
+        let folders = FolderRpcs {
+            device: Arc::downgrade(self),
+            bound: None,
+        };
+        self.web_access.start(web, Arc::new(folders)).await;
     }
 
     pub(super) fn serve_sockets(self: &Arc<Self>) -> Result<(), DaemonError> {
@@ -102,7 +113,9 @@ impl Device {
             bound: None,
         });
         let pages = Pages::of_device(self.web_ui.clone(), all, bound.clone(), self.stopping.subscribe());
-        let routes = Routes::new(FolderServiceServer::new(rpcs)).add_service(PageServiceServer::new(pages));
+        let routes = Routes::new(FolderServiceServer::new(rpcs))
+            .add_service(PageServiceServer::new(pages))
+            .add_service(WebServiceServer::new(self.web_access.clone()));
         let router = Router::new(routes, move |target| {
             let (device, bound) = (Weak::clone(&device), bound.clone());
             async move {

@@ -230,6 +230,7 @@ impl Supervisor {
     /// Makes a run visible to callers, the metrics, the notify hook and systemd.
     fn publish(&self, run: Run, health: Health) {
         let (name, folders) = (self.folder.plan.name.clone(), self.device.folders.subscribe());
+        health.lock().web_problem = Some(self.device.web_access.problem());
         if let Some(metrics) = &self.device.metrics {
             metrics.attach(self.folder.plan.path(), run.status.clone(), health);
         }

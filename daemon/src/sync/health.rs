@@ -66,6 +66,8 @@ pub(crate) struct State {
     pub(crate) absent_after: Duration,
     /// Why the metrics are configured but not served.
     pub(crate) metrics_error: Option<String>,
+    /// Why the web UI's settings are not in effect.
+    pub(crate) web_problem: Option<tokio::sync::watch::Receiver<Option<String>>>,
     pub(crate) report: Arc<Report>,
 }
 
@@ -79,6 +81,7 @@ impl Health {
             min_free,
             absent_after: DEFAULT_ABSENT_AFTER,
             metrics_error: None,
+            web_problem: None,
             report: Arc::default(),
         })))
     }

@@ -1,9 +1,9 @@
-//! Protects the web UI against cross-site requests, DNS rebinding and content injection.
+//! Protects the web UI against cross-site requests and content injection.
 //!
-//! Another site can send requests here under any host name that resolves to 127.0.0.1. So every request must
-//! name the literal address, and every action must come from one of the web UI's own forms.
+//! Every action must come from one of the web UI's own forms: it needs the right `Origin` header and the session's form token.
 
-use std::net::SocketAddrV4;
+use std::net::SocketAddr;
+use std::time::Duration;
 
 use axum::body::{Body, to_bytes};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
@@ -11,9 +11,12 @@ use tonic::Code;
 
 use super::query::Query;
 use super::sessions::Visitor;
+use crate::config::Origin;
 
 /// Bytes of a form: a few fields.
 const MAX_FORM: usize = 16 * 1024;
+/// How long a form may take to arrive.
+const FORM_TIME: Duration = Duration::from_secs(30);
 
 /// What every answer has. Its referrer policy lets browsers say where a form is from, which a stricter one does not.
 const HEADERS: [(&str, &str); 8] = [
@@ -73,28 +76,33 @@ pub(super) fn seal(headers: &mut HeaderMap) {
     }
 }
 
-/// Refuses a request that was meant for another name.
-pub(super) fn check_host(headers: &HeaderMap, own: SocketAddrV4) -> Result<(), Refusal> {
-    if is_only(headers, "host", &own.to_string()) {
-        return Ok(());
+/// Refuses a request that another site made the browser send.
+pub(super) fn check_origin(headers: &HeaderMap, own: &Origin) -> Result<(), Refusal> {
+    if only(headers, "origin") == Some(own.to_string().as_str()) {
+        Ok(())
+    } else {
+        Err(foreign())
     }
-    let why = format!("The web UI is only available at http://{own}");
-    Err(Refusal::new(StatusCode::MISDIRECTED_REQUEST, why))
+}
+
+/// Reads a form's fields, within limits on size and time.
+pub(super) async fn fields(body: Body) -> Result<Query, Refusal> {
+    let body = tokio::time::timeout(FORM_TIME, to_bytes(body, MAX_FORM)).await;
+    let body =
+        body.map_err(|_| Refusal::new(StatusCode::REQUEST_TIMEOUT, "The form did not arrive in time."))?;
+    let body = body.map_err(|_| Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, "The form is too long."))?;
+    Ok(Query::parse(&body))
 }
 
 /// Reads a form that must have been sent from this page.
 pub(super) async fn form(
     headers: &HeaderMap,
     body: Body,
-    own: SocketAddrV4,
+    own: &Origin,
     visitor: &Visitor,
 ) -> Result<Query, Refusal> {
-    if !is_only(headers, "origin", &format!("http://{own}")) {
-        return Err(foreign());
-    }
-    let body = to_bytes(body, MAX_FORM).await;
-    let body = body.map_err(|_| Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, "The form is too long."))?;
-    let form = Query::parse(&body);
+    check_origin(headers, own)?;
+    let form = fields(body).await?;
     // Hashes are compared in the same time wherever they differ.
     let sent = blake3::hash(form.get("form").unwrap_or_default());
     if sent == blake3::hash(visitor.form.as_bytes()) {
@@ -122,19 +130,29 @@ fn foreign() -> Refusal {
     )
 }
 
-fn is_only(headers: &HeaderMap, name: &str, expected: &str) -> bool {
+/// Returns a header's value, unless it is missing or repeated.
+pub(super) fn only<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     let mut values = headers.get_all(name).iter();
-    values.next().is_some_and(|value| value == expected) && values.next().is_none()
+    let first = values.next()?.to_str().ok();
+    first.filter(|_| values.next().is_none())
 }
 
 /// Returns the name of the cookie. Browsers send the cookies of an address to all of its ports, where other daemons may have
 /// pages of their own.
-pub(super) fn cookie_name(own: SocketAddrV4) -> String {
+fn cookie_name(own: SocketAddr) -> String {
     format!("p2p-sync-{}", own.port())
 }
 
+/// Returns the `Set-Cookie` value for a session. Without `max_age`, the cookie ends when the browser is closed.
+pub(super) fn set_cookie(own: SocketAddr, origin: &Origin, id: &str, max_age: Option<Duration>) -> String {
+    let secure = if origin.is_https { "; Secure" } else { "" };
+    let max_age = max_age.map(|age| format!("; Max-Age={}", age.as_secs()));
+    let (name, max_age) = (cookie_name(own), max_age.unwrap_or_default());
+    format!("{name}={id}; Path=/; HttpOnly; SameSite=Strict{secure}{max_age}")
+}
+
 /// Returns the session's secret.
-pub(super) fn cookie(headers: &HeaderMap, own: SocketAddrV4) -> Option<&str> {
+pub(super) fn cookie(headers: &HeaderMap, own: SocketAddr) -> Option<&str> {
     let name = cookie_name(own);
     let lines = headers
         .get_all("cookie")

@@ -59,7 +59,7 @@
           show(await answer.text());
           say("");
         } else if (answer.status === 401) {
-          say("You are signed out. To sign in again, run: syncctl open");
+          say("You are signed out. Reload the page to sign in again.");
           return;
         } else {
           say("The folder is not available. This page may be out of date.");

@@ -1,7 +1,7 @@
 //! Finds the local user who owns a loopback connection. TCP has no peer credentials, but the kernel's socket
 //! table lists the client's end with its user.
 
-use std::net::SocketAddrV4;
+use std::net::{IpAddr, SocketAddr};
 use std::{fs, io};
 
 /// Browsers may use a socket of either family for an address of the older one.
@@ -13,8 +13,9 @@ const ESTABLISHED: &str = "01";
 
 /// Returns the user whose program connected from `peer` to `own`; `None` if its end is gone, or lies in another network
 /// namespace. Blocks while it reads.
-pub(super) fn of(peer: SocketAddrV4, own: SocketAddrV4) -> io::Result<Option<u32>> {
-    for list in LISTS {
+pub(super) fn of(peer: SocketAddr, own: SocketAddr) -> io::Result<Option<u32>> {
+    // The kernel can skip an entry if the table changes during the read, so a miss is confirmed.
+    for list in LISTS.repeat(2) {
         // Without the newer family there is no such list.
         let text = match fs::read_to_string(list) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
@@ -28,7 +29,7 @@ pub(super) fn of(peer: SocketAddrV4, own: SocketAddrV4) -> io::Result<Option<u32
 }
 
 /// Finds the end of a connection that has `local` for its own address.
-fn find(list: &str, local: SocketAddrV4, remote: SocketAddrV4) -> Option<u32> {
+fn find(list: &str, local: SocketAddr, remote: SocketAddr) -> Option<u32> {
     let (local, remote) = (listed(local), listed(remote));
     let is = |field: &str, address: &str| field.strip_prefix(MAPPED).unwrap_or(field) == address;
     list.lines().find_map(|line| {
@@ -42,10 +43,17 @@ fn find(list: &str, local: SocketAddrV4, remote: SocketAddrV4) -> Option<u32> {
     })
 }
 
-/// Returns an address as the kernel lists it: its bytes as they lie in memory, read as a number.
-fn listed(address: SocketAddrV4) -> String {
-    let ip = u32::from_ne_bytes(address.ip().octets());
-    format!("{ip:08X}:{:04X}", address.port())
+/// Returns an address as the kernel lists it: each four bytes as a number in native byte order.
+fn listed(address: SocketAddr) -> String {
+    let octets = match address.ip().to_canonical() {
+        IpAddr::V4(ip) => ip.octets().to_vec(),
+        IpAddr::V6(ip) => ip.octets().to_vec(),
+    };
+    let words = octets.as_chunks::<4>().0.iter();
+    let words: Vec<String> = words
+        .map(|word| format!("{:08X}", u32::from_ne_bytes(*word)))
+        .collect();
+    format!("{}:{:04X}", words.concat(), address.port())
 }
 
 #[cfg(test)]
@@ -58,22 +66,18 @@ mod tests {
     fn a_connection_of_this_program_is_its_users() {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-        let (SocketAddr::V4(own), SocketAddr::V4(peer)) =
-            (listener.local_addr().unwrap(), client.local_addr().unwrap())
-        else {
-            panic!("no such family");
-        };
+        let (own, peer) = (listener.local_addr().unwrap(), client.local_addr().unwrap());
         let uid = rustix::process::geteuid().as_raw();
         assert_eq!(of(peer, own).unwrap(), Some(uid));
-        let other = SocketAddrV4::new(Ipv4Addr::new(127, 0, 0, 9), peer.port());
+        let other = SocketAddr::from(([127, 0, 0, 9], peer.port()));
         assert_eq!(of(other, own).unwrap(), None);
     }
 
     #[test]
     #[cfg(target_endian = "little")]
     fn both_lists_are_read() {
-        let own = SocketAddrV4::new(Ipv4Addr::LOCALHOST, 0x1F90);
-        let peer = SocketAddrV4::new(Ipv4Addr::LOCALHOST, 0xABCD);
+        let own = SocketAddr::from((Ipv4Addr::LOCALHOST, 0x1F90));
+        let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, 0xABCD));
         let line = |pad: &str| {
             format!(
                 "  sl  local_address rem_address st\n 0: {pad}0100007F:1F90 {pad}0100007F:ABCD 01 0:0 00:0 0 5 0 7\n 1: \
@@ -84,6 +88,9 @@ mod tests {
         assert_eq!(find(&line(MAPPED), peer, own), Some(1000));
         assert_eq!(find(&line(""), peer, peer), None);
         assert_eq!(find(&line("").replace(" 01 ", " 06 "), peer, own), None, "closed");
+        let v6 = |port| SocketAddr::from((std::net::Ipv6Addr::LOCALHOST, port));
+        let list = line(&"0".repeat(24)).replace("0100007F", "01000000");
+        assert_eq!(find(&list, v6(0xABCD), v6(0x1F90)), Some(1000));
         assert_eq!(find("nonsense\n", peer, own), None);
     }
 }

@@ -13,15 +13,17 @@ use std::time::Instant;
 use axum::body::Body;
 use axum::http::header::{LOCATION, SET_COOKIE};
 use axum::http::{self, HeaderValue, Method, Response, StatusCode};
-use maud::html;
 
 use super::dashboard::{self, DASHBOARD};
 use super::folders::{self, List, base_of};
 use super::frame::{self, Frame, Reply, typed};
 use super::guard::{self, Refusal};
+use super::login::{self, LOGIN};
 use super::query::Query;
+use super::server::Peer;
 use super::sessions::Visitor;
-use super::{Server, offers, views};
+use super::{Server, offers, origin, views};
+use crate::config::Origin;
 
 const STYLE: &str = include_str!("style.css");
 const SCRIPT: &str = include_str!("live.js");
@@ -43,45 +45,47 @@ pub(super) struct Call {
     pub(super) form: Option<Query>,
 }
 
-/// Answers a request of a user of this machine; `None`: nobody knows whose it is.
 pub(super) async fn answer(
     server: &Arc<Server>,
-    uid: Option<u32>,
+    peer: &Peer,
     request: http::Request<Body>,
 ) -> Response<Body> {
-    let answer = route(server, uid, request).await;
+    let answer = route(server, peer, request).await;
     let mut response = answer.unwrap_or_else(|refusal| frame::refusal(&refusal));
     guard::seal(response.headers_mut());
     response
 }
 
-async fn route(server: &Arc<Server>, uid: Option<u32>, request: http::Request<Body>) -> Answer {
+async fn route(server: &Arc<Server>, peer: &Peer, request: http::Request<Body>) -> Answer {
     let (head, body) = request.into_parts();
-    guard::check_host(&head.headers, server.address)?;
+    let origin = origin::of_request(server, &head.headers)?;
+    let target = head.uri.path_and_query().filter(|_| head.method == Method::GET);
+    let target = target.map_or("/", |target| target.as_str());
+    if !peer.is_tls && server.web().is_some_and(|web| web.uses_tls()) {
+        return to_https(origin, target);
+    }
     let query = Query::parse(head.uri.query().unwrap_or_default().as_bytes());
-    let uid = uid.ok_or_else(|| {
-        let why = "Cannot identify the local user. Use a browser on this machine.";
-        Refusal::new(StatusCode::FORBIDDEN, why)
-    })?;
     let (name, path) = folders::split(head.uri.path());
     let id = guard::cookie(&head.headers, server.address).unwrap_or_default();
     match (&head.method, path) {
         (&Method::GET, "/style.css") => return Ok(typed("text/css; charset=utf-8", STYLE)),
         (&Method::GET, "/live.js") => return Ok(typed("text/javascript; charset=utf-8", SCRIPT)),
         (&Method::GET, "/icon.svg") => return Ok(typed("image/svg+xml", ICON)),
-        (&Method::GET, "/open") => return open(server, uid, id, name, &query),
+        (&Method::GET, "/open") => return open(server, peer, &origin, id, name, &query),
+        (&Method::POST, LOGIN) => return login::submit(server, peer, &origin, &head.headers, body).await,
         _ => {}
     }
-    let visitor = server.sessions().visit(id, uid, Instant::now());
-    let visitor = visitor.ok_or_else(|| {
-        let why = "You are not signed in, or your session has expired. To sign in, run: syncctl open";
-        Refusal::new(StatusCode::UNAUTHORIZED, why)
-    })?;
+    let visitor = server.sessions().visit(id, peer.uid, Instant::now());
+    let Some(visitor) = visitor else {
+        return Ok(login::required(server, target));
+    };
+    peer.signed_in.set();
     let form = match head.method {
         Method::GET => None,
         Method::POST => {
-            let form = guard::form(&head.headers, body, server.address, &visitor).await?;
-            tracing::info!(act = head.uri.path(), uid, "Web UI request");
+            let form = guard::form(&head.headers, body, &origin, &visitor).await?;
+            let client = origin::client(server, peer, &head.headers);
+            tracing::info!(act = head.uri.path(), uid = peer.uid, %client, "Web UI request");
             Some(form)
         }
         _ => {
@@ -89,6 +93,14 @@ async fn route(server: &Arc<Server>, uid: Option<u32>, request: http::Request<Bo
             return Err(Refusal::new(StatusCode::METHOD_NOT_ALLOWED, why));
         }
     };
+    match (name, path, &form) {
+        (None, "/leave", Some(_)) => {
+            server.sessions().leave(&visitor);
+            return login::signed_out(server, &origin);
+        }
+        (None, LOGIN, None) => return to("/"),
+        _ => {}
+    }
     let call = Call {
         visitor,
         path: path.to_owned(),
@@ -106,7 +118,18 @@ async fn route(server: &Arc<Server>, uid: Option<u32>, request: http::Request<Bo
 }
 
 /// Exchanges the link's token for a session. `current` is the browser's cookie.
-fn open(server: &Server, uid: u32, current: &str, folder: Option<&str>, query: &Query) -> Answer {
+fn open(
+    server: &Server,
+    peer: &Peer,
+    origin: &Origin,
+    current: &str,
+    folder: Option<&str>,
+    query: &Query,
+) -> Answer {
+    let uid = peer.uid.ok_or_else(|| {
+        let why = "Cannot identify the local user. Use a browser on this machine.";
+        Refusal::new(StatusCode::FORBIDDEN, why)
+    })?;
     let (mut sessions, now) = (server.sessions(), Instant::now());
     let redeemed = sessions.redeem(&query.text("token"), uid, now);
     let id = redeemed.map_err(|error| internal(&error))?;
@@ -115,10 +138,11 @@ fn open(server: &Server, uid: u32, current: &str, folder: Option<&str>, query: &
             syncctl open";
         Refusal::new(StatusCode::FORBIDDEN, why)
     })?;
-    let cookie = format!(
-        "{}={}; Path=/; HttpOnly; SameSite=Strict",
-        guard::cookie_name(server.address),
-        sessions.prefer(current, &id, uid, now)
+    let cookie = guard::set_cookie(
+        server.address,
+        origin,
+        sessions.prefer(current, &id, uid, now),
+        None,
     );
     let mut response = to(&format!("{}/", folder.map(base_of).unwrap_or_default()))?;
     response.headers_mut().insert(SET_COOKIE, header(&cookie)?);
@@ -129,11 +153,6 @@ fn open(server: &Server, uid: u32, current: &str, folder: Option<&str>, query: &
 async fn of_device(server: &Arc<Server>, list: &List, call: Call) -> Answer {
     let visitor = &call.visitor;
     let reply = match (&*call.path, &call.form) {
-        ("/leave", Some(_)) => {
-            server.sessions().leave(visitor);
-            let content = html! { p { "To sign in again, run: " code { "syncctl open" } } };
-            return Ok(frame::plain("Signed out", &content));
-        }
         ("/", None) if !list.is_single() => dashboard::page(&server.folders, list, visitor).await,
         (DASHBOARD, None) => dashboard::page(&server.folders, list, visitor).await,
         (dashboard::LIVE, None) => dashboard::update(&server.folders, list, visitor).await,
@@ -190,18 +209,28 @@ fn respond(frame: &Frame<'_>, reply: Reply) -> Answer {
     }
 }
 
+/// Redirects a request in plain HTTP to the same port with TLS.
+fn to_https(origin: Origin, target: &str) -> Answer {
+    let is_https = true;
+    to(&format!(
+        "{}{}",
+        Origin { is_https, ..origin },
+        login::local_path(target)
+    ))
+}
+
 /// Leads on to a view, which the browser then asks for with a GET.
-fn to(view: &str) -> Answer {
+pub(super) fn to(view: &str) -> Answer {
     let mut response = Response::new(Body::empty());
     *response.status_mut() = StatusCode::SEE_OTHER;
     response.headers_mut().insert(LOCATION, header(view)?);
     Ok(response)
 }
 
-fn header(text: &str) -> Result<HeaderValue, Refusal> {
+pub(super) fn header(text: &str) -> Result<HeaderValue, Refusal> {
     HeaderValue::from_str(text).map_err(|error| internal(&error))
 }
 
-fn internal(error: &dyn std::error::Error) -> Refusal {
+pub(super) fn internal(error: &dyn std::error::Error) -> Refusal {
     Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string())
 }

@@ -1,8 +1,8 @@
-//! The HTTP server, which stops when the last session ends.
+//! The HTTP server. A temporary one stops when its last session ends; the one at the fixed address runs until it is replaced.
 
 use std::convert::Infallible;
 use std::io;
-use std::net::{SocketAddr, SocketAddrV4};
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -10,70 +10,88 @@ use axum::body::Body;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use rustix::net::sockopt;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
+use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
 
+use super::connections::{Connections, SignedIn};
 use super::{Server, WebUi, locked, owner, routes};
 
-/// Connections at a time; a browser has six. Others wait.
-const MAX_CONNECTIONS: usize = 32;
-/// How long a request's head may take to arrive, and how long a connection may wait for one.
+/// How long a TLS handshake or a request's head may take, and how long a connection may be idle.
 const HEAD_TIME: Duration = Duration::from_secs(30);
-/// Bytes of a request's head, which holds a path of the folder in percent signs and digits.
+/// Bytes of a request's head, which can hold a percent-encoded path.
 const MAX_HEAD: usize = 32 * 1024;
-/// Between two looks whether sessions have ended.
-const LOOK: Duration = Duration::from_secs(60);
+/// How long a client may stay unreachable, or not read a response, before the kernel closes its connection.
+const STALL_TIME: Duration = Duration::from_mins(5);
+/// The time between two checks for expired sessions.
+const SWEEP: Duration = Duration::from_secs(60);
 /// How long to wait after a connection could not be accepted.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// The first byte that a TLS client sends.
+const TLS_HANDSHAKE: u8 = 0x16;
 
-/// Serves the web UI until the daemon stops, or until nobody can see it.
+/// Bounds the threads that read the kernel's socket table; closing a connection does not stop one.
+static LOOKUPS: Semaphore = Semaphore::const_new(4);
+
+/// The other end of a connection.
+#[derive(Debug, Clone)]
+pub(super) struct Peer {
+    pub(super) address: IpAddr,
+    /// Its local user, if it connected over loopback and no proxy is configured.
+    pub(super) uid: Option<u32>,
+    pub(super) is_tls: bool,
+    pub(super) signed_in: SignedIn,
+}
+
+/// Serves the web UI until `stopping` is set or, for a temporary server, until nobody can sign in or is signed in.
 pub(super) async fn run(
     listener: TcpListener,
     server: Arc<Server>,
     web_ui: WebUi,
     mut stopping: watch::Receiver<bool>,
 ) {
-    let room = Arc::new(Semaphore::new(MAX_CONNECTIONS));
-    let mut connections = JoinSet::new();
-    let mut looks = tokio::time::interval(LOOK);
+    let (mut tasks, mut connections) = (JoinSet::new(), Connections::default());
+    let mut sweeps = tokio::time::interval(SWEEP);
     loop {
-        let next = async {
-            let permit = Arc::clone(&room).acquire_owned().await;
-            (permit, listener.accept().await)
-        };
         tokio::select! {
             () = stopped(&mut stopping) => break,
-            _ = looks.tick() => {}
-            Some(_) = connections.join_next() => {}
-            (permit, accepted) = next => match accepted {
-                Ok((stream, _)) => {
-                    let server = Arc::clone(&server);
-                    connections.spawn(async move {
-                        let _permit = permit;
-                        if let Err(error) = serve(stream, server).await {
-                            tracing::debug!(%error, "A connection to the web UI ended");
+            _ = sweeps.tick() => {}
+            Some(_) = tasks.join_next() => {}
+            accepted = listener.accept() => match accepted {
+                Ok((stream, from)) if connections.make_room() => {
+                    let signed_in = SignedIn::default();
+                    let serving = serve(stream, Arc::clone(&server), signed_in.clone());
+                    let task = tasks.spawn(async move {
+                        if let Err(error) = serving.await {
+                            tracing::debug!(%error, %from, "A connection to the web UI ended");
                         }
                     });
+                    connections.add(from.ip(), signed_in, task);
                 }
+                Ok((_, from)) => tracing::debug!(%from, "The web UI has too many connections"),
                 Err(error) => {
                     tracing::warn!(%error, "Cannot accept a connection to the web UI");
                     tokio::time::sleep(ACCEPT_PAUSE).await;
                 }
             },
         }
-        let mut served = locked(&web_ui.0);
-        if server.sessions().is_over(Instant::now()) {
-            *served = None;
+        let mut servers = locked(&web_ui.0);
+        if server.sessions().is_over(Instant::now()) && server.fixed.is_none() {
+            servers.temporary = None;
             break;
         }
     }
-    // The farewell to whoever left last is still on its way.
-    let _ = tokio::time::timeout(Duration::from_secs(1), async {
-        while connections.join_next().await.is_some() {}
-    })
-    .await;
-    tracing::info!("Web UI stopped");
+    if server.fixed.is_none() {
+        // The response to the last sign-out may still be on its way.
+        let drained = async { while tasks.join_next().await.is_some() {} };
+        let _late = timeout(Duration::from_secs(1), drained).await;
+    }
+    tasks.shutdown().await;
+    tracing::info!(address = %server.address, "Web UI stopped");
 }
 
 async fn stopped(stopping: &mut watch::Receiver<bool>) {
@@ -82,13 +100,58 @@ async fn stopped(stopping: &mut watch::Receiver<bool>) {
 }
 
 /// Answers the requests of one connection.
-async fn serve(stream: TcpStream, server: Arc<Server>) -> io::Result<()> {
-    let peer = stream.peer_addr()?;
-    let own = server.address;
-    let uid = tokio::task::spawn_blocking(move || of_user(peer, own)).await??;
+async fn serve(stream: TcpStream, server: Arc<Server>, signed_in: SignedIn) -> io::Result<()> {
+    if let Err(error) = set_options(&stream) {
+        tracing::debug!(%error, "Cannot set the options of a connection to the web UI");
+    }
+    let (from, own) = (stream.peer_addr()?, stream.local_addr()?);
+    let mut peer = Peer {
+        address: from.ip().to_canonical(),
+        uid: None,
+        is_tls: false,
+        signed_in,
+    };
+    if peer.address.is_loopback() && server.web().is_none_or(|web| !web.may_have_proxy()) {
+        peer.uid = local_user(from, own).await?;
+    }
+    let tls = server.fixed.as_ref().and_then(|fixed| locked(&fixed.tls).clone());
+    if let Some(tls) = tls {
+        let mut first = [0];
+        timeout(HEAD_TIME, stream.peek(&mut first)).await??;
+        // Anything else is taken for plain HTTP, which is only redirected.
+        if first == [TLS_HANDSHAKE] {
+            let stream = timeout(HEAD_TIME, TlsAcceptor::from(tls.config).accept(stream)).await??;
+            peer.is_tls = true;
+            return serve_http(stream, server, peer).await;
+        }
+    }
+    serve_http(stream, server, peer).await
+}
+
+fn set_options(stream: &TcpStream) -> io::Result<()> {
+    stream.set_nodelay(true)?;
+    sockopt::set_socket_keepalive(stream, true)?;
+    sockopt::set_tcp_keepidle(stream, HEAD_TIME)?;
+    let stall_ms = u32::try_from(STALL_TIME.as_millis()).unwrap_or(u32::MAX);
+    Ok(sockopt::set_tcp_user_timeout(stream, stall_ms)?)
+}
+
+async fn local_user(from: SocketAddr, own: SocketAddr) -> io::Result<Option<u32>> {
+    let permit = LOOKUPS.acquire().await.map_err(io::Error::other)?;
+    let lookup = move || {
+        let _permit = permit;
+        owner::of(from, own)
+    };
+    tokio::task::spawn_blocking(lookup).await?
+}
+
+async fn serve_http<S>(stream: S, server: Arc<Server>, peer: Peer) -> io::Result<()>
+where
+    S: AsyncRead + AsyncWrite + Unpin,
+{
     let answer = service_fn(move |request: hyper::Request<hyper::body::Incoming>| {
-        let server = Arc::clone(&server);
-        async move { Ok::<_, Infallible>(routes::answer(&server, uid, request.map(Body::new)).await) }
+        let (server, peer) = (Arc::clone(&server), peer.clone());
+        async move { Ok::<_, Infallible>(routes::answer(&server, &peer, request.map(Body::new)).await) }
     });
     http1::Builder::new()
         .timer(TokioTimer::new())
@@ -97,11 +160,4 @@ async fn serve(stream: TcpStream, server: Arc<Server>) -> io::Result<()> {
         .serve_connection(TokioIo::new(stream), answer)
         .await
         .map_err(io::Error::other)
-}
-
-fn of_user(peer: SocketAddr, own: SocketAddrV4) -> io::Result<Option<u32>> {
-    match peer {
-        SocketAddr::V4(peer) => owner::of(peer, own),
-        SocketAddr::V6(_) => Ok(None),
-    }
 }

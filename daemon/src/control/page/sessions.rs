@@ -12,10 +12,12 @@ use crate::support::identity::random32;
 pub(super) const TOKEN_LIFE: Duration = Duration::from_secs(300);
 /// How long a session lasts without use: a working day's pause, not a night.
 const IDLE: Duration = Duration::from_secs(4 * 3_600);
+/// How long a password session lasts at most.
+pub(super) const REMEMBERED: Duration = Duration::from_hours(30 * 24);
 /// Addresses that wait to be opened; the oldest gives way.
 const MAX_TOKENS: usize = 8;
 /// Sessions at a time; the one that was not used for the longest time gives way.
-const MAX_SESSIONS: usize = 16;
+const MAX_SESSIONS: usize = 64;
 
 /// All sessions, and what opens new ones.
 #[derive(Debug, Default)]
@@ -31,13 +33,25 @@ struct Token {
     until: Instant,
 }
 
+/// How a session was started.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    Link,
+    Password,
+    /// With the password, by a user who wants to stay signed in: it has no idle timeout.
+    Remembered,
+}
+
 #[derive(Debug)]
 struct Session {
     secret: Hash,
     /// What its forms must have, so that no other page can make one.
     form: String,
-    uid: u32,
+    kind: Kind,
+    /// The local user whose connections alone may use it.
+    uid: Option<u32>,
     issuer: u32,
+    started: Instant,
     used: Instant,
     /// What the next view tells of the last act.
     notice: Option<String>,
@@ -47,7 +61,7 @@ struct Session {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Visitor {
     pub(super) form: String,
-    /// The user who requested the link, and whose permissions the session has.
+    /// The user whose permissions the session has: the one who requested the link or, with a password, the daemon's own.
     pub(super) issuer: u32,
     /// The prefix of the current folder's URL paths.
     pub(super) base: String,
@@ -87,8 +101,20 @@ impl Sessions {
         let Some(at) = self.tokens.iter().position(is_it) else {
             return Ok(None);
         };
-        let (id, form) = (self::secret()?, self::secret()?);
         let issuer = self.tokens.remove(at).uid;
+        self.start(Kind::Link, Some(uid), issuer, now).map(Some)
+    }
+
+    /// Starts a session and returns its secret.
+    pub(super) fn start(
+        &mut self,
+        kind: Kind,
+        uid: Option<u32>,
+        issuer: u32,
+        now: Instant,
+    ) -> io::Result<String> {
+        self.sweep(now);
+        let (id, form) = (secret()?, secret()?);
         if self.open.len() >= MAX_SESSIONS {
             let oldest = self
                 .open
@@ -102,20 +128,23 @@ impl Sessions {
         self.open.push(Session {
             secret: hash(&id),
             form,
+            kind,
             uid,
             issuer,
+            started: now,
             used: now,
             notice: None,
         });
-        Ok(Some(id))
+        Ok(id)
     }
 
     /// Finds the session of a user with this secret, and notes that it is in use.
-    pub(super) fn visit(&mut self, id: &str, uid: u32, now: Instant) -> Option<Visitor> {
+    pub(super) fn visit(&mut self, id: &str, uid: Option<u32>, now: Instant) -> Option<Visitor> {
         self.sweep(now);
         let secret = hash(id);
         let mut open = self.open.iter_mut();
-        let session = open.find(|session| session.secret == secret && session.uid == uid)?;
+        let session =
+            open.find(|session| session.secret == secret && (session.uid.is_none() || session.uid == uid))?;
         session.used = now;
         Some(Visitor {
             form: session.form.clone(),
@@ -127,7 +156,10 @@ impl Sessions {
     /// Returns the session that a browser continues with after it redeemed a link. It keeps its `current` one if that has the
     /// same permissions, so that the forms in its other tabs stay valid.
     pub(super) fn prefer<'a>(&mut self, current: &'a str, new: &'a str, uid: u32, now: Instant) -> &'a str {
-        match (self.visit(current, uid, now), self.visit(new, uid, now)) {
+        match (
+            self.visit(current, Some(uid), now),
+            self.visit(new, Some(uid), now),
+        ) {
             (Some(kept), Some(unused)) if kept.issuer == unused.issuer => {
                 self.leave(&unused);
                 current
@@ -165,8 +197,11 @@ impl Sessions {
 
     fn sweep(&mut self, now: Instant) {
         self.tokens.retain(|token| now < token.until);
-        self.open
-            .retain(|session| now.saturating_duration_since(session.used) < IDLE);
+        self.open.retain(|session| match session.kind {
+            Kind::Link => now < session.used + IDLE,
+            Kind::Password => now < (session.used + IDLE).min(session.started + REMEMBERED),
+            Kind::Remembered => now < session.started + REMEMBERED,
+        });
     }
 }
 
@@ -182,8 +217,8 @@ mod tests {
         assert_eq!(sessions.redeem("a", 1001, now).unwrap(), None, "another user");
         let id = sessions.redeem("a", 1000, now).unwrap().unwrap();
         assert_eq!(sessions.redeem("a", 1000, now).unwrap(), None, "a second time");
-        assert!(sessions.visit(&id, 1000, now).is_some());
-        assert_eq!(sessions.visit(&id, 1001, now), None, "a stolen cookie");
+        assert!(sessions.visit(&id, Some(1000), now).is_some());
+        assert_eq!(sessions.visit(&id, Some(1001), now), None, "a stolen cookie");
         sessions.issue("late", 1000, now);
         assert_eq!(sessions.redeem("late", 1000, now + TOKEN_LIFE).unwrap(), None);
         sessions.issue("by root", 0, now);
@@ -199,9 +234,9 @@ mod tests {
         });
         assert_eq!(sessions.prefer("unknown", &first, 1000, now), first);
         assert_eq!(sessions.prefer(&first, &second, 1000, now), first);
-        assert_eq!(sessions.visit(&second, 1000, now), None);
+        assert_eq!(sessions.visit(&second, Some(1000), now), None);
         assert_eq!(sessions.prefer(&first, &by_root, 1000, now), by_root);
-        let issuers = [first, by_root].map(|id| sessions.visit(&id, 1000, now).unwrap().issuer);
+        let issuers = [first, by_root].map(|id| sessions.visit(&id, Some(1000), now).unwrap().issuer);
         assert_eq!(issuers, [1000, 0]);
     }
 
@@ -212,7 +247,7 @@ mod tests {
         sessions.issue("a", 1, now);
         assert!(!sessions.is_over(now), "it can still be opened");
         let id = sessions.redeem("a", 1, now).unwrap().unwrap();
-        let visitor = sessions.visit(&id, 1, now + IDLE / 2).unwrap();
+        let visitor = sessions.visit(&id, Some(1), now + IDLE / 2).unwrap();
         sessions.tell(&visitor, "done".to_owned());
         assert_eq!(sessions.told(&visitor).as_deref(), Some("done"));
         assert_eq!(sessions.told(&visitor), None);
@@ -220,9 +255,22 @@ mod tests {
         assert!(sessions.is_over(now + IDLE * 2));
         sessions.issue("b", 1, now);
         let id = sessions.redeem("b", 1, now).unwrap().unwrap();
-        let visitor = sessions.visit(&id, 1, now).unwrap();
+        let visitor = sessions.visit(&id, Some(1), now).unwrap();
         sessions.leave(&visitor);
         assert!(sessions.is_over(now));
+    }
+
+    #[test]
+    fn a_remembered_session_survives_idle_time_but_not_its_month() {
+        let (mut sessions, now) = (Sessions::default(), Instant::now());
+        let [brief, kept] =
+            [Kind::Password, Kind::Remembered].map(|kind| sessions.start(kind, None, 7, now).unwrap());
+        let local = sessions.start(Kind::Password, Some(1000), 7, now).unwrap();
+        assert_eq!(sessions.visit(&local, None, now), None, "from another machine");
+        assert_eq!(sessions.visit(&brief, None, now).unwrap().issuer, 7);
+        assert_eq!(sessions.visit(&brief, None, now + IDLE), None);
+        assert!(sessions.visit(&kept, None, now + REMEMBERED - IDLE / 2).is_some());
+        assert_eq!(sessions.visit(&kept, None, now + REMEMBERED), None);
     }
 
     #[test]
@@ -236,8 +284,8 @@ mod tests {
         }
         assert_eq!(sessions.open.len(), MAX_SESSIONS);
         let last = second(MAX_SESSIONS);
-        assert_eq!(sessions.visit(&ids[0], 1, last), None);
-        assert!(sessions.visit(&ids[1], 1, last).is_some());
+        assert_eq!(sessions.visit(&ids[0], Some(1), last), None);
+        assert!(sessions.visit(&ids[1], Some(1), last).is_some());
         for n in 0..=MAX_TOKENS {
             sessions.issue(&n.to_string(), 1, now);
         }

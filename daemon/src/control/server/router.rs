@@ -16,7 +16,11 @@ use tower::Service;
 use crate::control::page::Site;
 
 /// The prefixes of the calls that the device answers itself.
-const DEVICE_SERVICES: [&str; 2] = ["/p2psync.v1.FolderService/", "/p2psync.v1.PageService/"];
+const DEVICE_SERVICES: [&str; 3] = [
+    "/p2psync.v1.FolderService/",
+    "/p2psync.v1.PageService/",
+    "/p2psync.v1.WebService/",
+];
 
 const REFLECTION: &str = "/grpc.reflection.";
 

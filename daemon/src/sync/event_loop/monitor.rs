@@ -159,6 +159,14 @@ impl EventLoop {
             code: "METRICS_UNAVAILABLE",
             message,
         }));
+        let web_problem = shared
+            .web_problem
+            .as_ref()
+            .and_then(|problem| problem.borrow().clone());
+        warnings.extend(web_problem.map(|message| Warning {
+            code: "WEB_UNAVAILABLE",
+            message,
+        }));
         shared.min_free = self.services.changing.now.min_free;
         shared.report = Arc::new(report);
         warnings

@@ -1,0 +1,88 @@
+//! Bounds the web UI's connections without letting idle strangers keep users out.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use tokio::task::AbortHandle;
+
+use super::throttle::client_key;
+
+/// Connections at a time. A browser opens six; each holds a descriptor and buffers of about 100 KiB.
+const MAX_CONNECTIONS: usize = 128;
+
+/// Set once a connection has carried a request with a valid session.
+#[derive(Debug, Clone, Default)]
+pub(super) struct SignedIn(Arc<AtomicBool>);
+
+impl SignedIn {
+    pub(super) fn set(&self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+
+    fn get(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
+/// The open connections, oldest first.
+#[derive(Debug, Default)]
+pub(super) struct Connections(Vec<(IpAddr, SignedIn, AbortHandle)>);
+
+impl Connections {
+    /// Returns whether another connection fits. At the limit, it closes the oldest anonymous connection of the client that has
+    /// the most of them.
+    pub(super) fn make_room(&mut self) -> bool {
+        self.0.retain(|(.., task)| !task.is_finished());
+        if self.0.len() < MAX_CONNECTIONS {
+            return true;
+        }
+        // Each client's number of anonymous connections, and the index of the first.
+        let mut clients = BTreeMap::new();
+        for (index, (client, signed_in, _)) in self.0.iter().enumerate() {
+            if !signed_in.get() {
+                clients.entry(*client).or_insert((0_usize, Reverse(index))).0 += 1;
+            }
+        }
+        let Some((_, Reverse(index))) = clients.into_values().max() else {
+            return false;
+        };
+        self.0.remove(index).2.abort();
+        true
+    }
+
+    pub(super) fn add(&mut self, client: IpAddr, signed_in: SignedIn, task: AbortHandle) {
+        self.0.push((client_key(client), signed_in, task));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_busy_stranger_displaces_only_its_own_connections() {
+        let mut connections = Connections::default();
+        let mut connect = |last_byte: u8, is_signed_in: bool| {
+            let (signed_in, task) = (SignedIn::default(), tokio::spawn(std::future::pending::<()>()));
+            if is_signed_in {
+                signed_in.set();
+            }
+            assert!(connections.make_room());
+            connections.add([192, 0, 2, last_byte].into(), signed_in, task.abort_handle());
+            task.id()
+        };
+        let spared = [connect(1, false), connect(2, true)];
+        for _ in 0..2 * MAX_CONNECTIONS {
+            connect(2, false);
+        }
+        assert_eq!(connections.0.len(), MAX_CONNECTIONS);
+        assert_eq!([0, 1].map(|index| connections.0[index].2.id()), spared);
+        for (_, signed_in, _) in &connections.0 {
+            signed_in.set();
+        }
+        assert!(!connections.make_room());
+    }
+}
