@@ -26,7 +26,7 @@ pub(crate) async fn folder(command: Option<&Command>, session: &mut Session<'_>)
                 }
         )
     );
-    if session.out.json || names_it {
+    if session.out.json || names_it || matches!(command, Some(Command::Web { .. })) {
         return;
     }
     if command.is_none_or(only_reads) && !reads_default_of_several(command, session).await {

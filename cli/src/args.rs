@@ -17,6 +17,7 @@ mod value;
 mod versions;
 mod voters;
 mod wait;
+mod web;
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -44,6 +45,7 @@ use self::value::{duration, past};
 pub(crate) use self::versions::{PruneArgs, PurgeArgs, VersionsCommand};
 pub(crate) use self::voters::VotersCommand;
 pub(crate) use self::wait::Awaited;
+pub(crate) use self::web::WebCommand;
 
 /// Help for a path argument; `cmds::place` resolves it.
 const PATH: &str = "Path in the synced folder";
@@ -126,6 +128,12 @@ Examples:
         /// Print the link instead of opening it
         #[arg(long)]
         print: bool,
+    },
+    /// Show or set up remote access to the web UI
+    #[command(after_help = web::HELP)]
+    Web {
+        #[command(subcommand)]
+        command: Option<WebCommand>,
     },
     /// List devices and their connections, or connect to one
     #[command(

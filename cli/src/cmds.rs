@@ -41,4 +41,5 @@ pub(crate) mod versions;
 pub(crate) mod voters;
 pub(crate) mod wait;
 pub(crate) mod watch;
+pub(crate) mod web;
 pub(crate) mod why;

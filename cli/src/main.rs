@@ -273,6 +273,7 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
         Some(Command::Doctor) => cmds::doctor::run(session).await,
         Some(Command::Folder { command }) => cmds::folder::run(session, command).await,
         Some(Command::Open { print }) => cmds::open::run(session, print).await,
+        Some(Command::Web { command }) => cmds::web::run(session, command).await,
         Some(Command::Peers { all, command }) => match command {
             None => cmds::peers::list(session, all).await,
             Some(PeersCommand::List { all: list_all }) => cmds::peers::list(session, all || list_all).await,

@@ -6,7 +6,7 @@ use super::Command;
 
 /// Each heading with the names of its commands, in display order.
 const GROUPS: &[(&str, &str)] = &[
-    ("Everyday commands", "status peers lock unlock locks open"),
+    ("Everyday commands", "status peers lock unlock locks open web"),
     (
         "Share folders",
         "folder invite join approve member device recovery leave",

@@ -35,6 +35,7 @@ Example:
 pub(super) const OPEN: &str = "\
 The daemon serves the web UI on 127.0.0.1 while it is in use. The link works
 once, expires after a few minutes, and is valid only for the current user.
+For access from other machines, see `syncctl web`.
 
 Examples:
   syncctl open

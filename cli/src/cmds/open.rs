@@ -10,7 +10,7 @@ use p2p_sync_proto::{reason, v1};
 use serde::Serialize;
 
 use crate::client::Ambiguity;
-use crate::output::{Stop, escape};
+use crate::output::{Stop, escape, prose};
 use crate::{CALL_TIMEOUT, Session};
 
 /// What opens an address on a Linux desktop.
@@ -47,6 +47,13 @@ pub(crate) async fn run(session: &mut Session<'_>, print: bool) -> Result<(), St
         valid_seconds: page.valid_for.map(|time| time.seconds),
     };
     session.out.answer(&json, || escape(page.url.as_bytes()))?;
+    // An older daemon does not know this call.
+    if !session.out.json
+        && let Ok(access) = super::web::access(session).await
+        && !access.problem.is_empty()
+    {
+        session.warn(&prose(&access.problem));
+    }
     if print {
         return Ok(());
     }
