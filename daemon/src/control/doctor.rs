@@ -105,7 +105,7 @@ fn add_other_warnings(findings: &mut Vec<Finding>, mut warnings: Vec<Warning>) {
 }
 
 /// Splits a status warning into the problem and the advice, which begins with the clause that names the first command.
-fn split_advice(code: &str, message: &str) -> (String, String) {
+pub(super) fn split_advice(code: &str, message: &str) -> (String, String) {
     let before_command = message.find(": syncctl ").map_or("", |at| &message[..at]);
     match before_command.rfind(". ").max(before_command.rfind("; ")) {
         Some(at) => (message[..at].to_owned(), message[at + 2..].to_owned()),

@@ -1,17 +1,21 @@
-//! The overview of all folders: first what needs attention, then each folder's state.
+//! The dashboard: first what needs attention, then every folder and device.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use maud::{Markup, html};
-use p2p_sync_proto::v1;
-use p2p_sync_proto::words::{counted, device_text, escape, left};
+use p2p_sync_proto::v1::{self, FolderState};
+use p2p_sync_proto::words::{counted, device_text, escape, size};
 
+use super::adding::{ADD, JOIN, MODES};
+use super::devices::{self, Standing};
 use super::folders::{Folders, List};
 use super::frame::{self, Reply};
 use super::now::{self, Now};
 use super::sessions::Visitor;
 use super::site::Report;
-use super::{controls, offers};
+use super::ui::{self, Mood, icon};
+use super::{attention, controls, offers, overview};
 
 pub(super) const DASHBOARD: &str = "/folders";
 /// The part that the script refreshes.
@@ -19,14 +23,10 @@ pub(super) const LIVE: &str = "/folders/now";
 
 /// How long the page waits for a folder's status. A later answer appears with the next refresh.
 const PATIENCE: Duration = Duration::from_millis(200);
-/// Connected devices that are named; the rest is counted.
+/// Connected devices that are named in a folder's row; the rest is counted.
 const MAX_NAMED: usize = 5;
-
-pub(super) const MODES: [(v1::FolderMode, &str); 3] = [
-    (v1::FolderMode::SendReceive, "Send and receive"),
-    (v1::FolderMode::SendOnly, "Send only"),
-    (v1::FolderMode::ReceiveOnly, "Receive only"),
-];
+/// Devices that are listed; the rest is counted.
+const MAX_DEVICES: usize = 100;
 
 struct Row<'a> {
     folder: &'a v1::Folder,
@@ -35,9 +35,15 @@ struct Row<'a> {
     report: Report,
 }
 
+/// Another device, with its most notable standing and the names of the folders that it shares.
+struct Shared<'a> {
+    standing: Standing,
+    folders: Vec<&'a str>,
+}
+
 pub(super) async fn page(folders: &Folders, list: &List, visitor: &Visitor) -> Reply {
     let view = view(list, visitor, &rows(folders, list, visitor).await);
-    Reply::view("Folders", DASHBOARD, html! { div data-live=(LIVE) { (view) } })
+    Reply::view("Dashboard", DASHBOARD, html! { div data-live=(LIVE) { (view) } })
 }
 
 pub(super) async fn update(folders: &Folders, list: &List, visitor: &Visitor) -> Reply {
@@ -64,23 +70,75 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
     let mut items: Vec<Markup> = list
         .offers
         .iter()
-        .map(|offer| offers::item(visitor, offer))
+        .map(|offer| offers::row(visitor, offer))
         .collect();
     items.extend(rows.iter().flat_map(Row::decisions));
     items.extend(rows.iter().filter_map(Row::problem));
+    let actions = html! {
+        a.button.quiet href=(JOIN) { (icon("join")) "Join a folder" }
+        a.button href=(ADD) { (icon("plus")) "Add a folder" }
+    };
+    let devices = shared(rows);
+    let online = devices.iter().filter(|it| it.standing.mood != Mood::Idle).count();
+    let answered = || rows.iter().filter_map(Row::now);
+    let needed: u64 = answered().map(|now| now.folder().bytes_needed).sum();
+    let rates = answered()
+        .map(Now::rates)
+        .fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
     html! {
-        @if !items.is_empty() {
-            section.verdict.look {
-                h1 { "Needs attention" }
-                ul.devices { @for item in &items { (item) } }
+        (ui::heading("Dashboard", "", &actions))
+        (attention::section(&items))
+        @if !rows.is_empty() {
+            dl.stats {
+                (ui::stat("Devices online", &format!("{online} of {}", devices.len())))
+                (ui::stat("To download", &size(needed)))
+                (overview::rates(rates))
             }
         }
-        section {
-            h1 { (counted(rows.len() as u64, "folder", "folders")) }
-            @if rows.is_empty() { p { "To add one, run: " code { "syncctl folder add PATH" } } }
-            ul.devices.folders { @for row in rows { (row.view()) } }
+        div.columns {
+            section {
+                h2 { (counted(rows.len() as u64, "folder", "folders")) }
+                @if rows.is_empty() {
+                    (ui::empty("folder", "Nothing is synced yet",
+                        "Add a directory of this device, or join a folder with an invite from another device."))
+                } @else {
+                    ul.rows { @for row in rows { (row.view()) } }
+                }
+            }
+            section {
+                h2 { (counted(devices.len() as u64, "other device", "other devices")) }
+                @if devices.is_empty() {
+                    (ui::empty("device", "Not shared yet", "Open a folder and invite a device under Members."))
+                } @else {
+                    ul.rows {
+                        @for it in devices.iter().take(MAX_DEVICES) {
+                            (it.standing.row(&html! { p { "Shares " (it.folders.join(", ")) } }, &html! {}))
+                        }
+                    }
+                    @if devices.len() > MAX_DEVICES { p { "and " (devices.len() - MAX_DEVICES) " more" } }
+                }
+            }
         }
     }
+}
+
+/// Lists each member of any folder once, by name.
+fn shared<'a>(rows: &[Row<'a>]) -> Vec<Shared<'a>> {
+    let mut by_id: BTreeMap<String, Vec<(Standing, &str)>> = BTreeMap::new();
+    for row in rows {
+        for standing in row.now().map(Standing::all).unwrap_or_default() {
+            let id = standing.device.id.clone();
+            by_id.entry(id).or_default().push((standing, &row.folder.name));
+        }
+    }
+    let devices = by_id.into_values().filter_map(|all| {
+        let (standings, folders): (Vec<_>, _) = all.into_iter().unzip();
+        let standing = standings.into_iter().max_by_key(Standing::weight)?;
+        Some(Shared { standing, folders })
+    });
+    let mut devices: Vec<Shared<'a>> = devices.collect();
+    devices.sort_by(|a, b| a.standing.device.name.cmp(&b.standing.device.name));
+    devices
 }
 
 impl Row<'_> {
@@ -91,59 +149,61 @@ impl Row<'_> {
         }
     }
 
-    fn item(&self, text: &str, to: &str, label: &str) -> Markup {
-        html! {
-            li.item {
-                div { strong { (self.folder.name) } p { (text) } }
-                div.acts { a.button href=(self.visitor.at(to)) { (label) } }
-            }
-        }
-    }
-
     /// Returns the warnings that the user can answer in the web UI.
     fn decisions(&self) -> Vec<Markup> {
         let warnings = self.now().map(|now| now.warnings(false)).unwrap_or_default();
-        let items = warnings.into_iter().filter_map(|warning| {
-            let (to, label) = now::remedy(&warning.code)?;
-            Some(self.item(&escape(warning.message.as_bytes()), to, label))
-        });
-        items.collect()
+        let warnings = warnings
+            .into_iter()
+            .filter(|it| attention::remedy(&it.code).is_some());
+        let row = |warning| attention::warning(&self.visitor, Some(&self.folder.name), Mood::Look, warning);
+        warnings.map(row).collect()
     }
 
     /// Returns the most serious of the other problems.
     fn problem(&self) -> Option<Markup> {
-        let text = match &self.report {
-            Report::Answered(now) => now.problem()?,
-            Report::Hung => now::HUNG.to_owned(),
+        let (mood, text) = match &self.report {
+            Report::Answered(now) => {
+                let folder = now.folder();
+                let mut warnings = now.warnings(false).into_iter();
+                match folder.state() {
+                    FolderState::Failed | FolderState::Removed => self.report.verdict(),
+                    _ if folder.stuck_total > 0 => (Mood::Look, overview::stuck_paths(&folder)),
+                    _ => (
+                        Mood::Look,
+                        attention::text(warnings.find(|it| attention::remedy(&it.code).is_none())?),
+                    ),
+                }
+            }
+            Report::Hung => (Mood::Bad, now::HUNG.to_owned()),
             Report::Starting | Report::Pending => return None,
         };
-        Some(self.item(&text, "/", "Details"))
+        let button = html! { a.button.quiet href=(self.visitor.at("/")) { "Details" } };
+        Some(attention::row(Some(&self.folder.name), mood, &text, &button))
     }
 
     fn view(&self) -> Markup {
         let (mood, state) = self.report.verdict();
-        let mode = MODES.iter().find(|(mode, _)| *mode == self.folder.mode());
+        let one_way = MODES
+            .iter()
+            .skip(1)
+            .find(|(mode, ..)| *mode == self.folder.mode());
         let now = self.now();
-        let own = now
-            .and_then(|now| now.progress.folder)
-            .filter(|own| own.files_to_go > 0);
-        html! {
-            li {
-                h2 { a href=(self.visitor.at("/")) { (self.folder.name) } }
-                span class={ "state " (mood.class()) } { (state) }
-                p { (escape(&self.folder.path)) @if let Some((_, mode)) = mode { " \u{b7} " (mode) } }
-                @if let Some(own) = &own { (now::amount(&format!("Downloading {}", left(own)), own)) }
-                @if let Some(now) = now {
-                    @if now.is_loaded() { p { (devices(now)) } }
-                    @if let Some(error) = last_error(now) { p { "Last error: " (error) } }
-                    (controls::buttons(&self.visitor, now.folder().state(), Some(&self.folder.name)))
-                }
+        let content = html! {
+            div.title { h3 { a href=(self.visitor.at("/")) { (self.folder.name) } } (ui::badge(mood, &state)) }
+            p { (escape(&self.folder.path)) @if let Some((_, mode, _)) = one_way { " \u{b7} " (mode) } }
+            @if let Some(now) = now {
+                @if now.is_loaded() { p { (connected(now)) } }
+                @if let Some(own) = &now.downloads() { (devices::amount("Downloading", own)) }
+                @if let Some(error) = last_error(now) { p.error { "Last error: " (ui::message(&error)) } }
             }
-        }
+        };
+        let buttons =
+            now.map(|now| controls::buttons(&self.visitor, now.folder().state(), Some(&self.folder.name)));
+        ui::row(&ui::tile(mood, "folder"), &content, &buttons.unwrap_or_default())
     }
 }
 
-fn devices(now: &Now) -> String {
+fn connected(now: &Now) -> String {
     let counts = now.status.peers.unwrap_or_default();
     if counts.total == 0 {
         return "No other devices".to_owned();
@@ -154,6 +214,7 @@ fn devices(now: &Now) -> String {
         .filter(|peer| peer.state() == v1::PeerState::Connected);
     let connected = connected.filter(|peer| peer.role() != v1::Role::Unspecified);
     let mut names: Vec<String> = connected.flat_map(|peer| &peer.device).map(device_text).collect();
+    names.sort();
     if names.len() > MAX_NAMED {
         names.truncate(MAX_NAMED);
         names.push("\u{2026}".to_owned());
@@ -167,26 +228,16 @@ fn devices(now: &Now) -> String {
     )
 }
 
-/// Returns why the folder stopped, else why a path is stuck, else why a member cannot be reached.
+/// Returns why the folder stopped, else why a path is stuck.
 fn last_error(now: &Now) -> Option<String> {
     let folder = now.folder();
     if !folder.failure.is_empty() {
         return Some(escape(folder.failure.as_bytes()));
     }
-    if let Some(stuck) = folder.stuck.first() {
-        return Some(format!(
-            "{}: {}",
-            escape(&stuck.path),
-            escape(stuck.reason.as_bytes())
-        ));
-    }
-    let mut offline = now
-        .peers
-        .iter()
-        .filter(|peer| peer.state() != v1::PeerState::Connected);
-    offline.find_map(|peer| {
-        let error = peer.health.as_ref()?.last_error.as_ref()?;
-        let name = device_text(peer.device.as_ref()?);
-        Some(format!("{name}: {}", escape(error.message.as_bytes())))
-    })
+    let stuck = folder.stuck.first()?;
+    Some(format!(
+        "{}: {}",
+        escape(&stuck.path),
+        escape(stuck.reason.as_bytes())
+    ))
 }

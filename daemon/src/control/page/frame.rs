@@ -12,6 +12,8 @@ use p2p_sync_proto::socket_path::folder_hash;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::escape;
 
+use super::adding::{ADD, JOIN};
+use super::admin::{HEALTH, LOCKS, MEMBERS, SETTINGS};
 use super::dashboard::DASHBOARD;
 use super::folders::List;
 use super::guard::Refusal;
@@ -24,8 +26,11 @@ const VIEWS: &[(&str, &str, &str)] = &[
     ("/", "Overview", "dashboard"),
     ("/files", "Files", "folder"),
     (QUESTIONS, "Pending", "inbox"),
-    ("/members", "Members", "members"),
+    (MEMBERS, "Members", "members"),
+    (LOCKS, "Locks", "lock"),
     ("/log", "Log", "log"),
+    (HEALTH, "Health", "health"),
+    (SETTINGS, "Settings", "settings"),
 ];
 /// The one with a number beside its name.
 pub(super) const QUESTIONS: &str = "/questions";
@@ -91,6 +96,9 @@ impl Frame<'_> {
                     header.sidebar {
                         (brand(device.as_deref()))
                         (self.switcher(place))
+                        @if self.folder.is_some() && !self.list.is_single() {
+                            a.wide href=(DASHBOARD) { (icon("back")) "Dashboard" }
+                        }
                         @if self.folder.is_some() {
                             nav aria-label="Views" {
                                 @for (to, name, symbol) in VIEWS {
@@ -137,6 +145,8 @@ impl Frame<'_> {
                         }
                     }
                     @for folder in &self.list.folders { li { (self.folder_link(folder, place)) } }
+                    li.apart { a href=(ADD) { (icon("plus")) "Add a folder" } }
+                    li { a href=(JOIN) { (icon("join")) "Join a folder" } }
                 }
             }
         }

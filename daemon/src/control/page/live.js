@@ -1,75 +1,163 @@
-// Keeps the part of the page that has data-live as it is now. Without this script the page is right when it is loaded.
+// Optional conveniences: live updates, copy buttons, path completion and the folder menu. Every page works without them.
 "use strict";
 
+// Keeps the element that has data-live up to date.
 (() => {
   const live = document.querySelector("[data-live]");
-  if (!live) {
+  if (!(live instanceof HTMLElement)) {
     return;
   }
   const PAUSE = 2000;
+  let shown = "";
+  // Replacing a button between press and release would lose the click.
+  let isPressed = false;
+  live.addEventListener("pointerdown", () => (isPressed = true));
+  for (const type of ["pointerup", "pointercancel"]) {
+    document.addEventListener(type, () => (isPressed = false));
+  }
 
-  // What has the focus is found again by where it leads, so that a keyboard does not lose its place.
+  /**
+   * Identifies a control across updates, so that it keeps the keyboard focus.
+   * @param {Element | null} element
+   */
   const place = (element) => element && live.contains(element) && (element.getAttribute("href") || element.id);
 
-  const show = (text) => {
-    if (text === live.dataset.shown) {
+  /** @param {string} html */
+  const show = (html) => {
+    const selection = getSelection();
+    const isSelecting = selection !== null && !selection.isCollapsed && live.contains(selection.anchorNode);
+    if (html === shown || isPressed || isSelecting) {
       return;
     }
     const focused = place(document.activeElement);
-    live.dataset.shown = text;
-    live.innerHTML = text;
-    if (focused) {
-      const again = [...live.querySelectorAll("a, button, input")].find((it) => place(it) === focused);
-      if (again) {
-        again.focus({ preventScroll: true });
-      }
+    shown = html;
+    live.innerHTML = html;
+    const again = [...live.querySelectorAll("a, button")].find((it) => focused && place(it) === focused);
+    if (again instanceof HTMLElement) {
+      again.focus({ preventScroll: true });
     }
-    const titled = live.querySelector("[data-title]");
-    if (titled) {
-      document.title = titled.dataset.title + document.body.dataset.suffix;
+    const title = live.querySelector("[data-title]")?.getAttribute("data-title");
+    if (title) {
+      document.title = title + document.body.dataset.suffix;
     }
   };
 
-  const say = (text) => {
-    let line = document.getElementById("lost");
-    if (!line) {
-      line = document.createElement("p");
-      line.id = "lost";
-      line.className = "notice";
-      line.setAttribute("role", "alert");
-      live.before(line);
+  const warning = document.createElement("p");
+  warning.className = "notice bad";
+  warning.setAttribute("role", "alert");
+  warning.hidden = true;
+  document.querySelector("main")?.prepend(warning);
+
+  /** @param {string} text */
+  const warn = (text) => {
+    if (warning.textContent !== text) {
+      warning.textContent = text;
+      warning.hidden = text === "";
     }
-    line.textContent = text;
-    line.hidden = text === "";
   };
 
   const renew = async () => {
-    const active = document.activeElement;
-    const isTyping = live.contains(active) && active.matches("input, select, textarea");
-    if (!document.hidden && !isTyping) {
+    // A reload would cancel the navigation of a form that was sent.
+    const isLeaving = () => document.querySelector("form[aria-busy]") !== null;
+    if (!document.hidden && !isLeaving()) {
       try {
-        const answer = await fetch(live.dataset.live, { cache: "no-store" });
+        const answer = await fetch(live.dataset.live ?? "", { cache: "no-store" });
+        const html = await answer.text();
         const layout = answer.headers.get("p2p-sync-layout");
-        if (layout !== null && layout !== document.body.dataset.layout) {
+        if (isLeaving()) {
+          // The next page is on its way.
+        } else if (layout !== null && layout !== document.body.dataset.layout) {
           // A folder or an offer was added or removed.
           location.reload();
           return;
-        }
-        if (answer.ok) {
-          show(await answer.text());
-          say("");
+        } else if (answer.ok) {
+          show(html);
+          warn("");
         } else if (answer.status === 401) {
-          say("You are signed out. Reload the page to sign in again.");
+          warn("You are signed out. Reload the page to sign in again.");
           return;
         } else {
-          say("The folder is not available. This page may be out of date.");
+          warn("The folder is not available. This page may be out of date.");
         }
       } catch {
-        say("The daemon is not responding. This page may be out of date.");
+        warn("The daemon is not responding. This page may be out of date.");
       }
     }
     setTimeout(renew, PAUSE);
   };
 
   setTimeout(renew, PAUSE);
+})();
+
+// Marks a form as busy while its action runs. Joining or locking can take many seconds.
+(() => {
+  window.addEventListener("submit", (event) => {
+    const form = event.target;
+    if (form instanceof HTMLFormElement && form.getAttribute("method") === "post" && !event.defaultPrevented) {
+      form.setAttribute("aria-busy", "true");
+    }
+  });
+  window.addEventListener("pageshow", (event) => {
+    if (event.persisted) {
+      document.querySelector("form[aria-busy]")?.removeAttribute("aria-busy");
+    }
+  });
+})();
+
+// Copies the field that a button names in data-copy.
+(() => {
+  const button = document.querySelector("[data-copy]");
+  const field = document.getElementById(button?.getAttribute("data-copy") ?? "");
+  const label = button?.querySelector("span");
+  if (!(button instanceof HTMLElement && field instanceof HTMLTextAreaElement && label)) {
+    return;
+  }
+  button.hidden = false;
+  button.addEventListener("click", async () => {
+    field.select();
+    try {
+      await navigator.clipboard.writeText(field.value);
+      label.textContent = "Copied";
+    } catch {
+      // Pages served over plain HTTP have no clipboard API.
+      label.textContent = document.execCommand("copy") ? "Copied" : "Copy the selected text";
+    }
+  });
+})();
+
+// Suggests directories for the field that has data-suggest.
+(() => {
+  const field = document.querySelector("[data-suggest]");
+  if (!(field instanceof HTMLInputElement)) {
+    return;
+  }
+  const suggest = async () => {
+    const typed = field.value;
+    const answer = await fetch(`/add/suggestions?${new URLSearchParams({ path: typed || "~/" })}`).catch(() => null);
+    const options = answer?.ok ? await answer.text() : "";
+    if (field.list && field.value === typed) {
+      field.list.innerHTML = options;
+    }
+  };
+  field.addEventListener("focus", suggest);
+  field.addEventListener("input", suggest);
+})();
+
+// Closes the folder menu on Escape or a click elsewhere.
+(() => {
+  const menu = document.querySelector(".switcher");
+  if (!(menu instanceof HTMLDetailsElement)) {
+    return;
+  }
+  document.addEventListener("click", (event) => {
+    if (event.target instanceof Node && !menu.contains(event.target)) {
+      menu.open = false;
+    }
+  });
+  document.addEventListener("keydown", (event) => {
+    if (event.key === "Escape" && menu.open) {
+      menu.open = false;
+      menu.querySelector("summary")?.focus();
+    }
+  });
 })();

@@ -84,17 +84,19 @@ pub(super) async fn lock(site: &Site, query: &Query, form: &Query) -> Result<Str
 }
 
 pub(super) async fn unlock(site: &Site, query: &Query) -> Result<String, Status> {
-    let path = query.get("path").unwrap_or_default();
-    let request = v1::ReleaseLockRequest {
-        path: Some(file(path)),
-    };
+    release(site, file(query.get("path").unwrap_or_default())).await
+}
+
+pub(super) async fn release(site: &Site, path: v1::LockedPath) -> Result<String, Status> {
+    let name = escape(&path.path);
+    let request = v1::ReleaseLockRequest { path: Some(path) };
     let released = site.rpcs.release_lock(Request::new(request)).await?.into_inner();
     let delay = if released.by_majority {
         ""
     } else {
         " Other devices can lock it once the lock voters learn of this."
     };
-    Ok(format!("Unlocked {}.{delay}", escape(path)))
+    Ok(format!("Unlocked {name}.{delay}"))
 }
 
 #[cfg(test)]

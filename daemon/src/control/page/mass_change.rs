@@ -24,7 +24,7 @@ pub(super) fn question(visitor: &Visitor, change: &v1::MassChange) -> Markup {
                 "These files were deleted or rewritten within minutes. The other devices keep their copies until you answer. "
                 "Your answer applies only to these files; all other work keeps syncing."
             }
-            ul {
+            ul.effects {
                 @for path in &change.examples { li { (escape(path)) } }
                 @if more > 0 { li { "and " (more) " more" } }
             }
@@ -32,7 +32,7 @@ pub(super) fn question(visitor: &Visitor, change: &v1::MassChange) -> Markup {
                 input type="hidden" name="device" value=(device.id);
                 input type="hidden" name="count" value=(change.count);
                 button name="answer" value="restore" { "Restore the files" }
-                button.quiet name="answer" value="delete" { "Apply the changes everywhere" }
+                button.quiet.danger name="answer" value="delete" { "Apply the changes everywhere" }
             }))
         }
     }

@@ -1,22 +1,19 @@
 //! Accepts and declines the folders that other devices offer, with the calls of `syncctl folder accept`.
 
-use std::sync::Arc;
-
 use axum::http::StatusCode;
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
-use p2p_sync_proto::v1::control_service_server::ControlService as _;
-use p2p_sync_proto::words::{device_text, escape, short};
+use p2p_sync_proto::words::{device_text, short};
 use tonic::{Request, Status};
 
-use super::dashboard::{DASHBOARD, MODES};
-use super::folders::{Folders, List, base_of};
+use super::adding;
+use super::dashboard::DASHBOARD;
+use super::folders::{Folders, List};
 use super::frame::Reply;
 use super::guard::Refusal;
 use super::query::{Query, link};
 use super::sessions::Visitor;
-use crate::control::Reach;
-use crate::control::caller::Caller;
+use super::ui::{self, Mood};
 
 pub(super) const ACCEPT: &str = "/folders/accept";
 pub(super) const DECLINE: &str = "/folders/decline";
@@ -45,17 +42,14 @@ fn sender(offer: &v1::Offer) -> String {
     format!("{} ({})", device_text(&device), short(&device.id))
 }
 
-/// Returns an offer's line in the overview.
-pub(super) fn item(visitor: &Visitor, offer: &v1::Offer) -> Markup {
-    html! {
-        li.item {
-            div { strong { (offer.name) } p { (sender(offer)) " offers this folder." } }
-            div.acts {
-                a.button href=(address(ACCEPT, offer)) { "Accept\u{2026}" }
-                (visitor.form(&address(DECLINE, offer), &html! { button.quiet { "Decline" } }))
-            }
-        }
-    }
+/// Returns an offer's row on the dashboard.
+pub(super) fn row(visitor: &Visitor, offer: &v1::Offer) -> Markup {
+    let content = html! { strong { (offer.name) } p.text { (sender(offer)) " offers this folder." } };
+    let actions = html! {
+        (visitor.form(&address(DECLINE, offer), &html! { button.quiet { "Decline" } }))
+        a.button href=(address(ACCEPT, offer)) { "Accept\u{2026}" }
+    };
+    ui::row(&ui::tile(Mood::Busy, "inbox"), &content, &actions)
 }
 
 pub(super) fn page(list: &List, visitor: &Visitor, query: &Query) -> Result<Reply, Refusal> {
@@ -65,34 +59,13 @@ pub(super) fn page(list: &List, visitor: &Visitor, query: &Query) -> Result<Repl
 /// No directory is suggested: the sender chooses the offer's name, and could pick that of a private directory.
 fn form_view(offer: &v1::Offer, visitor: &Visitor, entered: &Query, error: Option<&Status>) -> Reply {
     let fields = html! {
-        label for="path" { "Directory on this device (absolute path)" }
-        input id="path" name="path" type="text" value=(entered.text("path")) required autocomplete="off" spellcheck="false";
-        p.faint { "It is created if it is missing. Files that are already in it are shared with the folder's members." }
-        label for="name" { "Name (optional)" }
-        input id="name" name="name" type="text" value=(entered.text("name")) autocomplete="off" spellcheck="false";
-        label for="mode" { "Mode" }
-        select id="mode" name="mode" {
-            @for (mode, label) in MODES {
-                option value=(i32::from(mode)) selected[i32::from(mode) == mode_of(entered)] { (label) }
-            }
-        }
-        button { "Accept" }
+        p { "Offered by " (sender(offer)) "." }
+        (adding::fields(entered, true))
+        (ui::submit("Accept", DASHBOARD))
     };
-    let view = html! {
-        @if let Some(error) = error {
-            div.notice role="alert" { @for line in error.message().lines() { p { (escape(line.as_bytes())) } } }
-        }
-        section {
-            h1 { "Accept " (offer.name) }
-            p { "Offered by " (sender(offer)) "." }
-            (visitor.form(&address(ACCEPT, offer), &fields))
-        }
-    };
+    let form = visitor.form(&address(ACCEPT, offer), &fields);
+    let view = ui::dialog(&format!("Accept {}", offer.name), error, &form);
     Reply::view("Accept a folder", DASHBOARD, view)
-}
-
-fn mode_of(form: &Query) -> i32 {
-    i32::try_from(form.number("mode")).unwrap_or(i32::MAX)
 }
 
 pub(super) async fn accept(
@@ -103,68 +76,13 @@ pub(super) async fn accept(
     form: &Query,
 ) -> Result<Reply, Refusal> {
     let offer = find(list, query)?;
-    let mut request = Request::new(v1::AddFolderRequest {
-        path: form.get("path").unwrap_or_default().trim_ascii().to_vec(),
-        name: form.text("name"),
-        mode: mode_of(form),
-        ticket: String::new(),
-        for_join: true,
-    });
-    // `AddFolder` checks the user whose link opened this session.
-    request.extensions_mut().insert(Caller {
-        uid: visitor.issuer,
-        pid: None,
-        reach: Reach::Everything,
-    });
-    // In a task, so that a closed tab does not leave a folder that was added but never joined.
-    let joined = tokio::spawn(add_and_join(folders.clone(), offer.name.clone(), request)).await;
-    Ok(
-        match joined.map_err(|error| Status::internal(error.to_string()))? {
-            Ok(folder) => Reply::Done {
-                back: format!("{}/", base_of(&folder.name)),
-                notice: format!("Syncing {} as {}.", escape(&folder.path), folder.name),
-            },
-            Err(error) => form_view(offer, visitor, form, Some(&error)),
-        },
-    )
-}
-
-/// Removes the folder again if it cannot join.
-async fn add_and_join(
-    folders: Folders,
-    offer: String,
-    mut request: Request<v1::AddFolderRequest>,
-) -> Result<v1::Folder, Status> {
-    let service = folders.service()?;
-    let offer = service
-        .get_offer(Request::new(v1::GetOfferRequest { name: offer }))
+    let name = offer.name.clone();
+    let ticket = folders
+        .service()?
+        .get_offer(Request::new(v1::GetOfferRequest { name }))
         .await?;
-    let ticket = offer.into_inner().ticket;
-    request.get_mut().ticket.clone_from(&ticket);
-    let folder = service
-        .add_folder(request)
-        .await?
-        .into_inner()
-        .folder
-        .unwrap_or_default();
-    if let Err(error) = join(&folders, &folder.name, ticket).await {
-        let request = v1::RemoveFolderRequest { name: folder.name };
-        service.remove_folder(Request::new(request)).await?;
-        return Err(error);
-    }
-    Ok(folder)
-}
-
-async fn join(folders: &Folders, name: &str, ticket: String) -> Result<(), Status> {
-    let slow = || Status::unavailable(format!("The folder {name} did not start in time; try again"));
-    let site = folders.site(name).ok_or_else(slow)?;
-    let request = Request::new(v1::JoinRequest {
-        ticket,
-        ..v1::JoinRequest::default()
-    });
-    let own = Arc::clone(&site);
-    site.run(async move { own.rpcs.join(request).await.map(drop) })
-        .await?
+    let added = adding::add(folders, list, visitor, form, Some(ticket.into_inner().ticket)).await;
+    Ok(added.unwrap_or_else(|error| form_view(offer, visitor, form, Some(&error))))
 }
 
 pub(super) async fn decline(folders: &Folders, list: &List, query: &Query) -> Result<Reply, Refusal> {

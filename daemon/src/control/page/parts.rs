@@ -4,12 +4,13 @@ use futures::StreamExt as _;
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::choose_service_server::ChooseService as _;
-use p2p_sync_proto::words::{escape, size};
+use p2p_sync_proto::words::{counted, escape, size};
 use tonic::{Request, Status};
 
 use super::Site;
 use super::query::{Query, link};
 use super::sessions::Visitor;
+use super::ui::{self, Mood};
 
 /// Files in the way, and files that stay, that are named.
 const MAX_NAMED: usize = 5;
@@ -32,7 +33,7 @@ pub(super) fn view(visitor: &Visitor, listed: &v1::ListPartsResponse) -> Markup 
                     @if let Some(free) = listed.free_bytes { " " (size(free)) " free on this disk." }
                 }
                 table {
-                    thead { tr { th { "Directory" } th.right { "Size" } th { "Status" } th {} } }
+                    thead { tr { th { "Directory" } th.right { "Size" } th { "Status" } th { span.unseen { "Action" } } } }
                     tbody { @for part in &listed.parts { (row(visitor, part)) } }
                 }
             }
@@ -42,19 +43,44 @@ pub(super) fn view(visitor: &Visitor, listed: &v1::ListPartsResponse) -> Markup 
 
 fn row(visitor: &Visitor, part: &v1::FolderPart) -> Markup {
     let name = part.path.rsplit(|b| *b == b'/').next().unwrap_or_default();
-    let (here, act, button) = match part.held() {
-        v1::PartHeld::No => ("excluded", "/take-in", "Include"),
-        v1::PartHeld::Partly => ("partly included", "/leave-out", "Exclude"),
-        v1::PartHeld::Yes | v1::PartHeld::Unspecified => ("included", "/leave-out", "Exclude"),
+    let (mood, state) = match part.held() {
+        v1::PartHeld::No => (Mood::Idle, "excluded"),
+        v1::PartHeld::Partly => (Mood::Busy, "partly included"),
+        v1::PartHeld::Yes | v1::PartHeld::Unspecified => (Mood::Well, "included"),
     };
     html! {
         tr {
             td { (escape(name)) "/" }
             td.right { (size(part.bytes)) }
-            td { (here) }
-            td { (visitor.form(&link(act, "path", &part.path), &html! { button.quiet { (button) } })) }
+            td { (ui::badge(mood, state)) }
+            td.right {
+                @if part.held() == v1::PartHeld::No {
+                    (visitor.form(&link("/take-in", "path", &part.path), &html! { button.quiet { "Include" } }))
+                } @else {
+                    a.button.quiet href=(link(&visitor.at("/leave-out"), "path", &part.path)) { "Exclude\u{2026}" }
+                }
+            }
         }
     }
+}
+
+/// Shows what excluding a directory removes.
+pub(super) async fn preview(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Status> {
+    let path = query.get("path").unwrap_or_default();
+    let request = v1::ListPartsRequest { path: path.to_vec() };
+    let listed = site.rpcs.list_parts(Request::new(request)).await?.into_inner();
+    let files = listed.loose_files + listed.parts.iter().map(|part| part.files).sum::<u64>();
+    let bytes = listed.loose_bytes + listed.parts.iter().map(|part| part.bytes).sum::<u64>();
+    let fields = html! {
+        ul.effects {
+            li { "This device removes its copy of up to " strong { (counted(files, "file", "files")) " (" (size(bytes)) ")" } "." }
+            li { "Nothing is removed unless a connected device has every one of them. Other devices keep their copies." }
+            li { "To get the files back, include the directory again." }
+        }
+        (ui::confirm("Exclude directory", &visitor.at(&back(query))))
+    };
+    let form = visitor.form(&link("/leave-out", "path", path), &fields);
+    Ok(ui::dialog(&format!("Exclude {}", escape(path)), None, &form))
 }
 
 /// Returns the view from which a directory was chosen.
@@ -87,7 +113,8 @@ pub(super) async fn leave_out(site: &Site, query: &Query) -> Result<String, Stat
         let obstacles = last.obstacles.iter().take(MAX_NAMED);
         let reasons = obstacles.map(|it| format!("{}: {}", escape(&it.path), it.reason));
         let reasons: Vec<String> = reasons.collect();
-        return Ok(format!("Nothing was removed. {}.", reasons.join("; ")));
+        let why = format!("Nothing was removed. {}.", reasons.join("; "));
+        return Err(Status::failed_precondition(why));
     }
     let stayed = match last.stayed_total {
         0 => String::new(),

@@ -8,14 +8,18 @@ use tonic::{Request, Status};
 
 use super::query::Query;
 use super::sessions::Visitor;
-use super::{Site, conflicts, mass_change};
+use super::{Site, conflicts, invites, mass_change, ui};
+
+/// Missing files that are named; the rest is counted.
+const MAX_NAMED: usize = 10;
 
 /// Returns how many questions there are.
 pub(super) fn count(site: &Site) -> usize {
     let status = site.rpcs.backend.status.borrow();
     let engine = &status.engine;
-    let held = [engine.deletions_held, engine.join_held, engine.conflicts];
-    engine.join_requests.len() + engine.mass_changes.len() + held.iter().filter(|held| **held > 0).count()
+    let held = usize::from(engine.deletions_held > 0) + usize::from(engine.join_held > 0);
+    let conflicts = usize::try_from(engine.conflicts).unwrap_or_default();
+    engine.join_requests.len() + engine.mass_changes.len() + held + conflicts
 }
 
 /// Returns the view.
@@ -33,11 +37,12 @@ pub(super) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
     let is_nothing = requests.is_empty() && folder.mass_changes.is_empty() && waiting == 0;
     Ok(html! {
         @if is_nothing {
-            section { h1 { "Nothing pending" } p { "Join requests, paused deletions and conflicts appear here." } }
+            (ui::heading("Pending", "", &html! {}))
+            section { (ui::empty("inbox", "Nothing pending", "Join requests, paused deletions and conflicts appear here.")) }
         }
         @for request in &requests { (newcomer(visitor, request)) }
         @for change in &folder.mass_changes { (mass_change::question(visitor, change)) }
-        @if folder.deletions_held > 0 { (deletions(visitor, folder.deletions_held)) }
+        @if folder.deletions_held > 0 { (deletions(site, visitor, folder.deletions_held).await) }
         @if folder.join_held > 0 { (held(visitor, &folder)) }
         @if folder.conflicts > 0 { (conflicts::view(site, visitor).await?) }
     })
@@ -56,7 +61,7 @@ fn newcomer(visitor: &Visitor, request: &v1::JoinRequested) -> Markup {
                 label for=(field) { "Six-digit code" }
                 input.short id=(field) name="code" type="text" inputmode="numeric" pattern="[0-9]{6}" maxlength="6"
                     autocomplete="off" required;
-                (roles(&format!("role-{id}")))
+                (invites::roles(&format!("role-{id}"), v1::Role::Editor))
                 button { "Approve" }
             }))
             (visitor.form("/refuse", &html! {
@@ -67,27 +72,23 @@ fn newcomer(visitor: &Visitor, request: &v1::JoinRequested) -> Markup {
     }
 }
 
-/// Returns a choice of what a new device may do.
-pub(super) fn roles(id: &str) -> Markup {
-    html! {
-        label for=(id) { "Role" }
-        select id=(id) name="role" {
-            option value="2" selected { "Editor (read and write)" }
-            option value="1" { "Viewer (read-only)" }
-            option value="3" { "Admin (also manages members)" }
-        }
-    }
-}
-
-fn deletions(visitor: &Visitor, held: u64) -> Markup {
+async fn deletions(site: &Site, visitor: &Visitor, held: u64) -> Markup {
+    // While sync is paused there is no preview, only the count.
+    let missing = site.rpcs.undo(None, true).await.unwrap_or_default();
     html! {
         section {
             h1 { "Did you mean to delete " (counted(held, "entry", "entries")) "?" }
             p { "These files are unexpectedly missing here. The other devices keep their copies until you \
                 confirm." }
+            @if !missing.is_empty() {
+                ul.effects {
+                    @for (path, _) in missing.iter().take(MAX_NAMED) { li { (escape(path.as_bytes())) } }
+                    @if missing.len() > MAX_NAMED { li { "and " (missing.len() - MAX_NAMED) " more" } }
+                }
+            }
             (visitor.form("/deletions", &html! {
                 button name="answer" value="restore" { "No, restore them" }
-                button.quiet name="answer" value="delete" { "Yes, delete them everywhere" }
+                button.quiet.danger name="answer" value="delete" { "Yes, delete them everywhere" }
             }))
         }
     }

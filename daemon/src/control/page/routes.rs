@@ -3,6 +3,7 @@
 //! | Path | Serves |
 //! |---|---|
 //! | `/folders`, `/folders/...` | the overview of all folders, and offers |
+//! | `/add`, `/join` | the forms for a new folder |
 //! | `/folder/NAME/...` | the views of that folder |
 //! | `/` | the first view of the only folder, else the overview |
 //! | any other | the views of the default folder |
@@ -18,11 +19,12 @@ use super::dashboard::{self, DASHBOARD};
 use super::folders::{self, List, base_of};
 use super::frame::{self, Frame, Reply, typed};
 use super::guard::{self, Refusal};
+use super::lifecycle::Subject;
 use super::login::{self, LOGIN};
 use super::query::Query;
 use super::server::Peer;
 use super::sessions::Visitor;
-use super::{Server, offers, origin, views};
+use super::{Server, adding, offers, origin, views};
 use crate::config::Origin;
 
 const STYLE: &str = include_str!("style.css");
@@ -161,6 +163,10 @@ async fn of_device(server: &Arc<Server>, list: &List, call: Call) -> Answer {
             offers::accept(&server.folders, list, visitor, &call.query, form).await?
         }
         (offers::DECLINE, Some(_)) => offers::decline(&server.folders, list, &call.query).await?,
+        (path @ (adding::ADD | adding::JOIN), form) => {
+            adding::answer(&server.folders, list, visitor, path, form.as_ref()).await
+        }
+        (adding::SUGGESTIONS, None) => adding::suggestions(visitor, &call.query).await?,
         _ => return of_folder(server, list, None, call).await,
     };
     let frame = Frame {
@@ -188,7 +194,16 @@ async fn of_folder(server: &Server, list: &List, name: Option<&str>, mut call: C
     }
     call.visitor = visitor.clone();
     let site = server.folders.site(&folder.name);
-    let reply = views::answer(site, &folder.name, list.is_single(), call).await?;
+    let subject = Subject {
+        folders: &server.folders,
+        list,
+        folder,
+        visitor: &visitor,
+    };
+    let reply = match subject.answer(&call.path, call.form.as_ref()).await {
+        Some(reply) => reply,
+        None => views::answer(site, &folder.name, list.is_single(), call).await?,
+    };
     let frame = Frame {
         server,
         list,

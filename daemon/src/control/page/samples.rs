@@ -8,6 +8,8 @@ use std::time::{Duration, Instant};
 const KEPT: Duration = Duration::from_secs(600);
 /// Between two samples, however many look.
 const PAUSE: Duration = Duration::from_secs(1);
+/// An average over a longer time is not shown as the current rate.
+const RECENT: Duration = Duration::from_secs(10);
 /// Units of the graph.
 pub(super) const WIDTH: u64 = 600;
 pub(super) const HEIGHT: u64 = 80;
@@ -33,6 +35,14 @@ pub(super) struct Graph {
     pub(super) most: u64,
 }
 
+impl Sample {
+    fn rates_since(&self, before: &Self) -> (u64, u64) {
+        let millis = u64::try_from((self.at - before.at).as_millis()).unwrap_or(u64::MAX);
+        let rate = |from: u64, to: u64| to.saturating_sub(from).saturating_mul(1_000) / millis.max(1);
+        (rate(before.received, self.received), rate(before.sent, self.sent))
+    }
+}
+
 impl Samples {
     /// Notes how many bytes have travelled by now.
     pub(super) fn take(&mut self, at: Instant, received: u64, sent: u64) {
@@ -47,6 +57,13 @@ impl Samples {
         }
     }
 
+    /// Returns the bytes received and sent per second between the last two samples, unless they are far apart.
+    pub(super) fn rates(&self) -> Option<(u64, u64)> {
+        let mut newest = self.0.iter().rev();
+        let (after, before) = (newest.next()?, newest.next()?);
+        (after.at - before.at <= RECENT).then(|| after.rates_since(before))
+    }
+
     /// Returns the graph; `None` before there are two samples.
     pub(super) fn graph(&self) -> Option<Graph> {
         let last = self.0.back()?;
@@ -55,14 +72,9 @@ impl Samples {
             .iter()
             .zip(self.0.iter().skip(1))
             .map(|(before, after)| {
-                let millis = u64::try_from((after.at - before.at).as_millis()).unwrap_or(u64::MAX);
-                let rate = |from: u64, to: u64| to.saturating_sub(from).saturating_mul(1_000) / millis.max(1);
+                let (received, sent) = after.rates_since(before);
                 let age = (last.at - after.at).as_secs().min(KEPT.as_secs());
-                (
-                    WIDTH - age * WIDTH / KEPT.as_secs(),
-                    rate(before.received, after.received),
-                    rate(before.sent, after.sent),
-                )
+                (WIDTH - age * WIDTH / KEPT.as_secs(), received, sent)
             })
             .collect();
         let most = rates
@@ -103,7 +115,10 @@ mod tests {
             ("590,40 600,0 ", "590,80 600,40 ")
         );
         assert_eq!(graph.most, 200);
-        samples.take(at(2_000), 3_000, 1_000);
+        assert_eq!(samples.rates(), Some((200, 100)));
+        samples.take(at(60), 4_000, 1_000);
+        assert_eq!(samples.rates(), None);
+        samples.take(at(2_000), 4_000, 1_000);
         assert_eq!(samples.0.len(), 1, "what is old is dropped");
     }
 }

@@ -72,6 +72,40 @@ fn acts(actions: &Markup) -> Markup {
     html! { @if !actions.0.is_empty() { div.acts { (actions) } } }
 }
 
+/// Returns an entry of a `dl.stats`.
+pub(super) fn stat(name: &str, value: &str) -> Markup {
+    html! { div { dt { (name) } dd { (value) } } }
+}
+
+/// Returns a page with one task, below the reason why its last attempt failed.
+pub(super) fn dialog(title: &str, error: Option<&Status>, content: &Markup) -> Markup {
+    html! {
+        div.narrow {
+            @if let Some(error) = error { (notice(&failure(error))) }
+            section { h1 { (title) } (content) }
+        }
+    }
+}
+
+/// Returns the buttons at the end of a dialog's form.
+pub(super) fn submit(label: &str, back: &str) -> Markup {
+    html! { div.acts { button { (label) } a.button.quiet href=(back) { "Cancel" } } }
+}
+
+/// Like [`submit`], for a destructive action.
+pub(super) fn confirm(label: &str, back: &str) -> Markup {
+    html! { div.acts { button.danger { (label) } a.button.quiet href=(back) { "Cancel" } } }
+}
+
+pub(super) fn radio(name: &str, value: i32, is_checked: bool, label: &str, about: &str) -> Markup {
+    html! {
+        label.check {
+            input type="radio" name=(name) value=(value) checked[is_checked];
+            span { (label) " " span.hint { (about) } }
+        }
+    }
+}
+
 /// Returns the placeholder for an empty list.
 pub(super) fn empty(name: &str, title: &str, about: &str) -> Markup {
     html! { div.empty { (icon(name)) strong { (title) } p { (about) } } }

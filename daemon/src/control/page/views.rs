@@ -14,7 +14,7 @@ use super::query::{Query, link};
 use super::routes::Call;
 use super::site::{HUNG_AFTER, Report};
 use super::{
-    Site, conflicts, controls, differences, files, locks, log, members, merges, parts, questions, ui,
+    Site, admin, conflicts, controls, differences, files, locks, log, merges, overview, parts, questions, ui,
 };
 
 /// How long a view of one of several folders may take. A browser has only six connections for all folders.
@@ -62,7 +62,7 @@ async fn overview(site: Option<Arc<Site>>, is_single: bool, call: &Call) -> Resu
         }
         Some(site) => site.report(HUNG_AFTER).await,
     };
-    let view = report.view(&call.visitor);
+    let view = overview::view(&report, &call.visitor);
     if call.path == "/now" {
         return Ok(Reply::Raw(frame::page_of(&view)));
     }
@@ -82,9 +82,8 @@ async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
         ),
         "/download" => return files::download(site, query).await.map(Reply::Raw),
         QUESTIONS => ("Pending", QUESTIONS, questions::view(site, visitor).await?),
-        "/members" => ("Members", "/members", members::view(site, visitor).await?),
         "/log" => ("Log", "/log", log::view(site, visitor, query).await?),
-        _ => return Err(Refusal::not_found()),
+        _ => return admin::look(site, call).await,
     };
     Ok(Reply::view(title, place, view))
 }
@@ -93,10 +92,6 @@ async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply, Refusal> {
     let Call { visitor, query, .. } = call;
     let file = || link("/file", "path", query.get("path").unwrap_or_default());
     let (back, outcome) = match &*call.path {
-        "/invite" => {
-            let view = members::invite(site, visitor, form).await?;
-            return Ok(Reply::view("Ticket", "/members", view));
-        }
         "/pause" => ("/".to_owned(), controls::pause(site).await),
         "/resume" => ("/".to_owned(), controls::resume(site).await),
         "/rescan" => ("/".to_owned(), controls::rescan(site).await),
@@ -112,7 +107,7 @@ async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply, Refusal> {
         "/mass" => (QUESTIONS.to_owned(), questions::review(site, form).await),
         "/conflict" => (QUESTIONS.to_owned(), conflicts::settle(site, form).await),
         "/held" => (QUESTIONS.to_owned(), questions::choose(site, form).await),
-        _ => return Err(Refusal::not_found()),
+        _ => return admin::act(site, call, form).await,
     };
     let back = match form.get(controls::FROM_DASHBOARD) {
         Some(_) => DASHBOARD.to_owned(),

@@ -1,0 +1,95 @@
+//! Routes the views and actions that administer one running folder.
+//!
+//! A destructive action has a view at the same path, which previews its effect and holds the only form that starts it.
+
+use super::frame::{self, Reply};
+use super::guard::Refusal;
+use super::query::Query;
+use super::routes::Call;
+use super::{
+    Site, doctor, ignoring, invites, leaving, limits, lock_list, members, overriding, parts, recovery,
+    settings, storage, ui,
+};
+
+pub(super) const MEMBERS: &str = "/members";
+pub(super) const LOCKS: &str = "/locks";
+pub(super) const HEALTH: &str = "/health";
+pub(super) const SETTINGS: &str = "/settings";
+
+pub(super) async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
+    let Call { visitor, query, .. } = call;
+    let (title, place, view) = match &*call.path {
+        MEMBERS => ("Members", MEMBERS, members::view(site, visitor).await?),
+        members::LIVE => return Ok(Reply::Raw(frame::page_of(&members::list(site, visitor).await?))),
+        "/member" => ("Member", MEMBERS, members::details(site, visitor, query).await?),
+        "/member/remove" => (
+            "Remove a member",
+            MEMBERS,
+            members::removal(site, visitor, query).await?,
+        ),
+        LOCKS => ("Locks", LOCKS, lock_list::view(site, visitor).await?),
+        "/locks/break" => (
+            "Break a lock",
+            LOCKS,
+            lock_list::breaking(site, visitor, query).await?,
+        ),
+        HEALTH => ("Health", HEALTH, doctor::view(site, visitor).await?),
+        SETTINGS => ("Settings", SETTINGS, settings::view(site, visitor).await),
+        "/prune" => (
+            "Delete old versions",
+            SETTINGS,
+            storage::preview(site, visitor, query).await?,
+        ),
+        "/recovery" => ("Recovery phrase", SETTINGS, recovery::view(visitor)),
+        "/leave-group" => (
+            "Leave the group",
+            SETTINGS,
+            leaving::preview(site, visitor).await?,
+        ),
+        "/leave-out" => (
+            "Exclude a directory",
+            "/files",
+            parts::preview(site, visitor, query).await?,
+        ),
+        "/override" => ("Override changes", "/", overriding::preview(site, visitor).await?),
+        _ => return Err(Refusal::not_found()),
+    };
+    Ok(Reply::view(title, place, view))
+}
+
+pub(super) async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply, Refusal> {
+    let Call { visitor, query, .. } = call;
+    let (back, outcome) = match &*call.path {
+        "/invite" => match invites::create(site, visitor, form).await {
+            Ok(view) => return Ok(Reply::view("Invite", MEMBERS, view)),
+            Err(status) => (MEMBERS, Err(status)),
+        },
+        "/invite/revoke" => (MEMBERS, invites::revoke(site, query).await),
+        "/connect" => (MEMBERS, members::connect(site, form).await),
+        "/member" => (MEMBERS, members::change_role(site, query, form).await),
+        "/member/remove" => (MEMBERS, members::remove(site, query, form).await),
+        LOCKS => (LOCKS, lock_list::acquire(site, form).await),
+        "/locks/release" => (LOCKS, lock_list::release(site, query).await),
+        "/locks/break" => (LOCKS, lock_list::break_lock(site, query, form).await),
+        "/rename" => (SETTINGS, settings::rename(site, form).await),
+        "/ignore" => (SETTINGS, ignoring::add(site, form).await),
+        "/ignore/remove" => (SETTINGS, ignoring::remove(site, query).await),
+        "/limits" => (SETTINGS, limits::save(site, form).await),
+        "/prune" => (SETTINGS, storage::prune(site, query).await),
+        "/recovery" => match recovery::show(site, visitor).await {
+            Ok(view) => return Ok(Reply::view("Recovery phrase", SETTINGS, view)),
+            Err(status) => (SETTINGS, Err(status)),
+        },
+        "/recovery/confirm" => match recovery::confirm(site, form).await {
+            Ok(notice) => (SETTINGS, Ok(notice)),
+            Err(status) => ("/recovery", Err(status)),
+        },
+        "/leave-group" => ("/", leaving::leave(site, form).await),
+        "/override" => ("/", overriding::apply(site, form).await),
+        _ => return Err(Refusal::not_found()),
+    };
+    Ok(Reply::Done {
+        back: visitor.at(back),
+        notice: outcome.unwrap_or_else(|status| ui::failure(&status)),
+    })
+}

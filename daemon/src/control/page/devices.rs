@@ -1,0 +1,100 @@
+//! The rows that show another device's connection and progress, on the overviews and among the members.
+
+use maud::{Markup, html};
+use p2p_sync_proto::v1::{self, Holds};
+use p2p_sync_proto::words::{self, device_text, escape, left, speed};
+
+use super::now::Now;
+use super::time;
+use super::ui::{self, Mood};
+
+/// What one folder knows about another member.
+#[derive(Debug)]
+pub(super) struct Standing {
+    pub(super) device: v1::Device,
+    pub(super) mood: Mood,
+    state: &'static str,
+    /// How it is connected; `None` if it is offline.
+    way: Option<String>,
+    health: v1::PeerHealth,
+    lacks: Option<v1::Amount>,
+}
+
+impl Standing {
+    /// Lists the other members. A removed device has none: it does not sync with them, even while they are connected.
+    pub(super) fn all(now: &Now) -> Vec<Self> {
+        if now.progress.state() == v1::FolderState::Removed || !now.is_loaded() {
+            return Vec::new();
+        }
+        let mut all: Vec<Self> = now.progress.devices.iter().map(|it| Self::of(now, it)).collect();
+        all.sort_by(|a, b| a.device.name.cmp(&b.device.name));
+        all
+    }
+
+    fn of(now: &Now, progress: &v1::DeviceProgress) -> Self {
+        let device = progress.device.clone().unwrap_or_default();
+        let is_it = |other: &v1::Device| other.id == device.id;
+        let peer = now.peers.iter().find(|peer| peer.device.iter().any(is_it));
+        let connected = peer.filter(|peer| peer.state() == v1::PeerState::Connected);
+        let changes = now.status.folder.iter().flat_map(|folder| &folder.mass_changes);
+        let is_questioned = changes.flat_map(|change| &change.device).any(is_it);
+        let (mood, state) = match progress.holds() {
+            Holds::All | Holds::Chosen if is_questioned => (Mood::Look, "Changes await confirmation"),
+            Holds::All => (Mood::Well, "Up to date"),
+            Holds::Chosen => (Mood::Well, "Up to date (selective sync)"),
+            Holds::Lacks => (Mood::Busy, "Syncing"),
+            Holds::NotKnown | Holds::Unspecified => (Mood::Busy, "Out of sync"),
+            Holds::Away => (Mood::Idle, "Offline"),
+        };
+        Self {
+            mood,
+            state,
+            way: connected.map(|peer| words::way(peer, &now.peers)),
+            health: peer.and_then(|peer| peer.health.clone()).unwrap_or_default(),
+            lacks: progress.lacks,
+            device,
+        }
+    }
+
+    /// Orders a device's standings in several folders; the greatest represents it.
+    pub(super) fn weight(&self) -> (u8, Option<i64>) {
+        let rank = match self.mood {
+            Mood::Idle => 0,
+            Mood::Well => 1,
+            Mood::Busy => 2,
+            Mood::Look | Mood::Bad => 3,
+        };
+        (rank, self.health.last_seen.map(|seen| seen.seconds))
+    }
+
+    /// `more` follows the lines about the connection.
+    pub(super) fn row(&self, more: &Markup, actions: &Markup) -> Markup {
+        let content = html! {
+            div.title { strong { (device_text(&self.device)) } (ui::badge(self.mood, self.state)) }
+            p {
+                @match (&self.way, self.health.last_seen) {
+                    (Some(way), _) => { "Connected " (way) },
+                    (None, Some(seen)) => { "Not connected, last seen " span.nowrap { (time::local(seen)) } },
+                    (None, None) => "Never connected to this device",
+                }
+                @if let Some(backlog) = self.health.backlog().filter(|_| self.lacks.is_none()) { ", " (backlog) }
+            }
+            (more)
+            @if let Some(lacks) = &self.lacks { (amount("Needs", lacks)) }
+            (last_error(self.health.last_error.as_ref()))
+        };
+        ui::row(&ui::tile(self.mood, "device"), &content, actions)
+    }
+}
+
+pub(super) fn last_error(error: Option<&v1::ConnectionError>) -> Markup {
+    html! { @if let Some(error) = error { p.error { "Last error: " (escape(error.message.as_bytes())) } } }
+}
+
+/// Returns a progress bar with the remaining work, which follows `verb`.
+pub(super) fn amount(verb: &str, amount: &v1::Amount) -> Markup {
+    html! {
+        progress max="100" value=(amount.percent) aria-label="Progress" {}
+        p { (verb) " " (left(amount)) "; " (amount.percent) "% done" (speed(amount.bytes_per_second, amount.time_left)) }
+    }
+}

@@ -1,0 +1,221 @@
+//! A folder's overview: its state, what needs attention, and each device's progress.
+
+use maud::{Markup, html};
+use p2p_sync_proto::v1::{self, Elsewhere, FolderState};
+use p2p_sync_proto::words::{counted, device_text, escape, number, role, size, speed};
+
+use super::admin::MEMBERS;
+use super::devices::{self, Standing};
+use super::now::{self, Now};
+use super::samples::{Graph, HEIGHT, WIDTH};
+use super::sessions::Visitor;
+use super::site::Report;
+use super::ui::{self, Mood, icon};
+use super::{adding, attention, controls, merges};
+
+/// Rows of one kind that are shown; the rest is counted.
+const MAX_ROWS: usize = 20;
+const MAX_DEVICES: usize = 100;
+
+/// Returns the whole view; the script fetches it again and again.
+pub(super) fn view(report: &Report, visitor: &Visitor) -> Markup {
+    let Report::Answered(now) = report else {
+        let about = if matches!(report, Report::Hung) {
+            now::HUNG
+        } else {
+            ""
+        };
+        return verdict(report, about, &html! {});
+    };
+    let folder = now.folder();
+    let warnings = now.warnings(false);
+    let row = |mood, warning: &&v1::Warning| attention::warning(visitor, None, mood, warning);
+    let mut rows: Vec<Markup> = warnings
+        .iter()
+        .take(MAX_ROWS)
+        .map(|it| row(Mood::Look, it))
+        .collect();
+    if warnings.len() > MAX_ROWS {
+        rows.push(html! { li { "and " (warnings.len() - MAX_ROWS) " more" } });
+    }
+    let advice = now.warnings(true);
+    html! {
+        (verdict(report, &explanation(now), &controls::buttons(visitor, folder.state(), None)))
+        (attention::section(&rows))
+        (stuck(&folder))
+        @if now.is_loaded() {
+            @if now.progress.elsewhere() == Elsewhere::Alone { (first_steps(visitor)) }
+            dl.stats {
+                (ui::stat("Files and directories", &number(folder.files_total)))
+                (ui::stat("To download", &size(folder.bytes_needed)))
+                (rates(now.rates()))
+            }
+        }
+        div.columns {
+            div {
+                (transfers(now))
+                (members(now, visitor))
+                (merges::recent(visitor, &now.status.merges))
+                @if !advice.is_empty() {
+                    section { h2 { "Recommendations" } ul.rows { @for it in &advice { (row(Mood::Idle, it)) } } }
+                }
+            }
+            div {
+                section {
+                    h2 { "This device" }
+                    dl {
+                        dt { "Name" } dd { (now.status.device.as_ref().map(device_text).unwrap_or_default()) }
+                        dt { "Folder" } dd { (escape(&folder.path)) }
+                        @if now.is_loaded() { dt { "Role" } dd { (role(now.status.role()).unwrap_or("not a member")) } }
+                        dt { "Version" } dd { "p2p-sync " (now.status.version) }
+                    }
+                }
+                @if let Some(graph) = &now.graph { (traffic(graph)) }
+            }
+        }
+    }
+}
+
+fn verdict(report: &Report, about: &str, actions: &Markup) -> Markup {
+    let (mood, headline) = report.verdict();
+    html! {
+        section.verdict data-title=(headline) {
+            (ui::tile(mood, report.icon()))
+            (ui::heading(&headline, about, actions))
+        }
+    }
+}
+
+fn explanation(now: &Now) -> String {
+    let folder = now.folder();
+    let text = match (folder.state(), now.progress.elsewhere()) {
+        (FolderState::Removed, _) => "This device is no longer a member. Its files were kept.",
+        _ if !folder.failure.is_empty() => return escape(folder.failure.as_bytes()),
+        (FolderState::Paused, _) => "No changes are sent or received.",
+        (FolderState::Scanning, _) => "Looking for changes in the folder.",
+        (FolderState::Syncing, _) => "Changes are being sent or received.",
+        (FolderState::InSync, _) if !now.warnings(false).is_empty() => "Other files keep syncing.",
+        (FolderState::InSync, Elsewhere::Everywhere) => "All connected devices have the latest changes.",
+        (FolderState::InSync, Elsewhere::Alone) => "These files are only on this device.",
+        (FolderState::InSync, Elsewhere::NobodyConnected) => {
+            "Changes will sync when another device connects."
+        }
+        (FolderState::InSync, Elsewhere::NotYet) => "This device has all known changes.",
+        _ => "",
+    };
+    text.to_owned()
+}
+
+fn first_steps(visitor: &Visitor) -> Markup {
+    let step = |symbol, title: &str, about: &str, button: Markup| {
+        let content = html! { strong { (title) } p { (about) } };
+        ui::row(&ui::tile(Mood::Busy, symbol), &content, &button)
+    };
+    html! {
+        section {
+            h2 { "Get started" }
+            ul.rows {
+                (step("members", "Share this folder", "Create an invite, and enter it on your other device.",
+                    html! { a.button href=(visitor.at(MEMBERS)) { "Invite a device" } }))
+                (step("join", "Have an invite?", "Sync this directory with a folder on another device.",
+                    html! { a.button.quiet href=(visitor.at(adding::JOIN_HERE)) { "Enter an invite" } }))
+                @if visitor.base.is_empty() {
+                    (step("folder", "Sync another directory", "Each folder has its own members and history.",
+                        html! { a.button.quiet href=(adding::ADD) { "Add a folder" } }))
+                }
+            }
+        }
+    }
+}
+
+/// Returns the entries of a `dl.stats` for the download and upload rate.
+pub(super) fn rates((down, up): (u64, u64)) -> Markup {
+    html! {
+        (ui::stat("Download rate", &format!("{}/s", size(down))))
+        (ui::stat("Upload rate", &format!("{}/s", size(up))))
+    }
+}
+
+fn members(now: &Now, visitor: &Visitor) -> Markup {
+    let others = Standing::all(now);
+    html! {
+        @if !others.is_empty() {
+            section {
+                div.heading {
+                    h2 { "Devices" }
+                    a.button.quiet href=(visitor.at(MEMBERS)) { (icon("members")) "Manage" }
+                }
+                ul.rows { @for other in others.iter().take(MAX_DEVICES) { (other.row(&html! {}, &html! {})) } }
+                @if others.len() > MAX_DEVICES { p { "and " (others.len() - MAX_DEVICES) " more" } }
+            }
+        }
+    }
+}
+
+fn transfers(now: &Now) -> Markup {
+    let (files, own) = (&now.progress.files, now.downloads());
+    let row = |file: &v1::FileProgress| {
+        let content = html! {
+            div.title { strong { (escape(&file.path)) } }
+            progress max="100" value=(file.percent) aria-label="Progress" {}
+            p {
+                @if let Some(device) = &file.to { "To " (device_text(device)) ": " }
+                (file.percent) "% of " (size(file.bytes_total)) (speed(file.bytes_per_second, file.time_left))
+            }
+        };
+        let symbol = if file.to.is_some() { "upload" } else { "download" };
+        ui::row(&ui::tile(Mood::Busy, symbol), &content, &html! {})
+    };
+    html! {
+        @if own.is_some() || !files.is_empty() {
+            section {
+                h2 { "Transfers" }
+                @if let Some(own) = &own { (devices::amount("Downloading", own)) }
+                @if !files.is_empty() { ul.rows { @for file in files.iter().take(MAX_ROWS) { (row(file)) } } }
+                @if files.len() > MAX_ROWS { p { "and " (files.len() - MAX_ROWS) " more" } }
+            }
+        }
+    }
+}
+
+pub(super) fn stuck_paths(folder: &v1::FolderStatus) -> String {
+    counted(
+        folder.stuck_total,
+        "path cannot be synced",
+        "paths cannot be synced",
+    )
+}
+
+fn stuck(folder: &v1::FolderStatus) -> Markup {
+    let shown = folder.stuck.iter().take(MAX_ROWS);
+    let more = folder.stuck_total.saturating_sub(shown.len() as u64);
+    html! {
+        @if folder.stuck_total > 0 {
+            section.attention {
+                h2 { (stuck_paths(folder)) }
+                ul.effects {
+                    @for stuck in shown {
+                        li { strong { (escape(&stuck.path)) } ": " (ui::message(&escape(stuck.reason.as_bytes()))) }
+                    }
+                    @if more > 0 { li { "and " (number(more)) " more" } }
+                }
+            }
+        }
+    }
+}
+
+fn traffic(graph: &Graph) -> Markup {
+    html! {
+        @if graph.most > 0 {
+            section {
+                h2 { "Traffic in the last 10 minutes" }
+                svg.graph viewBox={ "0 -2 " (WIDTH) " " (HEIGHT + 4) } preserveAspectRatio="none" role="img"
+                    aria-label={ "Transfer rate in the last 10 minutes, peak " (size(graph.most)) " per second" } {
+                    polyline.received points=(graph.received) {}
+                    polyline.sent points=(graph.sent) {}
+                }
+                p.legend { span.received { "received" } " " span.sent { "sent" } " peak " (size(graph.most)) "/s" }
+            }
+        }
+    }
+}
