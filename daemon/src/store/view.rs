@@ -1,5 +1,6 @@
 //! Read access: the engine's [`StateView`] and the daemon's other queries.
 
+mod browsing;
 mod log_ends;
 
 use std::cell::Cell;

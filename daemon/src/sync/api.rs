@@ -5,6 +5,7 @@
 mod backend;
 mod command;
 mod error;
+pub(crate) mod files;
 pub mod history;
 pub mod ledger;
 mod request;

@@ -6,11 +6,12 @@
 //! The installer then writes the restored file, and the scanner reports it like an edit.
 //!
 //! Submodules handle unauthorized writes that await the user's decision ([`quarantine`]), conflict resolution
-//! ([`conflicts`]) and selective sync ([`choice`]).
+//! ([`conflicts`]), selective sync ([`choice`]), and the file browser ([`browsing`], [`uploads`]).
 //!
 //! A crash interrupts a restore between two files. Restored files stay, and the files they replaced are kept.
 
 pub(crate) mod ancestors;
+mod browsing;
 pub(crate) mod choice;
 mod conflicts;
 mod events;
@@ -26,6 +27,7 @@ mod renames;
 mod restore;
 mod settling;
 mod unmerge;
+mod uploads;
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -48,7 +50,7 @@ pub(crate) use self::merge_program::Mergers;
 pub(crate) use self::merging::MergeAsk;
 use crate::store::{StoreView, StoreWriter};
 use crate::sync::api::history::{HistoryPage, PathVersion, Pick, VersionPart};
-use crate::sync::api::{ControlError, PurgeCommand, ReplyTo};
+use crate::sync::api::{ControlError, PurgeCommand, ReplyTo, WhyAnswer};
 
 /// Versions that are read at once; more wait.
 const MAX_READING: usize = 4;
@@ -95,6 +97,8 @@ pub(crate) enum Ask {
         events: Vec<(ShortId, u64)>,
         reply: oneshot::Sender<Vec<Option<Role>>>,
     },
+    /// Explain a path; fail if a change of it would not be published.
+    Writable { path: RelPath, reply: ReplyTo<WhyAnswer> },
     /// Return what stands between a path and what the group wants there.
     Cause {
         path: RelPath,
@@ -116,6 +120,7 @@ pub(crate) struct History {
     reading: Semaphore,
     restoring: Semaphore,
     choosing: Semaphore,
+    uploading: Semaphore,
 }
 
 impl History {
@@ -139,6 +144,7 @@ impl History {
             reading: Semaphore::new(MAX_READING),
             restoring: Semaphore::new(1),
             choosing: Semaphore::new(1),
+            uploading: Semaphore::new(1),
         }
     }
 

@@ -10,6 +10,7 @@ use p2p_sync_core::rel_path::RelPath;
 use tokio::sync::oneshot;
 
 use super::ReplyTo;
+use super::files::FilesCommand;
 
 /// A request to the event loop that is not part of the public [`ControlCommand`](super::ControlCommand).
 #[derive(Debug)]
@@ -17,6 +18,7 @@ pub(crate) enum LoopRequest {
     Undo(UndoCommand),
     Device(DeviceCommand),
     Scrub(ScrubCommand),
+    Files(FilesCommand),
     /// Pause until this time, in milliseconds since 1970.
     PauseUntil(u64, ReplyTo<()>),
     /// Report the end of a timed pause.

@@ -43,6 +43,10 @@ impl EventLoop {
                 // A task that went away wants no answer.
                 let _ = reply.send(events.into_iter().map(role).collect());
             }
+            Ask::Writable { path, reply } => match self.may_not_accept(&path) {
+                Some(error) => drop(reply.send(Err(error))),
+                None => return self.do_for_task(Command::Why { path }, Some(Waiting::Why(reply))),
+            },
             Ask::Cause { path, reply } => {
                 return self.do_for_task(Command::Why { path }, Some(Waiting::Cause(reply)));
             }

@@ -85,6 +85,7 @@ impl EventLoop {
             LoopRequest::Undo(command) => self.undo(command)?,
             LoopRequest::Device(command) => self.device_command(command)?,
             LoopRequest::Scrub(command) => self.scrub_command(command)?,
+            LoopRequest::Files(command) => self.services.history.browse(command),
             LoopRequest::PauseUntil(wall_ms, reply) => {
                 self.next_command += 1;
                 let id = CommandId(self.next_command);

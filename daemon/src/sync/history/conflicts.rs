@@ -189,7 +189,7 @@ impl History {
         Err(ControlError::TakenAway)
     }
 
-    async fn change(&self, jobs: Vec<InstallJob>) -> Result<Vec<(InstallJob, RestoreOutcome)>, ControlError> {
+    pub(super) async fn change(&self, jobs: Vec<InstallJob>) -> Result<Vec<(InstallJob, RestoreOutcome)>, ControlError> {
         let (reply, answer) = oneshot::channel();
         self.ask(Ask::Change {
             jobs: jobs.clone(),
@@ -437,7 +437,8 @@ pub(super) fn free_name(
     others: &[OwnFile],
 ) -> Result<RelPath, ControlError> {
     let is_free = |path: &RelPath| {
-        let is_known = view.installed(path).is_some() || view.copy_origin(path).is_some();
+        let is_live = view.path_state(path).is_some_and(|state| state.is_live(path));
+        let is_known = is_live || view.installed(path).is_some() || view.copy_origin(path).is_some();
         !is_known && !installer.is_taken(path) && others.iter().all(|other| other.path != *path)
     };
     let (stem, extension) = split_name(wanted.file_name());

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use p2p_sync_core::engine::{StateView as _, version_of};
 use p2p_sync_core::fold::Version;
 use p2p_sync_core::ids::{Dot, ShortId};
-use p2p_sync_core::ledger::VerifiedEvent;
+use p2p_sync_core::ledger::{Item, VerifiedEvent};
 
 use crate::store::StoreView;
 
@@ -30,6 +30,13 @@ impl Events {
         let event = event.map(Arc::new);
         self.0.insert((log, seq), event.clone());
         event
+    }
+
+    /// Returns whether an item is the deletion of a path that was moved.
+    pub(super) fn is_move(&mut self, view: &StoreView, dot: Dot) -> bool {
+        let event = self.get(view, dot.device, dot.seq);
+        let item = event.as_ref().and_then(|event| event.body.items.get(usize::try_from(dot.item).ok()?));
+        matches!(item, Some(Item::Del { moved_to: Some(_), .. }))
     }
 
     /// Returns the version that a mention would be if its author had had the right to it; `None` if it is none.

@@ -17,6 +17,7 @@ use super::renames::Scope;
 use super::{Ask, Held, History, TRIES, lookup};
 use crate::store::StoreView;
 use crate::sync::api::ControlError;
+use crate::sync::api::files::RestorePreview;
 use crate::sync::api::history::{Pick, RestoreProblem, RestoreStep};
 
 /// Paths restored at once.
@@ -27,6 +28,9 @@ const BATCH_BYTES: u64 = 256 << 20;
 const BATCH_LOOKED_AT: u64 = 10_000;
 /// The pause before a file in use is tried again: the scanner or a transfer may have opened a database for a moment.
 const IN_USE_PAUSE: Duration = Duration::from_millis(600);
+
+/// Paths that a preview names.
+const MAX_EXAMPLES: usize = 50;
 
 type Steps = mpsc::Sender<Result<RestoreStep, ControlError>>;
 
@@ -130,6 +134,36 @@ impl History {
             return Err(ControlError::NoVersion(why));
         }
         Ok(total)
+    }
+
+    /// Returns what a restore by time would change.
+    pub(super) async fn preview_restore(
+        self: &Arc<Self>,
+        path: Option<RelPath>,
+        time: SystemTime,
+    ) -> Result<RestorePreview, ControlError> {
+        let before_ms = lookup::millis(time);
+        self.blocking(move |this| {
+            let scope = this.read(|view| Ok(Scope::of(view, path.as_ref(), before_ms)))?;
+            let (mut preview, mut at) = (RestorePreview::default(), None);
+            loop {
+                let batch = this.read(|view| Ok(next_batch(view, &this.installer, &scope, at, before_ms)))?;
+                preview.has_effect |= !batch.jobs.is_empty();
+                for job in batch.jobs.into_iter().filter(|job| !job.entry.node.is_dir()) {
+                    let exists = this.installer.is_taken(&job.path);
+                    preview.reverted += u64::from(exists);
+                    preview.recreated += u64::from(!exists);
+                    if preview.examples.len() < MAX_EXAMPLES {
+                        preview.examples.push((job.path, exists));
+                    }
+                }
+                if batch.is_last {
+                    return Ok(preview);
+                }
+                at = batch.at;
+            }
+        })
+        .await
     }
 
     /// Returns whether exactly this stands at its path, on disk too.

@@ -1,0 +1,187 @@
+//! Answers the file browser: missing, matching, past and deleted entries, and the bytes of a version.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::sync::Arc;
+
+use p2p_sync_core::engine::StateView as _;
+use p2p_sync_core::ids::Dot;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::time::Hlc;
+use p2p_sync_core::tree::{Entry, Node};
+use tokio::sync::oneshot;
+
+use super::events::Events;
+use super::renames::path_then;
+use super::{History, lookup};
+use crate::store::StoreView;
+use crate::sync::api::ControlError;
+use crate::sync::api::files::{Deleted, FilesCommand, Listed, MAX_MATCHES, NameFilter, OpenVersion};
+use crate::sync::api::history::Pick;
+
+/// Deletions this close before that of their directory count as part of it.
+const SAME_DELETION_MS: u64 = 60_000;
+
+impl History {
+    /// Runs a command in a task of its own. Reads end when their caller has gone.
+    pub(crate) fn browse(self: &Arc<Self>, command: FilesCommand) {
+        let this = Arc::clone(self);
+        tokio::spawn(async move {
+            match command {
+                FilesCommand::Missing(dir, reply) => {
+                    let list = move |view: &StoreView| listed(view.missing_children(dir.as_ref()));
+                    answer(reply, this.query(list)).await;
+                }
+                FilesCommand::Search(dir, filter, reply) => {
+                    answer(reply, this.query(move |view| search(view, dir.as_ref(), &filter))).await;
+                }
+                FilesCommand::Before(dir, time, reply) => {
+                    let list = move |view: &StoreView| before(view, dir.as_ref(), lookup::millis(time));
+                    answer(reply, this.query(list)).await;
+                }
+                FilesCommand::Deleted {
+                    dir,
+                    filter,
+                    skip,
+                    limit,
+                    reply,
+                } => {
+                    let list = move |view: &StoreView| deleted(view, dir.as_ref(), &filter, skip, limit);
+                    answer(reply, this.query(list)).await;
+                }
+                FilesCommand::PreviewRestore(path, time, reply) => {
+                    answer(reply, this.preview_restore(path, time)).await;
+                }
+                FilesCommand::Open(path, pick, reply) => answer(reply, this.open_version(path, pick)).await,
+                FilesCommand::BeginUpload(request, reply) => answer(reply, this.begin_upload(request)).await,
+                FilesCommand::FinishUpload(upload, reply) => drop(reply.send(this.finish_upload(*upload).await)),
+                FilesCommand::MakeDirectory(path, reply) => drop(reply.send(this.make_directory(path).await)),
+            }
+        });
+    }
+
+    async fn query<T: Send + 'static>(
+        self: &Arc<Self>,
+        query: impl FnOnce(&StoreView) -> T + Send + 'static,
+    ) -> Result<T, ControlError> {
+        self.blocking(move |this| this.read(|view| Ok(view.together(query))))
+            .await
+    }
+
+    async fn open_version(self: &Arc<Self>, path: RelPath, pick: Pick) -> Result<OpenVersion, ControlError> {
+        let _permit = self.reading.acquire().await.map_err(|_| ControlError::Stopping)?;
+        let version = self.picked(path.clone(), pick).await?;
+        let Some(Node::File { content, size }) = version.entry.map(|entry| entry.node) else {
+            let why = format!("This version of {path} is not a regular file");
+            return Err(ControlError::NoVersion(why));
+        };
+        let (file, held) = match size {
+            0 => (None, None),
+            _ => {
+                let (file, _, held) = self.open(content, size).await?;
+                (Some(file), Some(held))
+            }
+        };
+        Ok(OpenVersion {
+            file,
+            size,
+            content,
+            guard: Box::new(held),
+        })
+    }
+}
+
+async fn answer<T>(mut reply: oneshot::Sender<T>, work: impl Future<Output = T>) {
+    let result = tokio::select! {
+        () = reply.closed() => return,
+        result = work => result,
+    };
+    let _ = reply.send(result);
+}
+
+fn listed(entries: BTreeMap<RelPath, Option<Entry>>) -> Vec<Listed> {
+    let entries = entries.into_iter();
+    entries.map(|(path, entry)| Listed { path, entry }).collect()
+}
+
+fn search(view: &StoreView, dir: Option<&RelPath>, filter: &NameFilter) -> Vec<Listed> {
+    let mut found = Vec::new();
+    view.for_each_containing(dir, filter.ascii_part(), |path, entry| {
+        if filter.matches(&path) && !path.is_own() {
+            found.push(Listed { path, entry });
+        }
+        found.len() < MAX_MATCHES
+    });
+    found
+}
+
+/// Like a restore by time, this follows a rename of the directory. The children are returned below its present name.
+fn before(view: &StoreView, dir: Option<&RelPath>, before_ms: u64) -> Vec<Listed> {
+    let source = dir.map(|dir| path_then(view, dir, before_ms));
+    let depth = source.as_ref().map_or(0, |source| source.components().count());
+    let mut children = BTreeMap::new();
+    let mut after = None;
+    while let Some(path) = view.next_with_history(source.as_ref(), after.as_ref()) {
+        after = Some(path.clone());
+        let Some(entry) = lookup::then(view, &path, before_ms).and_then(|version| version.entry) else {
+            continue;
+        };
+        let mut names = path.components().skip(depth);
+        let (Some(name), is_deeper) = (names.next(), names.next().is_some()) else {
+            continue;
+        };
+        let below = |dir: Option<&RelPath>| dir.map_or_else(|| RelPath::parse(name), |dir| dir.join(name));
+        let Ok(child) = below(dir) else { continue };
+        children.insert(child, Some(entry).filter(|_| !is_deeper));
+        if is_deeper {
+            // One entry proves that the subdirectory existed; skip the others.
+            let last = below(source.as_ref()).and_then(|child| child.join(&[0xff; RelPath::MAX_COMPONENT]));
+            after = after.max(last.ok());
+        }
+    }
+    listed(children)
+}
+
+fn deleted(
+    view: &StoreView,
+    dir: Option<&RelPath>,
+    filter: &NameFilter,
+    skip: usize,
+    limit: usize,
+) -> Vec<Deleted> {
+    let mut all: BTreeMap<RelPath, (Hlc, Dot)> = BTreeMap::new();
+    view.for_each_deleted(dir, |path, deletion| {
+        all.insert(path, (deletion.hlc, deletion.dot));
+    });
+    let mut matching: Vec<_> = all.iter().filter(|(path, _)| filter.matches(path)).collect();
+    // The sort is stable, so the paths of one event stay in order.
+    matching.sort_by_key(|(_, (hlc, _))| Reverse(*hlc));
+    let began = |path: &RelPath, time_ms: u64| {
+        let end = path.below_range().1;
+        let after = all.range((Bound::Excluded(path), Bound::Unbounded));
+        let near = after.take_while(|(other, _)| other.as_bytes() < &end[..]);
+        let times = near.filter(|(other, _)| other.is_below(path));
+        let times = times.map(|(_, (hlc, _))| hlc.wall_ms());
+        times
+            .filter(|time| time.saturating_add(SAME_DELETION_MS) >= time_ms)
+            .fold(time_ms, u64::min)
+    };
+    let mut events = Events::default();
+    let rows = matching.into_iter().filter_map(|(path, (hlc, dot))| {
+        if events.is_move(view, *dot) || view.next_live_below(Some(path), None).is_some() {
+            return None;
+        }
+        let puts = view.versions_of(path).into_iter().filter(|it| it.entry.is_some());
+        let last = puts.max_by_key(|version| (version.order(), version.dot))?;
+        Some(Deleted {
+            path: path.clone(),
+            version: lookup::id_of(last.dot),
+            entry: last.entry?,
+            by: dot.device,
+            time_ms: hlc.wall_ms(),
+            began_ms: began(path, hlc.wall_ms()),
+        })
+    });
+    rows.skip(skip).take(limit).collect()
+}

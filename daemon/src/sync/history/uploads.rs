@@ -1,0 +1,148 @@
+//! Puts uploaded files and new directories into the folder, as edits of this device's user.
+//!
+//! An upload is refused if it would not be published. That is checked before the first byte and again after the last. Like a
+//! restore, it is written by the installer and published by the scanner. It replaces only the file that was there when it began,
+//! which becomes an old version; any other collision gives it a numbered name.
+
+use std::sync::Arc;
+
+use p2p_sync_core::engine::{InstallAction, InstallJob, StateView as _};
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::tree::{Entry, Fingerprint, Installed, Node};
+use p2p_sync_folder::installer::RestoreOutcome;
+use p2p_sync_folder::vfs::Root;
+use rustix::fs::FileType;
+use tokio::sync::oneshot;
+
+use super::conflicts::free_name;
+use super::{Ask, History};
+use crate::sync::api::ControlError;
+use crate::sync::api::files::{Upload, UploadError, UploadRequest, Uploaded};
+
+const FILE_MODE: u32 = 0o644;
+const DIR_MODE: u32 = 0o755;
+
+impl History {
+    pub(super) async fn begin_upload(self: &Arc<Self>, request: UploadRequest) -> Result<Upload, UploadError> {
+        let existing = self.existing(request.path.clone()).await?;
+        let is_file = |found: &Fingerprint| FileType::from_raw_mode(found.mode) == FileType::RegularFile;
+        let replaced = existing.filter(|found| request.replaces && is_file(found));
+        let (target, _) = self.target(request.path.clone(), replaced).await?;
+        self.check_writable(&request.path, &target).await?;
+        let size = request.size;
+        let incoming = self.blocking(move |this| Ok(this.installer.receive(size))).await??;
+        Ok(Upload {
+            request,
+            replaced,
+            incoming,
+        })
+    }
+
+    pub(super) async fn finish_upload(self: &Arc<Self>, upload: Upload) -> Result<Uploaded, UploadError> {
+        let (request, replaced, incoming) = (upload.request, upload.replaced, upload.incoming);
+        let incoming = self.blocking(|_| Ok(incoming.flush().map(|()| incoming))).await??;
+        let (content, size) = (incoming.content(), request.size);
+        let node = Node::File { content, size };
+        // Concurrent uploads must not pick the same name, or take each other's content.
+        let _turn = self.uploading.acquire().await.map_err(|_| ControlError::Stopping)?;
+        let current = self.current(request.path.clone()).await?;
+        if current.as_ref().is_some_and(|file| file.entry.node == node) {
+            return Ok(Uploaded::Unchanged);
+        }
+        let (path, expect) = self.target(request.path.clone(), replaced).await?;
+        self.check_writable(&request.path, &path).await?;
+        self.blocking(|_| Ok(incoming.finish())).await??;
+        let mode = match (expect, current) {
+            (None, _) => FILE_MODE,
+            (Some(_), Some(file)) => file.entry.mode,
+            (Some(found), None) => found.mode & 0o777,
+        };
+        let mtime_ns = request.mtime_ns;
+        let written = self.write(&path, expect, Entry { node, mode, mtime_ns }).await;
+        if written.is_err() {
+            self.ask(Ask::Drop(content))?;
+        }
+        written?;
+        Ok(expect.map_or(Uploaded::Created(path), |_| Uploaded::Replaced))
+    }
+
+    pub(super) async fn make_directory(self: &Arc<Self>, path: RelPath) -> Result<(), UploadError> {
+        if self.existing(path.clone()).await?.is_some() {
+            return Err(UploadError::Exists(path));
+        }
+        self.check_writable(&path, &path).await?;
+        let entry = Entry {
+            node: Node::Dir,
+            mode: DIR_MODE,
+            mtime_ns: 0,
+        };
+        Ok(self.write(&path, None, entry).await?)
+    }
+
+    /// Returns the entry at a path. Fails unless its parent is a directory that is reached without following a link.
+    async fn existing(self: &Arc<Self>, path: RelPath) -> Result<Option<Fingerprint>, ControlError> {
+        self.blocking(move |this| {
+            let root = Root::open(this.installer.folder()).ok();
+            let found = root.and_then(|root| root.look_in(&root.open_parent(&path).ok()?, path.file_name()).ok());
+            let found = found.ok_or_else(|| ControlError::NoDirectory { path: path.parent() })?;
+            Ok(found.map(|stat| stat.fingerprint()))
+        })
+        .await
+    }
+
+    /// Returns the record of a path if the disk still matches it.
+    async fn current(self: &Arc<Self>, path: RelPath) -> Result<Option<Installed>, ControlError> {
+        self.blocking(move |this| {
+            let installed = this.read(|view| Ok(view.installed(&path)))?;
+            Ok(installed.filter(|file| this.installer.stands(&path, &file.fingerprint)))
+        })
+        .await
+    }
+
+    /// Returns where an upload goes, and the file that it replaces there.
+    async fn target(
+        self: &Arc<Self>,
+        path: RelPath,
+        replaced: Option<Fingerprint>,
+    ) -> Result<(RelPath, Option<Fingerprint>), ControlError> {
+        self.blocking(move |this| match replaced {
+            Some(file) if this.installer.stands(&path, &file) => Ok((path, replaced)),
+            _ => Ok((this.read(|view| free_name(view, &this.installer, &path, &[]))?, None)),
+        })
+        .await
+    }
+
+    /// Locks apply only to the `target`. A number must not get an ignored name published, so the `wanted` path is checked too.
+    async fn check_writable(&self, wanted: &RelPath, target: &RelPath) -> Result<(), UploadError> {
+        let explain = async |path: &RelPath| {
+            let (reply, answer) = oneshot::channel();
+            let path = path.clone();
+            self.ask(Ask::Writable { path, reply })?;
+            answer.await.map_err(|_| ControlError::Stopping)?
+        };
+        if wanted != target {
+            explain(wanted).await?;
+        }
+        let report = explain(target).await?.report;
+        match report.locks.into_iter().find(|lock| !lock.is_own) {
+            Some(lock) => Err(UploadError::Locked(report.path, Box::new(lock))),
+            None if report.needs_lock => Err(UploadError::NeedsLock(report.path)),
+            None => Ok(()),
+        }
+    }
+
+    async fn write(&self, path: &RelPath, expect: Option<Fingerprint>, entry: Entry) -> Result<(), ControlError> {
+        let job = InstallJob {
+            path: path.clone(),
+            expect,
+            action: InstallAction::Put { entry, keep: false },
+        };
+        let why = match self.change(vec![job]).await?.pop() {
+            Some((_, RestoreOutcome::Done)) => return self.ask(Ask::Rescan(vec![path.clone()])),
+            Some((_, RestoreOutcome::Failed(why))) => why,
+            _ => "the temporary file was removed; try again".to_owned(),
+        };
+        let path = path.clone();
+        Err(ControlError::NotChanged { path, why })
+    }
+}
