@@ -98,7 +98,10 @@ pub(crate) enum Ask {
         reply: oneshot::Sender<Vec<Option<Role>>>,
     },
     /// Explain a path; fail if a change of it would not be published.
-    Writable { path: RelPath, reply: ReplyTo<WhyAnswer> },
+    Writable {
+        path: RelPath,
+        reply: ReplyTo<WhyAnswer>,
+    },
     /// Return what stands between a path and what the group wants there.
     Cause {
         path: RelPath,

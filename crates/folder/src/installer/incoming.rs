@@ -5,6 +5,8 @@
 use std::io::{self, Write as _};
 
 use p2p_sync_core::ids::ContentHash;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::tree::Fingerprint;
 
 use super::{Installer, slots};
 use crate::free_space::SharedReserve;
@@ -23,6 +25,15 @@ pub struct Incoming {
 }
 
 impl Installer {
+    /// Returns the fingerprint of the entry at a path, if there is one.
+    ///
+    /// # Errors
+    /// Unless the parent is a directory that is reached without following a link.
+    pub fn examine(&self, path: &RelPath) -> io::Result<Option<Fingerprint>> {
+        self.root.open_parent(path)?;
+        Ok(self.root.lstat(path)?.map(|stat| stat.fingerprint()))
+    }
+
     /// Starts receiving `size` bytes.
     ///
     /// # Errors

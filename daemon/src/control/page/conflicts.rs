@@ -1,23 +1,26 @@
 //! The conflicts view: the author of each version, and forms to resolve the conflict.
 
+use futures::future::join_all;
 use maud::{Markup, html};
 use p2p_sync_proto::conflict::own_file;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::conflict_service_server::ConflictService as _;
 use p2p_sync_proto::v1::settle_conflict_request::File;
 use p2p_sync_proto::words::{device_text, escape, size};
-use tokio::time::Instant;
 use tonic::{Request, Status};
 
-use super::differences::PATIENCE;
+use super::differences::Texts;
 use super::query::{Query, link};
 use super::sessions::Visitor;
-use super::{Site, differences, time};
+use super::ui::{self, Mood};
+use super::{Site, differences, files, time};
 
 /// Conflicts on one page; those after them come up when these are settled.
 const SHOWN: i32 = 20;
 /// The answer that keeps all versions.
 const ALL: &str = "all";
+/// The answer that combines their changes.
+const MERGE: &str = "merge";
 
 /// Returns a question for each conflict.
 pub(super) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
@@ -30,57 +33,79 @@ pub(super) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
         .list_conflicts(Request::new(request))
         .await?
         .into_inner();
-    let deadline = Instant::now() + PATIENCE;
-    let mut changes = Vec::new();
-    for conflict in &page.conflicts {
-        changes.push(differences::of_conflict(site, visitor, conflict, deadline).await);
-    }
+    let questions = page.conflicts.iter().map(|conflict| async move {
+        let texts = Texts::of(site, conflict).await;
+        let choices = Choices {
+            may_write: files::may_write(site),
+            can_merge: texts.merged(conflict).await.is_some(),
+        };
+        question(visitor, conflict, choices, &texts.view(visitor, conflict).await)
+    });
+    let questions = join_all(questions).await;
     Ok(html! {
-        @for (conflict, changes) in page.conflicts.iter().zip(&changes) { (question(visitor, conflict, changes)) }
+        @for question in &questions { (question) }
         @if !page.next_page_token.is_empty() { p { "Resolve these conflicts to see more." } }
     })
 }
 
-fn question(visitor: &Visitor, conflict: &v1::Conflict, changes: &Markup) -> Markup {
-    let seen = html! {
-        input type="hidden" name="path" value=(link("", "path", &conflict.path));
-        input type="hidden" name="seen" value=(ids(conflict).join(" "));
+/// The buttons that a conflict gets.
+#[derive(Debug, Clone, Copy)]
+struct Choices {
+    may_write: bool,
+    can_merge: bool,
+}
+
+fn question(visitor: &Visitor, conflict: &v1::Conflict, choices: Choices, comparison: &Markup) -> Markup {
+    let button = |keep: &str, label: &str, is_quiet: bool| {
+        let fields = html! {
+            input type="hidden" name="path" value=(link("", "path", &conflict.path));
+            input type="hidden" name="seen" value=(ids(conflict).join(" "));
+            button.quiet[is_quiet] name="keep" value=(keep) { (label) }
+        };
+        html! { @if choices.may_write { (visitor.form("/conflict", &fields)) } }
     };
     html! {
         section {
-            h1 { "Conflict in " (escape(&conflict.path)) }
-            p { "This file was changed on several devices at once. Choose a version to keep; you can \
-                restore the others later." }
-            ul.devices { @for each in &conflict.versions { (line(visitor, conflict, each, &seen)) } }
-            (visitor.form("/conflict", &html! {
-                (seen)
-                button.quiet name="keep" value=(ALL) { "Keep all versions" }
-            }))
-            (changes)
+            div.heading {
+                div {
+                    h2 { "Conflict in " (escape(&conflict.path)) }
+                    p {
+                        "This file was changed on several devices at once. "
+                        @if choices.may_write { "The versions that you do not keep can be restored later." }
+                        @else { "A device with write access must resolve it." }
+                    }
+                }
+                div.acts {
+                    @if choices.can_merge { (button(MERGE, "Merge the changes", false)) }
+                    (button(ALL, "Keep all versions", true))
+                }
+            }
+            div.sides {
+                @for each in &conflict.versions {
+                    @if let Some(version) = &each.version {
+                        (side(visitor, &conflict.path, version, &each.copy, &button(&version.id, "Keep this version", true)))
+                    }
+                }
+            }
+            (comparison)
         }
     }
 }
 
-fn line(visitor: &Visitor, conflict: &v1::Conflict, each: &v1::ConflictVersion, seen: &Markup) -> Markup {
-    let version = each.version.clone().unwrap_or_default();
-    let at = link(&visitor.at("/download"), "path", &conflict.path);
+fn side(visitor: &Visitor, path: &[u8], version: &v1::PathVersion, copy: &[u8], keep: &Markup) -> Markup {
+    let download = link(
+        &link(&visitor.at("/download"), "path", path),
+        "version",
+        version.id.as_bytes(),
+    );
     html! {
-        li {
+        div.side {
             strong { (version.author.as_ref().map(device_text).unwrap_or_default()) }
-            span.way { (version.time.map(time::local).unwrap_or_default()) ", " (size(version.size)) }
-            p {
-                @if each.copy.is_empty() { "current version" }
-                @else { "conflict copy: " (escape(&each.copy)) }
-            }
-            div.acts {
-                @if version.kind() == v1::VersionKind::File {
-                    a href=(link(&at, "version", version.id.as_bytes())) { "Download" }
-                }
-                (visitor.form("/conflict", &html! {
-                    (seen)
-                    button.quiet name="keep" value=(version.id) { "Keep this version" }
-                }))
-            }
+            @if copy.is_empty() { (ui::badge(Mood::Well, "Current file")) }
+            @else { span title=(escape(copy)) { (ui::badge(Mood::Look, "Conflict copy")) } }
+            p.faint { span.nowrap { (version.time.map(time::local).unwrap_or_default()) } ", " span.nowrap { (size(version.size)) } }
+            (differences::picture(visitor, path, version))
+            div.acts { (keep) @if version.kind() == v1::VersionKind::File { a href=(download) { "Download" } } }
         }
     }
 }
@@ -90,7 +115,7 @@ fn ids(conflict: &v1::Conflict) -> Vec<String> {
     versions.map(|version| version.id.clone()).collect()
 }
 
-/// Does what a visitor chose, if the conflict is still the one that he saw.
+/// Applies the choice, if the conflict is still the one that the form showed.
 pub(super) async fn settle(site: &Site, form: &Query) -> Result<String, Status> {
     let path = Query::parse(form.text("path").trim_start_matches('?').as_bytes());
     let path = path.get("path").unwrap_or_default().to_vec();
@@ -108,10 +133,41 @@ pub(super) async fn settle(site: &Site, form: &Query) -> Result<String, Status> 
         .into_iter()
         .next()
         .ok_or_else(|| Status::not_found("This conflict is already resolved."))?;
-    let seen = form.text("seen").split(' ').map(str::to_owned).collect();
-    let request = choice(conflict, seen, &form.text("keep"));
-    site.rpcs.settle_conflict(Request::new(request)).await?;
+    let (seen, keep) = (ids(&conflict), form.text("keep"));
+    if form.text("seen") != seen.join(" ") {
+        return Err(Status::aborted(
+            "The conflict has changed in the meantime. Choose again.",
+        ));
+    }
+    if keep == MERGE {
+        merge(site, conflict, seen).await?;
+    } else if keep == ALL || seen.contains(&keep) {
+        site.rpcs
+            .settle_conflict(Request::new(choice(conflict, seen, &keep)))
+            .await?;
+    } else {
+        return Err(Status::invalid_argument("No version was selected."));
+    }
     Ok(format!("Resolved the conflict in {}.", escape(&path)))
+}
+
+/// Like `syncctl conflict merge`, this prefers the program that is configured for the file.
+async fn merge(site: &Site, conflict: v1::Conflict, seen: Vec<String>) -> Result<(), Status> {
+    let path = conflict.path.clone();
+    let by_program = site
+        .rpcs
+        .merge_conflict(Request::new(v1::MergeConflictRequest { path }));
+    if !by_program.await?.get_ref().program.is_empty() {
+        return Ok(());
+    }
+    let text = Texts::of(site, &conflict).await.merged(&conflict).await;
+    let text =
+        text.ok_or_else(|| Status::aborted("The changes cannot be merged. Keep a version instead."))?;
+    let request = v1::SettleConflictRequest {
+        file: Some(File::Content(text)),
+        ..choice(conflict, seen, MERGE)
+    };
+    site.rpcs.settle_conflict(Request::new(request)).await.map(drop)
 }
 
 /// Returns the request that keeps one version, or all.
@@ -181,7 +237,11 @@ mod tests {
     #[test]
     fn whatever_devices_are_called_is_text() {
         let visitor = Visitor::default();
-        let shown = question(&visitor, &conflict(), &Markup::default()).0;
+        let choices = Choices {
+            may_write: true,
+            can_merge: true,
+        };
+        let shown = question(&visitor, &conflict(), choices, &Markup::default()).0;
         assert!(shown.contains("&lt;2&gt;") && !shown.contains("<2>"), "{shown}");
     }
 }

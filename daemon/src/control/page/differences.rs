@@ -1,25 +1,25 @@
-//! Line diffs between versions of a text file.
+//! Compares versions of a file: texts by line, and images side by side.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use axum::http::StatusCode;
-use futures::StreamExt as _;
 use maud::{Markup, html};
 use p2p_sync_proto::conflict::{Comparison, comparisons};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::control_service_server::ControlService as _;
-use p2p_sync_proto::v1::read_version_request::Pick;
-use p2p_sync_proto::v1::read_version_response::Part;
-use p2p_sync_proto::words::{counted, device_text, escape_line, number};
-use p2p_sync_texts::{Hunk, Stands, hunks, is_text};
+use p2p_sync_proto::words::{counted, device_text, escape_line, number, size};
+use p2p_sync_texts::{Hunk, Stands, hunks, is_text, merge};
 use tokio::time::{Instant, timeout_at};
 use tonic::{Request, Status};
 
+use super::files::content::Content;
+use super::files::thumbnails;
 use super::guard::Refusal;
 use super::query::{Query, link};
 use super::sessions::Visitor;
 use super::{Site, files, time};
+use crate::control::history;
+use crate::sync::api::history::Pick;
 
 /// The largest texts that are compared.
 const MAX_TEXT: u64 = 1 << 20;
@@ -30,11 +30,13 @@ const MOST: usize = 2_000;
 /// Characters of a line that are shown.
 const MAX_LINE: usize = 500;
 /// How long a visitor waits for texts that other devices have.
-pub(super) const PATIENCE: Duration = Duration::from_secs(10);
+const PATIENCE: Duration = Duration::from_secs(10);
+const ANCESTOR_PATIENCE: Duration = Duration::from_secs(2);
 
-/// Returns whether a version can be compared if it is a text.
-pub(super) fn can_be_text(version: &v1::PathVersion) -> bool {
-    version.kind() == v1::VersionKind::File && version.size <= MAX_TEXT
+/// Returns whether a version is an image, or small enough to be compared if it is a text.
+pub(super) fn can_compare(path: &[u8], version: &v1::PathVersion) -> bool {
+    version.kind() == v1::VersionKind::File
+        && (version.size <= MAX_TEXT || thumbnails::is_offered(path, version.size))
 }
 
 /// Returns the address of the difference between two versions.
@@ -43,59 +45,129 @@ pub(super) fn address(path: &[u8], from: &str, to: &str) -> String {
     link(&address, "to", to.as_bytes())
 }
 
-/// Reads a version; its text is `None` if it is none, or too large.
-async fn read(site: &Site, path: &[u8], id: &str) -> Result<(v1::PathVersion, Option<Vec<u8>>), Status> {
-    let request = v1::ReadVersionRequest {
-        path: path.to_vec(),
-        pick: Some(Pick::Version(id.to_owned())),
-    };
-    let mut parts = site.rpcs.read_version(Request::new(request)).await?.into_inner();
-    let (mut version, mut text) = (v1::PathVersion::default(), Vec::new());
-    while let Some(part) = parts.next().await.transpose()? {
-        match part.part {
-            Some(Part::Version(first)) if can_be_text(&first) => version = first,
-            Some(Part::Version(other)) => return Ok((other, None)),
-            Some(Part::Data(mut bytes)) => text.append(&mut bytes),
-            None => {}
-        }
+/// A version's text, or why it cannot be compared.
+type Text = Result<Vec<u8>, String>;
+
+async fn read(site: &Site, path: &[u8], version: &v1::PathVersion, deadline: Instant) -> Text {
+    let author = version.author.as_ref().map(device_text).unwrap_or_default();
+    if version.kind() != v1::VersionKind::File {
+        return Err(format!("the version by {author} is not a regular file"));
     }
-    Ok((version, Some(text).filter(|text| is_text(text))))
+    if version.size > MAX_TEXT {
+        return Err(format!(
+            "the version by {author} is larger than {}",
+            size(MAX_TEXT)
+        ));
+    }
+    let bytes = async {
+        let pick = Some(Pick::Id(version.id.clone()));
+        let content = Content::open(site, history::path(path.to_vec())?, pick).await?;
+        content.start(MAX_TEXT).await
+    };
+    match timeout_at(deadline, bytes).await {
+        Ok(Ok(bytes)) if is_text(&bytes) => Ok(bytes),
+        Ok(Ok(_)) => Err(format!("the version by {author} is not text")),
+        Ok(Err(status)) => Err(format!(
+            "the version by {author} cannot be read ({})",
+            status.message()
+        )),
+        Err(_) => Err(format!(
+            "the version by {author} is still downloading; reload to try again"
+        )),
+    }
 }
 
-/// Returns what each version of a conflict changed, as far as it can be read by then.
-pub(super) async fn of_conflict(
-    site: &Site,
-    visitor: &Visitor,
-    conflict: &v1::Conflict,
-    deadline: Instant,
-) -> Markup {
-    let mut texts = BTreeMap::new();
-    let versions = conflict.versions.iter();
-    let versions: Vec<_> = versions
-        .flat_map(|each| each.version.iter().chain(&each.ancestor))
-        .collect();
-    for version in versions {
-        if can_be_text(version) && !texts.contains_key(&version.id) {
-            let read = timeout_at(deadline, read(site, &conflict.path, &version.id)).await;
-            texts.insert(
-                version.id.clone(),
-                read.ok().and_then(Result::ok).and_then(|(_, text)| text),
-            );
+/// The texts of a conflict's versions and of their ancestors, by id.
+#[derive(Debug, Default)]
+pub(super) struct Texts(BTreeMap<String, Text>);
+
+impl Texts {
+    /// Reads the ancestors last and briefly: they are often only on other devices, and are not needed for a comparison.
+    pub(super) async fn of(site: &Site, conflict: &v1::Conflict) -> Self {
+        let mut texts = Self::default();
+        if thumbnails::is_image(&conflict.path) {
+            return texts;
+        }
+        let sides = conflict.versions.iter().flat_map(|each| &each.version).collect();
+        texts.add(site, &conflict.path, sides, PATIENCE).await;
+        if texts.0.values().all(Result::is_ok) {
+            let ancestors = conflict.versions.iter().flat_map(|each| &each.ancestor).collect();
+            texts
+                .add(site, &conflict.path, ancestors, ANCESTOR_PATIENCE)
+                .await;
+        }
+        texts
+    }
+
+    async fn add(&mut self, site: &Site, path: &[u8], versions: Vec<&v1::PathVersion>, patience: Duration) {
+        let deadline = Instant::now() + patience;
+        for version in versions {
+            if !self.0.contains_key(&version.id) {
+                self.0
+                    .insert(version.id.clone(), read(site, path, version, deadline).await);
+            }
         }
     }
-    let text = |version: &v1::PathVersion| texts.get(&version.id).cloned().flatten();
-    let mut shown = Vec::new();
-    for comparison in comparisons(conflict, |ancestor| text(ancestor).is_some()) {
-        let hunks = match (text(&comparison.from), text(&comparison.to)) {
-            (Some(before), Some(after)) => Some(compare(before, after).await),
-            _ => None,
-        };
-        shown.extend(hunks.map(|hunks| change(visitor, &conflict.path, &comparison, &hunks)));
+
+    fn get(&self, version: Option<&v1::PathVersion>) -> Option<Vec<u8>> {
+        self.0.get(&version?.id)?.clone().ok()
     }
-    html! {
-        @for change in &shown { (change) }
-        @if shown.is_empty() {
-            p.faint { "No comparison available: the versions are binary, too large, or only on offline devices." }
+
+    /// Returns the text with the changes of all versions; `None` if they overlap or cannot be told apart.
+    pub(super) async fn merged(&self, conflict: &v1::Conflict) -> Option<Vec<u8>> {
+        let (file, copies) = conflict
+            .versions
+            .split_first()
+            .filter(|(file, _)| file.copy.is_empty())?;
+        let mut text = self.get(file.version.as_ref())?;
+        for copy in copies {
+            let (ancestor, theirs) = (
+                self.get(copy.ancestor.as_ref())?,
+                self.get(copy.version.as_ref())?,
+            );
+            let merged =
+                tokio::task::spawn_blocking(move || merge(Some(&ancestor), ("", &text), ("", &theirs)));
+            text = merged.await.ok().filter(|merged| merged.touching == 0)?.text;
+        }
+        Some(text)
+    }
+
+    /// Returns each version beside the first one, and what each changed since their ancestor.
+    pub(super) async fn view(&self, visitor: &Visitor, conflict: &v1::Conflict) -> Markup {
+        let versions: Vec<_> = conflict.versions.iter().flat_map(|each| &each.version).collect();
+        let Some((first, others)) = versions.split_first() else {
+            return html! {};
+        };
+        let mut pairs = Vec::new();
+        for other in others {
+            if let (Some(before), Some(after)) = (self.get(Some(first)), self.get(Some(other))) {
+                let all = visitor.at(&address(&conflict.path, &first.id, &other.id));
+                pairs.push(split([first, other], &compare(before, after).await, &all));
+            }
+        }
+        let mut changes = Vec::new();
+        let comparisons = comparisons(conflict, |ancestor| self.get(Some(ancestor)).is_some());
+        for comparison in comparisons.iter().filter(|it| it.from_ancestor) {
+            if let (Some(before), Some(after)) =
+                (self.get(Some(&comparison.from)), self.get(Some(&comparison.to)))
+            {
+                changes.push(change(
+                    visitor,
+                    &conflict.path,
+                    comparison,
+                    &compare(before, after).await,
+                ));
+            }
+        }
+        let obstacle = versions
+            .iter()
+            .find_map(|version| self.0.get(&version.id)?.as_ref().err());
+        html! {
+            @for pair in &pairs { (pair) }
+            @if let Some(why) = obstacle { p.faint { "No comparison: " (why) "." } }
+            @if !changes.is_empty() {
+                details { summary { "What each device changed" } @for change in &changes { (change) } }
+            }
         }
     }
 }
@@ -113,22 +185,60 @@ fn who(version: &v1::PathVersion) -> String {
 }
 
 fn change(visitor: &Visitor, path: &[u8], comparison: &Comparison, hunks: &[Hunk]) -> Markup {
-    let Comparison {
-        from,
-        to,
-        from_ancestor,
-    } = comparison;
-    let author = to.author.as_ref().map(device_text).unwrap_or_default();
+    let Comparison { from, to, .. } = comparison;
     html! {
         div.change {
-            @if *from_ancestor {
-                h2 { "Changes by " (author) }
-                p.faint { "Compared with the version by " (who(from)) ", the common ancestor." }
-            } @else {
-                h2 { "How the version by " (author) " differs from the current file" }
-                p.faint { "The common ancestor is not available." }
-            }
+            h3 { "Changes by " (to.author.as_ref().map(device_text).unwrap_or_default()) }
+            p.faint { "Compared with the version by " (who(from)) ", the common ancestor." }
             (lines(hunks, FEW, Some(&visitor.at(&address(path, &from.id, &to.id)))))
+        }
+    }
+}
+
+/// Returns the first differences in two columns. `all` is the address of the rest.
+fn split(versions: [&v1::PathVersion; 2], hunks: &[Hunk], all: &str) -> Markup {
+    let mut rows = Vec::new();
+    for hunk in hunks {
+        rows.push(html! { span.at { "Line " (hunk.first) } });
+        let runs = hunk
+            .lines
+            .chunk_by(|(one, _), (other, _)| (*one == Stands::Both) == (*other == Stands::Both));
+        for run in runs {
+            let side = |other: Stands| run.iter().filter(move |(stands, _)| *stands != other);
+            let (mut left, mut right) = (side(Stands::After), side(Stands::Before));
+            while rows.len() <= FEW {
+                let cells = [left.next(), right.next()];
+                if cells.iter().all(Option::is_none) {
+                    break;
+                }
+                rows.push(html! {
+                    @for cell in cells { @if let Some((stands, text)) = cell { (line(*stands, text)) } @else { span {} } }
+                });
+            }
+        }
+    }
+    html! {
+        @if hunks.is_empty() { p { "No differences." } }
+        @else {
+            div.diff.split {
+                @for version in versions { strong { (who(version)) } }
+                @for row in rows.iter().take(FEW) { (row) }
+            }
+        }
+        @if rows.len() > FEW { p { a href=(all) { "Show all differences" } } }
+    }
+}
+
+/// Returns the preview of a version that is an image.
+pub(super) fn picture(visitor: &Visitor, path: &[u8], version: &v1::PathVersion) -> Markup {
+    let url = link(
+        &link(&visitor.at("/thumbnail"), "path", path),
+        "version",
+        version.id.as_bytes(),
+    );
+    html! {
+        @if version.kind() == v1::VersionKind::File && thumbnails::is_image(path) {
+            (thumbnails::large(&url, &format!("The version by {}", who(version))))
         }
     }
 }
@@ -181,34 +291,56 @@ fn line(stands: Stands, text: &[u8]) -> Markup {
     }
 }
 
+/// Finds a version by its id, without reading its bytes.
+async fn find(site: &Site, path: &[u8], id: &str) -> Result<v1::PathVersion, Status> {
+    let mut request = v1::GetHistoryRequest {
+        path: path.to_vec(),
+        skip: 0,
+        limit: u32::MAX,
+    };
+    loop {
+        let page = site
+            .rpcs
+            .get_history(Request::new(request.clone()))
+            .await?
+            .into_inner();
+        request.skip += u32::try_from(page.versions.len()).unwrap_or_default();
+        match page.versions.into_iter().find(|version| version.id == id) {
+            Some(version) => return Ok(version),
+            None if page.more => {}
+            None => return Err(Status::not_found("This file has no such version.")),
+        }
+    }
+}
+
 /// Returns the view of the difference between two versions of a path.
 pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Refusal> {
     let path = query.get("path").unwrap_or_default();
-    let (from, to) = (query.text("from"), query.text("to"));
-    let deadline = Instant::now() + PATIENCE;
-    let both = async {
-        let before = read(site, path, &from).await?;
-        Ok::<_, Status>((before, read(site, path, &to).await?))
-    };
-    let both = timeout_at(deadline, both).await.map_err(|_| {
-        let why = "Timed out downloading the versions from other devices. Try again.";
-        Refusal::new(StatusCode::GATEWAY_TIMEOUT, why)
-    })?;
-    let ((from, before), (to, after)) = both?;
-    let hunks = match (before, after) {
-        (Some(before), Some(after)) => Some(compare(before, after).await),
-        _ => None,
+    let from = find(site, path, &query.text("from")).await?;
+    let to = find(site, path, &query.text("to")).await?;
+    let shown = if thumbnails::is_image(path) {
+        html! {
+            div.sides { @for version in [&from, &to] { div.side { strong { (who(version)) } (picture(visitor, path, version)) } } }
+        }
+    } else {
+        let deadline = Instant::now() + PATIENCE;
+        match (
+            read(site, path, &from, deadline).await,
+            read(site, path, &to, deadline).await,
+        ) {
+            (Ok(before), Ok(after)) => lines(&compare(before, after).await, MOST, None),
+            (Err(why), _) | (_, Err(why)) => html! { p { "No comparison: " (why) "." } },
+        }
     };
     Ok(html! {
-        section {
+        div.heading {
             (files::steps(visitor, path))
-            p { "From the version by " (who(&from)) " to " @if to.current { "the current version by " } @else { "the version by " } (who(&to)) "." }
-            @match &hunks {
-                Some(hunks) => (lines(hunks, MOST, None)),
-                None => p { "Only text files of up to 1 MiB can be compared." },
-            }
+            a.button.quiet href=(link(&visitor.at("/file"), "path", path)) { "All versions" }
         }
-        p { a href=(link(&visitor.at("/file"), "path", path)) { "All versions" } }
+        section {
+            p { "From the version by " (who(&from)) " to the " @if to.current { "current " } "version by " (who(&to)) "." }
+            (shown)
+        }
     })
 }
 

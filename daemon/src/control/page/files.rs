@@ -1,158 +1,134 @@
-//! The file browser and a file's version history.
+//! The file browser: directories, a file's versions, deleted files, past states, downloads and uploads.
+//!
+//! Bytes of a synced file reach the browser in three ways only, none of which it can execute: as an attachment of an opaque type
+//! ([`content`]), as escaped text in a page, and as an image that the daemon has encoded itself ([`thumbnails`]).
 
-use std::collections::BTreeMap;
-use std::io;
-use std::path::Path;
+pub(super) mod content;
+mod deleted;
+mod directory;
+mod listing;
+mod natural;
+mod restore;
+mod state;
+pub(super) mod thumbnails;
+pub(super) mod upload;
+mod versions;
+
+use std::sync::Mutex;
 
 use axum::body::Body;
-use axum::http::header::{CONTENT_DISPOSITION, CONTENT_LENGTH};
-use axum::http::{HeaderValue, Response, StatusCode};
-use futures::StreamExt as _;
+use axum::http::header::{IF_RANGE, RANGE};
+use axum::http::{HeaderMap, HeaderValue};
 use maud::{Markup, html};
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_folder::vfs::Root;
-use p2p_sync_proto::v1::control_service_server::ControlService as _;
-use p2p_sync_proto::v1::read_version_response::Part;
-use p2p_sync_proto::v1::{self, read_version_request, restore_request};
-use p2p_sync_proto::words::{device_text, escape, role, size};
-use tonic::{Request, Status};
+use p2p_sync_proto::words::escape;
+use tonic::Status;
 
+pub(super) use self::restore::restore;
+use super::frame::Reply;
 use super::guard::Refusal;
-use super::locks::Locks;
-use super::query::{Query, encoded, link};
+use super::query::{Query, link};
+use super::routes::Call;
 use super::sessions::Visitor;
-use super::{Site, differences, frame, parts, time};
-use crate::control::convert;
+use super::ui::icon;
+use super::{Site, differences, parts, ui};
+use crate::control::{convert, from_error};
+use crate::sync::api::files::FilesCommand;
+use crate::sync::api::{LoopRequest, ReplyTo};
 
-/// Names on one page.
-const PAGE: usize = 500;
-/// Versions on one page.
-const VERSIONS: u32 = 50;
-/// Problems of a restore that are named.
-const MAX_PROBLEMS: usize = 5;
+/// The paths that [`look`] serves.
+pub(super) const VIEWS: [&str; 8] = [
+    "/files",
+    "/file",
+    "/deleted",
+    "/directories",
+    "/restore",
+    "/compare",
+    "/download",
+    "/thumbnail",
+];
 
-/// The file types in a mode.
-const KIND: u32 = 0o170_000;
-const DIRECTORY: u32 = 0o040_000;
-const LINK: u32 = 0o120_000;
+/// Entries on one page.
+const PAGE: usize = 100;
 
-/// A name in a directory.
-#[derive(Debug)]
-struct Entry {
-    path: Vec<u8>,
-    name: Vec<u8>,
-    mode: u32,
-    size: u64,
-    mtime_ns: i64,
+/// The parts of a request that downloads and uploads need.
+#[derive(Debug, Default)]
+pub(super) struct Transfer {
+    range: Option<HeaderValue>,
+    if_range: Option<HeaderValue>,
+    /// The unread body of an upload.
+    body: Mutex<Option<Body>>,
 }
 
-/// A part of a directory, by name.
-#[derive(Debug)]
-struct Listed {
-    entries: Vec<Entry>,
-    /// How many names there are.
-    total: usize,
-}
-
-fn list(folder: &Path, dir: Option<&RelPath>, skip: usize) -> io::Result<Listed> {
-    let root = Root::open(folder).map_err(io::Error::other)?;
-    let handle = root.open_dir(dir)?;
-    let mut names = handle.names()?;
-    let below = |name: &[u8]| match dir {
-        Some(dir) => dir.join(name).ok(),
-        None => RelPath::parse(name.to_vec()).ok(),
-    };
-    names.retain(|name| below(name).is_some_and(|path| !path.is_own()));
-    names.sort_unstable();
-    let total = names.len();
-    let mut entries = Vec::new();
-    for name in names.into_iter().skip(skip).take(PAGE) {
-        // One that is gone by now is left out.
-        let (Some(path), Some(stat)) = (below(&name), root.look_in(&handle, &name)?) else {
-            continue;
-        };
-        entries.push(Entry {
-            path: path.as_bytes().to_vec(),
-            name,
-            mode: stat.mode,
-            size: stat.size,
-            mtime_ns: stat.mtime_ns,
-        });
-    }
-    Ok(Listed { entries, total })
-}
-
-/// Returns the view of a directory.
-pub(super) async fn directory(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Refusal> {
-    let path = query.get("path").unwrap_or_default().to_vec();
-    let skip = usize::try_from(query.number("skip")).unwrap_or(usize::MAX);
-    let dir = convert::rel_path(path.clone())?;
-    let folder = site.rpcs.backend.status.borrow().folder.clone();
-    let listed = tokio::task::spawn_blocking(move || list(&folder, dir.as_ref(), skip)).await;
-    let listed = listed.map_err(io::Error::other).flatten().map_err(|error| {
-        Refusal::new(
-            StatusCode::NOT_FOUND,
-            format!("Cannot list the directory: {error}"),
-        )
-    })?;
-    let locks = Locks::held(site).await;
-    let parts = parts::list(site, &path).await;
-    let sizes: BTreeMap<&[u8], u64> = parts.parts.iter().map(|part| (&*part.path, part.bytes)).collect();
-    let here = link(&visitor.at("/files"), "path", &path);
-    let shown = skip + listed.entries.len();
-    Ok(html! {
-        section {
-            (steps(visitor, &path))
-            @if listed.total == 0 { p { "This directory is empty." } }
-            @else {
-                table {
-                    thead { tr { th { "Name" } th.right { "Size" } th { "Modified" } } }
-                    tbody { @for entry in &listed.entries { (row(visitor, entry, &sizes, &locks)) } }
-                }
-            }
-            @if skip > 0 || shown < listed.total {
-                p {
-                    @if skip > 0 {
-                        a href={ (here) "&skip=" (skip.saturating_sub(PAGE)) } { "Previous" } " "
-                    }
-                    @if shown < listed.total { a href={ (here) "&skip=" (skip + PAGE) } { "Next" } }
-                }
-            }
+impl Transfer {
+    pub(super) fn new(headers: &HeaderMap, body: Option<Body>) -> Self {
+        Self {
+            range: headers.get(RANGE).cloned(),
+            if_range: headers.get(IF_RANGE).cloned(),
+            body: Mutex::new(body),
         }
-        (parts::view(visitor, &parts))
-        section {
-            h2 { "Find a deleted file" }
-            form method="get" action=(visitor.at("/file")) {
-                label for="path" { "Path in the folder" }
-                input id="path" name="path" type="text" required autocomplete="off" spellcheck="false";
-                button { "Show versions" }
-            }
+    }
+}
+
+pub(super) async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
+    let Call { visitor, query, .. } = call;
+    let (title, view) = match &*call.path {
+        "/files" => ("Files", directory::view(site, visitor, query).await?),
+        "/file" => ("Versions", versions::view(site, visitor, query).await?),
+        "/deleted" => ("Deleted files", deleted::view(site, visitor, query).await?),
+        "/directories" => ("Selective sync", directories(site, visitor, query).await?),
+        "/restore" => ("Restore", restore::preview(site, visitor, query).await?),
+        "/compare" => ("Differences", differences::view(site, visitor, query).await?),
+        "/download" => return content::download(site, call).await.map(Reply::Raw),
+        "/thumbnail" => return thumbnails::serve(site, query).await.map(Reply::Raw),
+        _ => return Err(Refusal::not_found()),
+    };
+    Ok(Reply::view(title, "/files", view))
+}
+
+async fn directories(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Refusal> {
+    let dir = path_of(query)?;
+    let listed = parts::list(site, bytes(dir.as_ref())).await;
+    Ok(html! {
+        div.heading { (steps(visitor, bytes(dir.as_ref()))) }
+        (tabs(visitor, bytes(dir.as_ref()), "/directories"))
+        (parts::view(visitor, &listed))
+        @if listed.parts.is_empty() {
+            section { (ui::empty("folder", "No subdirectories", "Only directories can be excluded from this device.")) }
         }
     })
 }
 
-/// Returns the line of a name; `sizes` are those of the group's directories, with all that is in them.
-fn row(visitor: &Visitor, entry: &Entry, sizes: &BTreeMap<&[u8], u64>, locks: &Locks) -> Markup {
-    let is_dir = entry.mode & KIND == DIRECTORY;
-    let to = if is_dir { "/files" } else { "/file" };
-    html! {
-        tr {
-            td {
-                a href=(link(&visitor.at(to), "path", &entry.path)) { (escape(&entry.name)) @if is_dir { "/" } }
-                (locks.on(&entry.path))
-            }
-            td.right {
-                @if entry.mode & KIND == LINK { "link" }
-                @else if !is_dir { (size(entry.size)) }
-                @else if let Some(bytes) = sizes.get(&*entry.path) { (size(*bytes)) }
-            }
-            td { (time::of_nanos(entry.mtime_ns)) }
-        }
-    }
+async fn ask<T>(site: &Site, command: impl FnOnce(ReplyTo<T>) -> FilesCommand) -> Result<T, Status> {
+    let answer = site.rpcs.request(|reply| LoopRequest::Files(command(reply)));
+    answer.await?.map_err(|error| from_error(&error))
 }
 
-/// Returns the way down to a path, each step of which leads there.
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Status> {
+    let done = tokio::task::spawn_blocking(work).await;
+    done.map_err(|_| Status::unavailable("The request was interrupted; try again."))
+}
+
+/// Returns the request's path; `None` is the whole folder.
+fn path_of(query: &Query) -> Result<Option<RelPath>, Status> {
+    convert::rel_path(query.get("path").unwrap_or_default().to_vec())
+}
+
+fn bytes(path: Option<&RelPath>) -> &[u8] {
+    path.map_or(&[], RelPath::as_bytes)
+}
+
+/// Returns whether this device's role allows any change, which decides whether buttons are shown.
+pub(super) fn may_write(site: &Site) -> bool {
+    site.rpcs.own_role().is_some_and(|role| role.may_write())
+}
+
+/// Returns the breadcrumbs of a path.
 pub(super) fn steps(visitor: &Visitor, path: &[u8]) -> Markup {
+    steps_to(&visitor.at("/files"), path)
+}
+
+fn steps_to(view: &str, path: &[u8]) -> Markup {
     let mut end = 0;
     let names = path.split(|b| *b == b'/').filter(|name| !name.is_empty());
     let mut steps: Vec<(&[u8], &[u8])> = names
@@ -164,171 +140,69 @@ pub(super) fn steps(visitor: &Visitor, path: &[u8]) -> Markup {
         .collect();
     let last = steps.pop();
     html! {
-        h1.steps {
-            a href=(visitor.at("/files")) { "Folder" }
-            @for (to, name) in steps { " / " a href=(link(&visitor.at("/files"), "path", to)) { (escape(name)) } }
-            @if let Some((_, name)) = last { " / " (escape(name)) }
+        h1.crumbs {
+            @if let Some((_, last)) = last {
+                a href=(view) { "Files" }
+                @for (to, name) in steps { span { " / " } a href=(link(view, "path", to)) { (escape(name)) } }
+                span { " / " } (escape(last))
+            } @else { "Files" }
         }
     }
 }
 
-/// Returns the view of a path's versions.
-pub(super) async fn history(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Refusal> {
-    let path = query.get("path").unwrap_or_default().to_vec();
-    let skip = query.number("skip");
-    let request = v1::GetHistoryRequest {
-        path: path.clone(),
-        skip,
-        limit: VERSIONS,
-    };
-    let found = site.rpcs.get_history(Request::new(request)).await?.into_inner();
-    let here = link(&visitor.at("/file"), "path", &path);
-    let locks = Locks::held(site).await;
-    let present = present(site, &path, skip, &found).await?;
-    Ok(html! {
-        section {
-            (steps(visitor, &path))
-            (locks.on(&path))
-            (locks.button(visitor, &path, present.as_ref()))
-            p.faint { "Restoring a version syncs it to all devices. The current file is kept as an old version." }
-            ul.devices { @for version in &found.versions { (version_line(visitor, &path, version, present.as_ref())) } }
-            @if found.more { p { a href={ (here) "&skip=" (skip.saturating_add(VERSIONS)) } { "Older versions" } } }
-        }
-        p { a href=(link(&visitor.at("/log"), "path", &path)) { "Show in the log" } }
-    })
-}
-
-/// Returns the version that stands at a path, which is among the newest; `None` if none does.
-async fn present(
-    site: &Site,
-    path: &[u8],
-    skip: u32,
-    found: &v1::GetHistoryResponse,
-) -> Result<Option<v1::PathVersion>, Status> {
-    let present =
-        |page: &v1::GetHistoryResponse| page.versions.iter().find(|version| version.current).cloned();
-    if skip == 0 {
-        return Ok(present(found));
-    }
-    let request = v1::GetHistoryRequest {
-        path: path.to_vec(),
-        skip: 0,
-        limit: VERSIONS,
-    };
-    let newest = site.rpcs.get_history(Request::new(request)).await?;
-    Ok(present(newest.get_ref()))
-}
-
-fn version_line(
-    visitor: &Visitor,
-    path: &[u8],
-    version: &v1::PathVersion,
-    present: Option<&v1::PathVersion>,
-) -> Markup {
-    let kind = version.kind();
-    let what = match kind {
-        v1::VersionKind::File => size(version.size),
-        v1::VersionKind::Link => format!("link to {}", escape(&version.target)),
-        v1::VersionKind::Directory => "directory".to_owned(),
-        v1::VersionKind::Deleted => "deleted".to_owned(),
-        v1::VersionKind::Unspecified => "unknown".to_owned(),
-    };
-    let who = version.author.as_ref().map_or_else(
-        || "replaced on this device before it was synced".to_owned(),
-        |author| match role(version.role_then()) {
-            Some(role) => format!("by {}, {role}", device_text(author)),
-            None => format!("by {}", device_text(author)),
-        },
-    );
-    let remark = match version {
-        v1::PathVersion { current: true, .. } => "current version",
-        v1::PathVersion { void: true, .. } => "rejected: its author had no permission",
-        v1::PathVersion { conflict: true, .. } => "kept as a conflict copy",
-        _ if version.at_hand() == v1::AtHand::No => "not stored on this device; other devices may have it",
-        _ => "",
-    };
-    let at = |to: &str| link(&link(to, "path", path), "version", version.id.as_bytes());
-    let can_be_text = |version: &&v1::PathVersion| differences::can_be_text(version);
-    let other = present.filter(|present| present.content != version.content);
-    let other = other.filter(|_| can_be_text(&version)).filter(can_be_text);
+fn tabs(visitor: &Visitor, dir: &[u8], current: &str) -> Markup {
+    let tabs = [
+        ("/files", "folder", "Browse"),
+        ("/deleted", "trash", "Deleted"),
+        ("/directories", "sync", "Selective sync"),
+    ];
     html! {
-        li {
-            strong { (version.time.map(time::local).unwrap_or_default()) }
-            span.way { (what) }
-            p { (who) @if !remark.is_empty() { "; " (remark) } }
-            @if let Some(merge) = &version.merge { p { (merge.summary()) } }
-            div.acts {
-                @if let Some(merge) = &version.merge { (super::merges::undo_button(visitor, merge)) }
-                @if kind == v1::VersionKind::File { a href=(visitor.at(&at("/download"))) { "Download" } }
-                @if let Some(other) = other {
-                    a href=(visitor.at(&differences::address(path, &version.id, &other.id))) { "Compare with current" }
-                }
-                @if !version.current && kind != v1::VersionKind::Deleted {
-                    (visitor.form(&at("/restore"), &html! { button.quiet { "Restore" } }))
+        nav.file-tabs aria-label="File views" {
+            @for (to, symbol, name) in tabs {
+                a href=(link(&visitor.at(to), "path", dir)) aria-current=[(to == current).then_some("true")] {
+                    (icon(symbol)) (name)
                 }
             }
         }
     }
 }
 
-/// Sends the bytes of a version, from wherever they are.
-pub(super) async fn download(site: &Site, query: &Query) -> Result<Response<Body>, Refusal> {
-    let path = query.get("path").unwrap_or_default().to_vec();
-    let name = path.rsplit(|b| *b == b'/').next().unwrap_or_default();
-    let name = format!("attachment; filename*=UTF-8''{}", encoded(name));
-    let request = v1::ReadVersionRequest {
-        path: path.clone(),
-        pick: Some(read_version_request::Pick::Version(query.text("version"))),
-    };
-    let mut parts = site.rpcs.read_version(Request::new(request)).await?.into_inner();
-    let Some(Part::Version(version)) = parts.next().await.transpose()?.and_then(|part| part.part) else {
-        return Err(Status::internal("The version's metadata is missing").into());
-    };
-    if version.kind() != v1::VersionKind::File {
-        let why = "This version is not a regular file.";
-        return Err(Refusal::new(StatusCode::CONFLICT, why));
+/// Returns a form's field for a path. A field cannot hold every byte, so other paths are percent-encoded in `dir`.
+fn path_field(path: &[u8]) -> Markup {
+    match std::str::from_utf8(path)
+        .ok()
+        .filter(|text| !text.contains(char::is_control))
+    {
+        Some(text) => html! { input type="hidden" name="path" value=(text); },
+        None => html! { input type="hidden" name="dir" value=(link("", "path", path)); },
     }
-    let bytes = parts.map(|part| {
-        part.map(|part| match part.part {
-            Some(Part::Data(bytes)) => bytes,
-            _ => Vec::new(),
-        })
-    });
-    let mut response = frame::typed("application/octet-stream", Body::from_stream(bytes));
-    let headers = response.headers_mut();
-    headers.insert(CONTENT_LENGTH, version.size.into());
-    let name = HeaderValue::from_str(&name).map_err(|error| Status::internal(error.to_string()))?;
-    headers.insert(CONTENT_DISPOSITION, name);
-    Ok(response)
 }
 
-/// Puts a version at its path, and says what came of it.
-pub(super) async fn restore(site: &Site, query: &Query) -> Result<String, Status> {
-    let path = query.get("path").unwrap_or_default().to_vec();
-    let request = v1::RestoreRequest {
-        path: path.clone(),
-        pick: Some(restore_request::Pick::Version(query.text("version"))),
-    };
-    let mut steps = site.rpcs.restore(Request::new(request)).await?.into_inner();
-    let mut problems = Vec::new();
-    let mut done = v1::RestoreResponse::default();
-    while let Some(mut step) = steps.next().await.transpose()? {
-        let room = MAX_PROBLEMS.saturating_sub(problems.len());
-        problems.extend(step.problems.drain(..).take(room));
-        done = step;
+/// Like [`path_of`], for a view whose form has a [`path_field`].
+fn dir_of(query: &Query) -> Result<Option<RelPath>, Status> {
+    match query.get("dir").and_then(|field| field.strip_prefix(b"?")) {
+        Some(field) => path_of(&Query::parse(field)),
+        None => path_of(query),
     }
-    let path = escape(&path);
-    if done.failed > 0 || !done.done {
-        let reasons: Vec<String> = problems
-            .iter()
-            .map(|problem| format!("{}: {}", escape(&problem.path), escape(problem.reason.as_bytes())))
-            .collect();
-        return Ok(format!("{path} was not restored. {}", reasons.join("; ")));
+}
+
+fn search_field(query: &Query, label: &str) -> Markup {
+    html! {
+        input type="search" name="q" value=(query.text("q")) aria-label=(label) placeholder=(label)
+            autocomplete="off" spellcheck="false";
+        button.quiet { (icon("search")) "Search" }
     }
-    Ok(match done.restored {
-        0 => format!("{path} is already at that version."),
-        _ => format!("Restored {path}."),
-    })
+}
+
+/// Returns the links to the neighbouring pages of `here`.
+fn pager(here: &str, skip: usize, has_more: bool, summary: &str) -> Markup {
+    html! {
+        div.pager {
+            p.faint { (summary) }
+            @if skip > 0 { a.button.quiet rel="prev" href={ (here) "&skip=" (skip.saturating_sub(PAGE)) } { "Previous" } }
+            @if has_more { a.button.quiet rel="next" href={ (here) "&skip=" (skip + PAGE) } { "Next" } }
+        }
+    }
 }
 
 #[cfg(test)]
@@ -336,47 +210,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_directory_is_listed_by_name_without_what_is_the_daemons() {
-        let dir = tempfile::tempdir().unwrap();
-        for name in ["b<i>", "a"] {
-            std::fs::write(dir.path().join(name), name).unwrap();
+    fn each_step_of_a_path_leads_to_its_directory() {
+        let steps = steps(&Visitor::default(), b"a b/c/<d>").0;
+        for part in [
+            r#"<a href="/files?path=a%20b">a b</a>"#,
+            r#"<a href="/files?path=a%20b/c">c</a>"#,
+            "&lt;d&gt;</h1>",
+        ] {
+            assert!(steps.contains(part), "{steps}");
         }
-        std::fs::create_dir_all(dir.path().join(".p2p-sync/x")).unwrap();
-        std::fs::create_dir(dir.path().join("docs")).unwrap();
-        let listed = list(dir.path(), None, 0).unwrap();
-        let names: Vec<&[u8]> = listed.entries.iter().map(|entry| &*entry.name).collect();
-        assert_eq!(names, [&b"a"[..], b"b<i>", b"docs"]);
-        assert_eq!(list(dir.path(), None, 2).unwrap().entries.len(), 1);
-        let sizes = BTreeMap::from([(&b"docs"[..], 3 << 20)]);
-        let row = |at: usize| {
-            row(
-                &Visitor::default(),
-                &listed.entries[at],
-                &sizes,
-                &Locks::default(),
-            )
-            .0
-        };
-        let file = row(1);
-        assert!(file.contains("/file?path=b%3Ci%3E"), "{file}");
-        assert!(file.contains("b&lt;i&gt;") && file.contains("4 B"), "{file}");
-        assert!(row(2).contains("3.0 MiB"), "{}", row(2));
-        let docs = RelPath::parse("docs").unwrap();
-        assert_eq!(list(dir.path(), Some(&docs), 0).unwrap().total, 0);
-        assert!(list(dir.path(), RelPath::parse("a").ok().as_ref(), 0).is_err());
     }
 
     #[test]
-    fn each_step_of_a_path_leads_to_its_directory() {
-        let steps = steps(&Visitor::default(), b"a b/c/<d>").0;
-        assert!(
-            steps.contains(r#"<a href="/files?path=a%20b">a b</a>"#),
-            "{steps}"
-        );
-        assert!(
-            steps.contains(r#"<a href="/files?path=a%20b/c">c</a>"#),
-            "{steps}"
-        );
-        assert!(steps.ends_with(" / &lt;d&gt;</h1>"), "{steps}");
+    fn a_search_form_keeps_a_directory_that_is_not_text() {
+        let field = path_field(b"a\xff\n").0;
+        let value = field.split('"').nth(5).unwrap();
+        let query = Query::parse(link("", "dir", value.as_bytes())[1..].as_bytes());
+        assert_eq!(bytes(dir_of(&query).unwrap().as_ref()), b"a\xff\n");
     }
 }

@@ -61,7 +61,7 @@ fn row(visitor: &Visitor, part: &v1::FolderPart) -> Markup {
 pub(super) fn back(query: &Query) -> String {
     let path = query.get("path").unwrap_or_default();
     let end = path.iter().rposition(|b| *b == b'/').unwrap_or(0);
-    link("/files", "path", &path[..end])
+    link("/directories", "path", &path[..end])
 }
 
 /// Has a directory come back, and says so.

@@ -16,6 +16,7 @@ use axum::http::{self, HeaderValue, Method, Response, StatusCode};
 use maud::html;
 
 use super::dashboard::{self, DASHBOARD};
+use super::files::{Transfer, upload};
 use super::folders::{self, List, base_of};
 use super::frame::{self, Frame, Reply, typed};
 use super::guard::{self, Refusal};
@@ -23,8 +24,8 @@ use super::query::Query;
 use super::sessions::Visitor;
 use super::{Server, offers, views};
 
-const STYLE: &str = include_str!("style.css");
-const SCRIPT: &str = include_str!("live.js");
+const STYLE: &str = concat!(include_str!("style.css"), include_str!("files.css"));
+const SCRIPT: &str = concat!(include_str!("live.js"), include_str!("files.js"));
 const ICON: &str = include_str!("icon.svg");
 
 /// The response header with [`List::layout`].
@@ -41,6 +42,7 @@ pub(super) struct Call {
     pub(super) query: Query,
     /// The verified form of a POST.
     pub(super) form: Option<Query>,
+    pub(super) transfer: Transfer,
 }
 
 /// Answers a request of a user of this machine; `None`: nobody knows whose it is.
@@ -77,6 +79,7 @@ async fn route(server: &Arc<Server>, uid: Option<u32>, request: http::Request<Bo
         let why = "You are not signed in, or your session has expired. To sign in, run: syncctl open";
         Refusal::new(StatusCode::UNAUTHORIZED, why)
     })?;
+    let (body, file) = upload::split(path, &head.headers, body);
     let form = match head.method {
         Method::GET => None,
         Method::POST => {
@@ -94,6 +97,7 @@ async fn route(server: &Arc<Server>, uid: Option<u32>, request: http::Request<Bo
         path: path.to_owned(),
         query,
         form,
+        transfer: Transfer::new(&head.headers, file),
     };
     let list = server.folders.list().await?;
     let answer = match name {

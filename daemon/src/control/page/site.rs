@@ -11,6 +11,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 
+use super::files::thumbnails::Thumbnails;
 use super::now::Now;
 use super::samples::Samples;
 use crate::control::from_error;
@@ -26,6 +27,7 @@ const FRESH_FOR: Duration = Duration::from_secs(10);
 pub(in crate::control) struct Site {
     pub(super) rpcs: Rpcs,
     pub(super) samples: Mutex<Samples>,
+    pub(super) thumbnails: Thumbnails,
     runtime: Handle,
     query: watch::Sender<StatusQuery>,
 }
@@ -63,6 +65,7 @@ impl Site {
         Self {
             rpcs,
             samples: Mutex::default(),
+            thumbnails: Thumbnails::default(),
             runtime,
             query: watch::Sender::default(),
         }

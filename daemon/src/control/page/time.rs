@@ -1,5 +1,7 @@
 //! Formats times in the local time zone.
 
+use std::time::{Duration, SystemTime};
+
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
@@ -22,4 +24,33 @@ fn shown(seconds: i64) -> String {
             there.strftime("%Y-%m-%d %H:%M").to_string()
         },
     )
+}
+
+/// Returns a time to the second, with its zone.
+pub(super) fn exact(at: Timestamp) -> String {
+    let there = at.to_zoned_datetime(TimeZone::system());
+    there.strftime("%Y-%m-%d %H:%M:%S %Z").to_string()
+}
+
+/// Returns a time as the value of a `datetime-local` field.
+pub(super) fn field(at: Timestamp) -> String {
+    let there = at.to_zoned_datetime(TimeZone::system());
+    there.strftime("%Y-%m-%dT%H:%M:%S").to_string()
+}
+
+/// Reads an RFC 3339 time, or a local date with an optional time. Empty text is `None`.
+pub(super) fn parse(text: &str) -> Result<Option<Timestamp>, tonic::Status> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    let local = |_| TimeZone::system().to_timestamp(text.parse()?);
+    let at = text.parse().or_else(local).map(Some);
+    at.map_err(|_: jiff::Error| {
+        tonic::Status::invalid_argument("Invalid date; write it like 2026-03-14T09:30.")
+    })
+}
+
+/// A time before 1970 becomes its start, where no ledger has events.
+pub(super) fn system(at: Timestamp) -> SystemTime {
+    SystemTime::UNIX_EPOCH + Duration::from_millis(u64::try_from(at.as_millisecond()).unwrap_or_default())
 }

@@ -13,9 +13,7 @@ use super::now::Now;
 use super::query::{Query, link};
 use super::routes::Call;
 use super::site::{HUNG_AFTER, Report};
-use super::{
-    Site, conflicts, controls, differences, files, locks, log, members, merges, parts, questions, ui,
-};
+use super::{Site, conflicts, controls, files, locks, log, members, merges, parts, questions, ui};
 
 /// How long a view of one of several folders may take. A browser has only six connections for all folders.
 const VIEW_PATIENCE: Duration = Duration::from_secs(30);
@@ -37,7 +35,7 @@ pub(super) async fn answer(
         return overview(site, is_single, &call).await;
     }
     let site = site.ok_or_else(|| unavailable("is starting or recovering; try again shortly."))?;
-    let is_limited = !is_single && call.form.is_none() && call.path != "/download";
+    let is_limited = !is_single && call.form.is_none() && !matches!(&*call.path, "/download" | "/thumbnail");
     let own = Arc::clone(&site);
     let reply = site.run(async move {
         match call.form.take() {
@@ -73,14 +71,8 @@ async fn overview(site: Option<Arc<Site>>, is_single: bool, call: &Call) -> Resu
 async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
     let Call { visitor, query, .. } = call;
     let (title, place, view) = match &*call.path {
-        "/files" => ("Files", "/files", files::directory(site, visitor, query).await?),
-        "/file" => ("Versions", "/files", files::history(site, visitor, query).await?),
-        "/compare" => (
-            "Differences",
-            "/files",
-            differences::view(site, visitor, query).await?,
-        ),
-        "/download" => return files::download(site, query).await.map(Reply::Raw),
+        path if files::VIEWS.contains(&path) => return files::look(site, call).await,
+        log::EXPORT => return Ok(Reply::Raw(log::export(site, query).await?)),
         QUESTIONS => ("Pending", QUESTIONS, questions::view(site, visitor).await?),
         "/members" => ("Members", "/members", members::view(site, visitor).await?),
         "/log" => ("Log", "/log", log::view(site, visitor, query).await?),
@@ -102,7 +94,9 @@ async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply, Refusal> {
         "/rescan" => ("/".to_owned(), controls::rescan(site).await),
         "/lock" => (file(), locks::lock(site, query, form).await),
         "/unlock" => (file(), locks::unlock(site, query).await),
-        "/restore" => (file(), files::restore(site, query).await),
+        "/restore" => files::restore(site, query).await,
+        files::upload::PATH => return Ok(Reply::Raw(files::upload::receive(site, call).await)),
+        "/mkdir" => files::upload::make_directory(site, query, form).await,
         "/unmerge" => merges::undo(site, query).await,
         "/take-in" => (parts::back(query), parts::take_in(site, query).await),
         "/leave-out" => (parts::back(query), parts::leave_out(site, query).await),

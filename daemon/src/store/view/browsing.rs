@@ -76,7 +76,8 @@ impl StoreView {
     /// Passes each deleted path below a directory with its deletion, in byte order.
     pub(crate) fn for_each_deleted(&self, dir: Option<&RelPath>, mut each: impl FnMut(RelPath, &Version)) {
         self.read("deleted paths", |c| {
-            let sql = "SELECT path, state FROM paths WHERE live = 0 AND path > ?1 AND path < ?2 ORDER BY path";
+            let sql =
+                "SELECT path, state FROM paths WHERE live = 0 AND path > ?1 AND path < ?2 ORDER BY path";
             let mut statement = c.prepare_cached(sql)?;
             let mut rows = statement.query(range_below(dir))?;
             while let Some(row) = rows.next()? {

@@ -55,7 +55,9 @@ impl History {
                 }
                 FilesCommand::Open(path, pick, reply) => answer(reply, this.open_version(path, pick)).await,
                 FilesCommand::BeginUpload(request, reply) => answer(reply, this.begin_upload(request)).await,
-                FilesCommand::FinishUpload(upload, reply) => drop(reply.send(this.finish_upload(*upload).await)),
+                FilesCommand::FinishUpload(upload, reply) => {
+                    drop(reply.send(this.finish_upload(*upload).await))
+                }
                 FilesCommand::MakeDirectory(path, reply) => drop(reply.send(this.make_directory(path).await)),
             }
         });

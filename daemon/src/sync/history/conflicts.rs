@@ -189,7 +189,10 @@ impl History {
         Err(ControlError::TakenAway)
     }
 
-    pub(super) async fn change(&self, jobs: Vec<InstallJob>) -> Result<Vec<(InstallJob, RestoreOutcome)>, ControlError> {
+    pub(super) async fn change(
+        &self,
+        jobs: Vec<InstallJob>,
+    ) -> Result<Vec<(InstallJob, RestoreOutcome)>, ControlError> {
         let (reply, answer) = oneshot::channel();
         self.ask(Ask::Change {
             jobs: jobs.clone(),

@@ -35,8 +35,16 @@ impl Events {
     /// Returns whether an item is the deletion of a path that was moved.
     pub(super) fn is_move(&mut self, view: &StoreView, dot: Dot) -> bool {
         let event = self.get(view, dot.device, dot.seq);
-        let item = event.as_ref().and_then(|event| event.body.items.get(usize::try_from(dot.item).ok()?));
-        matches!(item, Some(Item::Del { moved_to: Some(_), .. }))
+        let item = event
+            .as_ref()
+            .and_then(|event| event.body.items.get(usize::try_from(dot.item).ok()?));
+        matches!(
+            item,
+            Some(Item::Del {
+                moved_to: Some(_),
+                ..
+            })
+        )
     }
 
     /// Returns the version that a mention would be if its author had had the right to it; `None` if it is none.

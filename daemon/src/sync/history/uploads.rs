@@ -10,7 +10,6 @@ use p2p_sync_core::engine::{InstallAction, InstallJob, StateView as _};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Fingerprint, Installed, Node};
 use p2p_sync_folder::installer::RestoreOutcome;
-use p2p_sync_folder::vfs::Root;
 use rustix::fs::FileType;
 use tokio::sync::oneshot;
 
@@ -23,14 +22,19 @@ const FILE_MODE: u32 = 0o644;
 const DIR_MODE: u32 = 0o755;
 
 impl History {
-    pub(super) async fn begin_upload(self: &Arc<Self>, request: UploadRequest) -> Result<Upload, UploadError> {
+    pub(super) async fn begin_upload(
+        self: &Arc<Self>,
+        request: UploadRequest,
+    ) -> Result<Upload, UploadError> {
         let existing = self.existing(request.path.clone()).await?;
         let is_file = |found: &Fingerprint| FileType::from_raw_mode(found.mode) == FileType::RegularFile;
         let replaced = existing.filter(|found| request.replaces && is_file(found));
         let (target, _) = self.target(request.path.clone(), replaced).await?;
         self.check_writable(&request.path, &target).await?;
         let size = request.size;
-        let incoming = self.blocking(move |this| Ok(this.installer.receive(size))).await??;
+        let incoming = self
+            .blocking(move |this| Ok(this.installer.receive(size)))
+            .await??;
         Ok(Upload {
             request,
             replaced,
@@ -40,11 +44,17 @@ impl History {
 
     pub(super) async fn finish_upload(self: &Arc<Self>, upload: Upload) -> Result<Uploaded, UploadError> {
         let (request, replaced, incoming) = (upload.request, upload.replaced, upload.incoming);
-        let incoming = self.blocking(|_| Ok(incoming.flush().map(|()| incoming))).await??;
+        let incoming = self
+            .blocking(|_| Ok(incoming.flush().map(|()| incoming)))
+            .await??;
         let (content, size) = (incoming.content(), request.size);
         let node = Node::File { content, size };
         // Concurrent uploads must not pick the same name, or take each other's content.
-        let _turn = self.uploading.acquire().await.map_err(|_| ControlError::Stopping)?;
+        let _turn = self
+            .uploading
+            .acquire()
+            .await
+            .map_err(|_| ControlError::Stopping)?;
         let current = self.current(request.path.clone()).await?;
         if current.as_ref().is_some_and(|file| file.entry.node == node) {
             return Ok(Uploaded::Unchanged);
@@ -82,10 +92,8 @@ impl History {
     /// Returns the entry at a path. Fails unless its parent is a directory that is reached without following a link.
     async fn existing(self: &Arc<Self>, path: RelPath) -> Result<Option<Fingerprint>, ControlError> {
         self.blocking(move |this| {
-            let root = Root::open(this.installer.folder()).ok();
-            let found = root.and_then(|root| root.look_in(&root.open_parent(&path).ok()?, path.file_name()).ok());
-            let found = found.ok_or_else(|| ControlError::NoDirectory { path: path.parent() })?;
-            Ok(found.map(|stat| stat.fingerprint()))
+            let found = this.installer.examine(&path);
+            found.map_err(|_| ControlError::NoDirectory { path: path.parent() })
         })
         .await
     }
@@ -107,7 +115,10 @@ impl History {
     ) -> Result<(RelPath, Option<Fingerprint>), ControlError> {
         self.blocking(move |this| match replaced {
             Some(file) if this.installer.stands(&path, &file) => Ok((path, replaced)),
-            _ => Ok((this.read(|view| free_name(view, &this.installer, &path, &[]))?, None)),
+            _ => Ok((
+                this.read(|view| free_name(view, &this.installer, &path, &[]))?,
+                None,
+            )),
         })
         .await
     }
@@ -131,7 +142,12 @@ impl History {
         }
     }
 
-    async fn write(&self, path: &RelPath, expect: Option<Fingerprint>, entry: Entry) -> Result<(), ControlError> {
+    async fn write(
+        &self,
+        path: &RelPath,
+        expect: Option<Fingerprint>,
+        entry: Entry,
+    ) -> Result<(), ControlError> {
         let job = InstallJob {
             path: path.clone(),
             expect,
