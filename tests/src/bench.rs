@@ -13,6 +13,7 @@ mod stream;
 mod syncthing;
 mod tiny;
 mod together;
+mod web;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -33,7 +34,7 @@ pub struct Options {
     /// Do less: 1 GiB, 20 000 files, 20 rounds, instead of 4 GiB, 50 000 files, 200 rounds
     #[arg(long)]
     pub quick: bool,
-    /// Measure only this; can be given more than once. `tiny`, `start`, `locks`, `together` and `folders` are measured only if they are given
+    /// Measure only this; can be given more than once. `tiny`, `start`, `locks`, `together`, `folders` and `web` are measured only if they are given
     #[arg(long, value_enum, value_name = "WORK")]
     pub work: Vec<Work>,
     /// Measure so many times, with the programs in turns, and show the run with the median time
@@ -90,6 +91,8 @@ pub enum Work {
     Together,
     /// Twenty folders on two devices, and their memory when idle
     Folders,
+    /// The web UI in a directory of 50 000 files
+    Web,
 }
 
 /// What is measured if nothing is named.
@@ -149,6 +152,7 @@ pub fn run(options: &Options) -> Result<Report> {
                     together::rows(&binaries, &below, scale.large_bytes).context("One file for several")?
                 }
                 Work::Folders => folders::rows(&binaries, &below).context("Many folders")?,
+                Work::Web => web::rows(&binaries, &below).context("The web UI")?,
                 Work::Start => tiny::from_the_start(&binaries, &below, scale).context("A full folder")?,
                 _ => in_turns(*work, scale, options, &binaries, &below)?,
             });
@@ -195,7 +199,9 @@ fn measure(mut contender: impl Contender, work: Work, scale: Scale) -> Result<Ve
         Work::Tiny => tiny::moved_in(&mut contender, &folders, scale),
         Work::Latency if contender.is_continuous() => latency(&mut contender, &folders, scale),
         Work::Changes => return changes::rows(&mut contender, &folders).context(name),
-        Work::Latency | Work::Start | Work::Locks | Work::Together | Work::Folders => return Ok(Vec::new()),
+        Work::Latency | Work::Start | Work::Locks | Work::Together | Work::Folders | Work::Web => {
+            return Ok(Vec::new());
+        }
     };
     let mut row = row.context(name)?;
     if matches!(work, Work::Tree | Work::Tiny) && contender.is_continuous() {

@@ -106,7 +106,7 @@ fn editing(from: &Device, to: &Device, rounds: usize) -> Result<Vec<Duration>> {
     Ok(times)
 }
 
-fn row(program: &str, work: &str, times: Vec<Duration>) -> Row {
+pub(super) fn row(program: &str, work: &str, times: Vec<Duration>) -> Row {
     let row = Row {
         program: program.to_owned(),
         work: work.to_owned(),
