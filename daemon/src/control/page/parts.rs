@@ -87,7 +87,7 @@ pub(super) async fn preview(site: &Site, visitor: &Visitor, query: &Query) -> Re
 pub(super) fn back(query: &Query) -> String {
     let path = query.get("path").unwrap_or_default();
     let end = path.iter().rposition(|b| *b == b'/').unwrap_or(0);
-    link("/files", "path", &path[..end])
+    link("/directories", "path", &path[..end])
 }
 
 /// Has a directory come back, and says so.

@@ -16,6 +16,7 @@ use axum::http::header::{LOCATION, SET_COOKIE};
 use axum::http::{self, HeaderValue, Method, Response, StatusCode};
 
 use super::dashboard::{self, DASHBOARD};
+use super::files::{Transfer, upload};
 use super::folders::{self, List, base_of};
 use super::frame::{self, Frame, Reply, typed};
 use super::guard::{self, Refusal};
@@ -27,8 +28,8 @@ use super::sessions::Visitor;
 use super::{Server, adding, offers, origin, views};
 use crate::config::Origin;
 
-const STYLE: &str = include_str!("style.css");
-const SCRIPT: &str = include_str!("live.js");
+const STYLE: &str = concat!(include_str!("style.css"), include_str!("files.css"));
+const SCRIPT: &str = concat!(include_str!("live.js"), include_str!("files.js"));
 const ICON: &str = include_str!("icon.svg");
 
 /// The response header with [`List::layout`].
@@ -45,6 +46,7 @@ pub(super) struct Call {
     pub(super) query: Query,
     /// The verified form of a POST.
     pub(super) form: Option<Query>,
+    pub(super) transfer: Transfer,
 }
 
 pub(super) async fn answer(
@@ -82,6 +84,7 @@ async fn route(server: &Arc<Server>, peer: &Peer, request: http::Request<Body>) 
         return Ok(login::required(server, target));
     };
     peer.signed_in.set();
+    let (body, file) = upload::split(path, &head.headers, body);
     let form = match head.method {
         Method::GET => None,
         Method::POST => {
@@ -108,6 +111,7 @@ async fn route(server: &Arc<Server>, peer: &Peer, request: http::Request<Body>) 
         path: path.to_owned(),
         query,
         form,
+        transfer: Transfer::new(&head.headers, file),
     };
     let list = server.folders.list().await?;
     let answer = match name {
