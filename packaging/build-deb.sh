@@ -50,7 +50,7 @@ put 644 packaging/prometheus/alerts.yml usr/share/p2p-sync/prometheus/alerts.yml
 put 644 packaging/debian/copyright usr/share/doc/p2p-sync/copyright
 docs=$stage/usr/share/doc/p2p-sync
 (cd "$root" && install -d "$docs/docs/internals" && install -m 644 README.md ARCHITECTURE.md CONTRIBUTING.md "$docs" &&
-    install -m 644 docs/*.md "$docs/docs" && install -m 644 docs/internals/*.md "$docs/docs/internals")
+    install -m 644 docs/*.md docs/*.png "$docs/docs" && install -m 644 docs/internals/*.md "$docs/docs/internals")
 # The pages link to each other.
 find "$docs" -name '*.md' | while read -r page; do
     links=$(grep -o '](\([^):#]*\)[)#]' "$page" | sed 's/^](//; s/[)#]$//') || true
