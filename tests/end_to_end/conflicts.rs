@@ -16,7 +16,7 @@ const BENS: &str = "one\ntwo\nthree\nFOUR\n";
 const BOTH: &str = "ONE\ntwo\nthree\nFOUR\n";
 
 /// Has the members leave conflicts of texts to their users.
-fn ask_users(group: &mut Group) -> Result<()> {
+pub(crate) fn ask_users(group: &mut Group) -> Result<()> {
     for number in 0..group.devices.len() {
         group[number].configure("[folder]\nmerge_texts = false\n")?;
         group[number].restart()?;

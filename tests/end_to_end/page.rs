@@ -1,5 +1,6 @@
 //! The web UI (`syncctl open`).
 
+mod files;
 mod folders;
 
 use std::io::{Read as _, Write as _};

@@ -44,14 +44,19 @@ pub(super) fn rows(binaries: &Binaries, below: &Path) -> Result<Vec<Row>> {
         .and_then(|line| line.split(';').next())
         .context("No session")?;
     let measure = |(name, query, shown): (&str, &str, &str)| {
-        let mut times = Vec::new();
+        let (mut times, before) = (Vec::new(), device.usage()?);
         for _ in 0..ROUNDS {
             let began = Instant::now();
             let page = get(host, cookie, &format!("/files?path=large{query}"))?;
             times.push(began.elapsed());
             ensure!(page.contains(shown) && page.contains("Synced"), "{name}: {page}");
         }
-        Ok(row("p2p-sync", name, times))
+        let after = device.usage()?;
+        Ok(Row {
+            cpu: after.cpu.saturating_sub(before.cpu),
+            rss_peak_bytes: after.rss_peak_bytes,
+            ..row("p2p-sync", name, times)
+        })
     };
     VIEWS.into_iter().map(measure).collect()
 }

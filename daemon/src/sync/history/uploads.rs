@@ -60,6 +60,10 @@ impl History {
             return Ok(Uploaded::Unchanged);
         }
         let (path, expect) = self.target(request.path.clone(), replaced).await?;
+        if replaced.is_some() && expect.is_none() {
+            // A lock that was taken meanwhile changes the file's mode, which must not turn the refusal into a copy.
+            self.check_writable(&request.path, &request.path).await?;
+        }
         self.check_writable(&request.path, &path).await?;
         self.blocking(|_| Ok(incoming.finish())).await??;
         let mode = match (expect, current) {

@@ -87,7 +87,7 @@ impl Filter {
         token: String,
         most: Option<u32>,
     ) -> Result<(Found, String), Status> {
-        let filters_items = !self.kind.is_empty() || !(self.path.is_empty() || self.is_file);
+        let filters_items = !self.kind.is_empty() || self.is_directory();
         let request = v1::ListEventsRequest {
             path: if self.is_file {
                 self.path.clone()
@@ -129,6 +129,10 @@ impl Filter {
         Ok((found, page.next_page_token))
     }
 
+    const fn is_directory(&self) -> bool {
+        !self.path.is_empty() && !self.is_file
+    }
+
     fn has_kind(&self, item: &v1::EventItem) -> bool {
         match &*self.kind {
             "" => true,
@@ -139,7 +143,7 @@ impl Filter {
 
     fn has_path(&self, paths: &[Vec<u8>]) -> bool {
         let is_within = |path: &Vec<u8>| matches!(path.strip_prefix(&self.path[..]), Some([] | [b'/', ..]));
-        self.path.is_empty() || self.is_file || paths.iter().any(is_within)
+        !self.is_directory() || paths.iter().any(is_within)
     }
 }
 
