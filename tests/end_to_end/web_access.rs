@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::{Command, Output, Stdio};
 use std::sync::Arc;
@@ -339,7 +339,10 @@ fn a_reload_renews_the_certificate_without_ending_sessions_and_moves_the_listene
     client.expect(200, "GET /", "")?;
 
     let other = free_port()?;
-    let taken = std::net::TcpListener::bind(("127.0.0.1", other))?;
+    // A child of another test may still hold the socket that `free_port` probed with.
+    let taken = wait_until("the port", PATIENCE, || {
+        Ok(TcpListener::bind(("127.0.0.1", other)).map_err(|error| error.to_string()))
+    })?;
     configure(&device, other, &keys)?;
     device.reload()?;
     wait_for_access(&device, "free the port")?;

@@ -113,6 +113,9 @@ fn groups_of(uid: u32) -> io::Result<Vec<u32>> {
     Ok(groups.into_iter().map(Gid::as_raw).collect())
 }
 
+/// The user id of a web UI session that `[web] add_folders` restricts. No real user has it.
+pub(super) const RESTRICTED_SESSION: u32 = u32::MAX;
+
 /// Refuses callers other than root and the daemon's user. A member of the socket's group must not be able to share that user's
 /// other files.
 pub(crate) fn require_own_user<T>(request: &tonic::Request<T>, action: &str) -> Result<(), Status> {
@@ -120,7 +123,12 @@ pub(crate) fn require_own_user<T>(request: &tonic::Request<T>, action: &str) -> 
     if request.extensions().get::<Caller>().is_some_and(is_own) {
         return Ok(());
     }
-    let message = format!("Only root and the daemon's own user may {action}; use sudo");
+    let message = match request.extensions().get::<Caller>().map(|caller| caller.uid) {
+        Some(RESTRICTED_SESSION) => {
+            format!("[web] add_folders is off, so this session may not {action}; use syncctl")
+        }
+        _ => format!("Only root and the daemon's own user may {action}; use sudo"),
+    };
     Err(with_reason(
         tonic::Code::PermissionDenied,
         p2p_sync_proto::reason::CALLER_NOT_OWNER,

@@ -17,11 +17,9 @@ use super::sessions::{Kind, REMEMBERED};
 use super::throttle::Throttle;
 use super::{Server, frame, locked, origin};
 use crate::config::Origin;
+use crate::control::caller::RESTRICTED_SESSION;
 
 pub(super) const LOGIN: &str = "/login";
-
-/// The issuer of sessions that may not add folders. No user has this id.
-const UNPRIVILEGED: u32 = u32::MAX;
 
 #[derive(Debug)]
 pub(super) struct Login {
@@ -98,7 +96,7 @@ pub(super) async fn submit(
     let issuer = if web.add_folders {
         rustix::process::geteuid().as_raw()
     } else {
-        UNPRIVILEGED
+        RESTRICTED_SESSION
     };
     let (kind, max_age) = match form.get("remember") {
         Some(_) => (Kind::Remembered, Some(REMEMBERED)),
