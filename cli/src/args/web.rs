@@ -19,7 +19,7 @@ the permissions of the daemon's user, so only that user and root can set it.
 
 Examples:
   syncctl web password
-  syncctl web password < password.txt
+  cat password.txt | syncctl web password
   syncctl web password --remove";
 
 #[derive(Debug, Subcommand)]
