@@ -1,5 +1,6 @@
 //! The web UI (`syncctl open`).
 
+mod admin;
 mod files;
 mod folders;
 

@@ -59,7 +59,9 @@ return true;
 AUDIT = """
 const [isDark, width, done] = arguments;
 const runOnly = isDark ? { type: "rule", values: ["color-contrast", "link-in-text-block"] } : undefined;
-axe.run(document, { resultTypes: ["violations"], runOnly, preload: false, rules: { "target-size": { enabled: !isDark } } }).then(
+// An open menu covers other controls on purpose.
+const scope = document.querySelector(".switcher[open]") ?? document;
+axe.run(scope, { resultTypes: ["violations"], runOnly, preload: false, rules: { "target-size": { enabled: !isDark } } }).then(
   ({ violations }) => done([
     ...violations.filter(({ impact }) => impact === "serious" || impact === "critical")
       .map(({ id, nodes }) => `${id}: ${nodes[0].html} ${nodes[0].failureSummary}`),

@@ -8,7 +8,7 @@ use p2p_sync_tests::harness::{Device, PATIENCE, wait_until};
 use super::Browser;
 use crate::folders::{add, arrives, dir, names, share, status, text, until};
 
-fn between<'a>(page: &'a str, start: &str, end: &str) -> Result<&'a str> {
+pub(super) fn between<'a>(page: &'a str, start: &str, end: &str) -> Result<&'a str> {
     let (_, rest) = page
         .split_once(start)
         .with_context(|| format!("No {start} in {page}"))?;
@@ -29,7 +29,7 @@ impl Browser {
         Ok(location(&response)?.to_owned())
     }
 
-    fn wait_for(&self, path: &str, part: &str) -> Result<String> {
+    pub(super) fn wait_for(&self, path: &str, part: &str) -> Result<String> {
         wait_until(part, PATIENCE, || {
             let page = self.get(path)?;
             Ok(if page.contains(part) { Ok(page) } else { Err(page) })
@@ -37,7 +37,7 @@ impl Browser {
     }
 
     /// Submits the form on `page` whose action starts with `action`, with its hidden fields.
-    fn submit(&self, page: &str, action: &str, fields: &str) -> Result<String> {
+    pub(super) fn submit(&self, page: &str, action: &str, fields: &str) -> Result<String> {
         let form = between(page, &format!(r#"method="post" action="{action}"#), "</form>")?;
         let rest = form.split('"').next().unwrap_or_default().replace("&amp;", "&");
         let mut body = vec![fields.to_owned()];
