@@ -60,11 +60,13 @@ fn row(site: &Site, visitor: &Visitor, dir: &[u8], deleted: &Deleted) -> Markup 
         _ => link(&visitor.at("/file"), "path", path),
     };
     let content = html! {
-        div.title { a href=(target) { strong { (name) } } }
+        div.title {
+            a href=(target) { strong { (name) } }
+            @if let Node::File { size: bytes, .. } = node { span.faint { (size(*bytes)) } }
+        }
         p {
             "Deleted by " (by.as_ref().map(device_text).unwrap_or_default()) ", "
             span.nowrap { (time::exact(moment(deleted.time_ms))) }
-            @if let Node::File { size: bytes, .. } = node { " \u{b7} " span.nowrap { (size(*bytes)) } }
         }
     };
     let restore = link(

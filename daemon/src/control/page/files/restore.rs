@@ -35,10 +35,14 @@ pub(super) async fn preview(site: &Site, visitor: &Visitor, query: &Query) -> Re
         section.narrow {
             @if preview.has_effect {
                 ul.effects {
-                    li { (counted(preview.recreated, "deleted file comes", "deleted files come")) " back." }
-                    li {
-                        (counted(preview.reverted, "file is", "files are"))
-                        " reverted. The current contents are kept as old versions."
+                    @if preview.recreated > 0 {
+                        li { (counted(preview.recreated, "deleted file comes", "deleted files come")) " back." }
+                    }
+                    @if preview.reverted > 0 {
+                        li {
+                            (counted(preview.reverted, "file is", "files are"))
+                            " reverted. The current contents are kept as old versions."
+                        }
                     }
                     li { "Files that were added since then stay. The changes sync to all devices." }
                 }
