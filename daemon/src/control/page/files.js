@@ -1,124 +1,151 @@
 // Uploads, and the fallback for images that have no thumbnail.
 
 (() => {
-  const hide = (image) => image.closest(".thumb, .picture")?.classList.add("failed");
-  document.addEventListener("error", ({ target }) => target instanceof HTMLImageElement && hide(target), true);
-  for (const image of document.images) {
-    if (image.complete && image.currentSrc && image.naturalWidth === 0) {
-      hide(image);
-    }
-  }
+  /** @param {EventTarget | null} image */
+  const hide = (image) => image instanceof HTMLImageElement && image.closest(".thumb, .picture")?.classList.add("failed");
+  document.addEventListener("error", ({ target }) => hide(target), true);
+  [...document.images].filter((image) => image.complete && image.currentSrc && image.naturalWidth === 0).forEach(hide);
 
-  const chooser = document.getElementById("upload");
-  if (!chooser) {
+  const ids = ["upload", "exists", "dropzone", "uploads", "upload-status"];
+  const [chooser, exists, zone, list, summary] = ids.map((id) => document.getElementById(id));
+  const form = chooser?.closest("form");
+  if (!(chooser instanceof HTMLInputElement && exists instanceof HTMLSelectElement && form && zone && list && summary)) {
     return;
   }
-  const [zone, list, summary] = ["dropzone", "uploads", "upload-status"].map((id) => document.getElementById(id));
-  const fields = new URLSearchParams(new FormData(chooser.form)).toString();
-  const queue = [];
-  let [running, stored, failed] = [false, 0, 0];
+  const fields = new URLSearchParams([...new FormData(form)].map(([name, value]) => [name, String(value)]));
 
+  /**
+   * @template {keyof HTMLElementTagNameMap} Name
+   * @param {HTMLElement} parent
+   * @param {Name} name
+   */
   const element = (parent, name, text = "") => {
     const child = parent.appendChild(document.createElement(name));
     child.textContent = text;
     return child;
   };
 
-  // Resolves with the daemon's answer, and rejects with the reason of a failure.
-  const post = (job, parameters, body) =>
-    new Promise((resolve, reject) => {
-      const request = (job.request = new XMLHttpRequest());
-      request.open("POST", `${chooser.form.action}&${new URLSearchParams(parameters)}`);
-      request.setRequestHeader("p2p-sync-form", fields);
-      request.upload.onprogress = ({ loaded, total }) => {
-        job.progress.value = loaded / total;
-        // The daemon stores a file that it has received completely.
-        job.cancel.hidden = loaded === total;
+  class Upload {
+    /**
+     * @param {File} file
+     * @param {string} policy what to do if the name exists
+     * @param {HTMLElement} parent
+     */
+    constructor(file, policy, parent) {
+      this.file = file;
+      this.parameters = { name: file.name, size: `${file.size}`, modified: `${file.lastModified}`, exists: policy };
+      this.request = new XMLHttpRequest();
+      // If set, the reason why the file is not sent.
+      this.refusal = "";
+      this.row = element(parent, "li");
+      element(this.row, "strong", file.name);
+      this.result = element(this.row, "span", "Waiting");
+      this.cancel = element(this.row, "button", "Cancel");
+      this.cancel.className = "quiet";
+      this.cancel.setAttribute("aria-label", `Cancel ${file.name}`);
+      this.cancel.onclick = () => {
+        this.result.textContent = this.refusal = "Cancelled";
+        this.request.abort();
       };
-      request.onabort = () => reject("Cancelled");
-      request.onerror = () => reject("The upload failed. Check the connection and choose the file again.");
-      request.onload = () => {
-        if (request.getResponseHeader("content-type")?.startsWith("text/plain")) {
-          (request.status === 200 ? resolve : reject)(request.responseText);
-        } else if (request.status === 413) {
-          reject("The file is larger than the proxy allows.");
-        } else {
-          reject(`The upload was refused (${request.status}). Reload the page and try again.`);
-        }
-      };
-      request.send(body);
-    });
-
-  const send = async (job) => {
-    const { name, size, lastModified } = job.file;
-    const parameters = { name, size, modified: lastModified, exists: job.exists };
-    try {
-      if (job.refusal) {
-        throw job.refusal;
-      }
-      await post(job, { ...parameters, check: 1 }, null);
-      job.result.textContent = "Uploading";
-      job.result.textContent = await post(job, parameters, job.file);
-      job.row.className = "well";
-      stored += 1;
-    } catch (reason) {
-      job.result.textContent = reason;
-      job.row.className = "bad";
-      failed += 1;
+      this.progress = element(this.row, "progress");
+      this.progress.value = 0;
+      this.progress.setAttribute("aria-label", file.name);
     }
-    job.progress.remove();
-    job.cancel.remove();
-  };
+
+    /**
+     * Resolves with the daemon's answer, and rejects with the reason of a failure.
+     * @param {string} url
+     * @param {File | null} body
+     * @returns {Promise<string>}
+     */
+    post(url, body) {
+      return new Promise((resolve, reject) => {
+        if (this.refusal) {
+          return reject(this.refusal);
+        }
+        const request = (this.request = new XMLHttpRequest());
+        request.open("POST", `${url}&${new URLSearchParams(this.parameters)}`);
+        request.setRequestHeader("p2p-sync-form", `${fields}`);
+        request.upload.onprogress = ({ loaded, total }) => {
+          this.progress.value = loaded / (total || 1);
+          // The daemon stores a file that it has received completely.
+          this.cancel.hidden = loaded === total;
+        };
+        request.onabort = () => reject("Cancelled");
+        request.onerror = () => reject("The upload failed. Check the connection and choose the file again.");
+        request.onload = () => {
+          if (request.getResponseHeader("content-type")?.startsWith("text/plain")) {
+            (request.status === 200 ? resolve : reject)(request.responseText);
+          } else if (request.status === 413) {
+            reject("The file is larger than the proxy allows.");
+          } else {
+            reject(`The upload was refused (${request.status}). Reload the page and try again.`);
+          }
+        };
+        request.send(body);
+      });
+    }
+
+    /**
+     * Returns whether the file was stored.
+     * @param {string} url
+     */
+    async send(url) {
+      try {
+        await this.post(`${url}&check=1`, null);
+        this.result.textContent = "Uploading";
+        this.result.textContent = await this.post(url, this.file);
+        this.row.className = "well";
+        return true;
+      } catch (reason) {
+        this.result.textContent = String(reason);
+        this.row.className = "bad";
+        return false;
+      } finally {
+        this.progress.remove();
+        this.cancel.remove();
+      }
+    }
+  }
+
+  /** @type {Upload[]} */
+  const uploads = [];
+  let [running, done, stored] = [false, 0, 0];
 
   const refresh = async () => {
     const page = await (await fetch(location.href)).text();
     const listing = new DOMParser().parseFromString(page, "text/html").getElementById("listing");
     if (listing) {
-      document.getElementById("listing").replaceWith(listing);
+      document.getElementById("listing")?.replaceWith(listing);
     }
   };
 
   const run = async () => {
+    if (running || done === uploads.length) {
+      return;
+    }
     running = true;
-    while (queue.length > 0) {
-      summary.textContent = `Uploading file ${stored + failed + 1} of ${stored + failed + queue.length}. Keep this page open.`;
-      await send(queue.shift());
+    for (; done < uploads.length; done += 1) {
+      summary.textContent = `Uploading file ${done + 1} of ${uploads.length}. Keep this page open.`;
+      stored += Number(await uploads[done].send(form.action));
     }
     running = false;
-    // The results above stay correct if the list cannot be loaded.
+    // The results above stay correct if the listing cannot be loaded.
     await refresh().catch(() => {});
     if (!running) {
-      summary.textContent = `Uploaded ${stored} of ${stored + failed}.`;
+      summary.textContent = `Uploaded ${stored} of ${done}.`;
     }
   };
 
-  const add = (file, refusal) => {
-    const row = element(list, "li");
-    element(row, "strong", file.name);
-    const job = { file, refusal, row, exists: document.getElementById("exists").value };
-    job.result = element(row, "span", "Waiting");
-    job.cancel = element(row, "button", "Cancel");
-    job.cancel.className = "quiet";
-    job.cancel.setAttribute("aria-label", `Cancel ${file.name}`);
-    job.cancel.onclick = () => {
-      job.result.textContent = job.refusal = "Cancelled";
-      job.request?.abort();
-    };
-    job.progress = element(row, "progress");
-    job.progress.value = 0;
-    job.progress.setAttribute("aria-label", file.name);
-    queue.push(job);
-  };
-
-  const start = () => running || queue.length === 0 || run();
-
   chooser.addEventListener("change", () => {
-    [...chooser.files].forEach((file) => add(file));
+    for (const file of chooser.files ?? []) {
+      uploads.push(new Upload(file, exists.value, list));
+    }
     chooser.value = "";
-    start();
+    run();
   });
   document.addEventListener("dragover", (event) => {
-    if (event.dataTransfer.types.includes("Files")) {
+    if (event.dataTransfer?.types.includes("Files")) {
       event.preventDefault();
       zone.classList.add("dragging");
     }
@@ -126,12 +153,22 @@
   document.addEventListener("dragleave", () => zone.classList.remove("dragging"));
   document.addEventListener("drop", (event) => {
     zone.classList.remove("dragging");
-    for (const item of [...event.dataTransfer.items].filter(({ kind }) => kind === "file")) {
-      event.preventDefault();
-      const isDirectory = item.webkitGetAsEntry()?.isDirectory;
-      add(item.getAsFile(), isDirectory && "Directories cannot be uploaded; create it and upload its files.");
+    for (const item of event.dataTransfer?.items ?? []) {
+      const file = item.getAsFile();
+      if (file) {
+        event.preventDefault();
+        const upload = new Upload(file, exists.value, list);
+        if (item.webkitGetAsEntry()?.isDirectory) {
+          upload.refusal = "A directory cannot be uploaded; create it and upload its files.";
+        }
+        uploads.push(upload);
+      }
     }
-    start();
+    run();
   });
-  window.addEventListener("beforeunload", (event) => running && event.preventDefault());
+  window.addEventListener("beforeunload", (event) => {
+    if (running) {
+      event.preventDefault();
+    }
+  });
 })();
