@@ -366,6 +366,7 @@ fn oversized_images_and_requests_are_refused_without_being_read() -> Result<()> 
         ("small.png", &png(400, 400, 9)?),
         ("large.png", &png(19_000, 1, 9)?),
         ("wide.png", &png(1 << 20, 0, 9)?),
+        ("film", &vec![0; 33 << 20]),
         ("cut.png", &png(400, 3, 9)?),
     ])?;
     anna.ctl_ok(["ignore", "add", "sparse.*"])?;
@@ -382,6 +383,8 @@ fn oversized_images_and_requests_are_refused_without_being_read() -> Result<()> 
     for (name, status) in [("large", 413), ("wide", 413), ("sparse", 413), ("cut", 415)] {
         get(&browser, &format!("/thumbnail?path={name}.png"))?.expect(status, "")?;
     }
+    get(&browser, "/file?path=film&at=2200-01-01")?.expect(200, "this version is too large")?;
+    get(&browser, "/thumbnail?path=film&at=2200-01-01")?.expect(413, "")?;
     get(&browser, "/file?path=sparse.txt")?.expect(200, "Showing the first 64")?;
     // The announced gigabyte never comes, so only a refusal that does not wait for it arrives.
     let mut form = begin(&browser, "POST /mkdir", "Content-Length: 1000000000\r\n")?;

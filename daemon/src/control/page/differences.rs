@@ -61,7 +61,7 @@ async fn read(site: &Site, path: &[u8], version: &v1::PathVersion, deadline: Ins
     }
     let bytes = async {
         let pick = Some(Pick::Id(version.id.clone()));
-        let content = Content::open(site, history::path(path.to_vec())?, pick).await?;
+        let content = Content::open(site, history::path(path.to_vec())?, pick, MAX_TEXT).await?;
         content.start(MAX_TEXT).await
     };
     match timeout_at(deadline, bytes).await {

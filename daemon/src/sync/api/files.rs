@@ -35,7 +35,8 @@ pub(crate) enum FilesCommand {
         reply: ReplyTo<Vec<Deleted>>,
     },
     PreviewRestore(Option<RelPath>, SystemTime, ReplyTo<RestorePreview>),
-    Open(RelPath, Pick, ReplyTo<OpenVersion>),
+    /// Open a version; one that is larger than so many bytes is described but not retrieved.
+    Open(RelPath, Pick, u64, ReplyTo<OpenVersion>),
     BeginUpload(UploadRequest, UploadReply<Upload>),
     FinishUpload(Box<Upload>, UploadReply<Uploaded>),
     MakeDirectory(RelPath, UploadReply<()>),
@@ -78,7 +79,7 @@ pub(crate) struct RestorePreview {
 /// A version that is a regular file.
 #[derive(Debug)]
 pub(crate) struct OpenVersion {
-    /// `None` if it is empty.
+    /// `None` if it is empty or was not retrieved.
     pub(crate) file: Option<File>,
     pub(crate) size: u64,
     pub(crate) content: ContentHash,

@@ -53,7 +53,9 @@ impl History {
                 FilesCommand::PreviewRestore(path, time, reply) => {
                     answer(reply, this.preview_restore(path, time)).await;
                 }
-                FilesCommand::Open(path, pick, reply) => answer(reply, this.open_version(path, pick)).await,
+                FilesCommand::Open(path, pick, most, reply) => {
+                    answer(reply, this.open_version(path, pick, most)).await
+                }
                 FilesCommand::BeginUpload(request, reply) => answer(reply, this.begin_upload(request)).await,
                 FilesCommand::FinishUpload(upload, reply) => {
                     drop(reply.send(this.finish_upload(*upload).await))
@@ -71,19 +73,23 @@ impl History {
             .await
     }
 
-    async fn open_version(self: &Arc<Self>, path: RelPath, pick: Pick) -> Result<OpenVersion, ControlError> {
+    async fn open_version(
+        self: &Arc<Self>,
+        path: RelPath,
+        pick: Pick,
+        most: u64,
+    ) -> Result<OpenVersion, ControlError> {
         let _permit = self.reading.acquire().await.map_err(|_| ControlError::Stopping)?;
         let version = self.picked(path.clone(), pick).await?;
         let Some(Node::File { content, size }) = version.entry.map(|entry| entry.node) else {
             let why = format!("This version of {path} is not a regular file");
             return Err(ControlError::NoVersion(why));
         };
-        let (file, held) = match size {
-            0 => (None, None),
-            _ => {
-                let (file, _, held) = self.open(content, size).await?;
-                (Some(file), Some(held))
-            }
+        let (file, held) = if (1..=most).contains(&size) {
+            let (file, _, held) = self.open(content, size).await?;
+            (Some(file), Some(held))
+        } else {
+            (None, None)
         };
         Ok(OpenVersion {
             file,

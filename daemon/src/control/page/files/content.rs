@@ -32,7 +32,7 @@ const CHUNK: u64 = 256 << 10;
 /// An open regular file.
 #[derive(Debug)]
 pub(in super::super) struct Content {
-    /// `None` if it is empty.
+    /// `None` for a version that is empty or was too large to retrieve.
     file: Option<File>,
     pub(super) size: u64,
     /// Differs whenever the bytes do.
@@ -44,24 +44,25 @@ pub(in super::super) struct Content {
 
 impl Content {
     /// Opens what the parameters `path`, `version` and `at` name.
-    pub(super) async fn of(site: &Site, query: &Query) -> Result<(RelPath, Self), Status> {
+    pub(super) async fn of(site: &Site, query: &Query, most: u64) -> Result<(RelPath, Self), Status> {
         let path = history::path(query.get("path").unwrap_or_default().to_vec())?;
         let pick = match (query.get("version"), time::parse(&query.text("at"))?) {
             (Some(_), _) => Some(Pick::Id(query.text("version"))),
             (None, at) => at.map(|at| Pick::Before(time::system(at))),
         };
-        let content = Self::open(site, path.clone(), pick).await?;
+        let content = Self::open(site, path.clone(), pick, most).await?;
         Ok((path, content))
     }
 
-    /// Opens a version, which may have to be downloaded first, or else the file in the folder.
+    /// Opens a version, or else the file in the folder. A version is copied or downloaded first, unless it has over `most` bytes.
     pub(in super::super) async fn open(
         site: &Site,
         path: RelPath,
         pick: Option<Pick>,
+        most: u64,
     ) -> Result<Self, Status> {
         if let Some(pick) = pick {
-            let version = ask(site, |reply| FilesCommand::Open(path, pick, reply)).await?;
+            let version = ask(site, |reply| FilesCommand::Open(path, pick, most, reply)).await?;
             return Ok(Self {
                 file: version.file,
                 size: version.size,
@@ -107,7 +108,12 @@ impl Content {
     /// Blocks. Fails if the file was written since it was opened, so that a download never mixes two versions.
     pub(super) fn read(&self, range: Range<u64>) -> io::Result<Vec<u8>> {
         let mut bytes = vec![0; usize::try_from(range.end - range.start).map_err(io::Error::other)?];
-        let Some(file) = &self.file else { return Ok(bytes) };
+        let Some(file) = &self.file else {
+            return match self.size {
+                0 => Ok(bytes),
+                _ => Err(io::Error::other("this version is too large; download it instead")),
+            };
+        };
         file.read_exact_at(&mut bytes, range.start)?;
         let meta = file.metadata()?;
         if meta.len() != self.size
@@ -128,7 +134,7 @@ impl Content {
 }
 
 pub(super) async fn download(site: &Site, call: &Call) -> Result<Response<Body>, Refusal> {
-    let (path, content) = Content::of(site, &call.query).await?;
+    let (path, content) = Content::of(site, &call.query, u64::MAX).await?;
     let (size, tag, asked) = (content.size, format!("\"{}\"", content.tag), &call.transfer);
     let is_same = asked.if_range.as_ref().is_none_or(|known| *known == *tag);
     let range = asked.range.as_ref().filter(|_| is_same);

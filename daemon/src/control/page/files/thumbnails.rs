@@ -21,7 +21,7 @@ use super::super::{Site, frame, locked};
 use super::content::Content;
 
 /// The largest image file that is read.
-const MAX_FILE: u64 = 32 << 20;
+pub(super) const MAX_FILE: u64 = 32 << 20;
 /// The largest decoded image: a colour photo of 34 megapixels.
 const MAX_DECODED: u64 = 100 << 20;
 /// The longest side of an image; decoders allocate by the row.
@@ -126,7 +126,7 @@ pub(in super::super) fn large(url: &str, description: &str) -> Markup {
 }
 
 pub(super) async fn serve(site: &Site, query: &Query) -> Result<Response<Body>, Refusal> {
-    let (_, content) = Content::of(site, query).await?;
+    let (_, content) = Content::of(site, query, MAX_FILE).await?;
     if content.size > MAX_FILE {
         return Err(too_large());
     }

@@ -39,7 +39,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
         let url = link(&visitor.at(view), "path", bytes);
         selector.map_or(url.clone(), |(name, value)| link(&url, name, value))
     };
-    let content = tokio::time::timeout(PATIENCE, Content::of(site, query)).await;
+    let content = tokio::time::timeout(PATIENCE, Content::of(site, query, thumbnails::MAX_FILE)).await;
     let content =
         content.unwrap_or_else(|_| Err(Status::unavailable("This version is still being retrieved.")));
     let found = match versions(site, &path, skip).await {
