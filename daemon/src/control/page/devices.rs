@@ -74,7 +74,7 @@ impl Standing {
             p {
                 @match (&self.way, self.health.last_seen) {
                     (Some(way), _) => { "Connected " (way) },
-                    (None, Some(seen)) => { "Not connected, last seen " span.nowrap { (time::local(seen)) } },
+                    (None, Some(seen)) => { "Not connected, " span.nowrap { "last seen " (time::local(seen)) } },
                     (None, None) => "Never connected to this device",
                 }
                 @if let Some(backlog) = self.health.backlog().filter(|_| self.lacks.is_none()) { ", " (backlog) }

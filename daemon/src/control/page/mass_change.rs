@@ -19,7 +19,7 @@ pub(super) fn question(visitor: &Visitor, change: &v1::MassChange) -> Markup {
     let more = change.count.saturating_sub(change.examples.len() as u64);
     html! {
         section {
-            h1 { "Changes to " (counted(change.count, "file", "files")) " from " (device_text(&device)) " await confirmation" }
+            h2 { "Changes to " (counted(change.count, "file", "files")) " from " (device_text(&device)) " await confirmation" }
             p {
                 "These files were deleted or rewritten within minutes. The other devices keep their copies until you answer. "
                 "Your answer applies only to these files; all other work keeps syncing."

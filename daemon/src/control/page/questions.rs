@@ -36,8 +36,8 @@ pub(super) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
     let waiting = folder.deletions_held + folder.join_held + folder.conflicts;
     let is_nothing = requests.is_empty() && folder.mass_changes.is_empty() && waiting == 0;
     Ok(html! {
+        (ui::heading("Pending", "", &html! {}))
         @if is_nothing {
-            (ui::heading("Pending", "", &html! {}))
             section { (ui::empty("inbox", "Nothing pending", "Join requests, paused deletions and conflicts appear here.")) }
         }
         @for request in &requests { (newcomer(visitor, request)) }
@@ -54,7 +54,7 @@ fn newcomer(visitor: &Visitor, request: &v1::JoinRequested) -> Markup {
     let field = format!("code-{id}");
     html! {
         section {
-            h1 { (name) " wants to join" }
+            h2 { (name) " wants to join" }
             p { "Device id: " (id) ". To approve it, enter the six digits shown on that device." }
             (visitor.form("/approve", &html! {
                 input type="hidden" name="device" value=(device.id);
@@ -63,10 +63,7 @@ fn newcomer(visitor: &Visitor, request: &v1::JoinRequested) -> Markup {
                     autocomplete="off" required;
                 (invites::roles(&format!("role-{id}"), v1::Role::Editor))
                 button { "Approve" }
-            }))
-            (visitor.form("/refuse", &html! {
-                input type="hidden" name="device" value=(device.id);
-                button.quiet { "Reject" }
+                button.quiet formaction=(visitor.at("/refuse")) formnovalidate { "Reject" }
             }))
         }
     }
@@ -77,7 +74,7 @@ async fn deletions(site: &Site, visitor: &Visitor, held: u64) -> Markup {
     let missing = site.rpcs.undo(None, true).await.unwrap_or_default();
     html! {
         section {
-            h1 { "Did you mean to delete " (counted(held, "entry", "entries")) "?" }
+            h2 { "Did you mean to delete " (counted(held, "entry", "entries")) "?" }
             p { "These files are unexpectedly missing here. The other devices keep their copies until you \
                 confirm." }
             @if !missing.is_empty() {
@@ -97,7 +94,7 @@ async fn deletions(site: &Site, visitor: &Visitor, held: u64) -> Markup {
 fn held(visitor: &Visitor, folder: &v1::FolderStatus) -> Markup {
     html! {
         section {
-            h1 { (counted(folder.join_held, "local file differs", "local files differ")) " from the group's version" }
+            h2 { (counted(folder.join_held, "local file differs", "local files differ")) " from the group's version" }
             p { "These files existed before this device joined. Replaced files are kept as old versions." }
             (visitor.form("/held", &html! {
                 button name="answer" value="both" { "Keep both" }
