@@ -51,7 +51,7 @@ pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, St
     Ok(html! {
         p.faint { "These apply to all folders of this device together." }
         (visitor.form("/limits", &fields))
-        @for of in others.filter(|of| of.upload.is_some() || of.download.is_some()) {
+        @for of in others.filter(|of| rule(of.upload.as_ref()) != NONE || rule(of.download.as_ref()) != NONE) {
             p.hint {
                 "Limit for " (of.device.as_ref().map_or_else(|| "each device".to_owned(), device_text))
                 ": download " (rule(of.download.as_ref())) ", upload " (rule(of.upload.as_ref()))
