@@ -54,11 +54,11 @@ impl History {
                     answer(reply, this.preview_restore(path, time)).await;
                 }
                 FilesCommand::Open(path, pick, most, reply) => {
-                    answer(reply, this.open_version(path, pick, most)).await
+                    answer(reply, this.open_version(path, pick, most)).await;
                 }
                 FilesCommand::BeginUpload(request, reply) => answer(reply, this.begin_upload(request)).await,
                 FilesCommand::FinishUpload(upload, reply) => {
-                    drop(reply.send(this.finish_upload(*upload).await))
+                    drop(reply.send(this.finish_upload(*upload).await));
                 }
                 FilesCommand::MakeDirectory(path, reply) => drop(reply.send(this.make_directory(path).await)),
             }
