@@ -115,7 +115,10 @@ impl Now {
 
     /// Returns this device's downloads, if any remain.
     pub(super) fn downloads(&self) -> Option<v1::Amount> {
-        self.progress.folder.filter(|own| own.files_to_go > 0)
+        // A send-only folder counts the paths that differ, but never downloads them.
+        let mut warnings = self.status.warnings.iter();
+        let differs = warnings.any(|warning| warning.code == "SEND_ONLY_DIFFERS");
+        self.progress.folder.filter(|own| own.files_to_go > 0 && !differs)
     }
 
     /// Returns the bytes received and sent per second. The first view has no samples yet, and uses the transfers' own rates.
