@@ -1,5 +1,7 @@
 //! The web UI (`syncctl open`).
 
+mod admin;
+mod files;
 mod folders;
 
 use std::io::{Read as _, Write as _};

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use maud::html;
-use p2p_sync_proto::words::escape;
 
 use super::dashboard::DASHBOARD;
 use super::frame::{self, QUESTIONS, Reply};
@@ -14,7 +13,7 @@ use super::now::Now;
 use super::query::{Query, link};
 use super::routes::Call;
 use super::site::{HUNG_AFTER, Report};
-use super::{Site, conflicts, controls, differences, files, locks, log, members, merges, parts, questions};
+use super::{Site, admin, conflicts, controls, files, locks, log, merges, overview, parts, questions, ui};
 
 /// How long a view of one of several folders may take. A browser has only six connections for all folders.
 const VIEW_PATIENCE: Duration = Duration::from_secs(30);
@@ -36,7 +35,7 @@ pub(super) async fn answer(
         return overview(site, is_single, &call).await;
     }
     let site = site.ok_or_else(|| unavailable("is starting or recovering; try again shortly."))?;
-    let is_limited = !is_single && call.form.is_none() && call.path != "/download";
+    let is_limited = !is_single && call.form.is_none() && !matches!(&*call.path, "/download" | "/thumbnail");
     let own = Arc::clone(&site);
     let reply = site.run(async move {
         match call.form.take() {
@@ -61,7 +60,7 @@ async fn overview(site: Option<Arc<Site>>, is_single: bool, call: &Call) -> Resu
         }
         Some(site) => site.report(HUNG_AFTER).await,
     };
-    let view = report.view(&call.visitor);
+    let view = overview::view(&report, &call.visitor);
     if call.path == "/now" {
         return Ok(Reply::Raw(frame::page_of(&view)));
     }
@@ -72,18 +71,11 @@ async fn overview(site: Option<Arc<Site>>, is_single: bool, call: &Call) -> Resu
 async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
     let Call { visitor, query, .. } = call;
     let (title, place, view) = match &*call.path {
-        "/files" => ("Files", "/files", files::directory(site, visitor, query).await?),
-        "/file" => ("Versions", "/files", files::history(site, visitor, query).await?),
-        "/compare" => (
-            "Differences",
-            "/files",
-            differences::view(site, visitor, query).await?,
-        ),
-        "/download" => return files::download(site, query).await.map(Reply::Raw),
+        path if files::VIEWS.contains(&path) => return files::look(site, call).await,
+        log::EXPORT => return Ok(Reply::Raw(log::export(site, query).await?)),
         QUESTIONS => ("Pending", QUESTIONS, questions::view(site, visitor).await?),
-        "/members" => ("Members", "/members", members::view(site, visitor).await?),
         "/log" => ("Log", "/log", log::view(site, visitor, query).await?),
-        _ => return Err(Refusal::not_found()),
+        _ => return admin::look(site, call).await,
     };
     Ok(Reply::view(title, place, view))
 }
@@ -92,16 +84,14 @@ async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply, Refusal> {
     let Call { visitor, query, .. } = call;
     let file = || link("/file", "path", query.get("path").unwrap_or_default());
     let (back, outcome) = match &*call.path {
-        "/invite" => {
-            let view = members::invite(site, visitor, form).await?;
-            return Ok(Reply::view("Ticket", "/members", view));
-        }
         "/pause" => ("/".to_owned(), controls::pause(site).await),
         "/resume" => ("/".to_owned(), controls::resume(site).await),
         "/rescan" => ("/".to_owned(), controls::rescan(site).await),
         "/lock" => (file(), locks::lock(site, query, form).await),
         "/unlock" => (file(), locks::unlock(site, query).await),
-        "/restore" => (file(), files::restore(site, query).await),
+        "/restore" => files::restore(site, query).await,
+        files::upload::PATH => return Ok(Reply::Raw(files::upload::receive(site, call).await)),
+        "/mkdir" => files::upload::make_directory(site, query, form).await,
         "/unmerge" => merges::undo(site, query).await,
         "/take-in" => (parts::back(query), parts::take_in(site, query).await),
         "/leave-out" => (parts::back(query), parts::leave_out(site, query).await),
@@ -111,13 +101,13 @@ async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply, Refusal> {
         "/mass" => (QUESTIONS.to_owned(), questions::review(site, form).await),
         "/conflict" => (QUESTIONS.to_owned(), conflicts::settle(site, form).await),
         "/held" => (QUESTIONS.to_owned(), questions::choose(site, form).await),
-        _ => return Err(Refusal::not_found()),
+        _ => return admin::act(site, call, form).await,
     };
     let back = match form.get(controls::FROM_DASHBOARD) {
         Some(_) => DASHBOARD.to_owned(),
         None => visitor.at(&back),
     };
     // A failure is reported in the view that has the button.
-    let notice = outcome.unwrap_or_else(|status| escape(status.message().as_bytes()));
+    let notice = outcome.unwrap_or_else(|status| ui::failure(&status));
     Ok(Reply::Done { back, notice })
 }
