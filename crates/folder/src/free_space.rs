@@ -8,6 +8,7 @@ use std::fmt;
 use std::io;
 use std::os::fd::AsFd;
 use std::sync::{Arc, PoisonError, RwLock, RwLockWriteGuard};
+use std::task::Waker;
 
 /// The maximum of the default reserve: 1% of a large disk would be more than users want to leave unused.
 const DEFAULT_MOST: u64 = 1 << 30;
@@ -110,6 +111,7 @@ pub struct SharedReserve(Arc<RwLock<Shared>>);
 struct Shared {
     reserve: Reserve,
     needs: BTreeSet<u64>,
+    waker: Option<Waker>,
     old_versions: u64,
 }
 
@@ -135,11 +137,13 @@ impl SharedReserve {
         };
         let mut shared = self.write();
         let reserved = shared.reserve.of(total);
-        if needed.saturating_add(reserved) > free
-            && shared.needs.insert(needed)
-            && shared.needs.len() > MAX_NEEDS
-        {
-            shared.needs.pop_last();
+        if needed.saturating_add(reserved) > free && shared.needs.insert(needed) {
+            if shared.needs.len() > MAX_NEEDS {
+                shared.needs.pop_last();
+            }
+            if let Some(waker) = &shared.waker {
+                waker.wake_by_ref();
+            }
         }
         shared.reserve.judge(needed, free, reserved).map_err(|no_room| {
             if shared.old_versions == 0 {
@@ -150,6 +154,11 @@ impl SharedReserve {
                 format!("{no_room}; old versions use {used}, to free it: syncctl versions prune --all");
             io::Error::new(io::ErrorKind::StorageFull, text)
         })
+    }
+
+    /// Sets the waker for each new shortage. It must not use the reserve.
+    pub fn wake_on_need(&self, waker: Waker) {
+        self.write().waker = Some(waker);
     }
 
     /// Returns the sizes of the writes that lacked space since the last call.

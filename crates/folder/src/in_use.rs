@@ -8,6 +8,7 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::Waker;
 use std::time::{Duration, Instant};
 
 use p2p_sync_core::rel_path::RelPath;
@@ -32,8 +33,21 @@ pub enum Purpose {
 #[derive(Debug, Clone, Default)]
 pub struct InUse(Arc<Mutex<Uses>>);
 
-/// The number of uses of each path for a purpose, and the time of the first one.
-type Uses = BTreeMap<(RelPath, Purpose), (usize, Instant)>;
+#[derive(Debug, Default)]
+struct Uses {
+    /// The number of uses of each path for a purpose, and the time of the first one.
+    paths: BTreeMap<(RelPath, Purpose), (usize, Instant)>,
+    waker: Option<Waker>,
+}
+
+/// Unlocks the list after a change, and wakes the waker if there is one.
+fn changed(mut uses: MutexGuard<'_, Uses>) {
+    let waker = uses.waker.take();
+    drop(uses);
+    if let Some(waker) = waker {
+        waker.wake();
+    }
+}
 
 /// A guard that keeps paths registered until it is dropped.
 #[derive(Debug)]
@@ -51,9 +65,9 @@ impl InUse {
         let now = Instant::now();
         let mut uses = self.lock();
         for path in &paths {
-            uses.entry((path.clone(), purpose)).or_insert((0, now)).0 += 1;
+            uses.paths.entry((path.clone(), purpose)).or_insert((0, now)).0 += 1;
         }
-        drop(uses);
+        changed(uses);
         Using {
             uses: self.clone(),
             paths,
@@ -65,7 +79,7 @@ impl InUse {
     #[must_use]
     pub fn now(&self) -> BTreeMap<RelPath, BTreeSet<Purpose>> {
         let mut all: BTreeMap<RelPath, BTreeSet<Purpose>> = BTreeMap::new();
-        for (path, purpose) in self.lock().keys() {
+        for (path, purpose) in self.lock().paths.keys() {
             all.entry(path.clone()).or_default().insert(*purpose);
         }
         all
@@ -76,10 +90,27 @@ impl InUse {
     pub fn lasting(&self, now: Instant) -> HashSet<PathBuf> {
         let uses = self.lock();
         let lasts = |since: &Instant| now.saturating_duration_since(*since) >= LASTING;
-        let lasting = uses.iter().filter(|(_, (_, since))| lasts(since));
+        let lasting = uses.paths.iter().filter(|(_, (_, since))| lasts(since));
         lasting
             .map(|((path, _), _)| PathBuf::from(OsStr::from_bytes(path.as_bytes())))
             .collect()
+    }
+
+    /// Wakes `waker` once, at the next change. Returns whether all paths are [lasting](Self::lasting), so that nothing
+    /// changes until then.
+    #[must_use]
+    pub fn wake_on_change(&self, waker: &Waker, now: Instant) -> bool {
+        let mut uses = self.lock();
+        uses.waker = Some(waker.clone());
+        uses.paths
+            .values()
+            .all(|(_, since)| now.saturating_duration_since(*since) >= LASTING)
+    }
+
+    /// Returns whether the list is as it was at the last [`wake_on_change`](Self::wake_on_change).
+    #[must_use]
+    pub fn is_unchanged(&self) -> bool {
+        self.lock().waker.is_some()
     }
 
     fn lock(&self) -> MutexGuard<'_, Uses> {
@@ -92,13 +123,14 @@ impl Drop for Using {
         let mut uses = self.uses.lock();
         for path in self.paths.drain(..) {
             let key = (path, self.purpose);
-            if let Some((count, _)) = uses.get_mut(&key) {
+            if let Some((count, _)) = uses.paths.get_mut(&key) {
                 *count -= 1;
                 if *count == 0 {
-                    uses.remove(&key);
+                    uses.paths.remove(&key);
                 }
             }
         }
+        changed(uses);
     }
 }
 
@@ -125,6 +157,19 @@ mod tests {
         assert_eq!(uses.now(), BTreeMap::from([(a, BTreeSet::from([Purpose::Hash]))]));
         drop(third);
         assert!(uses.now().is_empty());
+    }
+
+    #[test]
+    fn the_beginning_and_the_end_of_a_use_are_changes() {
+        let uses = InUse::default();
+        assert!(uses.wake_on_change(Waker::noop(), Instant::now()) && uses.is_unchanged());
+        let before = Instant::now();
+        let using = uses.begin([&rel("a")], Purpose::Hash);
+        assert!(!uses.is_unchanged());
+        assert!(!uses.wake_on_change(Waker::noop(), before));
+        assert!(uses.wake_on_change(Waker::noop(), Instant::now() + LASTING));
+        drop(using);
+        assert!(!uses.is_unchanged());
     }
 
     #[test]

@@ -14,6 +14,12 @@ impl Installer {
         Self { in_use, ..self }
     }
 
+    /// Returns the list of paths in use.
+    #[must_use]
+    pub const fn in_use(&self) -> &InUse {
+        &self.in_use
+    }
+
     /// Records in the journal which paths have been in use for longer than a moment; to be called about once a second.
     ///
     /// # Errors

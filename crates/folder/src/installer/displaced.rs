@@ -232,6 +232,12 @@ impl Installer {
         self.watched.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub(super) fn next_displaced_check(&self) -> Option<Instant> {
+        let watched = self.watched();
+        let due = watched.files.iter().map(|file| file.due).min()?;
+        Some(watched.quick_check_at.map_or(due, |at| at.min(due)))
+    }
+
     fn due_files(&self, now: Instant) -> Vec<WatchedFile> {
         let mut watched = self.watched();
         let over = watched.files.len().saturating_sub(WATCHED_MAX);

@@ -83,6 +83,17 @@ impl Installer {
         first_error.map_or(Ok(()), Err)
     }
 
+    /// Returns when [`finish_late`](Self::finish_late) or [`check_displaced`](Self::check_displaced) next has work.
+    #[must_use]
+    pub fn next_check(&self) -> Option<Instant> {
+        let retry = self.finish_retry().groups.iter().map(|group| group.due).min();
+        let index = self.own.kept.has_unindexed().then(|| self.root.instant());
+        [retry, index, self.next_displaced_check()]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+
     fn finish_or_wait(
         &self,
         entries: Vec<Unfinished>,

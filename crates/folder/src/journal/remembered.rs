@@ -101,6 +101,12 @@ impl Renewal {
         self.has_changed = true;
     }
 
+    /// Returns when [`renew`](Self::renew) next has work.
+    #[must_use]
+    pub fn due(&self) -> Option<Instant> {
+        self.has_changed.then(|| self.renewed + INTERVAL)
+    }
+
     /// Renews the stamp if the interval is over and the folder changed.
     pub fn renew(&mut self, now: Instant) -> Result<(), StampError> {
         if !self.has_changed || now.duration_since(self.renewed) < INTERVAL {

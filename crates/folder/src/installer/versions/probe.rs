@@ -45,6 +45,10 @@ pub(super) struct Probes {
 }
 
 impl Probes {
+    pub(super) fn is_empty(&self) -> bool {
+        self.open.is_empty()
+    }
+
     pub(super) fn is_known_open(&self, name: &[u8]) -> bool {
         self.open.values().any(|open| open == name)
     }

@@ -70,6 +70,16 @@ impl Kept {
         was_closed || self.state().grown >= MIN_PACKED
     }
 
+    /// Returns whether [`has_grown`](Self::has_grown) is true, or can become true before another file is kept.
+    #[must_use]
+    pub fn may_need_maintenance(&self) -> bool {
+        let is_settled = self
+            .maintainer
+            .try_lock()
+            .is_ok_and(|state| state.probes.is_empty());
+        !is_settled || self.state().grown >= MIN_PACKED
+    }
+
     /// Removes versions that are too old, then the oldest ones until the rest is within the size limit. Versions that a program
     /// may still write to (for up to a day) are not removed. Unlike [`maintain`](Self::maintain), it treats all versions alike.
     ///

@@ -92,6 +92,10 @@ impl Kept {
         written.filter(|tx| unindexed.deferred.remove(tx)).collect()
     }
 
+    pub(in crate::installer) fn has_unindexed(&self) -> bool {
+        !self.state().unindexed.records.is_empty()
+    }
+
     fn index_missing<'r>(&self, records: impl Iterator<Item = &'r (u32, Record)>) -> io::Result<()> {
         let mut days: BTreeMap<u32, Vec<Record>> = BTreeMap::new();
         for (day, record) in records {
