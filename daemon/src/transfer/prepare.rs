@@ -47,6 +47,8 @@ pub(super) struct Preparer<'a> {
     buffer: Vec<u8>,
     stale: Vec<RelPath>,
     places: Places,
+    /// The largest small content for which there was disk space. Each write checks again.
+    largest_fit: Option<u64>,
 }
 
 impl<'a> Preparer<'a> {
@@ -57,6 +59,7 @@ impl<'a> Preparer<'a> {
             buffer: Vec::new(),
             stale: Vec::new(),
             places: Places::default(),
+            largest_fit: None,
         }
     }
 
@@ -129,7 +132,10 @@ impl<'a> Preparer<'a> {
         if let Found::Complete = self.small_from_versions(content, size)? {
             return Ok(Found::Complete);
         }
-        self.folder.check_room(size)?;
+        if self.largest_fit < Some(size) {
+            self.folder.check_room(size)?;
+            self.largest_fit = Some(size);
+        }
         Ok(Found::Nothing)
     }
 

@@ -39,12 +39,11 @@ const MAX_REST: Duration = Duration::from_secs(120);
 /// which the snapshots are.
 #[must_use]
 pub fn find_snapshot(versions: &Path, content: &ContentHash) -> Option<RelPath> {
-    let path = format!("{}/{DIR}/{}", String::from_utf8_lossy(OWN_DIR), content.to_hex());
-    versions
-        .with_file_name(DIR)
-        .join(content.to_hex())
-        .exists()
-        .then(|| RelPath::parse(path).ok())?
+    let name = content.to_hex();
+    if !versions.with_file_name(DIR).join(&name).exists() {
+        return None;
+    }
+    RelPath::parse(format!("{}/{DIR}/{name}", String::from_utf8_lossy(OWN_DIR))).ok()
 }
 
 /// The newest snapshot of a database.
