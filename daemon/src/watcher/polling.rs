@@ -1,16 +1,20 @@
-//! A thread that finds changes for which inotify has no event.
+//! Finds changes for which inotify has no event.
 //!
 //! * A mount or unmount inside the folder replaces a whole tree. It causes a full scan, which updates the watches and passes
 //!   missing files through the delete guard.
 //! * A write through a memory mapping only updates the file's times, so recently changed files are checked with `lstat`.
+//!
+//! One thread serves all folders. It reads only the mount table and leaves the rest to temporary threads, so that a folder on a
+//! hung disk delays no other (I42).
 
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{Read as _, Seek as _};
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::Path;
-use std::sync::Arc;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant, SystemTime};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -25,43 +29,111 @@ const RECENT: Duration = Duration::from_secs(15 * 60);
 /// The pause after reading the mount table, which changes constantly on a container host.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Starts the thread. It ends within [`INTERVAL`] after the watcher is dropped.
+/// The watched folders; `None` until the thread has started.
+static FOLDERS: Mutex<Option<Vec<Polled>>> = Mutex::new(None);
+
+struct Polled {
+    shared: Weak<Shared>,
+    root: PathBuf,
+    mounts: Option<Vec<Vec<u8>>>,
+    /// The last check of recently changed files.
+    check: Option<JoinHandle<()>>,
+}
+
+/// Polls a folder until its watcher is dropped.
 pub(super) fn start(shared: &Arc<Shared>, root: &Path) {
-    let (shared, root) = (Arc::downgrade(shared), root.to_owned());
-    let table = File::open("/proc/self/mountinfo").ok();
-    // Read before the first scan, so that no change falls between the two.
-    let mut mounts = read_mounts(table.as_ref(), &root);
+    let mut folders = FOLDERS.lock().unwrap_or_else(PoisonError::into_inner);
+    if folders.is_none() {
+        let table = open_table();
+        if let Err(error) = spawn(move || run(table.as_ref())) {
+            tracing::warn!(%error, "Cannot start a thread; only full scans will find unmounts and memory-mapped writes");
+            return;
+        }
+    }
+    folders.get_or_insert_default().push(Polled {
+        shared: Arc::downgrade(shared),
+        root: root.to_owned(),
+        // Read before the first scan, so that no change falls between the two.
+        mounts: read_table(open_table().as_ref()).map(|table| mounts_below(&table, root)),
+        check: None,
+    });
+}
+
+fn spawn(work: impl FnOnce() + Send + 'static) -> std::io::Result<JoinHandle<()>> {
+    std::thread::Builder::new().name("poll".to_owned()).spawn(work)
+}
+
+fn run(table: Option<&File>) {
     let mut checked = Instant::now();
-    let run = move || loop {
+    loop {
         let mut fds: Vec<_> = table
             .iter()
-            .map(|file| PollFd::new(file, PollFlags::PRI))
+            .map(|file| PollFd::new(*file, PollFlags::PRI))
             .collect();
         let timeout = Timespec::try_from(INTERVAL.saturating_sub(checked.elapsed())).unwrap_or_default();
-        let _interrupted = poll(&mut fds, Some(&timeout));
-        let Some(shared) = shared.upgrade() else { return };
-        let current = read_mounts(table.as_ref(), &root);
-        if current.is_some() && current != mounts {
-            mounts = current;
-            shared.lock().coalescer.overflow(Instant::now());
-            shared.changed.notify_one();
-        }
-        if checked.elapsed() >= INTERVAL {
-            check_recent_files(&shared, &root);
+        let has_timed_out = poll(&mut fds, Some(&timeout)) == Ok(0);
+        let is_due = checked.elapsed() >= INTERVAL;
+        if is_due {
             checked = Instant::now();
         }
-        std::thread::sleep(PAUSE);
-    };
-    if let Err(error) = std::thread::Builder::new().name("poll".to_owned()).spawn(run) {
-        tracing::warn!(%error, "Cannot start a thread; only full scans will find unmounts and memory-mapped writes");
+        let mut folders = FOLDERS.lock().unwrap_or_else(PoisonError::into_inner);
+        let text = read_table(table);
+        folders
+            .get_or_insert_default()
+            .retain_mut(|folder| folder.poll(text.as_deref(), is_due));
+        drop(folders);
+        if !has_timed_out {
+            std::thread::sleep(PAUSE);
+        }
     }
 }
 
-fn read_mounts(table: Option<&File>, root: &Path) -> Option<Vec<Vec<u8>>> {
+impl Polled {
+    /// Returns whether the watcher still exists. Work that gets no thread is repeated by the next call.
+    fn poll(&mut self, table: Option<&[u8]>, is_check_due: bool) -> bool {
+        let Some(shared) = self.shared.upgrade() else {
+            return false;
+        };
+        let current = table.map(|table| mounts_below(table, &self.root));
+        if current.is_some() && current != self.mounts {
+            let shared = Arc::clone(&shared);
+            let rescan = move || {
+                shared.lock().coalescer.overflow(Instant::now());
+                shared.changed.notify_one();
+            };
+            if spawn(rescan).is_ok() {
+                self.mounts = current;
+            }
+        }
+        if is_check_due && self.check.as_ref().is_none_or(JoinHandle::is_finished) {
+            let is_idle = shared
+                .state
+                .try_lock()
+                .is_ok_and(|mut state| state.hinted.retain(is_recent).is_empty());
+            let root = self.root.clone();
+            self.check = if is_idle {
+                None
+            } else {
+                spawn(move || check_recent_files(&shared, &root)).ok()
+            };
+        }
+        true
+    }
+}
+
+fn is_recent(at: &SystemTime) -> bool {
+    at.elapsed().is_ok_and(|age| age < RECENT)
+}
+
+fn open_table() -> Option<File> {
+    File::open("/proc/self/mountinfo").ok()
+}
+
+fn read_table(table: Option<&File>) -> Option<Vec<u8>> {
     let (mut table, mut text) = (table?, Vec::new());
     table.rewind().ok()?;
     table.read_to_end(&mut text).ok()?;
-    Some(mounts_below(&text, root))
+    Some(text)
 }
 
 /// Returns the mount points below `root` in a `mountinfo` table, escaped as they are there.
@@ -83,7 +155,6 @@ fn mounts_below(table: &[u8], root: &Path) -> Vec<Vec<u8>> {
 
 /// Hints at files that changed after their last hint. The scanner itself covers a change in the same clock tick.
 fn check_recent_files(shared: &Shared, root: &Path) {
-    let is_recent = |at: &SystemTime| at.elapsed().is_ok_and(|age| age < RECENT);
     let paths = shared.lock().hinted.retain(is_recent);
     for path in paths {
         let changed = change_time(&root.join(OsStr::from_bytes(path.as_bytes())));
