@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use p2p_sync_folder::error_chain;
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::{mpsc, watch};
 use tokio::task::{block_in_place, spawn_blocking};
 use tokio::time::sleep;
@@ -33,6 +33,9 @@ const MAX_DELAY_MISSING: Duration = Duration::from_secs(8);
 const HEALTHY_AFTER: Duration = Duration::from_mins(1);
 /// How long a finished run's blocking tasks are waited for. They keep their file locks, so no new run overlaps them.
 const TASKS_END: Duration = Duration::from_secs(3);
+/// The async threads of the primary folder. Other folders have one, because these threads never exit. One encrypts a gigabyte a
+/// second; files are read, hashed and written on others.
+const MAX_WORKERS: usize = 4;
 
 /// Creates a runtime for the daemon. Each thread keeps memory of its own, so there are few, and those for blocking work end
 /// soon after it.
@@ -40,11 +43,13 @@ const TASKS_END: Duration = Duration::from_secs(3);
 /// # Errors
 /// The system refuses a thread or a descriptor.
 pub fn runtime() -> io::Result<Runtime> {
-    /// One thread encrypts a gigabyte a second; files are read, hashed and written on others.
-    const MAX_WORKERS: usize = 4;
+    runtime_with(MAX_WORKERS)
+}
+
+fn runtime_with(max_workers: usize) -> io::Result<Runtime> {
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
     Builder::new_multi_thread()
-        .worker_threads(processors.min(MAX_WORKERS))
+        .worker_threads(processors.min(max_workers))
         .thread_keep_alive(Duration::from_secs(1))
         .on_thread_park(memory::give_back_now_and_then)
         .enable_all()
@@ -118,8 +123,13 @@ impl Supervisor {
 
     fn run_all(&mut self) -> Result<(), DaemonError> {
         let mut failure = None;
+        let workers = if self.folder.plan.is_primary {
+            MAX_WORKERS
+        } else {
+            1
+        };
         loop {
-            let runtime = runtime().map_err(DaemonError::Thread)?;
+            let runtime = runtime_with(workers).map_err(DaemonError::Thread)?;
             let next = match failure.take() {
                 None => runtime.block_on(self.run()),
                 Some(error) => runtime.block_on(self.stand_by(error)),
@@ -208,7 +218,8 @@ impl Supervisor {
             mode: settings.folders.mode,
             scrub_interval: settings.scrub_interval,
         };
-        let daemon = Daemon::start_with(self.options.clone(), Some(shared))?;
+        let options = self.options.clone();
+        let daemon = on_temporary_thread(move || Daemon::start_with(options, Some(shared)))?;
         device.hosts.listen(&place, &device.runtime);
         self.clear_record();
         daemon.set_absent_after(settings.absent_after);
@@ -316,6 +327,21 @@ impl Supervisor {
             last_failure::clear(&self.options.folder);
         }
     }
+}
+
+/// Runs `start` on a thread that exits afterwards. The supervisor's thread sleeps during a run, so it would keep the stack and
+/// the heap pages that `start` used.
+fn on_temporary_thread(
+    start: impl FnOnce() -> Result<Daemon, DaemonError> + Send + 'static,
+) -> Result<Daemon, DaemonError> {
+    let (runtime, span) = (Handle::current(), tracing::Span::current());
+    let thread = std::thread::Builder::new().name("start".to_owned());
+    let thread = thread.spawn(move || {
+        let _runtime = runtime.enter();
+        span.in_scope(start)
+    });
+    let started = thread.map_err(DaemonError::Thread)?.join();
+    started.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
 async fn stopped(folder: &Folder) {
