@@ -1,8 +1,8 @@
 //! The store: this device's durable state, in one SQLite file.
 //!
 //! It holds the ledger's events, the folded path states, the installed entries and the transfer state. One
-//! thread writes ([`StoreWriter`]), in the engine's order; any number of views read ([`StoreView`]), each on
-//! a connection of its own, and see whole transactions only. Nothing here decides anything.
+//! thread writes ([`StoreWriter`]), in the engine's order; any number of views read ([`StoreView`]), on
+//! their own or on pooled connections, and see whole transactions only. Nothing here decides anything.
 //!
 //! SQLite runs with a write-ahead log and `synchronous=FULL`: what was reported as persisted survives the loss of
 //! power. With `NORMAL` a committed own event could be lost after it was sent, and the next one would fork the log.
@@ -21,6 +21,7 @@ mod ledger;
 mod load;
 mod lock;
 mod missing_events;
+mod pool;
 mod query;
 mod rows;
 mod salvage;
@@ -47,6 +48,7 @@ use p2p_sync_core::ids::DeviceId;
 use rusqlite::Connection;
 
 use lock::LockFile;
+use pool::Pool;
 use schema::{Purpose, connect, migrate};
 
 pub use codec::CodecError;
@@ -176,6 +178,7 @@ impl StoreError {
 pub struct Store {
     path: PathBuf,
     connection: Connection,
+    pool: Arc<Pool>,
     lock: Arc<LockFile>,
 }
 
@@ -196,6 +199,7 @@ impl Store {
         Ok(Self {
             path: path.into(),
             connection,
+            pool: Arc::new(Pool::open(path)?),
             lock,
         })
     }
@@ -219,10 +223,9 @@ impl Store {
         on_persisted: impl FnMut(Result<BatchNo, StoreError>) + Send + 'static,
     ) -> Result<StoreWriter, StoreError> {
         let writes = connect(&self.path, Purpose::Write)?;
-        let reads = connect(&self.path, Purpose::Read)?;
         StoreWriter::start(
             writes,
-            reads,
+            Arc::clone(&self.pool),
             upkeep::Upkeep::new(&self.path),
             Arc::clone(&self.lock),
             on_persisted,
@@ -235,7 +238,16 @@ impl Store {
     /// [`StoreError::Open`].
     pub fn view(&self) -> Result<StoreView, StoreError> {
         let connection = connect(&self.path, Purpose::Read)?;
-        Ok(StoreView::new(connection, Arc::clone(&self.lock)))
+        Ok(StoreView::new(
+            Some(connection),
+            Arc::clone(&self.pool),
+            Arc::clone(&self.lock),
+        ))
+    }
+
+    /// Returns a view that borrows a connection for each read or transaction.
+    pub(crate) fn pooled_view(&self) -> StoreView {
+        StoreView::new(None, Arc::clone(&self.pool), Arc::clone(&self.lock))
     }
 
     /// Returns what opens readers of the ledger.

@@ -9,3 +9,4 @@ pub mod logging;
 pub mod memory;
 pub mod systemd;
 pub mod user_program;
+pub(crate) mod worker;

@@ -17,6 +17,7 @@ mod guards;
 mod healing;
 mod history;
 mod hooks;
+mod idle;
 mod ignoring;
 mod joining;
 mod journal;

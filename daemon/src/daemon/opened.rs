@@ -47,7 +47,7 @@ impl Opened {
         let mut store = Store::open(&options.state_dir.join(STORE))?;
         let stamp = FolderStamp::new(&options.state_dir, journal.clone());
         let bound = binding::bind(options, installer.root_id(), &stamp, &mut store)?;
-        installer.set_believed(Box::new(StoreBeliefs(Mutex::new(store.view()?))));
+        installer.set_believed(Box::new(StoreBeliefs(Mutex::new(store.pooled_view()))));
         let recovery = installer.recover()?;
         for displaced in &recovery.displaced {
             warn!(

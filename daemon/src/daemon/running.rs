@@ -21,7 +21,8 @@ use super::opened::Opened;
 use super::unasked::Unasked;
 use super::{DaemonError, Options, Shared, TEXTS, network};
 use crate::network::{NetworkCommand, StreamOpener, peer_of};
-use crate::store::{Store, StoreError, StoreWriter};
+use crate::store::{Store, StoreWriter};
+use crate::support::worker::Worker;
 use crate::sync::adapters::{SharedStore, StreamLimits, SwarmStreams};
 use crate::sync::api::{ControlCommand, StatusSnapshot};
 use crate::sync::event_loop::changing::{Changes, Changing};
@@ -65,7 +66,7 @@ pub(super) struct Running {
     network: mpsc::UnboundedSender<NetworkCommand>,
     network_task: JoinHandle<()>,
     scan: ScanTask,
-    install_thread: std::thread::JoinHandle<()>,
+    install: Worker,
     watcher: Arc<FileWatcher>,
     versions: VersionsTask,
 }
@@ -85,9 +86,9 @@ impl Running {
         })?);
         let kept = opened.installer.kept();
         writer.prune_manifests(move |content| !kept.with_content(content, 1).is_empty());
-        let shared = |store: &Store| -> Result<Arc<SharedStore>, StoreError> {
+        let shared = |store: &Store| {
             let kept = opened.installer.kept();
-            Ok(Arc::new(SharedStore::new(store.view()?, writer.clone(), kept)))
+            Arc::new(SharedStore::new(store.pooled_view(), writer.clone(), kept))
         };
         let (network, network_events, opener, places, network_service) =
             network::prepare(options, device, secret)?;
@@ -114,14 +115,14 @@ impl Running {
         let stats = Arc::new(TransferStats::default());
         let on_stale = Arc::new(move |path| drop(stale_sender.send(path)));
         let checksums = Checksums::default();
-        let provider = Provider::new(&options.folder, shared(&opened.store)?, on_stale, stats.clone())?
+        let provider = Provider::new(&options.folder, shared(&opened.store), on_stale, stats.clone())?
             .with_in_use(opened.in_use.clone())
             .with_checksums(checksums.clone());
         let (fetch_sender, fetch) = mpsc::channel(FETCH_EVENTS);
         let (fetch_task, fetcher) = Fetcher::new(
             &options.folder,
             opened.reserve.clone(),
-            shared(&opened.store)?,
+            shared(&opened.store),
             Arc::new(SwarmStreams {
                 opener: opener.clone(),
                 limits: limits.clone(),
@@ -136,7 +137,7 @@ impl Running {
         let rules = Arc::new(options.ignore.read()?);
         let scanner = Scanner::new(
             &options.folder,
-            shared(&opened.store)?,
+            shared(&opened.store),
             options.modes,
             watcher.clone(),
             rules.clone(),
@@ -168,13 +169,6 @@ impl Running {
             scan_sender,
         )
         .map_err(DaemonError::Thread)?;
-        let (disk_sender, disk_events) = mpsc::unbounded_channel();
-        let (disk, install_thread) = install::spawn(
-            opened.installer.clone(),
-            Renewal::new(opened.stamp.clone()),
-            disk_sender,
-        )
-        .map_err(DaemonError::Thread)?;
         let peer_id = peer_of(&engine.device())
             .map_err(|_| DaemonError::DeviceId)?
             .to_string();
@@ -186,20 +180,24 @@ impl Running {
         let (written_by, caught_up_by) = (watcher.clone(), watcher.clone());
         let (ask_sender, asks) = mpsc::unbounded_channel();
         let (judge_sender, judges) = mpsc::unbounded_channel();
-        let (view, installer) = (opened.store.view()?, opened.installer.clone());
+        let (view, installer) = (opened.store.pooled_view(), opened.installer.clone());
         let texts = LastTexts::new(options.state_dir.join(TEXTS));
         let mergers = Mergers::new(options.merge_texts, &options.merge_with, &options.state_dir)?;
         engine.set_merge_rules(mergers.rules.clone());
         let mergers = Arc::new(mergers);
         let versions = OldVersions::new(
             installer.clone(),
-            opened.store.view()?,
+            opened.store.pooled_view(),
             texts.clone(),
             opened.reserve.clone(),
             ask_sender.clone(),
         )
         .spawn(options.retention, options.keep_deleted)
         .map_err(DaemonError::Thread)?;
+        let (disk_sender, disk_events) = mpsc::unbounded_channel();
+        let stamp = Renewal::new(opened.stamp.clone());
+        let (disk, install) = install::spawn(installer.clone(), stamp, disk_sender, versions.waker())
+            .map_err(DaemonError::Thread)?;
         let history = History::new(
             view,
             writer.clone(),
@@ -284,7 +282,7 @@ impl Running {
             network,
             network_task: network::run(network_service),
             scan,
-            install_thread,
+            install,
             watcher,
             versions,
         })
@@ -324,7 +322,7 @@ impl Running {
             event_loop,
             channels,
             scan,
-            install_thread,
+            install,
             watcher,
             versions,
             writer,
@@ -335,10 +333,10 @@ impl Running {
             drop(event_loop);
             drop(channels);
             drop(watcher);
-            let ScanTask { commands, thread, .. } = scan;
+            let ScanTask { commands, worker, .. } = scan;
             drop(commands);
-            let _ = thread.join();
-            let _ = install_thread.join();
+            worker.join();
+            install.join();
             versions.end();
             writer.close();
             if clean { stamp.end() } else { Ok(()) }

@@ -2,7 +2,7 @@
 
 mod log_ends;
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -21,9 +21,11 @@ use super::codec::{
 use super::load::{Counts, counts};
 use super::lock::LockFile;
 use super::missing_events::events_beyond;
+use super::pool::Pool;
 use super::rows::{
     RowError, from_bits, optional, partial, path_column, select_event, seq_column, stored_event,
 };
+use super::schema::release_memory;
 
 /// A connection that reads what is durable.
 ///
@@ -33,7 +35,10 @@ use super::rows::{
 /// outputs of the engine.
 #[derive(Debug)]
 pub struct StoreView {
-    connection: Connection,
+    /// `None` between the reads of a pooled view.
+    connection: RefCell<Option<Connection>>,
+    is_pooled: bool,
+    pool: Arc<Pool>,
     group: Cell<Group>,
     failed: Cell<bool>,
     lock: Arc<LockFile>,
@@ -49,9 +54,11 @@ enum Group {
 }
 
 impl StoreView {
-    pub(super) fn new(connection: Connection, lock: Arc<LockFile>) -> Self {
+    pub(super) fn new(connection: Option<Connection>, pool: Arc<Pool>, lock: Arc<LockFile>) -> Self {
         Self {
-            connection,
+            is_pooled: connection.is_none(),
+            connection: RefCell::new(connection),
+            pool,
             group: Cell::new(Group::No),
             failed: Cell::new(false),
             lock,
@@ -274,24 +281,46 @@ Ok(found)
         what: &'static str,
         read: impl FnOnce(&Connection) -> Result<T, RowError>,
     ) -> T {
-        self.begin()
-            .and_then(|()| read(&self.connection))
-            .unwrap_or_else(|source| {
-                if !self.failed.replace(true) {
-                    self.lock.has_failed.send_replace(true);
-                    let error: &dyn std::error::Error = &source;
-                    tracing::error!(what, error, "The database cannot be read");
-                }
-                T::default()
-            })
+        let result = self.try_read(read);
+        // A nested read leaves the connection to the outer one.
+        if self.is_pooled
+            && self.group.get() == Group::No
+            && let Ok(mut slot) = self.connection.try_borrow_mut()
+            && let Some(connection) = slot.take()
+        {
+            self.pool.put(connection);
+        }
+        result.unwrap_or_else(|source| {
+            if !self.failed.replace(true) {
+                self.lock.has_failed.send_replace(true);
+                let error: &dyn std::error::Error = &source;
+                tracing::error!(what, error, "The database cannot be read");
+            }
+            T::default()
+        })
     }
 
-    fn begin(&self) -> Result<(), RowError> {
+    fn try_read<T>(&self, read: impl FnOnce(&Connection) -> Result<T, RowError>) -> Result<T, RowError> {
+        let slot = self.connection.borrow();
+        let Some(connection) = slot.as_ref() else {
+            drop(slot);
+            self.connection.replace(Some(self.pool.take()?));
+            return self.try_read(read);
+        };
         if self.group.get() == Group::Empty {
-            execute(&self.connection, "BEGIN")?;
+            execute(connection, "BEGIN")?;
             self.group.set(Group::Begun);
         }
-        Ok(())
+        read(connection)
+    }
+
+    /// Frees the caches of this view and of the store's idle connections.
+    pub(crate) fn release_memory(&self) {
+        if let Some(connection) = &*self.connection.borrow() {
+            // A cache that stays costs only memory.
+            let _ = release_memory(connection);
+        }
+        self.pool.shrink();
     }
 }
 

@@ -9,10 +9,10 @@
 
 use std::collections::BTreeMap;
 use std::mem;
+use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, SyncSender, channel, sync_channel};
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
-use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use p2p_sync_core::content::Manifest;
@@ -23,10 +23,11 @@ use rusqlite::{Connection, TransactionBehavior};
 
 use super::apply::{apply, put_manifest, put_partial, settle};
 use super::lock::LockFile;
+use super::pool::Pool;
 use super::schema::release_memory;
 use super::upkeep::{IsKept, Upkeep};
 use super::{StoreError, rows};
-use crate::support::memory::{REST_AFTER, give_back};
+use crate::support::worker::{self, Job, Sender, Worker};
 
 /// Batches in one transaction; the more, the later the first of them is reported.
 const MAX_BATCHES: usize = 64;
@@ -42,8 +43,8 @@ const LAZY_DELAY: Duration = Duration::from_secs(1);
 pub struct StoreWriter {
     queue: Sender<Message>,
     shared: Arc<Shared>,
-    thread: Mutex<Option<JoinHandle<()>>>,
-    reads: Mutex<Connection>,
+    worker: Worker,
+    reads: Arc<Pool>,
     is_kept: Arc<OnceLock<IsKept>>,
 }
 
@@ -97,33 +98,29 @@ impl StoreWriter {
     /// Starts the thread. `on_persisted` is called on it, so it must not wait for a caller of [`submit`](Self::submit).
     pub(super) fn start(
         writes: Connection,
-        reads: Connection,
+        reads: Arc<Pool>,
         upkeep: Upkeep,
         lock: Arc<LockFile>,
         on_persisted: impl FnMut(Result<BatchNo, StoreError>) + Send + 'static,
     ) -> Result<Self, StoreError> {
-        let (queue, inbox) = channel();
         let shared = Arc::new(Shared::default());
         let is_kept = upkeep.is_kept.clone();
-        let worker = Worker {
+        let job = Writer {
             upkeep,
-            inbox,
             shared: Arc::clone(&shared),
             connection: writes,
             on_persisted,
             lazy_due: None,
-            rest_due: None,
+            has_started: false,
             _lock: lock,
         };
-        let thread = thread::Builder::new()
-            .name("store-writer".into())
-            .spawn(move || worker.run())
-            .map_err(|source| StoreError::Thread { source })?;
+        let (queue, worker) =
+            worker::start("store-writer", |_| job).map_err(|source| StoreError::Thread { source })?;
         Ok(Self {
             queue,
             shared,
-            thread: Mutex::new(Some(thread)),
-            reads: Mutex::new(reads),
+            worker,
+            reads,
             is_kept,
         })
     }
@@ -199,7 +196,12 @@ impl StoreWriter {
                 return bitmap.clone();
             }
         }
-        rows::partial(&locked(&self.reads), content).unwrap_or_else(|source| {
+        let read = self.reads.take().map_err(Into::into).and_then(|connection| {
+            let partial = rows::partial(&connection, content);
+            self.reads.put(connection);
+            partial
+        });
+        read.unwrap_or_else(|source| {
             let error: &dyn std::error::Error = &source;
             tracing::warn!(error, "Cannot read a partial download; restarting it");
             None
@@ -216,13 +218,7 @@ impl StoreWriter {
     /// Makes everything submitted durable and ends the thread; later submits are refused.
     pub fn close(&self) {
         self.refuse();
-        let Some(thread) = locked(&self.thread).take() else {
-            return;
-        };
-        // The last owner may be dropped by `on_persisted`, on the thread itself.
-        if thread.thread().id() != thread::current().id() && thread.join().is_err() {
-            tracing::error!("The database's writer panicked");
-        }
+        self.worker.join();
     }
 
     fn lazily(&self, change: impl FnOnce(&mut LazyWrites)) {
@@ -245,15 +241,13 @@ impl Drop for StoreWriter {
     }
 }
 
-struct Worker<F> {
+struct Writer<F> {
     upkeep: Upkeep,
-    inbox: Receiver<Message>,
     shared: Arc<Shared>,
     connection: Connection,
     on_persisted: F,
     lazy_due: Option<Instant>,
-    /// When to give back memory, if nothing is written until then.
-    rest_due: Option<Instant>,
+    has_started: bool,
     _lock: Arc<LockFile>,
 }
 
@@ -276,84 +270,64 @@ impl Group {
     }
 }
 
-impl<F: FnMut(Result<BatchNo, StoreError>)> Worker<F> {
-    fn run(mut self) {
-        self.upkeep.back_up(&self.connection);
-        loop {
-            let group = self.next_group();
-            let last = group.batches.last().map(|batch| batch.no);
-            if let Err(error) = self.commit(&group) {
-                self.shared.refusing.store(true, Ordering::Release);
-                (self.on_persisted)(Err(error));
-                return;
-            }
-            self.shared
-                .queued
-                .fetch_sub(group.batches.len(), Ordering::Relaxed);
-            if let Some(last) = last {
-                (self.on_persisted)(Ok(last));
-            }
-            for settled in &group.settled {
-                // The caller may have gone.
-                let _ = settled.done.send(());
-            }
-            if group.closing {
-                self.upkeep.back_up(&self.connection);
-                return;
-            }
-        }
-    }
+impl<F: FnMut(Result<BatchNo, StoreError>) + Send + 'static> Job for Writer<F> {
+    type Command = Message;
 
-    /// Waits for batches, or until lazy writes are due.
-    fn next_group(&mut self) -> Group {
+    fn step(&mut self, first: Option<Message>, inbox: &Receiver<Message>) -> ControlFlow<()> {
+        if !mem::replace(&mut self.has_started, true) {
+            self.upkeep.back_up(&self.connection);
+        }
         let mut group = Group::default();
-        while group.is_empty() && !group.closing {
-            match self.wait() {
-                Ok(message) => self.take(&mut group, message),
-                Err(RecvTimeoutError::Timeout) if self.is_lazy_due() => return group,
-                Err(RecvTimeoutError::Timeout) => self.rest(),
-                Err(RecvTimeoutError::Disconnected) => group.closing = true,
-            }
-        }
-        while !group.is_full() {
-            let Ok(message) = self.inbox.try_recv() else { break };
+        for message in first.into_iter().chain(inbox.try_iter()) {
             self.take(&mut group, message);
-        }
-        group
-    }
-
-    fn is_lazy_due(&self) -> bool {
-        self.lazy_due.is_some_and(|due| due <= Instant::now())
-    }
-
-    /// Gives back memory while nothing is written.
-    fn rest(&mut self) {
-        if self.upkeep.due.is_some_and(|due| due <= Instant::now()) {
-            self.upkeep.idle(&self.connection);
-            self.rest_due = Some(Instant::now());
-        }
-        if self.rest_due.is_some_and(|due| due <= Instant::now()) {
-            self.rest_due = None;
-            give_back();
-            if let Err(error) = release_memory(&self.connection) {
-                tracing::debug!(%error, "Cannot release the database cache");
+            if group.is_full() {
+                break;
             }
         }
+        let is_due = |due: Option<Instant>| due.is_some_and(|due| due <= Instant::now());
+        if !group.is_empty() || group.closing || is_due(self.lazy_due) {
+            return self.write(&group);
+        }
+        if is_due(self.upkeep.due) {
+            self.upkeep.idle(&self.connection);
+        }
+        ControlFlow::Continue(())
     }
 
-    fn wait(&self) -> Result<Message, RecvTimeoutError> {
-        match self
-            .lazy_due
-            .into_iter()
-            .chain(self.rest_due)
-            .chain(self.upkeep.due)
-            .min()
-        {
-            Some(due) => self
-                .inbox
-                .recv_timeout(due.saturating_duration_since(Instant::now())),
-            None => self.inbox.recv().map_err(|_| RecvTimeoutError::Disconnected),
+    fn due(&mut self) -> Option<Instant> {
+        self.lazy_due.into_iter().chain(self.upkeep.due).min()
+    }
+
+    fn rest(&mut self) {
+        if let Err(error) = release_memory(&self.connection) {
+            tracing::debug!(%error, "Cannot release the database cache");
         }
+    }
+}
+
+impl<F: FnMut(Result<BatchNo, StoreError>)> Writer<F> {
+    /// Commits a group and reports the result.
+    fn write(&mut self, group: &Group) -> ControlFlow<()> {
+        if let Err(error) = self.commit(group) {
+            self.shared.refusing.store(true, Ordering::Release);
+            (self.on_persisted)(Err(error));
+            return ControlFlow::Break(());
+        }
+        self.shared
+            .queued
+            .fetch_sub(group.batches.len(), Ordering::Relaxed);
+        if let Some(last) = group.batches.last() {
+            (self.on_persisted)(Ok(last.no));
+        }
+        for settled in &group.settled {
+            // The caller may have gone.
+            let _ = settled.done.send(());
+        }
+        if group.closing {
+            self.upkeep.back_up(&self.connection);
+            return ControlFlow::Break(());
+        }
+        ControlFlow::Continue(())
     }
 
     fn take(&mut self, group: &mut Group, message: Message) {
@@ -396,7 +370,6 @@ impl<F: FnMut(Result<BatchNo, StoreError>)> Worker<F> {
         commit_lazy(&transaction, &locked(&self.shared.lazy).writing).map_err(write)?;
         transaction.commit().map_err(write)?;
         self.upkeep.committed(&self.connection, &group.batches);
-        self.rest_due = Some(Instant::now() + REST_AFTER);
         locked(&self.shared.lazy).writing = LazyWrites::default();
         Ok(())
     }

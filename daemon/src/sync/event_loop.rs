@@ -247,6 +247,9 @@ impl EventLoop {
                     continue;
                 }
                 _ = monitor.tick() => {
+                    if !has_worked && self.is_alone() {
+                        monitor.reset_after(monitor::INTERVAL_ALONE);
+                    }
                     stale_status = true;
                     continue;
                 }
@@ -282,6 +285,7 @@ impl EventLoop {
                 Some(event) = channels.scan.recv(), if may_scan => self.scan(event)?,
                 Some(done) = channels.scrubbed.recv() => self.scrubbed(done)?,
                 _ = rest.tick(), if has_worked => {
+                    self.services.view.release_memory();
                     memory::give_back();
                     has_worked = false;
                     continue;
@@ -289,6 +293,7 @@ impl EventLoop {
             }
             if !std::mem::replace(&mut has_worked, true) {
                 rest.reset();
+                monitor.reset();
             }
             (stale_status, stale_progress) = (true, true);
         }

@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::Sender as StdSender;
 
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_folder::free_space::{Reserve, SharedReserve};
@@ -13,6 +12,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::EventLoop;
 use crate::network::NetworkCommand;
+use crate::support::worker;
 use crate::sync::api::{ControlError, ReplyTo};
 use crate::sync::tasks::scan::ScanCommand;
 use crate::transfer::bandwidth::{Choice, Limits, Report};
@@ -73,7 +73,7 @@ pub(crate) struct Changing {
     /// The current settings.
     pub(crate) now: Changeable,
     pub(crate) reserve: SharedReserve,
-    pub(crate) retention: StdSender<Retention>,
+    pub(crate) retention: worker::Sender<Retention>,
     pub(crate) document_locks: Arc<AtomicBool>,
 }
 

@@ -19,6 +19,8 @@ use crate::sync::health::{self, DeviceHealth, Health, LogSizes, Presence, Report
 
 /// The longest time between two status snapshots: dials fail and devices become absent without any input to the engine.
 pub(super) const INTERVAL: Duration = Duration::from_secs(5);
+/// The same for an idle device that has no other members and is not joining.
+pub(super) const INTERVAL_ALONE: Duration = Duration::from_secs(30);
 /// The name of [`Presence`]'s file in the state directory.
 const FILE: &str = "last-seen";
 
@@ -132,6 +134,11 @@ impl Monitor {
 }
 
 impl EventLoop {
+    pub(super) fn is_alone(&self) -> bool {
+        let status = self.services.status.borrow();
+        self.ticket.is_none() && self.waiting.is_empty() && others(&status.engine).next().is_none()
+    }
+
     pub(crate) fn health(&self) -> Health {
         self.services.monitor.health.clone()
     }

@@ -1,7 +1,6 @@
 //! The event loop's connections to the services: the channels that it reads and the handles that it calls.
 
 use std::sync::Arc;
-use std::sync::mpsc::Sender as StdSender;
 
 use p2p_sync_core::engine::merging::MergeRecord;
 use p2p_sync_core::engine::{BatchNo, Notification};
@@ -12,6 +11,7 @@ use tokio::sync::{broadcast, mpsc, watch};
 use super::{Activity, Monitor, changing};
 use crate::network::{NetworkCommand, NetworkEvent, Slot};
 use crate::store::{StoreError, StoreView, StoreWriter};
+use crate::support::worker;
 use crate::sync::adapters::StreamLimits;
 use crate::sync::api::{ControlCommand, LoopRequest, MergeText, StatusSnapshot};
 use crate::sync::history::{Ask, History};
@@ -50,8 +50,8 @@ pub(crate) struct Services {
     pub(crate) writer: Arc<StoreWriter>,
     pub(crate) journal: Arc<JournalService>,
     pub(crate) activity: Activity,
-    pub(crate) disk: StdSender<DiskCommand>,
-    pub(crate) scan: StdSender<ScanCommand>,
+    pub(crate) disk: worker::Sender<DiskCommand>,
+    pub(crate) scan: worker::Sender<ScanCommand>,
     pub(crate) scrubber: Scrubber,
     pub(crate) watcher: Arc<FileWatcher>,
     pub(crate) network: mpsc::UnboundedSender<NetworkCommand>,

@@ -3,9 +3,10 @@
 //! A group's old inodes are disposed of only when the store has recorded the group ([`DiskCommand::Finish`]); until
 //! then a crash finds the intents in the journal.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::thread::JoinHandle;
+use std::sync::mpsc::Receiver;
+use std::task::Waker;
 use std::time::{Duration, Instant};
 
 use p2p_sync_core::engine::{InstallJob, InstallResult, OwnLogSize};
@@ -17,12 +18,17 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 use tracing::{debug, error, warn};
 
-/// The time between two checks of old inodes that a program may still be writing to, or that could not be moved away
+use crate::support::worker::{self, Job, Sender, Worker};
+
+/// The shortest time between two checks of old inodes that a program may still be writing to, or that could not be moved away
 /// yet.
 const DISPLACED_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The time between two journal records of the paths in use.
 const NOTE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The longest time without a check. Other threads may have made the journal fail.
+const IDLE_INTERVAL: Duration = Duration::from_mins(1);
 
 /// A command for the thread.
 #[derive(Debug)]
@@ -69,117 +75,170 @@ pub(crate) enum DiskEvent {
     JournalFailed,
 }
 
-/// Starts the thread; it ends when the sender is dropped.
+/// Starts the worker; it ends when the sender is dropped. `versions` is woken when old versions need maintenance.
 pub(crate) fn spawn(
     installer: Arc<Installer>,
-    mut stamp: Renewal,
+    stamp: Renewal,
     events: UnboundedSender<DiskEvent>,
-) -> std::io::Result<(Sender<DiskCommand>, JoinHandle<()>)> {
-    let (commands, inbox) = channel();
-    let thread = std::thread::Builder::new()
-        .name("install".to_owned())
-        .spawn(move || run(&installer, &mut stamp, &inbox, &events))?;
-    Ok((commands, thread))
+    versions: Waker,
+) -> std::io::Result<(Sender<DiskCommand>, Worker)> {
+    worker::start("install", |waker| Installing {
+        installer,
+        stamp,
+        events,
+        versions,
+        waker,
+        is_reported: false,
+        noted_at: Instant::now(),
+        is_noted: false,
+    })
 }
 
-fn run(
-    installer: &Installer,
-    stamp: &mut Renewal,
-    inbox: &Receiver<DiskCommand>,
-    events: &UnboundedSender<DiskEvent>,
-) {
-    let mut reported = false;
-    let mut noted = Instant::now();
-    loop {
-        if !reported && installer.journal_failed() {
-            reported = true;
-            let _ = events.send(DiskEvent::JournalFailed);
+struct Installing {
+    installer: Arc<Installer>,
+    stamp: Renewal,
+    events: UnboundedSender<DiskEvent>,
+    versions: Waker,
+    waker: Waker,
+    /// Whether the journal's failure was reported.
+    is_reported: bool,
+    /// When the paths in use were last recorded, and whether that record had all of them.
+    noted_at: Instant,
+    is_noted: bool,
+}
+
+impl Job for Installing {
+    type Command = DiskCommand;
+
+    fn step(&mut self, command: Option<DiskCommand>, _: &Receiver<DiskCommand>) -> ControlFlow<()> {
+        self.report_failure();
+        if let Some(command) = command {
+            self.handle(command);
         }
-        match inbox.recv_timeout(DISPLACED_INTERVAL) {
-            Ok(DiskCommand::Install(jobs)) => {
+        if !self.installer.journal_failed() {
+            self.note_in_use();
+            self.look_after();
+        }
+        self.report_failure();
+        ControlFlow::Continue(())
+    }
+
+    fn due(&mut self) -> Option<Instant> {
+        if self.is_reported {
+            return None;
+        }
+        let now = Instant::now();
+        let is_noted = self.is_noted && self.installer.in_use().is_unchanged();
+        let note = (!is_noted).then(|| self.noted_at + NOTE_INTERVAL);
+        let check = self
+            .installer
+            .next_check()
+            .map(|at| at.max(now + DISPLACED_INTERVAL));
+        [note, check, self.stamp.due(), Some(now + IDLE_INTERVAL)]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+}
+
+impl Installing {
+    fn report_failure(&mut self) {
+        if !self.is_reported && self.installer.journal_failed() {
+            self.is_reported = true;
+            let _ = self.events.send(DiskEvent::JournalFailed);
+        }
+    }
+
+    fn handle(&mut self, command: DiskCommand) {
+        match command {
+            DiskCommand::Install(jobs) => {
                 let started = Instant::now();
-                let batch = installer.install(&jobs);
-                stamp.changed();
+                let batch = self.installer.install(&jobs);
+                self.stamp.changed();
                 debug!(
                     jobs = jobs.len(),
                     ms = started.elapsed().as_millis(),
                     "Installed a batch"
                 );
-                if !reported && installer.journal_failed() {
-                    reported = true;
-                    let _ = events.send(DiskEvent::JournalFailed);
-                }
-                let _ = events.send(DiskEvent::Installed {
+                self.report_failure();
+                let _ = self.events.send(DiskEvent::Installed {
                     results: batch.results,
                     token: batch.token,
                 });
             }
-            Ok(DiskCommand::Finish(token)) => {
-                if let Err(error) = installer.finish(token) {
+            DiskCommand::Finish(token) => {
+                if let Err(error) = self.installer.finish(token) {
                     error!(error = %p2p_sync_folder::error_chain(&error), "Cannot record a finished install");
                 }
             }
-            Ok(DiskCommand::Restore { jobs, reply }) => {
-                let outcomes = installer
+            DiskCommand::Restore { jobs, reply } => {
+                let outcomes = self
+                    .installer
                     .restore(&jobs)
                     .map_err(|error| p2p_sync_folder::error_chain(&error));
                 // The caller may have gone; the result stays.
                 let _ = reply.send(outcomes);
             }
-            Ok(DiskCommand::Change { jobs, reply }) => {
-                let outcomes = installer.change_for_user(&jobs);
+            DiskCommand::Change { jobs, reply } => {
+                let outcomes = self.installer.change_for_user(&jobs);
                 let _ = reply.send(outcomes.map_err(|error| p2p_sync_folder::error_chain(&error)));
             }
-            Ok(DiskCommand::Drop(contents)) => {
+            DiskCommand::Drop(contents) => {
                 for content in contents {
-                    if let Err(error) = installer.drop_content(&content) {
+                    if let Err(error) = self.installer.drop_content(&content) {
                         warn!(error = %p2p_sync_folder::error_chain(&error), "Cannot remove a temporary file");
                     }
                 }
             }
-            Ok(DiskCommand::OwnLog(log, size)) => {
-                stamp.changed();
-                if let Err(error) = installer.note_own_log(log, size) {
+            DiskCommand::OwnLog(log, size) => {
+                self.stamp.changed();
+                if let Err(error) = self.installer.note_own_log(log, size) {
                     error!(error = %p2p_sync_folder::error_chain(&error), "Cannot record this device's event count");
                 }
             }
-            Ok(DiskCommand::EndRecovery) => {
-                if let Err(error) = installer.end_recovery() {
+            DiskCommand::EndRecovery => {
+                if let Err(error) = self.installer.end_recovery() {
                     debug!(error = %p2p_sync_folder::error_chain(&error), "Cannot clear the list of paths in use; they will be rescanned at the next start");
                 }
             }
-            Err(RecvTimeoutError::Timeout) => crate::support::memory::give_back_now_and_then(),
-            Err(RecvTimeoutError::Disconnected) => return,
-        }
-        if installer.journal_failed() {
-            continue;
-        }
-        look_after(installer, &mut noted, events);
-        if let Err(error) = stamp.renew(Instant::now()) {
-            warn!(error = %p2p_sync_folder::error_chain(&error), "Cannot update the folder's stamp; a restore from backup may go undetected");
         }
     }
-}
 
-/// Does what is due now and then.
-fn look_after(installer: &Installer, noted: &mut Instant, events: &UnboundedSender<DiskEvent>) {
-    let now = Instant::now();
-    if now.duration_since(*noted) >= NOTE_INTERVAL {
-        *noted = now;
-        if let Err(error) = installer.note_in_use(now) {
+    fn note_in_use(&mut self) {
+        let now = Instant::now();
+        if now.duration_since(self.noted_at) < NOTE_INTERVAL {
+            return;
+        }
+        self.noted_at = now;
+        self.is_noted = self.installer.in_use().wake_on_change(&self.waker, now);
+        if let Err(error) = self.installer.note_in_use(now) {
+            self.is_noted = false;
             debug!(error = %p2p_sync_folder::error_chain(&error), "Cannot record the paths in use");
         }
     }
-    if let Err(error) = installer.finish_late(now) {
-        warn!(error = %p2p_sync_folder::error_chain(&error), "Cannot save replaced files as old versions yet");
-    }
-    let displaced = installer.check_displaced(Instant::now()).unwrap_or_else(|error| {
-        error!(error = %p2p_sync_folder::error_chain(&error), "Cannot check replaced files");
-        Vec::new()
-    });
-    if !displaced.is_empty() {
-        let paths = displaced.into_iter().map(|displaced| displaced.kept_at).collect();
-        let _ = events.send(DiskEvent::Displaced(paths));
+
+    /// Checks replaced files and renews the stamp, if that is due.
+    fn look_after(&mut self) {
+        if let Err(error) = self.installer.finish_late(Instant::now()) {
+            warn!(error = %p2p_sync_folder::error_chain(&error), "Cannot save replaced files as old versions yet");
+        }
+        let displaced = self
+            .installer
+            .check_displaced(Instant::now())
+            .unwrap_or_else(|error| {
+                error!(error = %p2p_sync_folder::error_chain(&error), "Cannot check replaced files");
+                Vec::new()
+            });
+        if !displaced.is_empty() {
+            let paths = displaced.into_iter().map(|displaced| displaced.kept_at).collect();
+            let _ = self.events.send(DiskEvent::Displaced(paths));
+        }
+        if self.installer.kept().may_need_maintenance() {
+            self.versions.wake_by_ref();
+        }
+        if let Err(error) = self.stamp.renew(Instant::now()) {
+            warn!(error = %p2p_sync_folder::error_chain(&error), "Cannot update the folder's stamp; a restore from backup may go undetected");
+        }
     }
 }
 
@@ -200,7 +259,8 @@ mod tests {
         let installer = Arc::new(Installer::new(dir.path(), journal.clone(), Modes::Full).unwrap());
         let (events, mut reported) = unbounded_channel();
         let stamp = FolderStamp::new(dir.path(), journal.clone());
-        let (commands, thread) = spawn(installer, Renewal::new(stamp), events).unwrap();
+        let (commands, worker) =
+            spawn(installer, Renewal::new(stamp), events, Waker::noop().clone()).unwrap();
         journal.refuse("the disk is gone");
         let entry = Entry {
             node: Node::Dir,
@@ -220,6 +280,6 @@ mod tests {
         assert!(matches!(results[0].outcome, InstallOutcome::Failed(_)));
         assert!(!dir.path().join("made").exists());
         drop(commands);
-        thread.join().unwrap();
+        worker.join();
     }
 }

@@ -17,10 +17,10 @@ mod outlet;
 mod problems;
 
 use std::collections::BTreeSet;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::thread::JoinHandle;
+use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
 
 use p2p_sync_core::engine::{FoundBy, LocalChange, LookNo, ScanNo};
@@ -35,7 +35,7 @@ use self::again::Again;
 use self::full::BETWEEN;
 use self::outlet::Outlet;
 use self::problems::Problems;
-use crate::support::memory::{REST_AFTER, give_back};
+use crate::support::worker::{self, Job, Sender, Worker};
 use crate::watcher::{FileWatcher, GONE_DELAY};
 
 /// Batches of changes under way to the engine.
@@ -110,8 +110,7 @@ pub(crate) struct ScanTask {
     pub(crate) commands: Sender<ScanCommand>,
     /// Set to make a scan end early.
     pub(crate) stop: Arc<AtomicBool>,
-    /// The thread.
-    pub(crate) thread: JoinHandle<()>,
+    pub(crate) worker: Worker,
 }
 
 /// Starts the thread.
@@ -127,20 +126,37 @@ pub(crate) fn spawn(
     unwatched: Duration,
     events: mpsc::Sender<ScanEvent>,
 ) -> std::io::Result<ScanTask> {
-    let (commands, inbox) = channel();
     let stop = Arc::new(AtomicBool::new(false));
     let mut worker = ScanWorker::new(source, rules, events, stop.clone());
     worker.first = first;
     worker.watcher = Some(watcher);
     worker.unwatched = unwatched;
-    let thread = std::thread::Builder::new()
-        .name("scan".to_owned())
-        .spawn(move || worker.run(scanner, &inbox))?;
+    let (commands, worker) = worker::start("scan", |_| Scanning(worker, scanner))?;
     Ok(ScanTask {
         commands,
         stop,
-        thread,
+        worker,
     })
+}
+
+struct Scanning(ScanWorker, Scanner);
+
+impl Job for Scanning {
+    type Command = ScanCommand;
+
+    fn step(&mut self, command: Option<ScanCommand>, inbox: &Receiver<ScanCommand>) -> ControlFlow<()> {
+        if self.0.stop.load(Ordering::Relaxed) {
+            return ControlFlow::Break(());
+        }
+        self.0.step(&mut self.1, command, inbox);
+        ControlFlow::Continue(())
+    }
+
+    fn due(&mut self) -> Option<Instant> {
+        let worker = &self.0;
+        let due = worker.full_at.min(worker.root_at);
+        Some(worker.again.next().map_or(due, |at| at.min(due)))
+    }
 }
 
 struct ScanWorker {
@@ -226,48 +242,32 @@ impl ScanWorker {
         }
     }
 
-    fn run(mut self, mut scanner: Scanner, inbox: &Receiver<ScanCommand>) {
-        let mut rest_at: Option<Instant> = None;
-        while !self.stop.load(Ordering::Relaxed) {
-            let now = Instant::now();
-            if let Some((ended, took)) = self.scanned.filter(|_| self.lacks || !scanner.is_watched()) {
-                self.full_at = self.full_at.min(ended + self.unwatched_interval(took));
+    fn step(&mut self, scanner: &mut Scanner, command: Option<ScanCommand>, inbox: &Receiver<ScanCommand>) {
+        if let Some(command) = command {
+            let asked = self.gather(std::iter::once(command).chain(inbox.try_iter().take(MAX_COMMANDS)));
+            if asked.is_awaited {
+                // No event tells of a renamed parent directory.
+                self.check_root(scanner);
             }
-            let due = self.full_at.min(self.root_at);
-            let due = self.again.next().map_or(due, |at| at.min(due));
-            let due = rest_at.map_or(due, |at| due.min(at));
-            match inbox.recv_timeout(due.saturating_duration_since(now)) {
-                Ok(command) => {
-                    let asked =
-                        self.gather(std::iter::once(command).chain(inbox.try_iter().take(MAX_COMMANDS)));
-                    if asked.is_awaited {
-                        // No event tells of a renamed parent directory.
-                        self.check_root(&scanner);
-                    }
-                    if asked.full || asked.paths.len() + asked.hints.len() > MAX_PATHS {
-                        self.full(&mut scanner, &asked.hints, inbox);
-                        self.read_again(&scanner, asked.doubted);
-                    } else {
-                        self.look_at(&scanner, asked, FoundBy::Watcher);
-                    }
-                    rest_at = Some(Instant::now() + REST_AFTER);
-                }
-                Err(RecvTimeoutError::Disconnected) => return,
-                Err(RecvTimeoutError::Timeout) => {}
+            if asked.full || asked.paths.len() + asked.hints.len() > MAX_PATHS {
+                self.full(scanner, &asked.hints, inbox);
+                self.read_again(scanner, asked.doubted);
+            } else {
+                self.look_at(scanner, asked, FoundBy::Watcher);
             }
-            if rest_at.take_if(|at| *at <= Instant::now()).is_some() {
-                give_back();
-            }
-            self.look_again(&scanner);
-            if self.root_at <= Instant::now() {
-                self.root_at = Instant::now() + ROOT_INTERVAL;
-                self.check_root(&scanner);
-                scanner.expire_snapshots();
-            }
-            self.report_looked();
-            if self.full_at <= Instant::now() {
-                self.full(&mut scanner, &BTreeSet::new(), inbox);
-            }
+        }
+        self.look_again(scanner);
+        if self.root_at <= Instant::now() {
+            self.root_at = Instant::now() + ROOT_INTERVAL;
+            self.check_root(scanner);
+            scanner.expire_snapshots();
+        }
+        self.report_looked();
+        if self.full_at <= Instant::now() {
+            self.full(scanner, &BTreeSet::new(), inbox);
+        }
+        if let Some((ended, took)) = self.scanned.filter(|_| self.lacks || !scanner.is_watched()) {
+            self.full_at = self.full_at.min(ended + self.unwatched_interval(took));
         }
     }
 

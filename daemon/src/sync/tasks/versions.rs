@@ -3,10 +3,11 @@
 //! A pass runs hourly, after files were replaced, and when a write was refused for lack of disk space.
 
 use std::io;
+use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::thread::JoinHandle;
+use std::sync::mpsc::Receiver;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::task::Waker;
 use std::time::{Duration, Instant, SystemTime};
 
 use p2p_sync_core::engine::StateView as _;
@@ -19,12 +20,13 @@ use tokio::sync::mpsc::UnboundedSender;
 use tracing::{info, warn};
 
 use crate::store::StoreView;
+use crate::support::worker::{self, Job, Sender, Worker};
 use crate::sync::api::{ControlError, PurgeCommand, VersionsBackend};
 use crate::sync::history::{Ask, LastTexts};
 
 /// The maximum time between two passes.
 const PASS_INTERVAL: Duration = Duration::from_secs(3600);
-/// The time between two checks for work.
+/// The shortest time between two checks for work.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 /// A pass lists all versions. Unless disk space is short, the next one waits this many times as long as that took.
 const REST_FACTOR: u32 = 30;
@@ -41,6 +43,7 @@ pub(crate) struct OldVersions {
     asks: UnboundedSender<Ask>,
     settings: Mutex<Maintenance>,
     stop: AtomicBool,
+    waker: OnceLock<Waker>,
 }
 
 /// The thread's handles.
@@ -48,7 +51,7 @@ pub(crate) struct OldVersions {
 pub(crate) struct VersionsTask {
     pub(crate) shared: Arc<OldVersions>,
     retention: Sender<Retention>,
-    thread: JoinHandle<()>,
+    worker: Worker,
 }
 
 impl VersionsTask {
@@ -57,12 +60,16 @@ impl VersionsTask {
         self.retention.clone()
     }
 
+    /// Returns a waker that causes a check for work.
+    pub(crate) fn waker(&self) -> Waker {
+        self.worker.waker()
+    }
+
     /// Ends the thread and waits for it.
     pub(crate) fn end(self) {
         self.shared.stop.store(true, Ordering::Relaxed);
         drop(self.retention);
-        // The thread has no result.
-        let _ = self.thread.join();
+        self.worker.join();
     }
 }
 
@@ -82,6 +89,7 @@ impl OldVersions {
             asks,
             settings: Mutex::default(),
             stop: AtomicBool::new(false),
+            waker: OnceLock::new(),
         }
     }
 
@@ -90,22 +98,33 @@ impl OldVersions {
         let mut settings = self.settings();
         (settings.retention, settings.keep_deleted, settings.is_frozen) = (retention, keep_deleted, true);
         drop(settings);
-        let (retention, changes) = channel();
         let shared = Arc::new(self);
-        let this = Arc::clone(&shared);
-        let thread = std::thread::Builder::new()
-            .name("versions".to_owned())
-            .spawn(move || this.run(&changes))?;
+        let (retention, worker) = worker::start("versions", |waker| {
+            shared.reserve.wake_on_need(waker.clone());
+            shared.waker.get_or_init(|| waker);
+            let now = Instant::now();
+            Schedule {
+                versions: Arc::clone(&shared),
+                pass_at: now,
+                rested_at: now,
+                check_at: now,
+                is_postponed: false,
+                was_frozen: true,
+            }
+        })?;
         Ok(VersionsTask {
             shared,
             retention,
-            thread,
+            worker,
         })
     }
 
     /// Suspends or resumes the automatic removal of versions.
     pub(crate) fn set_frozen(&self, is_frozen: bool) {
-        self.settings().is_frozen = is_frozen;
+        let was_frozen = std::mem::replace(&mut self.settings().is_frozen, is_frozen);
+        if let Some(waker) = self.waker.get().filter(|_| was_frozen != is_frozen) {
+            waker.wake_by_ref();
+        }
     }
 
     /// Carries out a purge in the background and reports to the engine.
@@ -139,39 +158,6 @@ impl OldVersions {
             );
         }
         Ok(outcome)
-    }
-
-    fn run(&self, changes: &Receiver<Retention>) {
-        let (mut due, mut rested) = (Instant::now(), Instant::now());
-        let mut was_frozen = true;
-        while !self.stop.load(Ordering::Relaxed) {
-            let mut job = self.settings().clone();
-            (job.reserve, job.needs) = (self.reserve.get(), self.reserve.take_needs());
-            let now = Instant::now();
-            let has_thawed = std::mem::replace(&mut was_frozen, job.is_frozen) && !job.is_frozen;
-            let is_periodic = has_thawed || due <= now;
-            if is_periodic || !job.needs.is_empty() || (rested <= now && self.installer.kept().has_grown()) {
-                let packing_time = self.maintain(&job);
-                rested =
-                    Instant::now() + (now.elapsed().saturating_sub(packing_time) * REST_FACTOR).min(MAX_REST);
-            }
-            if is_periodic {
-                due = now + PASS_INTERVAL;
-                if !job.is_frozen
-                    && let Err(error) = self.expire_texts(job.retention.keep)
-                {
-                    warn!(%error, "Cannot remove expired merge ancestors");
-                }
-            }
-            match changes.recv_timeout(CHECK_INTERVAL) {
-                Err(RecvTimeoutError::Timeout) => {}
-                Ok(retention) => {
-                    self.settings().retention = retention;
-                    due = now;
-                }
-                Err(RecvTimeoutError::Disconnected) => return,
-            }
-        }
     }
 
     /// Runs a pass and returns the time that it spent on packing.
@@ -227,6 +213,69 @@ impl OldVersions {
             path: self.installer.kept().path().to_owned(),
             source,
         }
+    }
+}
+
+/// Decides when a pass runs.
+struct Schedule {
+    versions: Arc<OldVersions>,
+    /// The next periodic pass.
+    pass_at: Instant,
+    /// The earliest pass for new versions.
+    rested_at: Instant,
+    /// The earliest check for work, and whether one was requested before then.
+    check_at: Instant,
+    is_postponed: bool,
+    was_frozen: bool,
+}
+
+impl Job for Schedule {
+    type Command = Retention;
+
+    fn step(&mut self, retention: Option<Retention>, _: &Receiver<Retention>) -> ControlFlow<()> {
+        let (versions, now) = (&*self.versions, Instant::now());
+        if versions.stop.load(Ordering::Relaxed) {
+            return ControlFlow::Break(());
+        }
+        if let Some(retention) = retention {
+            versions.settings().retention = retention;
+            (self.pass_at, self.check_at) = (now, now);
+        }
+        self.is_postponed = now < self.check_at;
+        if self.is_postponed {
+            return ControlFlow::Continue(());
+        }
+        let mut job = versions.settings().clone();
+        (job.reserve, job.needs) = (versions.reserve.get(), versions.reserve.take_needs());
+        let has_thawed = std::mem::replace(&mut self.was_frozen, job.is_frozen) && !job.is_frozen;
+        let is_periodic = has_thawed || self.pass_at <= now;
+        if is_periodic
+            || !job.needs.is_empty()
+            || (self.rested_at <= now && versions.installer.kept().has_grown())
+        {
+            let packing_time = versions.maintain(&job);
+            self.rested_at =
+                Instant::now() + (now.elapsed().saturating_sub(packing_time) * REST_FACTOR).min(MAX_REST);
+        }
+        if is_periodic {
+            self.pass_at = now + PASS_INTERVAL;
+            if !job.is_frozen
+                && let Err(error) = versions.expire_texts(job.retention.keep)
+            {
+                warn!(%error, "Cannot remove expired merge ancestors");
+            }
+        }
+        self.check_at = Instant::now() + CHECK_INTERVAL;
+        ControlFlow::Continue(())
+    }
+
+    fn due(&mut self) -> Option<Instant> {
+        let is_pending = self.is_postponed || self.versions.installer.kept().may_need_maintenance();
+        Some(if is_pending {
+            self.check_at
+        } else {
+            self.pass_at.max(self.check_at)
+        })
     }
 }
 
