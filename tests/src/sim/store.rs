@@ -1,5 +1,6 @@
 //! An in-memory store, with durable state and uncommitted batches.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 
@@ -14,6 +15,16 @@ use p2p_sync_core::tree::{Installed, Node};
 
 /// Kinds of events that are read again at start: Genesis and Admin.
 const LAST_ADMIN_KIND: u16 = 1;
+
+thread_local! {
+    static VERSION_SCANS: Cell<u64> = const { Cell::new(0) };
+}
+
+/// Returns how often this thread has read all versions of a path, in any store.
+#[must_use]
+pub fn version_scans() -> u64 {
+    VERSION_SCANS.get()
+}
 
 /// The tables; what a [`StateView`] reads.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -317,6 +328,7 @@ impl StateView for Tables {
     }
 
     fn versions_of(&self, path: &RelPath) -> Vec<Version> {
+        VERSION_SCANS.set(VERSION_SCANS.get() + 1);
         let versions = self.versions.get(path).into_iter().flatten();
         versions.map(|(_, version)| version.clone()).collect()
     }

@@ -7,7 +7,7 @@
 //! shows how much of that log its author had seen, so the cut itself counts as an end of the lock: a write whose author had seen
 //! any event beyond it is not fenced, whether or not this device has the release.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Replica;
 use super::group::Group;
@@ -22,6 +22,9 @@ use crate::ledger::{EndReason, Header, Item, LogState, Policy, VerifiedEvent};
 use crate::lock::{Claim, Resource, Token};
 use crate::rel_path::RelPath;
 use crate::time::Hlc;
+
+/// With more events than this concurrent with a lock, reading the versions of its path is likely to be cheaper.
+const MAX_CONCURRENT: u64 = 16;
 
 /// The past of an item in the last event of a log.
 pub(in crate::engine) struct Before<'l> {
@@ -71,6 +74,9 @@ impl Replica {
         before: &Before<'_>,
         cx: &mut Context<'_>,
     ) -> Option<(RelPath, bool)> {
+        if self.had_seen_all(path, before, cx.store()) {
+            return None;
+        }
         let mut versions = cx.store().versions_of(path);
         let mut met = false;
         for (dot, version) in &mut versions {
@@ -78,6 +84,22 @@ impl Replica {
         }
         let was_live = cx.store().is_live(path);
         (met && self.put_together(path, versions, &[], cx)).then(|| (path.clone(), was_live))
+    }
+
+    /// Returns `true` if a lock's holder had certainly seen all versions of a path. This reads only the events that are concurrent
+    /// with the lock. Reading all versions for each lock would make a join quadratic in the number of a file's saves.
+    fn had_seen_all(&self, path: &RelPath, before: &Before<'_>, store: Store<'_>) -> bool {
+        let is_last = |log: &LogState| log.size() == before.place.seq + 1;
+        let unseen = self.unseen_by(before.log);
+        let count: u64 = unseen.iter().map(|(_, from, to)| to - from).sum();
+        if count > MAX_CONCURRENT || !self.logs.get(&before.log.name).is_some_and(is_last) {
+            return false;
+        }
+        Resource::file(path.clone()).is_ok_and(|file| {
+            let mut written = BTreeSet::new();
+            store.collect_paths(&unseen, &file, &mut written);
+            written.is_empty()
+        })
     }
 
     /// Returns whether a grant proves a lock: its author may write there, and a majority of the voters granted it.
