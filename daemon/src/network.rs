@@ -4,8 +4,9 @@
 //! TCP, TLS and yamux; mDNS finds devices on the local network, addresses given by hand reach the rest, and
 //! members share the addresses of members. The protocols: `/p2p-sync/ledger/1` (requests about
 //! the ledger), `/p2p-sync/content/1` (streams of chunks), `/p2p-sync/delta/1` (what changed in a content),
-//! `/p2p-sync/addresses/1`, `/p2p-sync/offer/1` and gossip (hints of new events) are for members only: they are not offered to
-//! other peers (`gate`). `/p2p-sync/join/1` is open to all, within narrow limits; `/p2p-sync/lan/1` exists
+//! `/p2p-sync/addresses/1`, `/p2p-sync/offer/1`, `/p2p-sync/summary/1` and gossip (hints of new events) are for members only:
+//! they are not offered to other peers (`gate`).
+//! `/p2p-sync/join/1` is open to all, within narrow limits; `/p2p-sync/lan/1` exists
 //! only if the local network is trusted. `/p2p-sync/seen/1` is offered only by relays.
 //!
 //! A connection's permissions are fixed when it is established. When a device's membership changes, its
@@ -34,6 +35,7 @@ mod fused;
 mod gate;
 mod host;
 mod identity;
+mod keep_alive;
 mod line;
 mod links;
 mod muxer;
@@ -42,6 +44,7 @@ mod own;
 mod pace;
 mod pending;
 mod port;
+mod pulse;
 mod relays;
 mod router;
 mod routing;
@@ -80,6 +83,7 @@ pub use identity::{IdentityError, device_of, peer_of};
 pub(crate) use offers::{Offer, Received as ReceivedOffer};
 pub(crate) use port::with_port;
 pub(crate) use routing::Slot;
+pub(crate) use service::Summaries;
 pub use service::{NetworkService, REGATE_PATIENCE};
 pub use streams::{OpenError, StreamOpener};
 
@@ -176,7 +180,9 @@ pub enum NetworkEvent {
         reason: String,
     },
     /// A device is connected. Comes with its first connection, and again when `member`, `local` or `near` has become
-    /// true since, or a direct connection has replaced one through another device or the reverse; between two of them with less, there is a [`NetworkEvent::Disconnected`].
+    /// true since, or a direct connection has replaced one through another device or the reverse, or the device has
+    /// reconnected before its old connection was found dead; between two of them with less, there is a
+    /// [`NetworkEvent::Disconnected`].
     Connected {
         /// The device; proven by the handshake.
         device: DeviceId,

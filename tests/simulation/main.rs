@@ -42,6 +42,7 @@ mod recovering;
 mod recovering_key;
 mod removing;
 mod restored;
+mod scaling;
 mod scheduling;
 mod scrubbing;
 mod selecting;

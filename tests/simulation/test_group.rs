@@ -4,6 +4,7 @@
 mod events;
 mod file;
 mod installed;
+mod large;
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
@@ -93,6 +94,8 @@ pub(crate) struct TestGroup {
     pub(crate) is_silent: bool,
     pub(crate) loses_answer: LosesAnswer,
     pub(crate) forges_answer: ForgesAnswer,
+    /// Says whether a summary is lost, by sender and recipient.
+    pub(crate) loses_summary: Box<dyn FnMut(usize, usize) -> bool>,
     /// While set, responses wait here until the test delivers them.
     pub(crate) delayed_responses: Option<Vec<(usize, Input)>>,
     /// Whether devices that are connected are on the same local network.
@@ -129,6 +132,7 @@ impl TestGroup {
             is_silent: false,
             loses_answer: Box::new(|_, _| false),
             forges_answer: Box::new(|_, _| None),
+            loses_summary: Box::new(|_, _| false),
             delayed_responses: None,
             near: true,
             answers: BTreeMap::new(),
@@ -418,6 +422,7 @@ impl TestGroup {
         while let Some(output) = self.devices[index].engine.poll_output() {
             self.take(index, output);
         }
+        self.deliver_summaries(index);
     }
 
     fn take(&mut self, index: usize, output: Output) {

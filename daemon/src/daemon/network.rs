@@ -8,7 +8,7 @@ use tracing::error;
 use super::{DaemonError, Options, Shared};
 use crate::network::{
     DialLog, Duplex, Ends, NetworkCommand, NetworkConfig, NetworkEvent, NetworkHandle, NetworkService, Slot,
-    StreamOpener,
+    StreamOpener, Summaries,
 };
 use crate::sync::adapters::StreamLimits;
 
@@ -39,6 +39,10 @@ impl Prepared {
 
     pub(super) fn slot(&self) -> Slot {
         self.service.slot()
+    }
+
+    pub(super) fn summaries(&mut self) -> Summaries {
+        self.service.summaries()
     }
 
     pub(super) fn dial_log(&self) -> DialLog {

@@ -89,7 +89,7 @@ impl Running {
             let kept = opened.installer.kept();
             Ok(Arc::new(SharedStore::new(store.view()?, writer.clone(), kept)))
         };
-        let (network, network_events, opener, places, network_service) =
+        let (network, network_events, opener, places, mut network_service) =
             network::prepare(options, device, secret)?;
         network_service.slot().set_group(engine.status().group);
         let limiter = match device {
@@ -211,6 +211,7 @@ impl Running {
         let history = Arc::new(history);
         let news = ends.notifications.subscribe();
         let unasked = Unasked::start(options, &history, &mergers, news, ends.control);
+        let summaries = network_service.summaries();
         let services = Services {
             damaged_copy: opened.store.damaged_copy(),
             view: opened.store.view()?,
@@ -222,6 +223,7 @@ impl Running {
             scrubber,
             watcher: watcher.clone(),
             network: network.clone(),
+            summaries: summaries.sender,
             slot: network_service.slot(),
             peer_id,
             doors: network_service.doors(),
@@ -255,6 +257,7 @@ impl Running {
             scan: scan_events,
             hints,
             network: network_events,
+            summaries: summaries.receiver,
             fetch,
             stale,
             control: ends.control_inbox,

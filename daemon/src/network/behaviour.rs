@@ -19,7 +19,9 @@ use p2p_sync_proto::peer::v1 as wire;
 use prost::Message;
 
 use super::NetworkError;
-use super::codec::{AddressesExchange, FrameCodec, JoinExchange, LanExchange, LedgerExchange, SeenExchange};
+use super::codec::{
+    AddressesExchange, FrameCodec, JoinExchange, LanExchange, LedgerExchange, SeenExchange, SummaryExchange,
+};
 use super::convert::gossip_from_wire;
 use super::executor::Executor;
 use super::gate::Gated;
@@ -40,6 +42,8 @@ pub const CONTENT_PROTOCOL: StreamProtocol = StreamProtocol::new("/p2p-sync/cont
 /// Streams of pieces, to find out what changed in a content; members only.
 pub const DELTA_PROTOCOL: StreamProtocol = StreamProtocol::new("/p2p-sync/delta/1");
 
+/// Which members are in sync; members only.
+const SUMMARY_PROTOCOL: StreamProtocol = StreamProtocol::new("/p2p-sync/summary/1");
 /// Offers of other folders; members only.
 pub(super) const OFFER_PROTOCOL: StreamProtocol = StreamProtocol::new("/p2p-sync/offer/1");
 
@@ -66,9 +70,10 @@ pub(super) struct Behaviour {
 pub(super) struct MemberBehaviour {
     pub(super) ledger: request_response::Behaviour<FrameCodec<LedgerExchange>>,
     pub(super) addresses: request_response::Behaviour<FrameCodec<AddressesExchange>>,
+    pub(super) summaries: request_response::Behaviour<FrameCodec<SummaryExchange>>,
     pub(super) gossip: gossipsub::Behaviour,
     pub(super) streams: libp2p_stream::Behaviour,
-    identify: identify::Behaviour,
+    pub(super) identify: identify::Behaviour,
     /// Forwards connections between members.
     pub(super) relay: Toggle<relay::Behaviour>,
     /// Replaces forwarded connections by direct ones, through the routers of both sides.
@@ -107,18 +112,21 @@ pub(super) fn build_swarm(
 /// Idle connections are the normal state of a folder in sync. Strangers are closed by the service's own rule, and dead
 /// lines fail by themselves, so this is only what catches a mistake in those.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
-/// Pings have something arrive on an idle line, see [`super::line`], and keep NATs from forgetting the connection. A ping
-/// whose answer takes longer than [`PING_TIMEOUT`] is followed by another after the interval: the sum must be well
-/// below [`super::line::PATIENCE`], since on a slow and busy line they may be all that the other side receives.
-const PING_INTERVAL: Duration = Duration::from_secs(7);
-const PING_TIMEOUT: Duration = Duration::from_secs(5);
+/// libp2p's ping is here to answer older releases, which drop a silent connection. This one sends probes (`keep_alive`).
+const PING_INTERVAL: Duration = Duration::from_secs(24 * 3600);
+/// Changed addresses are pushed, so asking for them again is only a safety net.
+const IDENTIFY_INTERVAL: Duration = Duration::from_secs(6 * 3600);
+/// The heartbeat only repairs the mesh; announcements are forwarded as they arrive. libp2p's default is one second.
+const GOSSIP_HEARTBEAT: Duration = Duration::from_secs(10);
+/// The number of peers to which a device forwards announcements, at least. It accepts up to twelve.
+const GOSSIP_MESH: usize = 4;
 /// Handshakes under way at a time, each way; further ones are refused and have to be retried.
 const MAX_PENDING: u32 = 32;
 /// Connections of one peer: both sides may dial at once, directly and through others, and what a crashed peer leaves lingers
 /// until its line is dead.
 const MAX_PER_PEER: u32 = 8;
 /// Connections in all: more members than any group is meant to have.
-const MAX_CONNECTIONS: u32 = 512;
+pub(super) const MAX_CONNECTIONS: u32 = 512;
 /// Requests under way on one connection, both ways together; neither side sends more than its share, see `turns`.
 const MAX_LEDGER_STREAMS: usize = 32;
 const _: () = assert!(2 * MAX_UNDER_WAY < MAX_LEDGER_STREAMS);
@@ -130,6 +138,8 @@ const MAX_LAN_STREAMS: usize = 4;
 const MAX_SEEN_STREAMS: usize = 2;
 /// Address messages in flight on one connection; each side sends one at a time.
 const MAX_ADDRESSES_STREAMS: usize = 4;
+/// Summaries in flight on one connection; further ones are dropped.
+const MAX_SUMMARY_STREAMS: usize = 8;
 /// Bytes of a broadcast. A header that does not fit is not broadcast: gossip is a hint. Older daemons take 8 KiB, topic and
 /// lengths included.
 pub(super) const MAX_GOSSIP: usize = (8 << 10) - 64;
@@ -173,7 +183,17 @@ fn build_member_behaviour(keypair: &Keypair) -> Result<MemberBehaviour, NetworkE
         [(ADDRESSES_PROTOCOL, ProtocolSupport::Full)],
         rpc_config(MAX_ADDRESSES_STREAMS),
     );
+    let summaries = request_response::Behaviour::new(
+        [(SUMMARY_PROTOCOL, ProtocolSupport::Full)],
+        rpc_config(MAX_SUMMARY_STREAMS),
+    );
     let gossip = gossipsub::ConfigBuilder::default()
+        .heartbeat_interval(GOSSIP_HEARTBEAT)
+        .mesh_n_low(GOSSIP_MESH)
+        .mesh_n(GOSSIP_MESH)
+        // Comparing heads finds what the mesh missed, so recent announcements are not advertised as well.
+        .history_gossip(0)
+        .history_length(2)
         .validation_mode(ValidationMode::Anonymous)
         .validate_messages()
         .message_id_fn(message_id)
@@ -185,11 +205,13 @@ fn build_member_behaviour(keypair: &Keypair) -> Result<MemberBehaviour, NetworkE
     gossip.subscribe(&topic()).map_err(|_| NetworkError::Gossip)?;
     let identify = identify::Config::new("p2p-sync/1".to_owned(), keypair.public())
         .with_agent_version(concat!("p2p-sync/", env!("CARGO_PKG_VERSION")).to_owned())
+        .with_interval(IDENTIFY_INTERVAL)
         .with_push_listen_addr_updates(true)
         .with_cache_size(0);
     Ok(MemberBehaviour {
         ledger,
         addresses,
+        summaries,
         gossip,
         streams: libp2p_stream::Behaviour::new(),
         identify: identify::Behaviour::new(identify),
@@ -207,14 +229,12 @@ const MAX_CIRCUIT_TIME: Duration = Duration::from_secs(12 * 3600);
 /// In effect, a reservation lasts as long as its connection. libp2p panics if one expires while it is being renewed. Clients
 /// also reject an expiry that is in the past by their own clock.
 const RESERVATION_TIME: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
-/// Connections that one member may ask for in an hour, refused ones included: it looks for each member that is away once a
+/// Connections that one member may ask for in an hour, refused ones included: older releases look for each absent member once a
 /// minute.
 const MAX_CIRCUITS_PER_HOUR: NonZeroU32 = NonZeroU32::new(3_600).expect("3 600 is not 0");
 
 pub(super) fn ping_config() -> ping::Config {
-    ping::Config::new()
-        .with_interval(PING_INTERVAL)
-        .with_timeout(PING_TIMEOUT)
+    ping::Config::new().with_interval(PING_INTERVAL)
 }
 
 /// Returns what forwards connections between others.

@@ -8,6 +8,7 @@
 mod addresses;
 mod compression;
 mod seen;
+mod summary;
 
 use std::io;
 use std::marker::PhantomData;
@@ -26,6 +27,7 @@ pub(super) use self::addresses::{
 };
 use self::compression::{COMPRESSED, Options};
 pub(super) use self::seen::{SeenExchange, SeenQuestion};
+pub(super) use self::summary::SummaryExchange;
 use super::convert::{self, ConvertError};
 
 /// Bytes of a ledger request: one page of pushed events (1 MiB) and room for the fields around them.

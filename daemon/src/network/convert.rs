@@ -99,7 +99,7 @@ pub(super) fn at_most(field: &'static str, actual: usize, max: usize) -> Result<
     Ok(())
 }
 
-fn exact<const N: usize>(field: &'static str, bytes: &[u8]) -> Result<[u8; N], ConvertError> {
+pub(super) fn exact<const N: usize>(field: &'static str, bytes: &[u8]) -> Result<[u8; N], ConvertError> {
     bytes.try_into().map_err(|_| ConvertError::Length {
         field,
         actual: bytes.len(),

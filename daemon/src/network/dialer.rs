@@ -4,7 +4,8 @@
 //! user, from mDNS, or, of members, from earlier connections and from members (`members`). All addresses of a
 //! peer are tried together, since any of them may be dead. *Addresses* are those that the user gave without a
 //! peer id, and host names; they are dialled until they are forgotten. Each target has a back-off of its own,
-//! 1 s doubling to 60 s, with jitter. A member's is reset by a connection that lasted, and cut short by any
+//! 1 s doubling to 60 s, with jitter, and up to 5 minutes while many peers are absent.
+//! A member's is reset by a connection that lasted, and cut short by any
 //! other; a stranger's stays at its longest once it was reached, since there was nothing to exchange, and
 //! that of a peer that does not consider this device a member grows to half an hour.
 
@@ -37,6 +38,12 @@ const UNSTABLE_MAX: Duration = Duration::from_secs(4);
 /// How long the side with the greater PeerId leaves the first attempt to the other, so that rarely both dial. So does a device
 /// that was just started with those that it remembers: who runs already looks for it.
 const SECOND_SIDE_DELAY: Duration = Duration::from_secs(2);
+/// Failed attempts, about ten minutes' worth, after which a peer counts as absent.
+const ABSENT_AFTER: u32 = 16;
+/// The wait for an absent peer grows by a minute for every this many of them, and by [`MAX_ABSENT_DELAY`] at most. A device that
+/// returns dials the others itself.
+const ABSENT_PER_MINUTE: usize = 8;
+const MAX_ABSENT_DELAY: Duration = Duration::from_secs(4 * 60);
 /// Dials under way at a time; further attempts wait for their turn.
 const MAX_DIALING: usize = 16;
 /// Addresses given by hand or by tickets; further ones are refused.
@@ -301,6 +308,9 @@ impl Dialer {
         }
         if let Target::Peer(peer) = target {
             self.failed_again(peer);
+            if is_over {
+                self.delay_if_absent(&peer);
+            }
         }
         true
     }
@@ -421,6 +431,15 @@ impl Dialer {
             }
         }
         self.forget_if_useless(peer);
+    }
+
+    fn delay_if_absent(&mut self, peer: &PeerId) {
+        let is_absent = |entry: &Peer| entry.failures >= ABSENT_AFTER && entry.backoff.delay == BACKOFF_MAX;
+        let absent = self.peers.values().filter(|entry| is_absent(entry)).count();
+        if let Some(entry) = self.peers.get_mut(peer).filter(|entry| is_absent(entry)) {
+            let minutes = Duration::from_secs(60 * (absent / ABSENT_PER_MINUTE) as u64);
+            entry.backoff.due += minutes.min(MAX_ABSENT_DELAY);
+        }
     }
 
     fn forget(&mut self, peer: PeerId, source: Source, address: &Multiaddr) {

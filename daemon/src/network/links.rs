@@ -56,6 +56,8 @@ pub(super) struct PeerLinks {
     pub(super) linger_until: Option<Instant>,
     /// Whether any request was exchanged with it while it was a stranger.
     pub(super) has_spoken: bool,
+    /// Whether it has replaced its connection since the last report.
+    pub(super) has_reconnected: bool,
     /// Whether an answer was sent since its connections are of the wrong kind.
     answered: bool,
     since: Instant,
@@ -142,6 +144,7 @@ impl Links {
             regate_by: None,
             linger_until: None,
             has_spoken: false,
+            has_reconnected: false,
             answered: false,
             since: now,
             last_busy: now,

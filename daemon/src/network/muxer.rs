@@ -21,7 +21,10 @@ use libp2p::core::muxing::{StreamMuxer, StreamMuxerEvent};
 use yamux::{Connection, ConnectionError, Mode};
 
 use super::forwarded::{Watched, With};
+use super::keep_alive::KeepAlive;
 use super::pace::{MAX_PORTION, Pace};
+use super::pulse::SharedPulse;
+use super::sockets::Sockets;
 
 /// Bytes of the header of a frame.
 const HEADER: usize = 12;
@@ -45,10 +48,11 @@ pub(super) struct Muxer<C> {
     with: Option<With>,
     /// Of all streams together.
     pace: Arc<Mutex<Pace>>,
+    keep_alive: KeepAlive,
 }
 
 impl<C: AsyncRead + AsyncWrite + Unpin> Muxer<C> {
-    pub(super) fn new(connection: C, role: Endpoint) -> Self {
+    pub(super) fn new(connection: C, role: Endpoint, pulse: SharedPulse) -> Self {
         let mode = if role.is_dialer() {
             Mode::Client
         } else {
@@ -63,12 +67,19 @@ impl<C: AsyncRead + AsyncWrite + Unpin> Muxer<C> {
             ends: Vec::new(),
             with: None,
             pace: Arc::new(Mutex::new(Pace::new(Instant::now()))),
+            keep_alive: KeepAlive::new(pulse, role.is_dialer()),
         }
     }
 
     /// Has it find the streams whose bytes are forwarded.
     pub(super) fn watched(mut self, with: Option<With>) -> Self {
         self.with = with;
+        self
+    }
+
+    /// Sets the connections whose number determines how often this one is probed.
+    pub(super) fn among(mut self, sockets: Sockets) -> Self {
+        self.keep_alive.sockets = sockets;
         self
     }
 
@@ -80,7 +91,13 @@ impl<C: AsyncRead + AsyncWrite + Unpin> Muxer<C> {
         let end = Arc::default();
         self.ends.push(Arc::downgrade(&end));
         let pace = Arc::clone(&self.pace);
-        Stream { stream, end, pace }
+        let pulse = self.keep_alive.pulse.clone();
+        Stream {
+            stream,
+            end,
+            pace,
+            pulse,
+        }
     }
 
     fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Result<Stream, ConnectionError>> {
@@ -117,6 +134,7 @@ impl<C: AsyncRead + AsyncWrite + Unpin> StreamMuxer for Muxer<C> {
     }
 
     fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), ConnectionError>> {
+        self.keep_alive.pulse.lock().closing(Instant::now().into());
         let closed = self.connection.poll_close(cx);
         for end in self.ends.drain(..).filter_map(|end| end.upgrade()) {
             end.reach();
@@ -128,6 +146,8 @@ impl<C: AsyncRead + AsyncWrite + Unpin> StreamMuxer for Muxer<C> {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Result<StreamMuxerEvent, ConnectionError>> {
+        let this = &mut *self;
+        this.keep_alive.probe(&mut this.connection, cx)?;
         while let Poll::Ready(stream) = self.poll_next(cx) {
             let stream = stream?;
             if self.waiting.len() >= MAX_WAITING {
@@ -139,6 +159,7 @@ impl<C: AsyncRead + AsyncWrite + Unpin> StreamMuxer for Muxer<C> {
                 taker.wake();
             }
         }
+        self.keep_alive.schedule(cx);
         Poll::Pending
     }
 }
@@ -149,6 +170,7 @@ pub(super) struct Stream {
     stream: yamux::Stream,
     end: Arc<End>,
     pace: Arc<Mutex<Pace>>,
+    pulse: SharedPulse,
 }
 
 /// Whether the connection of a stream was closed, and who waits on the stream: reader and writer may be different tasks.
@@ -176,6 +198,9 @@ impl End {
 impl AsyncRead for Stream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut [u8]) -> Poll<io::Result<usize>> {
         let read = Pin::new(&mut self.stream).poll_read(cx, buf);
+        if let Poll::Ready(Ok(count @ 1..)) = read {
+            self.pulse.lock().used(count, false, Instant::now().into());
+        }
         if read.is_pending() && self.end.is_reached(&self.end.reader, cx) {
             return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
         }
@@ -185,12 +210,15 @@ impl AsyncRead for Stream {
 
 impl AsyncWrite for Stream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        let Self { stream, pace, .. } = &mut *self;
+        let Self {
+            stream, pace, pulse, ..
+        } = &mut *self;
         let pace = || pace.lock().unwrap_or_else(PoisonError::into_inner);
         let frame = &buf[..buf.len().min(pace().portion(Instant::now()) - HEADER)];
         let written = Pin::new(stream).poll_write(cx, frame);
         if let Poll::Ready(Ok(count)) = written {
             pace().sent(count);
+            pulse.lock().used(count, true, Instant::now().into());
         }
         if written.is_pending() && self.end.is_reached(&self.end.writer, cx) {
             return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
@@ -210,16 +238,62 @@ impl AsyncWrite for Stream {
 #[cfg(test)]
 mod tests {
     use std::future::poll_fn;
+    use std::time::Duration;
 
     use futures::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio_util::compat::TokioAsyncReadCompatExt as _;
 
     use super::*;
+    use crate::network::line::Line;
+    use crate::network::pulse::{TIMING, Timing};
+
+    /// Drives a connection as libp2p does, which drops a stream that ends before naming a protocol. Stops when `is_done`.
+    async fn drive<C: AsyncRead + AsyncWrite + Unpin>(
+        muxer: &mut Muxer<C>,
+        mut is_done: impl FnMut() -> bool,
+    ) -> Result<(), ConnectionError> {
+        poll_fn(|cx| {
+            let _pending = Pin::new(&mut *muxer).poll(cx)?;
+            while Pin::new(&mut *muxer).poll_inbound(cx)?.is_ready() {}
+            if is_done() {
+                Poll::Ready(Ok(()))
+            } else {
+                Poll::Pending
+            }
+        })
+        .await
+    }
+
+    #[tokio::test]
+    async fn every_probe_is_answered_and_a_silent_peer_is_dropped_after_a_write() {
+        for is_silent in [false, true] {
+            let busy = Duration::from_millis(20);
+            let patience = if is_silent { 3 * busy } else { TIMING.patience };
+            let pulse = SharedPulse::new(Timing { busy, patience });
+            let (near, far) = tokio::io::duplex(1 << 16);
+            let line = Line::new(near.compat(), pulse.clone(), Arc::default());
+            let mut near = Muxer::new(line, Endpoint::Dialer, pulse.clone());
+            let mut far = Muxer::new(far.compat(), Endpoint::Listener, SharedPulse::new(TIMING));
+            if is_silent {
+                let opened = poll_fn(|cx| Pin::new(&mut near).poll_outbound(cx)).await;
+                opened.unwrap().write_all(b"lock").await.unwrap();
+                assert!(drive(&mut near, || false).await.is_err());
+                continue;
+            }
+            tokio::spawn(async move { drive(&mut far, || false).await });
+            for _ in 0..3 {
+                pulse.lock().used(1 << 20, true, Instant::now().into());
+                let is_waiting = || pulse.lock().end().is_some();
+                drive(&mut near, is_waiting).await.unwrap();
+                drive(&mut near, || !is_waiting()).await.unwrap();
+            }
+        }
+    }
 
     #[tokio::test]
     async fn on_a_slow_line_a_message_waits_for_little_of_a_file() {
         let (near, far) = tokio::io::duplex(100);
-        let mut muxer = Muxer::new(near.compat(), Endpoint::Dialer);
+        let mut muxer = Muxer::new(near.compat(), Endpoint::Dialer, SharedPulse::new(TIMING));
         let mut file = poll_fn(|cx| Pin::new(&mut muxer).poll_outbound(cx))
             .await
             .unwrap();
@@ -238,7 +312,7 @@ mod tests {
     #[tokio::test]
     async fn who_waits_on_a_stream_learns_that_this_side_closes_the_connection() {
         let (near, _far) = tokio::io::duplex(1 << 20);
-        let mut muxer = Muxer::new(near.compat(), Endpoint::Dialer);
+        let mut muxer = Muxer::new(near.compat(), Endpoint::Dialer, SharedPulse::new(TIMING));
         let opened = poll_fn(|cx| Pin::new(&mut muxer).poll_outbound(cx)).await;
         let (mut reader, mut writer) = opened.unwrap().split();
         let reading = tokio::spawn(async move { reader.read(&mut [0]).await });

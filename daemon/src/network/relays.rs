@@ -29,6 +29,9 @@ const SECOND_SIDE_HEAD_START: Duration = Duration::from_secs(4);
 /// The waits between two searches for a device.
 const FIRST_WAIT: Duration = Duration::from_secs(2);
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
+/// The longest wait is multiplied by the number of absent devices, up to this many, so that their searches together cost no more
+/// than one a minute. A device that returns searches for the others itself.
+const MAX_WAIT_FACTOR: u32 = 30;
 /// The waits before a helper is asked again that refused a place: it may be an older version, or not want to forward.
 const FIRST_REFUSAL: Duration = Duration::from_secs(5);
 const LONGEST_REFUSAL: Duration = Duration::from_secs(3600);
@@ -187,12 +190,14 @@ impl Relays {
             }
         }
         self.helpers = present;
+        let absent = u32::try_from(missing.len()).unwrap_or(u32::MAX);
+        let longest = LONGEST_WAIT * absent.min(MAX_WAIT_FACTOR);
         let mut found = Vec::new();
         for (peer, search) in &mut self.searches {
             if search.until > now || found.len() == MAX_SEARCHES || helpers.is_empty() {
                 continue;
             }
-            search.begin(now, LONGEST_WAIT);
+            search.begin(now, longest);
             let members = helpers.iter().filter(|helper| helper.kind != Kind::Relay);
             let asked = all_relays(helpers).chain(nearest(*peer, members, ASKED));
             found.push((*peer, asked.collect()));
@@ -327,6 +332,20 @@ mod tests {
         let listener = relays.places.values().next().unwrap().listener;
         assert_eq!(relays.closed(listener, now), Some((helpers[0].peer, true)));
         assert_eq!(relays.to_reserve(&helpers, now).len(), 1);
+    }
+
+    #[test]
+    fn many_absent_devices_cost_few_more_searches_than_one() {
+        let mut relays = Relays::new(PeerId::random());
+        let (helpers, start) = (helpers(4, Kind::Far), Instant::now());
+        let missing = (0..45).map(|_| PeerId::random()).collect();
+        let due = |tick: u32| {
+            relays
+                .searches_due(&missing, &helpers, start + SECOND * 5 * tick)
+                .len()
+        };
+        let second_hour: usize = (0..1_440).map(due).collect::<Vec<_>>()[720..].iter().sum();
+        assert!((45..=135).contains(&second_hour), "{second_hour}");
     }
 
     #[test]

@@ -9,10 +9,13 @@ mod moving;
 mod outbound;
 mod relaying;
 mod sharing;
+mod summaries;
+mod ticks;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::future::poll_fn;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use futures::{StreamExt, stream};
 use libp2p::{Multiaddr, PeerId, Stream, Swarm, relay};
@@ -20,10 +23,12 @@ use p2p_sync_core::engine::{Request, RequestId};
 use p2p_sync_core::ids::{DeviceId, GroupId};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::time::Instant;
 
 use self::dialing::Lookup;
 use self::sharing::Sharing;
+pub(crate) use self::summaries::Summaries;
+use self::ticks::Ticks;
 use super::behaviour::{Behaviour, CONTENT_PROTOCOL, DELTA_PROTOCOL, OFFER_PROTOCOL, build_swarm};
 use super::book::Book;
 use super::codec::LanQuestion;
@@ -32,6 +37,7 @@ use super::executor::Executor;
 use super::forwarded::{Around, Forwarding};
 use super::host::{Attachment, Host, HostConfig, HostState, HostTask};
 use super::identity::{keypair_of, peer_of};
+use super::line::Alarm;
 use super::links::{Links, Reported};
 use super::offers::{self, Received};
 use super::own::OwnAddresses;
@@ -55,8 +61,6 @@ pub const REGATE_PATIENCE: Duration = Duration::from_secs(5);
 /// A connection is not closed sooner than this after an answer was sent: when the end of the connection arrives
 /// together with the answer, libp2p drops the answer unread.
 const ANSWER_LINGER: Duration = Duration::from_millis(500);
-/// Strangers and questions to the local network are looked after this often.
-const TICK: Duration = Duration::from_secs(1);
 /// A device of the trusted local network that is no member is asked this often for its group.
 const LAN_QUESTION_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -90,6 +94,8 @@ pub struct NetworkService {
     dialer: Dialer,
     dial_log: DialLog,
     sharing: Sharing,
+    summaries: Summaries,
+    ticks: Ticks,
     book: Option<Book>,
     lookups: JoinSet<Lookup>,
     links: Links,
@@ -185,6 +191,8 @@ impl NetworkService {
             dialer,
             dial_log: DialLog::default(),
             sharing: Sharing::default(),
+            summaries: Summaries::pair().0,
+            ticks: Ticks::new(Instant::now(), SystemTime::now()),
             book: None,
             lookups: JoinSet::new(),
             links: Links::default(),
@@ -298,12 +306,12 @@ impl NetworkService {
     }
 
     async fn run_loop(&mut self) {
-        let mut tick = tokio::time::interval(TICK);
         let events = self.events.clone();
-        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut tick = Alarm::default();
         loop {
             let regate = self.links.next_regate();
             let due = self.dialer.next_due().into_iter().chain(regate).min();
+            let next_tick = self.ticks.next();
             let is_drained = self.backlog.is_empty();
             tokio::select! {
                 biased;
@@ -316,8 +324,12 @@ impl NetworkService {
                     (Ok(_), None) => {}
                     (Err(_), _) => return,
                 },
-                _ = tick.tick() => self.handle_tick(),
+                () = poll_fn(|cx| tick.poll_at(Some(next_tick), cx)) => {
+                    self.handle_tick();
+                    continue;
+                }
                 () = sleep_until(due) => self.handle_due(),
+                Some((to, summary)) = self.summaries.receiver.recv() => self.send_summary(&to, summary),
                 Ok(()) = self.host.changed(), if is_drained => {
                     let state = self.host.borrow_and_update().clone();
                     self.handle_host(state);
@@ -326,6 +338,7 @@ impl NetworkService {
                 Some((peer, stream)) = self.streams.recv(), if is_drained => self.handle_stream(peer, stream),
                 event = self.swarm.select_next_some(), if is_drained => self.handle_swarm_event(event),
             }
+            self.ticks.note_activity();
         }
     }
 
@@ -360,6 +373,8 @@ impl NetworkService {
             .filter(|peer| *peer != local)
             .collect();
         let now = Instant::now();
+        // The time that a former member has left as a stranger starts now, not at the last tick.
+        self.close_expired_strangers(now);
         self.slot.set_members(peers.clone());
         self.dialer.set_members(peers.clone(), now);
         let changed = self.swarm.behaviour_mut().members.set_members(peers);
@@ -411,8 +426,7 @@ impl NetworkService {
         self.dial_due(now);
     }
 
-    fn handle_tick(&mut self) {
-        let now = Instant::now();
+    fn close_expired_strangers(&mut self, now: Instant) {
         let members = &self.swarm.behaviour().members;
         let pending = &self.pending;
         let relays = self.relays.as_ref();
@@ -425,6 +439,15 @@ impl NetworkService {
             tracing::debug!(%peer, "Closing an idle connection to a non-member");
             self.close_all(&peer);
         }
+    }
+
+    fn handle_tick(&mut self) {
+        let now = Instant::now();
+        if self.ticks.tick(now, SystemTime::now()) {
+            // Peers drop their connections while this machine is suspended. Sending anything finds that out.
+            self.push_addresses();
+        }
+        self.close_expired_strangers(now);
         self.dialer.set_lobby(self.slot.is_lobby());
         self.relay_tick(now);
         self.publish_doors();
@@ -476,7 +499,7 @@ impl NetworkService {
             ..current
         };
         let address = link.address.to_string();
-        if entry.reported == Some(current) {
+        if !std::mem::take(&mut entry.has_reconnected) && entry.reported == Some(current) {
             return;
         }
         entry.reported = Some(current);

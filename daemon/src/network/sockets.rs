@@ -43,6 +43,15 @@ impl Sockets {
         });
     }
 
+    /// Returns the number of open connections.
+    pub(super) fn count(&self) -> usize {
+        let sockets = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        sockets
+            .iter()
+            .filter(|socket| socket.cut.strong_count() > 0)
+            .count()
+    }
+
     /// Ends all lines from an address of this machine.
     pub(super) fn cut_from(&self, local: IpAddr) {
         self.cut(|socket| socket.local == local);

@@ -32,7 +32,7 @@ use super::routing::Arrival;
 use super::short_queue::ShortQueue;
 use super::upgrade::{Raw, Upgrader};
 
-/// How long sent bytes may stay unacknowledged, whatever arrives. Longer than [`super::line::PATIENCE`], since the kernel
+/// How long sent bytes may stay unacknowledged, whatever arrives. Longer than [`super::pulse::Timing::patience`], since the kernel
 /// counts from the first retransmission, and a lossy link retransmits for a while.
 const UNACKNOWLEDGED: Duration = Duration::from_secs(30);
 /// How long dialling and the handshakes may take.

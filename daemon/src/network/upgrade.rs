@@ -17,8 +17,9 @@ use multistream_select::{Negotiated, Version, dialer_select_proto, listener_sele
 
 use super::forwarded::{Forwarding, With};
 use super::identity::device_of;
-use super::line::{Line, PATIENCE};
+use super::line::Line;
 use super::muxer::{Muxer, YAMUX};
+use super::pulse::{SharedPulse, TIMING};
 use super::routing::{Arrival, Outcome, Routing, Selector, Slot, SlotId};
 use super::secure::{NAMES, Secure, Secured, TLS_WITH_SELECTOR};
 use super::sockets::{Cut, Sockets};
@@ -100,8 +101,9 @@ impl Upgrader {
             Owner::Relay => &NAMES[1..],
             Owner::Folder(_) | Owner::Port(_) => &NAMES[..],
         };
-        let (name, socket) =
-            negotiate(Line::new(raw.socket, PATIENCE, Arc::clone(&cut)), names, role).await?;
+        let pulse = SharedPulse::new(TIMING);
+        let line = Line::new(raw.socket, pulse.clone(), Arc::clone(&cut));
+        let (name, socket) = negotiate(line, names, role).await?;
         let (peer, mut socket) = self.secure.clone().handshake(socket, name, role).await?;
         let has_selector = name == TLS_WITH_SELECTOR;
         let other = match (&self.owner, role) {
@@ -120,7 +122,7 @@ impl Upgrader {
             )),
         };
         let (_, socket) = negotiate(socket, &[YAMUX], role).await?;
-        let muxer = Muxer::new(socket, role);
+        let muxer = Muxer::new(socket, role, pulse);
         let arrival = Arrival {
             connection: Upgraded { peer, muxer },
             endpoint,
@@ -146,7 +148,8 @@ impl Upgrader {
             device,
             forwarding: self.forwarding.clone(),
         });
-        (peer, StreamMuxerBox::new(muxer.watched(with)))
+        let muxer = muxer.watched(with).among(self.sockets.clone());
+        (peer, StreamMuxerBox::new(muxer))
     }
 }
 

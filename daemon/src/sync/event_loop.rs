@@ -278,6 +278,9 @@ impl EventLoop {
                     let Some(event) = event else { return Err(LoopError::ServiceEnded("network")) };
                     self.network(event)?;
                 }
+                Some((from, summary)) = channels.summaries.recv(), if may_listen => {
+                    self.with_engine(|engine, now, view| engine.handle_summary(from, &summary, now, view))?;
+                }
                 hint = channels.hints.next() => self.hint(hint)?,
                 Some(event) = channels.scan.recv(), if may_scan => self.scan(event)?,
                 Some(done) = channels.scrubbed.recv() => self.scrubbed(done)?,
@@ -329,6 +332,10 @@ impl EventLoop {
         self.feed_rules();
         while let Some(output) = self.engine.poll_output() {
             self.output(output)?;
+        }
+        while let Some(summary) = self.engine.poll_summary() {
+            // Summaries are hints.
+            let _dropped = self.services.summaries.try_send(summary);
         }
         self.steer_transfers();
         self.drain_merges();

@@ -10,3 +10,4 @@ pub(super) mod recovery;
 mod repositories;
 mod scrub;
 mod selection;
+mod summaries;

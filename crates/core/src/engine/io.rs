@@ -20,7 +20,7 @@ pub use self::members::{
 };
 pub use self::message::{
     FileAt, GossipMessage, Head, Here, Lacks, MAX_FILES_ASKED, MAX_PAGE_BYTES, MAX_PRESENT_BYTES,
-    MAX_PUSH_BYTES, Redeem, RefuseReason, Request, Response,
+    MAX_PUSH_BYTES, Redeem, RefuseReason, Request, Response, Summary,
 };
 pub use self::mode::{FolderMode, ParseModeError, RECEIVE_ONLY_LOCAL, SEND_ONLY_DIFFERS};
 pub use self::pairing::{JoinRequest, LanDevice, PairCode, PairCommand, PairError, PairReply};

@@ -14,6 +14,7 @@ pub(super) mod members;
 pub(super) mod pace;
 pub(super) mod publishing;
 pub(super) mod restore;
+pub(super) mod summaries;
 mod waiting;
 
 use std::collections::BTreeMap;
@@ -23,6 +24,7 @@ use self::lacking::LackReports;
 use self::limits::Limits;
 use self::members::ChoiceNo;
 use self::pace::{GOSSIP_GRACE, PageSize};
+use self::summaries::{Confirmations, Summaries};
 use crate::engine::context::Context;
 use crate::engine::folder::{Folder, Phase};
 use crate::engine::io::{
@@ -51,6 +53,7 @@ pub(super) struct Peer {
     pub(super) sent_digest: Option<[u8; 32]>,
     /// The digest that this peer last sent in [`Request::InSync`].
     pub(super) received_digest: Option<[u8; 32]>,
+    pub(super) confirmations: Confirmations,
     pub(super) in_sync: bool,
     /// Whether it has reported that it leaves out whole directories.
     pub(super) leaves_out: bool,
@@ -108,6 +111,9 @@ pub(super) struct Peers {
     pub(super) pulled: bool,
     /// Until when this device waits for members that are not connected (`state`).
     pub(super) connect_deadline: Option<BootInstant>,
+    /// The number of comparisons of heads that were due since all members confirmed the current heads.
+    idle_rounds: u32,
+    summaries: Summaries,
     limits: Limits,
     pub(super) lack_reports: LackReports,
     questions: Questions,
@@ -147,7 +153,7 @@ impl Peers {
 
     /// Returns whether a peer has reported that it holds all content named by this device's heads.
     pub(super) fn holds_all(&self, peer: &Peer) -> bool {
-        peer.received_digest.is_some() && peer.received_digest == self.digest
+        self.digest.is_some() && [peer.received_digest, peer.confirmations.summarized].contains(&self.digest)
     }
 
     pub(super) fn is_pushing(&self) -> bool {
@@ -161,17 +167,20 @@ impl Peers {
     /// Invalidates the cached digest of all heads.
     pub(super) fn heads_moved(&mut self) {
         self.digest = None;
+        self.idle_rounds = 0;
     }
 
     /// Resets what was exchanged about a group that this device leaves; the connections stay until the network closes them.
     pub(super) fn forget_group(&mut self) {
         self.requests.clear();
         self.questions = Questions::default();
+        self.summaries = Summaries::default();
         for peer in self.map.values_mut() {
             peer.pulling = false;
             peer.pushes = 0;
             peer.sent_digest = None;
             peer.received_digest = None;
+            peer.confirmations = Confirmations::default();
             peer.in_sync = false;
             peer.lacks = None;
             peer.ask_at = None;
@@ -199,6 +208,7 @@ impl Peers {
         // A handshake cannot continue on the next connection, and must not keep a new one from starting.
         self.requests
             .retain(|_, (to, asked)| *to != device || !matches!(asked, Asked::Hello | Asked::Redeem));
+        self.summaries.disconnected(&device);
         if self.map.remove(&device).is_some() && merge.replica.is_member(&device) {
             cx.notify(Notification::PeerDisconnected { device });
         }
@@ -261,8 +271,9 @@ impl Peers {
         }
     }
 
-    /// Reports to each member, once per digest, that this device holds all content named by its heads.
+    /// Reports to the members, once per digest, that this device holds all content named by its heads.
     pub(super) fn announce_in_sync(&mut self, merge: &Merge, folder: &Folder, cx: &mut Context<'_>) {
+        self.collect_confirmations(merge, cx.now.boot);
         if folder.phase != Phase::Running
             || folder.halted
             || folder.work.outstanding() > 0
@@ -276,12 +287,14 @@ impl Peers {
             self.announce_again();
         }
         let digest = self.digest(merge);
+        self.summaries.announce(digest, cx.now.boot);
         let outdated: Vec<DeviceId> = self
             .map
             .iter()
             .filter(|(device, peer)| {
                 peer.caught_up && peer.sent_digest != Some(digest) && merge.replica.is_member(device)
             })
+            .filter(|(device, peer)| self.reports_to(device, peer, merge))
             .map(|(device, _)| *device)
             .collect();
         for device in outdated {

@@ -22,6 +22,24 @@ fn an_address_is_dialled_at_once_and_then_ever_more_rarely() {
 }
 
 #[test]
+fn many_absent_peers_are_dialled_every_few_minutes_until_the_network_changes() {
+    let (mut dialer, start) = (Dialer::new(peer(1), 7), Instant::now());
+    for byte in 2..47 {
+        dialer.add_given(of(peer(byte), 1), start);
+    }
+    let (hour, mut in_second_hour) = (Duration::from_secs(3_600), 0);
+    while let Some(now) = dialer.next_due().filter(|due| *due < start + 2 * hour) {
+        let connection = ConnectionId::new_unchecked(0);
+        dialer.started(&dialer.due(now)[0], connection);
+        dialer.failed(connection, now);
+        in_second_hour += usize::from(now >= start + hour);
+    }
+    assert!((45 * 11..=45 * 13).contains(&in_second_hour), "{in_second_hour}");
+    dialer.wake(start + 2 * hour);
+    assert_eq!(dialer.due(start + 2 * hour).len(), MAX_DIALING);
+}
+
+#[test]
 fn the_greater_peer_leaves_the_first_attempt_to_the_smaller() {
     let (small, great) = (peer(1).min(peer(2)), peer(1).max(peer(2)));
     let now = Instant::now();

@@ -38,6 +38,18 @@ impl NetworkService {
             self.swarm.add_external_address(new.clone());
             self.emit(NetworkEvent::Listening(new));
         }
+        self.push_addresses();
+    }
+
+    /// Sends this device's addresses to all connected members. libp2p does that by itself only when a listener changes.
+    pub(super) fn push_addresses(&mut self) {
+        let peers = self.open.borrow().clone();
+        self.swarm
+            .behaviour_mut()
+            .members
+            .inner_mut()
+            .identify
+            .push(peers);
     }
 
     /// Tells hole punching at which address others see this device.

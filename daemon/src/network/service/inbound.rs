@@ -87,6 +87,7 @@ impl NetworkService {
                 self.handle_rpc(Rpc::Ledger, event);
             }
             BehaviourEvent::Members(MemberBehaviourEvent::Addresses(event)) => self.handle_addresses(event),
+            BehaviourEvent::Members(MemberBehaviourEvent::Summaries(event)) => self.handle_summary(event),
             BehaviourEvent::Members(MemberBehaviourEvent::Gossip(event)) => self.handle_gossip(event),
             BehaviourEvent::Members(MemberBehaviourEvent::Identify(event)) => self.handle_identify(event),
             BehaviourEvent::Members(MemberBehaviourEvent::Streams(())) => {}
@@ -100,7 +101,6 @@ impl NetworkService {
             BehaviourEvent::Seen(event) => self.handle_seen(event),
             BehaviourEvent::Join(event) => self.handle_rpc(Rpc::Join, event),
             BehaviourEvent::Lan(event) => self.handle_lan(event),
-            // Its bytes are what counts, see `line`.
             BehaviourEvent::Ping(_) => {}
             BehaviourEvent::Limits(never) => match never {},
         }

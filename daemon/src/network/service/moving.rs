@@ -71,7 +71,12 @@ impl NetworkService {
                 TOGETHER
             }
         };
-        for address in self.links.older_than(peer, age, now) {
+        let older = self.links.older_than(peer, age, now);
+        if let Some(entry) = self.links.get_mut(peer) {
+            // The peer has forgotten what it was told on the old connection, so the engine must start over too.
+            entry.has_reconnected |= !older.is_empty();
+        }
+        for address in older {
             tracing::debug!(%peer, %address, "The peer reconnected; closing the old connection");
             if let Some(socket) = socket_of(&address) {
                 self.sockets.cut_to(socket);

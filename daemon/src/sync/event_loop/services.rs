@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::sync::mpsc::Sender as StdSender;
 
 use p2p_sync_core::engine::merging::MergeRecord;
-use p2p_sync_core::engine::{BatchNo, Notification};
+use p2p_sync_core::engine::{BatchNo, Notification, Summary};
+use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::journal::JournalService;
 use tokio::sync::{broadcast, mpsc, watch};
@@ -31,6 +32,7 @@ pub(crate) struct Channels {
     pub(crate) scan: mpsc::Receiver<ScanEvent>,
     pub(crate) hints: Hints,
     pub(crate) network: mpsc::Receiver<NetworkEvent>,
+    pub(crate) summaries: mpsc::Receiver<(DeviceId, Summary)>,
     pub(crate) fetch: mpsc::Receiver<FetchEvent>,
     pub(crate) stale: mpsc::UnboundedReceiver<RelPath>,
     pub(crate) control: mpsc::Receiver<ControlCommand>,
@@ -55,6 +57,7 @@ pub(crate) struct Services {
     pub(crate) scrubber: Scrubber,
     pub(crate) watcher: Arc<FileWatcher>,
     pub(crate) network: mpsc::UnboundedSender<NetworkCommand>,
+    pub(crate) summaries: mpsc::Sender<(DeviceId, Summary)>,
     /// The folder's place at the device's port.
     pub(crate) slot: Slot,
     pub(crate) peer_id: String,

@@ -9,6 +9,7 @@ use crate::engine::io::{
     InboundId, MAX_PAGE_BYTES, Notification, RefuseReason, Request, RequestFailed, RequestId, Response,
 };
 use crate::engine::peers::pace::{FORKED_ROUND, PENALTY, PageSize};
+use crate::engine::peers::summaries::Confirmations;
 use crate::engine::peers::{Asked, Peer, Place, voted};
 use crate::engine::replica::accept::Refused;
 use crate::ids::DeviceId;
@@ -177,6 +178,7 @@ impl Parts {
             pushes: 0,
             sent_digest: None,
             received_digest: None,
+            confirmations: Confirmations::default(),
             in_sync: false,
             leaves_out: false,
             lacks: None,

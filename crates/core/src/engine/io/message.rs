@@ -118,6 +118,16 @@ impl Request {
     }
 }
 
+/// Lists the members that have sent [`Request::InSync`] to the sender, so that in a large group they need not all report to each
+/// other. An empty list says only that the sender accepts summaries. Members only.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Summary {
+    /// The digest that they reported.
+    pub digest: [u8; 32],
+    /// The members.
+    pub devices: Vec<ShortId>,
+}
+
 /// A file in the folder, by its path and its content.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FileAt {

@@ -170,6 +170,12 @@ impl Peers {
                 );
             }
         }
+        // Gossip repeats each announcement several times per member, which is wasted if all of them got the event itself.
+        let reaches_all = event.len() <= MAX_PUSH_BYTES
+            && (merge.replica.other_members()).all(|device| members.binary_search(&device).is_ok());
+        if reaches_all && self.is_large_group() {
+            return;
+        }
         let message = GossipMessage::EventAnnounced {
             author: header.author,
             seq: header.seq,

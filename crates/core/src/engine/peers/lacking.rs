@@ -41,6 +41,7 @@ impl Peers {
         if let Some(peer) = self.map.get_mut(device) {
             peer.lacks = Some(lacks);
             peer.received_digest = None;
+            peer.confirmations.summarized = None;
             peer.in_sync = false;
         }
     }
@@ -70,10 +71,12 @@ impl Peers {
         self.lack_reports.at = None;
         self.lack_reports.sent = Some(folder.work.amount());
         let (digest, lacks) = (self.digest(merge), folder.work.lacking());
-        let connected = self.map.keys().copied();
-        let members: Vec<DeviceId> = connected
-            .filter(|device| merge.replica.is_member(device))
-            .collect();
+        // A report that withdraws a confirmation goes to all members, since a summary may have passed that on.
+        let withdraws = self.summaries.has_announced(digest);
+        let members = self.connected().filter(|(device, peer)| {
+            merge.replica.is_member(device) && (withdraws || self.reports_to(device, peer, merge))
+        });
+        let members: Vec<DeviceId> = members.map(|(device, _)| *device).collect();
         for device in members {
             if let Some(peer) = self.map.get_mut(&device) {
                 // When nothing is lacking any more, `InSync` must be sent again, even if the digest has not changed.

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::Peers;
+use super::{Peer, Peers};
 use crate::engine::context::Context;
 use crate::engine::io::{MAX_PAGE_BYTES, Notification};
 use crate::engine::merge::Merge;
@@ -21,6 +21,10 @@ pub(in crate::engine) const FORKED_ROUND: Duration = Duration::from_secs(5);
 pub(super) const GOSSIP_GRACE: Duration = Duration::from_millis(500);
 /// The number of refusals as a non-member after which a peer rarely gets requests.
 const REFUSALS: u32 = 5;
+/// While all members have confirmed the current heads, only one in this many comparisons is made.
+const IDLE_ROUNDS: u32 = 10;
+/// The number of comparisons that a small group makes before it starts to skip them.
+const FIRST_ROUNDS: u32 = 2;
 /// The delay before a peer that sent nothing usable gets another request.
 pub(in crate::engine) const PENALTY: Duration = Duration::from_secs(60);
 
@@ -64,6 +68,7 @@ impl Peers {
         asks.chain(round)
             .chain(quiet)
             .chain(self.lack_reports.deadline())
+            .chain(self.summaries.deadline())
             .min()
     }
 
@@ -104,8 +109,27 @@ impl Peers {
         floor.is_some_and(|floor| now.boot < floor)
     }
 
-    /// Compares heads with `count` members, chosen at random; with fewer if fewer can be asked.
+    /// Counts a comparison of heads that is due, and returns whether it can be skipped. A peer with further events has no
+    /// confirmation of its heads from this device, so it skips none of its own comparisons.
+    fn skips_round(&mut self, merge: &Merge) -> bool {
+        let is_idle = |(device, peer): (&DeviceId, &Peer)| {
+            !merge.replica.is_member(device) || (peer.caught_up && self.holds_all(peer))
+        };
+        // A confirmation from a device whose log forked speaks for only one of the machines that share its key.
+        if !merge.replica.forks.is_empty() || !self.connected().all(is_idle) {
+            self.idle_rounds = 0;
+            return false;
+        }
+        self.idle_rounds = self.idle_rounds.wrapping_add(1);
+        (self.is_large_group() || self.idle_rounds > FIRST_ROUNDS)
+            && !self.idle_rounds.is_multiple_of(IDLE_ROUNDS)
+    }
+
+    /// Compares heads with `count` members, chosen at random; with fewer if fewer can be asked, and rarely in an idle group.
     pub(in crate::engine) fn ask_neighbours(&mut self, count: usize, merge: &Merge, cx: &mut Context<'_>) {
+        if self.skips_round(merge) {
+            return;
+        }
         let devices = self.map.keys();
         let may_ask = |device: &&DeviceId| merge.replica.is_member(device) && !self.is_paused(device, cx.now);
         let mut members: Vec<DeviceId> = devices.filter(may_ask).copied().collect();

@@ -1,0 +1,59 @@
+//! Builds large groups without the cost of joining one by one, and delivers summaries.
+
+use p2p_sync_core::access::{GrantFlags, Role, Scopes};
+use p2p_sync_core::engine::{Input, SyncEngine};
+use p2p_sync_core::ledger::{EventKind, Grant, GrantVia, Item};
+
+use super::{TestDevice, TestGroup, device};
+
+impl TestGroup {
+    /// Returns `count` editors that have the same ledger and are not connected. The founder is offline.
+    pub(crate) fn large(count: usize) -> Self {
+        let mut group = Self::pair();
+        let new = |number: usize| {
+            let mut new = device(u8::MAX, false);
+            new.config.secret[..8].copy_from_slice(&(number as u64).to_be_bytes());
+            new.config.seed = new.config.secret;
+            new.engine = SyncEngine::new(new.config.clone(), new.store.recover());
+            new
+        };
+        let mut devices: Vec<TestDevice> = (0..count).map(new).collect();
+        for new in &devices {
+            let grant = Item::Grant(Grant {
+                device: new.id(),
+                role: Role::Editor,
+                name: String::new(),
+                via: GrantVia::Author,
+                scopes: Scopes::whole(),
+                flags: GrantFlags::default(),
+                person: None,
+            });
+            group.forge(0, EventKind::Admin, vec![grant], None, &[1]);
+        }
+        for new in &mut devices {
+            new.store.restore(group.devices[1].store.durable().clone());
+            new.engine = SyncEngine::new(new.config.clone(), new.store.recover());
+            // Otherwise each device would first advertise its capabilities in an event, which all others verify.
+            new.engine.emulate_release([]);
+        }
+        group.devices = devices;
+        for index in 0..count {
+            group.tell(index, Input::Start { installs: vec![] });
+        }
+        group
+    }
+
+    pub(super) fn deliver_summaries(&mut self, sender: usize) {
+        while let Some((to, summary)) = self.devices[sender].engine.poll_summary() {
+            let (from, now) = (self.devices[sender].id(), self.now());
+            let recipient = self.devices.iter().position(|device| device.id() == to);
+            if let Some(index) = recipient.filter(|index| !(self.loses_summary)(sender, *index)) {
+                let device = &mut self.devices[index];
+                device
+                    .engine
+                    .handle_summary(from, &summary, now, device.store.durable());
+                self.drain(index);
+            }
+        }
+    }
+}
