@@ -4,11 +4,13 @@
 mod changes;
 mod contender;
 mod folders;
+mod groups;
 mod locks;
 mod p2p_sync;
 mod picture;
 mod report;
 mod rsync;
+mod slow_link;
 mod stream;
 mod syncthing;
 mod tiny;
@@ -33,7 +35,7 @@ pub struct Options {
     /// Do less: 1 GiB, 20 000 files, 20 rounds, instead of 4 GiB, 50 000 files, 200 rounds
     #[arg(long)]
     pub quick: bool,
-    /// Measure only this; can be given more than once. `tiny`, `start`, `locks`, `together` and `folders` are measured only if they are given
+    /// Measure only this; can be given more than once. Default: large, tree, latency and changes
     #[arg(long, value_enum, value_name = "WORK")]
     pub work: Vec<Work>,
     /// Measure so many times, with the programs in turns, and show the run with the median time
@@ -58,6 +60,12 @@ pub struct Options {
     /// Measure `rsync --fsync` too, whose files are on the disk when it ends, as those of p2p-sync are
     #[arg(long)]
     pub with_rsync_fsync: bool,
+    /// Measure `rsync -z` too, which compresses
+    #[arg(long)]
+    pub with_rsync_z: bool,
+    /// The sizes of the groups for `--work group`
+    #[arg(long, value_name = "N", value_delimiter = ',', default_value = "5,50", value_parser = clap::value_parser!(u16).range(2..))]
+    pub devices: Vec<u16>,
     /// Measure a bare stream too, with the same network, hashes and writes and nothing else
     #[arg(long)]
     pub with_stream: bool,
@@ -90,6 +98,14 @@ pub enum Work {
     Together,
     /// Twenty folders on two devices, and their memory when idle
     Folders,
+    /// The traffic of one edit in a group, and of the idle group
+    Group,
+    /// The traffic and wake-ups of an idle pair, and of a device alone
+    Idle,
+    /// A join after 500 and after 5 000 saves of one file (`--quick`: 100 and 1 000)
+    History,
+    /// A note saved during a large transfer at 1 MB/s, and the traffic after a pause
+    SlowLink,
 }
 
 /// What is measured if nothing is named.
@@ -108,6 +124,8 @@ struct Scale {
     tree_files: usize,
     rounds: usize,
     tiny_dirs: usize,
+    saves: usize,
+    idle: Duration,
 }
 
 const FULL: Scale = Scale {
@@ -115,12 +133,17 @@ const FULL: Scale = Scale {
     tree_files: 50_000,
     rounds: 200,
     tiny_dirs: 1_000,
+    saves: 5_000,
+    // Idle devices compare heads every ten minutes.
+    idle: Duration::from_secs(600),
 };
 const QUICK: Scale = Scale {
     large_bytes: 1 << 30,
     tree_files: 20_000,
     rounds: 20,
     tiny_dirs: 100,
+    saves: 1_000,
+    idle: Duration::from_secs(180),
 };
 
 /// Runs the benchmark.
@@ -150,6 +173,19 @@ pub fn run(options: &Options) -> Result<Report> {
                 }
                 Work::Folders => folders::rows(&binaries, &below).context("Many folders")?,
                 Work::Start => tiny::from_the_start(&binaries, &below, scale).context("A full folder")?,
+                Work::Group => {
+                    let measure =
+                        |size: &u16| groups::edit_and_idle(&binaries, &below, usize::from(*size), scale);
+                    let rows: Result<Vec<_>> = options.devices.iter().map(measure).collect();
+                    rows.context("A group")?.concat()
+                }
+                Work::Idle => {
+                    let mut rows = in_turns(*work, scale, options, &binaries, &below)?;
+                    rows.push(groups::idle_alone(&binaries, &below, scale).context("A device alone")?);
+                    rows
+                }
+                Work::History => groups::joins(&binaries, &below, scale).context("A long history")?,
+                Work::SlowLink => slow_link::rows(&binaries, &below).context("A slow link")?,
                 _ => in_turns(*work, scale, options, &binaries, &below)?,
             });
         }
@@ -176,9 +212,13 @@ fn in_turns(
     if options.with_stream && work == Work::Large {
         rows.push(stream::row(below, scale.large_bytes).context("The bare stream")?);
     }
-    for (is_wanted, syncs) in [(options.with_rsync, false), (options.with_rsync_fsync, true)] {
+    for (is_wanted, variant) in [
+        (options.with_rsync, rsync::Variant::Plain),
+        (options.with_rsync_fsync, rsync::Variant::Fsync),
+        (options.with_rsync_z, rsync::Variant::Compress),
+    ] {
         if is_wanted {
-            rows.extend(measure(rsync::start(below, syncs)?, work, scale)?);
+            rows.extend(measure(rsync::start(below, variant)?, work, scale)?);
         }
     }
     if options.with_syncthing {
@@ -195,7 +235,8 @@ fn measure(mut contender: impl Contender, work: Work, scale: Scale) -> Result<Ve
         Work::Tiny => tiny::moved_in(&mut contender, &folders, scale),
         Work::Latency if contender.is_continuous() => latency(&mut contender, &folders, scale),
         Work::Changes => return changes::rows(&mut contender, &folders).context(name),
-        Work::Latency | Work::Start | Work::Locks | Work::Together | Work::Folders => return Ok(Vec::new()),
+        Work::Idle if contender.is_continuous() => groups::idle_pair(&contender, scale),
+        _ => return Ok(Vec::new()),
     };
     let mut row = row.context(name)?;
     if matches!(work, Work::Tree | Work::Tiny) && contender.is_continuous() {
@@ -324,6 +365,11 @@ fn pause(random: &mut Random) -> Result<()> {
 
 fn pass(time: Duration) -> Result<()> {
     let over = Instant::now() + time;
+    // Looking every millisecond for minutes would disturb what is measured.
+    wait_until("a moment", time + PATIENCE, || {
+        let is_near = Instant::now() + Duration::from_secs(1) >= over;
+        Ok(is_near.then_some(()).ok_or_else(String::new))
+    })?;
     wait_closely("a moment", PATIENCE, || Ok(Instant::now() >= over))
 }
 
@@ -381,6 +427,7 @@ impl Timed {
             wall: self.wall,
             cpu: self.cpu,
             rss_peak_bytes: self.rss_peak_bytes,
+            figures: Vec::new(),
             rss_after: Vec::new(),
             traffic_bytes: Some(self.traffic_bytes),
             latency: None,

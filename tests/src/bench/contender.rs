@@ -37,6 +37,7 @@ pub(crate) fn sum(usages: &[Usage]) -> Usage {
     usages.iter().fold(Usage::default(), |total, one| Usage {
         cpu: total.cpu + one.cpu + one.cpu_children,
         cpu_children: total.cpu_children,
+        wakeups: total.wakeups + one.wakeups,
         rss_bytes: total.rss_bytes + one.rss_bytes,
         rss_peak_bytes: total.rss_peak_bytes + one.rss_peak_bytes,
     })

@@ -115,6 +115,7 @@ fn row(program: &str, work: &str, times: Vec<Duration>) -> Row {
         wall: times.iter().sum(),
         cpu: Duration::ZERO,
         rss_peak_bytes: 0,
+        figures: Vec::new(),
         rss_after: Vec::new(),
         traffic_bytes: None,
         latency: None,

@@ -1,5 +1,6 @@
 //! The result as a table and as JSON.
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::time::Duration;
 
@@ -30,6 +31,8 @@ pub struct Row {
     pub traffic_bytes: Option<u64>,
     /// What half, 95 % and 99 % of the single changes took at most.
     pub latency: Option<[Duration; 3]>,
+    /// Further figures of this piece of work, by name.
+    pub figures: Vec<(&'static str, f64)>,
 }
 
 /// All rows.
@@ -91,10 +94,15 @@ impl Report {
                 .iter()
                 .map(|bytes| (bytes >> 20).to_string())
                 .collect();
+            let figures = row
+                .figures
+                .iter()
+                .map(|(name, value)| format!("  {name}={value:.2}"));
+            let figures = figures.collect::<Vec<_>>().concat();
             // Writing to a string cannot fail.
             let _ = writeln!(
                 table,
-                "{:<14}{:<19}{:>9.2}{:>8.2}{:>9}{:>10}{:>8.2}{:>9}{:>9}{:>10}{:>8}{:>8}{:>8}",
+                "{:<14}{:<19}{:>9.2}{:>8.2}{:>9}{:>10}{:>8.2}{:>9}{:>9}{:>10}{:>8}{:>8}{:>8}{figures}",
                 row.program,
                 row.work,
                 row.wall.as_secs_f64(),
@@ -160,6 +168,7 @@ impl Row {
             "rss_after_bytes": self.rss_after.iter().copied().reduce(u64::saturating_add),
             "rss_after_bytes_each": self.rss_after,
             "traffic_bytes": self.traffic_bytes,
+            "figures": self.figures.iter().copied().collect::<BTreeMap<_, _>>(),
             "mb_per_s": self.megabytes_per_second(),
             "files_per_s": self.files_per_second(),
             "latency_p50_ms": self.latency.map(|times| ms(times[0])),
@@ -190,6 +199,7 @@ mod tests {
             wall: Duration::from_millis(ms),
             cpu: Duration::from_millis(250),
             rss_peak_bytes: 64 << 20,
+            figures: Vec::new(),
             rss_after: vec![12 << 20, 20 << 20],
             traffic_bytes: Some(5 << 10),
             latency: None,

@@ -12,19 +12,26 @@ use tempfile::TempDir;
 use super::contender::Contender;
 use crate::harness::{PATIENCE, Usage, free_port, wait_until};
 
+/// The option with which rsync runs.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Variant {
+    Plain,
+    Fsync,
+    Compress,
+}
+
 /// An rsync daemon that serves the second folder.
 pub(crate) struct Rsync {
     home: TempDir,
     port: u16,
-    /// Whether each file is synced.
-    syncs: bool,
+    variant: Variant,
     daemon: Child,
     /// What this process's children had used before.
     before: Usage,
 }
 
 /// Starts the daemon.
-pub(crate) fn start(below: &Path, syncs: bool) -> Result<Rsync> {
+pub(crate) fn start(below: &Path, variant: Variant) -> Result<Rsync> {
     let home = TempDir::new_in(below).context("Making a directory")?;
     for dir in ["a", "b"] {
         fs::create_dir(home.path().join(dir)).context("Making a directory")?;
@@ -38,7 +45,7 @@ pub(crate) fn start(below: &Path, syncs: bool) -> Result<Rsync> {
         ""
     };
     let text = format!(
-        "use chroot = no\nmunge symlinks = no\n{user}[b]\npath = {}\nread only = no\n",
+        "use chroot = no\nmunge symlinks = no\nreverse lookup = no\n{user}[b]\npath = {}\nread only = no\n",
         target.display()
     );
     fs::write(&config, text).context("Writing rsync's configuration")?;
@@ -53,7 +60,7 @@ pub(crate) fn start(below: &Path, syncs: bool) -> Result<Rsync> {
     let rsync = Rsync {
         home,
         port,
-        syncs,
+        variant,
         daemon,
         before: Usage::of(std::process::id())?,
     };
@@ -65,10 +72,10 @@ pub(crate) fn start(below: &Path, syncs: bool) -> Result<Rsync> {
 
 impl Contender for Rsync {
     fn name(&self) -> &'static str {
-        if self.syncs {
-            "rsync --fsync"
-        } else {
-            "rsync daemon"
+        match self.variant {
+            Variant::Plain => "rsync daemon",
+            Variant::Fsync => "rsync --fsync",
+            Variant::Compress => "rsync -z",
         }
     }
 
@@ -103,8 +110,13 @@ impl Contender for Rsync {
     fn push(&mut self) -> Result<()> {
         let source = format!("{}/", self.home.path().join("a").display());
         let target = format!("rsync://127.0.0.1:{}/b/", self.port);
+        let option = match self.variant {
+            Variant::Plain => None,
+            Variant::Fsync => Some("--fsync"),
+            Variant::Compress => Some("-z"),
+        };
         let status = Command::new("rsync")
-            .args(self.syncs.then_some("--fsync"))
+            .args(option)
             .args(["-a", &source, &target])
             .status()
             .context("Running rsync")?;

@@ -53,6 +53,7 @@ pub(super) fn row(below: &Path, size: u64) -> Result<Row> {
         wall,
         cpu: after.cpu.saturating_sub(before.cpu),
         rss_peak_bytes: after.rss_peak_bytes,
+        figures: Vec::new(),
         rss_after: Vec::new(),
         traffic_bytes: Some(traffic()?.saturating_sub(traffic_before)),
         latency: None,

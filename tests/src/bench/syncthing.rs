@@ -135,7 +135,7 @@ impl End {
             process: None,
         };
         let made = end
-            .command(&["generate", "--no-default-folder"])
+            .command(&["generate"])
             .output()
             .context("Starting Syncthing")?;
         ensure!(
@@ -143,10 +143,14 @@ impl End {
             "syncthing generate: {}",
             String::from_utf8_lossy(&made.stderr)
         );
-        let id = end
-            .command(&["serve", "--device-id"])
-            .output()
-            .context("Asking Syncthing for its id")?;
+        // Syncthing 2 has a command for this, and version 1 an option.
+        let id = end.command(&["device-id"]).output();
+        let id = match id.ok().filter(|id| id.status.success()) {
+            Some(id) => id,
+            None => {
+                (end.command(&["serve", "--device-id"]).output()).context("Asking Syncthing for its id")?
+            }
+        };
         end.id = String::from_utf8_lossy(&id.stdout).trim().to_owned();
         ensure!(
             !end.id.is_empty(),

@@ -102,6 +102,7 @@ pub(super) fn step(
         Timed::of(devices, |devices| Ok(sum(&usages(devices))), work).with_context(|| name.to_owned())?;
     pass(SETTLING)?;
     Ok(Row {
+        figures: Vec::new(),
         rss_after: usages(devices).iter().map(|usage| usage.rss_bytes).collect(),
         ..timed.row("p2p-sync", name, bytes, files)
     })

@@ -62,6 +62,7 @@ fn row(
         wall,
         cpu: Duration::ZERO,
         rss_peak_bytes: 0,
+        figures: Vec::new(),
         rss_after: Vec::new(),
         traffic_bytes: Some(sent(author)? - sent_before),
         latency: None,

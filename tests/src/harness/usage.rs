@@ -19,6 +19,8 @@ pub struct Usage {
     pub rss_bytes: u64,
     /// Most resident memory so far, in bytes.
     pub rss_peak_bytes: u64,
+    /// Voluntary context switches of its running threads.
+    pub wakeups: u64,
 }
 
 impl Usage {
@@ -44,18 +46,30 @@ impl Usage {
         Ok(Self {
             cpu: time(fields.get(..2).unwrap_or_default()),
             cpu_children: time(fields.get(2..).unwrap_or_default()),
-            rss_bytes: status_bytes(&status, "VmRSS:"),
-            rss_peak_bytes: status_bytes(&status, "VmHWM:"),
+            rss_bytes: status_number(&status, "VmRSS:") * 1024,
+            rss_peak_bytes: status_number(&status, "VmHWM:") * 1024,
+            wakeups: wakeups(pid),
         })
     }
 }
 
-fn status_bytes(status: &str, key: &str) -> u64 {
+fn wakeups(pid: u32) -> u64 {
+    let threads = fs::read_dir(format!("/proc/{pid}/task"))
+        .into_iter()
+        .flatten()
+        .flatten();
+    let statuses = threads.filter_map(|thread| fs::read_to_string(thread.path().join("status")).ok());
+    statuses
+        .map(|status| status_number(&status, "voluntary_ctxt_switches:"))
+        .sum()
+}
+
+fn status_number(status: &str, key: &str) -> u64 {
     let line = status.lines().find_map(|line| line.strip_prefix(key));
-    let kib = line
+    let number = line
         .and_then(|rest| rest.split_whitespace().next())
         .and_then(|n| n.parse::<u64>().ok());
-    kib.unwrap_or(0) * 1024
+    number.unwrap_or(0)
 }
 
 #[cfg(test)]
