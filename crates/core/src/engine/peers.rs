@@ -5,6 +5,8 @@
 //! responder. That order respects `seen`, so each event can be applied when it is received and nothing is buffered; events
 //! that do not fit are pulled instead.
 
+mod drafts;
+pub(super) mod exchange;
 mod fetch;
 mod heads;
 mod holders;
@@ -14,7 +16,8 @@ pub(super) mod members;
 pub(super) mod pace;
 pub(super) mod publishing;
 pub(super) mod restore;
-pub(super) mod summaries;
+mod state;
+mod summaries;
 mod waiting;
 
 use std::collections::BTreeMap;
