@@ -8,6 +8,7 @@ use crate::engine::folder::{Folder, Phase};
 use crate::engine::io::{InboundId, RequestFailed, Response};
 use crate::engine::merge::Merge;
 use crate::engine::peers::pace::{FORKED_ROUND, PENALTY, PageSize};
+use crate::engine::peers::summaries::Confirmations;
 use crate::engine::peers::{Peer, Peers, Place};
 use crate::engine::replica::accept::Refused;
 use crate::engine::replica::rollback::OwnLogSize;
