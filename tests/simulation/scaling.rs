@@ -66,7 +66,7 @@ fn assert_all_confirmed(group: &TestGroup) {
     for (index, device) in group.devices.iter().enumerate() {
         let status = device.engine.status();
         assert_eq!((status.events, status.files_total), (events, 1), "device {index}");
-        assert_eq!(unconfirmed(group, index), [], "device {index}");
+        assert_eq!(unconfirmed(group, index), [0_usize; 0], "device {index}");
     }
 }
 
