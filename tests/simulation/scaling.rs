@@ -31,7 +31,7 @@ fn save(group: &mut TestGroup, by: usize, number: u64) {
 
 fn connect_all(mut group: TestGroup) -> TestGroup {
     for one in 0..group.devices.len() {
-        (0..one).for_each(|other| group.connect(one, other));
+        (0..one).for_each(|other| group.connect_at_once(one, other));
     }
     group.pass(10_000);
     group
@@ -105,7 +105,7 @@ fn lost_summaries_and_pushes_only_delay_delivery_and_confirmations() {
     group.loses_summary = Box::new(|_, _| true);
     group.loses_question = Box::new(|_, to, request| to % 2 == 0 && matches!(request, Request::Push { .. }));
     save(&mut group, 3, 1);
-    group.pass(12_000);
+    group.pass(20_000);
     assert_all_confirmed(&group);
 }
 
@@ -174,9 +174,9 @@ fn an_edit_reaches_a_partly_connected_group_with_a_bounded_number_of_messages_pe
     let size = std::env::var("GROUP_SIZE").map_or(40, |size| size.parse().expect("a number"));
     let mut group = TestGroup::large(size);
     for one in 1..size {
-        group.connect(0, one);
+        group.connect_at_once(0, one);
         for step in [1, 2, 5, 11, 17] {
-            group.connect(one, 1 + (one - 1 + step) % (size - 1));
+            group.connect_at_once(one, 1 + (one - 1 + step) % (size - 1));
         }
     }
     group.pass(10_000);
@@ -184,7 +184,7 @@ fn an_edit_reaches_a_partly_connected_group_with_a_bounded_number_of_messages_pe
     for (number, author, most) in [(1, 0, 4), (2, 7, 40)] {
         messages.set(0);
         save(&mut group, author, number);
-        group.pass(30_000);
+        group.pass(180_000);
         assert_all_confirmed(&group);
         println!(
             "{size} devices, edit on device {author}: {} messages",

@@ -43,6 +43,20 @@ impl TestGroup {
         group
     }
 
+    /// Like [`Self::connect`], but as on a real network no request arrives before both ends know of the connection.
+    pub(crate) fn connect_at_once(&mut self, a: usize, b: usize) {
+        for (one, other) in [(a, b), (b, a)] {
+            let connected = Input::Connected {
+                device: self.devices[other].id(),
+                address: String::new(),
+                local: false,
+                near: false,
+            };
+            self.inbox.push_back((one, connected));
+        }
+        self.settle();
+    }
+
     pub(super) fn deliver_summaries(&mut self, sender: usize) {
         while let Some((to, summary)) = self.devices[sender].engine.poll_summary() {
             let (from, now) = (self.devices[sender].id(), self.now());
