@@ -27,11 +27,7 @@ pub(super) fn edit_and_idle(
         let mut device = Device::with_options(&format!("d{number}"), DeviceOptions::of(binaries, below))?;
         device.start()?;
         group.add(device)?;
-        // Each join makes all running members exchange addresses, which is slow when they share one machine.
-        group[number].wait_in_sync()?;
-        group[number].stop()?;
     }
-    group.devices[1..].iter_mut().try_for_each(Device::start)?;
     for device in &group.devices {
         wait_until("all devices to connect", PATIENCE, || {
             let connected = device.status()?.connected();
