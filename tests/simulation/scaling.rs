@@ -88,7 +88,7 @@ fn an_edit_costs_four_messages_per_device_and_is_confirmed_everywhere_at_once() 
 fn an_idle_device_compares_heads_every_ten_minutes() {
     for group in [TestGroup::pair(), connect_all(TestGroup::large(SIZE))] {
         let (size, mut group) = (group.devices.len(), group);
-        group.pass(300_000);
+        group.pass(HOUR_MS);
         let messages = count_messages(&mut group);
         group.pass(HOUR_MS);
         assert!(
