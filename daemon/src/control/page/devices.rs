@@ -40,6 +40,7 @@ impl Standing {
         let is_questioned = changes.flat_map(|change| &change.device).any(is_it);
         let (mood, state) = match progress.holds() {
             Holds::All | Holds::Chosen if is_questioned => (Mood::Look, "Changes await confirmation"),
+            Holds::All | Holds::Chosen if now.progress.differing > 0 => (Mood::Look, "Differs"),
             Holds::All => (Mood::Well, "Up to date"),
             Holds::Chosen => (Mood::Well, "Up to date (selective sync)"),
             Holds::Lacks => (Mood::Busy, "Syncing"),
