@@ -13,7 +13,7 @@ use p2p_sync_core::tree::{Entry, Node};
 use tokio::sync::oneshot;
 
 use super::events::Events;
-use super::renames::path_then;
+use super::lookup::path_then;
 use super::{History, lookup};
 use crate::store::StoreView;
 use crate::sync::api::ControlError;

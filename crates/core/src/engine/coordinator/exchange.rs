@@ -129,7 +129,7 @@ impl Parts {
                 ) {
                     Some(JoinOutcome::Admitted(admission)) => self.joined(&admission, cx),
                     Some(JoinOutcome::Removed) => {
-                        self.holding.become_removed(&self.merge, &mut self.folder, cx)
+                        self.holding.become_removed(&self.merge, &mut self.folder, cx);
                     }
                     None => {}
                 }

@@ -101,7 +101,6 @@ impl Merge {
     }
 
     /// Evaluates again the lock that an item concerns, and adds the paths whose writes may now relate to it differently.
-
     pub(in crate::engine) fn judge_lock(
         &mut self,
         place: Dot,
