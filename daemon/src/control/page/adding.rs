@@ -2,10 +2,11 @@
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
-use std::path::Path;
+use std::path::{Component, Path};
 use std::sync::Arc;
 
 use maud::{Markup, html};
+use p2p_sync_proto::socket_path::real_path;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::control_service_server::ControlService as _;
 use p2p_sync_proto::words::escape;
@@ -60,12 +61,34 @@ pub(super) fn as_user<T>(visitor: &Visitor, message: T) -> Request<T> {
 }
 
 /// Returns the form's path, in which a leading `~/` is the home directory of the daemon's user.
-pub(super) fn path_of(form: &Query) -> Vec<u8> {
+fn path_of(form: &Query) -> Vec<u8> {
     let path = form.get("path").unwrap_or_default().trim_ascii();
     match (path.strip_prefix(b"~/"), directories::BaseDirs::new()) {
         (Some(rest), Some(dirs)) => [dirs.home_dir().as_os_str().as_bytes(), b"/", rest].concat(),
         _ => path.to_vec(),
     }
+}
+
+/// Returns the form's path for a folder. Hidden directories of the home are refused: an upload there could configure hooks, or
+/// make another program run code.
+pub(super) fn folder_path(form: &Query) -> Result<Vec<u8>, Status> {
+    let path = path_of(form);
+    let home = directories::BaseDirs::new();
+    if home.is_some_and(|dirs| is_hidden_in(dirs.home_dir(), Path::new(OsStr::from_bytes(&path)))) {
+        return Err(Status::invalid_argument(
+            "Hidden directories of the home directory hold the settings of programs, and cannot be synced from the browser. \
+             Use syncctl folder add.",
+        ));
+    }
+    Ok(path)
+}
+
+fn is_hidden_in(home: &Path, path: &Path) -> bool {
+    let (Ok(home), Ok(path)) = (real_path(home), real_path(path)) else {
+        return path.components().any(|part| part == Component::ParentDir);
+    };
+    let below = path.strip_prefix(home);
+    below.is_ok_and(|below| below.as_os_str().as_bytes().starts_with(b"."))
 }
 
 /// Returns the field for a local directory, which the script completes.
@@ -207,7 +230,7 @@ pub(super) async fn add(
     ticket: Option<String>,
 ) -> Result<Reply, Status> {
     let request = v1::AddFolderRequest {
-        path: path_of(form),
+        path: folder_path(form)?,
         name: form.text("name"),
         mode: mode_of(form),
         for_join: ticket.is_some(),
@@ -319,6 +342,25 @@ mod tests {
         assert_eq!(complete("p"), ["Photos", "plans"]);
         assert_eq!(complete("."), [".private"]);
         assert!(complete("missing/").is_empty() && completions(b"src/").is_empty());
+    }
+
+    #[test]
+    fn hidden_directories_of_the_home_are_recognized_through_links() {
+        let home = tempfile::tempdir().unwrap();
+        let at = |path: &str| home.path().join(path);
+        std::fs::create_dir(at(".config")).unwrap();
+        std::fs::create_dir(at("Work")).unwrap();
+        std::os::unix::fs::symlink(".config", at("settings")).unwrap();
+        for path in [
+            ".config/p2p-sync",
+            ".ssh",
+            "settings/new",
+            "Work/../.config",
+            "new/../.config",
+        ] {
+            assert!(is_hidden_in(home.path(), &at(path)), "{path}");
+        }
+        assert!(!is_hidden_in(home.path(), &at("Work/.notes")));
     }
 
     #[test]

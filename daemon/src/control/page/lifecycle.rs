@@ -125,7 +125,7 @@ impl Subject<'_> {
     async fn relocate(&self, form: &Query) -> Result<Reply, Status> {
         let request = v1::MoveFolderRequest {
             name: self.folder.name.clone(),
-            path: adding::path_of(form),
+            path: adding::folder_path(form)?,
         };
         let moved = self
             .folders
