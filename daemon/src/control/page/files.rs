@@ -225,7 +225,7 @@ mod tests {
     fn a_search_form_keeps_a_directory_that_is_not_text() {
         let field = path_field(b"a\xff\n").0;
         let value = field.split('"').nth(5).unwrap();
-        let query = Query::parse(link("", "dir", value.as_bytes())[1..].as_bytes());
+        let query = Query::parse(&link("", "dir", value.as_bytes()).as_bytes()[1..]);
         assert_eq!(bytes(dir_of(&query).unwrap().as_ref()), b"a\xff\n");
     }
 }
