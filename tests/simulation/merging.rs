@@ -349,3 +349,17 @@ fn an_edit_published_together_with_the_rename_is_merged() {
     script.edit(LAPTOP, "d/notes.txt", |lines| lines[17] = "laptop".to_owned());
     script.assert_merged("e/notes.txt");
 }
+
+#[test]
+fn a_restore_during_a_conflict_is_not_merged_away() {
+    let mut script = Script::new(plan(&[(NAS, 1, 3), (LAPTOP, 1, 1)]));
+    let mut original = String::new();
+    script.edit(LAPTOP, PLAN, |lines| {
+        original = std::mem::replace(&mut lines[2], "laptop".to_owned());
+    });
+    script.set_line(DESK, 2, "desk");
+    script.go_to(3);
+    script.set_line(DESK, 2, &original);
+    let (text, copies) = script.outcome(PLAN);
+    assert!(copies == 1 && !text.contains("laptop"), "{copies} copies, {text}");
+}

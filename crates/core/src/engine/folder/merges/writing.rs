@@ -8,7 +8,7 @@ use crate::engine::folder::{Folder, Phase};
 use crate::engine::io::{InstallAction, InstallJob};
 use crate::engine::merge::Merge;
 use crate::engine::merging::{MergeChange, MergeError, MergeWrite};
-use crate::fold::PathState;
+use crate::fold::{PathState, Version};
 use crate::ids::Dot;
 use crate::ledger::Policy;
 use crate::ledger::annotation::merge_note::{MergeKind, MergeNote};
@@ -103,6 +103,16 @@ impl Folder {
             && (cx.view.was_locked_by_hand(path) || !merge.locks.above(path).is_empty());
         if ignored_lock || !merge.replica.mode.receives() || merge.replica.policy(path) == Policy::Required {
             return Err(MergeError::NotAllowed);
+        }
+        // A user who saw the conflict and restored an earlier content does not want the other side's changes instead.
+        let has_seen = |version: &Version, other: &Version| {
+            let (before, after) = ((other.dot, other.hlc), (version.dot, version.hlc));
+            other.dot != version.dot && merge.replica.is_before(before, after, cx.store())
+        };
+        if state.standing().any(|version| {
+            state.standing().any(|other| has_seen(version, other)) && cx.store().is_revert(path, version)
+        }) {
+            return Err(MergeError::NoAncestor);
         }
         // The lease that fenced one merge would fence the next, too.
         let has_fenced_merge = state
