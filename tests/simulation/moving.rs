@@ -360,6 +360,7 @@ fn a_move_that_a_role_change_overtakes_deletes_nothing() {
             .play("2 offline; 2 mv a/s t")
             .set_role(2, Role::Editor, &["a"]);
         group.play("2 online").has(0, "a/s/y=2 a/x=1");
+        assert!(group.0.devices[2].status().rejected > 0);
     });
 }
 

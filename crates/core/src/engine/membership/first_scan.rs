@@ -125,7 +125,8 @@ impl Joining {
     }
 
     /// Before the folder is compared with the group's, drops the installed row of a path if none of its versions counts: this
-    /// device wrote the file while it was not a member, and the group's version must not replace it.
+    /// device wrote the file while it was not a member, and the group's version must not replace it. Later, reports the
+    /// file as rejected: a role change has overtaken its publication.
     pub(in crate::engine) fn doubt_own(
         &mut self,
         path: &RelPath,
@@ -144,6 +145,8 @@ impl Joining {
             have.dots.iter().any(|dot| merge.replica.is_own(dot.device)) && !have.dots.iter().any(counts);
         if self.is_about_to_compare(folder) && is_own {
             folder.record_installed(path, None, cx);
+        } else if is_own && !have.entry.node.is_dir() && folder.takes_changes() {
+            folder.notify_rejected(path, cx);
         }
     }
 }

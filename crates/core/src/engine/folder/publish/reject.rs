@@ -72,7 +72,7 @@ impl Folder {
     }
 
     /// Notifies the user that a change was not published.
-    pub(super) fn notify_rejected(&mut self, path: &RelPath, cx: &mut Context<'_>) {
+    pub(in crate::engine) fn notify_rejected(&mut self, path: &RelPath, cx: &mut Context<'_>) {
         self.rejected += 1;
         cx.notify(Notification::ChangeRejected { path: path.clone() });
     }
