@@ -300,8 +300,9 @@ impl Running {
         if self.is_standalone {
             crate::support::systemd::ready();
         }
-        let result = self.run_loop(join).await;
-        if let Err(error) = &result {
+        let mut result = self.run_loop(join).await;
+        if let Err(error) = &mut result {
+            error.find_cause(&mut self.channels).await;
             self.has_failed.send_replace(true);
             self.event_loop.run_failed(&mut self.channels, error).await;
         } else if self.is_standalone {

@@ -11,6 +11,7 @@ use tracing::error;
 
 use super::{Channels, EventLoop, LoopError};
 use crate::network::NetworkEvent;
+use crate::store::StoreError;
 use crate::sync::api::ControlCommand;
 
 /// The instructions at the end of a failure's text.
@@ -22,7 +23,21 @@ const AFTER_STORAGE_FAILURE: &str =
 /// The time between two snapshots for `status`: little changes any more.
 const FAILED_STATUS_INTERVAL: Duration = Duration::from_secs(1);
 
+/// How long the writer may take to report the failure because of which it refuses batches.
+const CAUSE_WAIT: Duration = Duration::from_secs(1);
+
 impl LoopError {
+    /// Replaces the writer's refusal of a batch by the failure that caused it.
+    pub(crate) async fn find_cause(&mut self, channels: &mut Channels) {
+        while matches!(self, Self::Store(StoreError::Refused))
+            && let Ok(Some(result)) = tokio::time::timeout(CAUSE_WAIT, channels.persisted.recv()).await
+        {
+            if let Err(cause) = result {
+                *self = Self::Store(cause);
+            }
+        }
+    }
+
     const fn next_step(&self) -> &'static str {
         match self {
             Self::Store(_) | Self::View | Self::Journal(_) => AFTER_STORAGE_FAILURE,
