@@ -69,13 +69,14 @@ impl Folder {
                 // The mover reused the old path before the move was published: to its user they are two files.
                 let is_other_file = |dot: &Dot| {
                     dot.device == version.dot.device
+                        && dot.seq < version.dot.seq
                         && matches!(store.item_at(*dot), Some(Item::Put(put)) if put.moved_from.is_none() && !put.entry.node.is_dir())
                 };
-                if base.iter().any(|dot| is_other_file(dot) && dot.seq < version.dot.seq) {
+                if base.iter().any(is_other_file) {
                     return None;
                 }
                 // In the event of the move, it is a new file in a directory that an install created again, and follows as one.
-                base.retain(|dot| !(is_other_file(dot) && dot.seq == version.dot.seq));
+                base.retain(|dot| (dot.device, dot.seq) != (version.dot.device, version.dot.seq));
                 Some(Route {
                     to,
                     base,
