@@ -39,7 +39,9 @@ impl Walk<'_> {
         let root = &self.scanner.root;
         let is_withheld = installed.is_some_and(|row| row.fingerprint == WITHHELD);
         let is_gone = || matches!(root.lstat(path), Ok(None));
-        let own_head = || head_at(root, path).or_else(|| is_gone().then(Vec::new));
+        // A journal may come and go between two calls.
+        let read_head = || head_at(root, path).or_else(|| is_gone().then(Vec::new));
+        let own_head = || read_head().or_else(read_head);
         let sidecar = Sidecar::by_name(path);
         let awaits_database = || {
             is_gone()
@@ -73,7 +75,9 @@ impl Walk<'_> {
                 found_by: self.found_by,
             }]),
             // The engine may know the path from a report that the index does not contain yet.
-            None => return !is_gone(),
+            // It is not examined again: the next transaction's journal would pass for an ordinary file.
+            None if is_gone() => self.hold_deletion(path.clone(), true),
+            None => {}
         }
         true
     }
