@@ -20,6 +20,8 @@ use crate::output::{JsonPath, Stop, counted, escape, number, prose, size};
 
 /// Paths named that could not be restored; the rest is counted.
 const PROBLEMS_SHOWN: usize = 20;
+/// How long to wait for the status after a restore.
+const STATUS_PATIENCE: Duration = Duration::from_secs(5);
 
 /// Which version is wanted.
 #[derive(Debug, Clone)]
@@ -104,6 +106,14 @@ async fn put_back(session: &mut Session<'_>, path: Vec<u8>, again: &str, wanted:
         problems: problems.iter().map(problem).collect(),
     };
     session.out.answer(&json, || render(&path, again, &last))?;
+    if !session.out.json {
+        for warning in held_changes(session).await {
+            session.note(&format!(
+                "warning: this restore does not undo changes that are held.\n{}",
+                prose(&warning.message)
+            ));
+        }
+    }
     if last.failed == 0 {
         return Ok(());
     }
@@ -117,6 +127,23 @@ async fn put_back(session: &mut Session<'_>, path: Vec<u8>, again: &str, wanted:
         }
     }
     Err(not_all(&last, &problems).into())
+}
+
+/// Returns the warnings about mass changes that await confirmation. The restore is done, so a failure here is not an error.
+async fn held_changes(session: &mut Session<'_>) -> Vec<v1::Warning> {
+    let ask = async {
+        let mut client = session.client().await.ok()?;
+        client
+            .get_status(v1::GetStatusRequest {})
+            .await
+            .ok()?
+            .into_inner()
+            .status
+    };
+    let status = tokio::time::timeout(STATUS_PATIENCE, ask).await.ok().flatten();
+    let mut warnings = status.unwrap_or_default().warnings;
+    warnings.retain(|warning| warning.code == "MASS_CHANGES");
+    warnings
 }
 
 fn problem(problem: &v1::RestoreProblem) -> ProblemJson {

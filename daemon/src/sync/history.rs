@@ -18,6 +18,7 @@ mod events;
 pub(crate) mod git;
 pub(crate) mod group_rules;
 mod last_texts;
+mod locked;
 mod lookup;
 mod merge_program;
 mod merging;
@@ -38,7 +39,7 @@ use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::merging::MergeRecord;
 use p2p_sync_core::engine::purging::{PurgeJob, PurgeOutcome};
 use p2p_sync_core::engine::{Cause, FetchFailure, InstallJob, Response, Vouch};
-use p2p_sync_core::ids::{ContentHash, ShortId};
+use p2p_sync_core::ids::{ContentHash, DeviceId, ShortId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
 use p2p_sync_folder::installer::{Installer, Kept, RestoreJob, RestoreOutcome};
@@ -101,6 +102,16 @@ pub(crate) enum Ask {
     Writable {
         path: RelPath,
         reply: ReplyTo<WhyAnswer>,
+    },
+    /// Explain a path.
+    Why {
+        path: RelPath,
+        reply: ReplyTo<WhyAnswer>,
+    },
+    /// Return the name of another device, or its short id.
+    Name {
+        device: DeviceId,
+        reply: oneshot::Sender<String>,
     },
     /// Return what stands between a path and what the group wants there.
     Cause {

@@ -153,6 +153,13 @@ fn the_web_ui_refuses_an_outdated_answer_and_reports_the_restore() -> Result<()>
     fs::remove_dir_all(anna.path("photos"))?;
     wait_for_question(&mut nas)?;
     let browser = crate::page::Browser::open(&nas)?;
+    let advice = "confirm-deletes anna --restore";
+    let preview = browser.get("/restore?path=photos&at=2100-01-01T10:00")?;
+    ensure!(preview.contains(advice), "{preview}");
+    let dated = nas.ctl(["restore", "--before", "0s", "letter.txt"])?;
+    ensure!(dated.stderr.contains(advice), "{dated:?}");
+    let pending = browser.get("/questions")?;
+    ensure!(pending.contains("may already be applied"), "{pending}");
     let page = browser.answer("/mass", "device=anna&count=120&answer=delete")?;
     ensure!(
         page.contains("answer again") && page.contains("150 files from anna"),

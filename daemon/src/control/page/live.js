@@ -26,7 +26,8 @@
   const show = (html) => {
     const selection = getSelection();
     const isSelecting = selection !== null && !selection.isCollapsed && live.contains(selection.anchorNode);
-    if (html === shown || isPressed || isSelecting) {
+    const isTyping = [...live.querySelectorAll("input")].some((it) => it.type === "text" && it.value !== it.defaultValue);
+    if (html === shown || isPressed || isSelecting || isTyping) {
       return;
     }
     const focused = place(document.activeElement);
@@ -61,7 +62,9 @@
     const isLeaving = () => document.querySelector("form[aria-busy]") !== null;
     if (!document.hidden && !isLeaving()) {
       try {
-        const answer = await fetch(live.dataset.live ?? "", { cache: "no-store" });
+        // The server answers 204 while the content that has this state is current.
+        const state = live.querySelector("[data-state]")?.getAttribute("data-state");
+        const answer = await fetch((live.dataset.live ?? "") + (state ? `?state=${state}` : ""), { cache: "no-store" });
         const html = await answer.text();
         const layout = answer.headers.get("p2p-sync-layout");
         if (isLeaving()) {
@@ -71,7 +74,9 @@
           location.reload();
           return;
         } else if (answer.ok) {
-          show(html);
+          if (answer.status !== 204) {
+            show(html);
+          }
           warn("");
         } else if (answer.status === 401) {
           warn("You are signed out. Reload the page to sign in again.");

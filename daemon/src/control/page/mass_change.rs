@@ -21,7 +21,8 @@ pub(super) fn question(visitor: &Visitor, change: &v1::MassChange) -> Markup {
         section {
             h2 { "Changes to " (counted(change.count, "file", "files")) " from " (device_text(&device)) " await confirmation" }
             p {
-                "These files were deleted or rewritten within minutes. The other devices keep their copies until you answer. "
+                "These files were deleted or rewritten within minutes. The first changes may already be applied on the other "
+                "devices; the rest are held until you answer. Restoring brings back all of the files. "
                 "Your answer applies only to these files; all other work keeps syncing."
             }
             ul.effects {

@@ -1,5 +1,9 @@
 //! Prompts that need a decision: join requests, held deletions and files, and conflicts.
 
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
+use axum::body::Body;
+use axum::http::{Response, StatusCode};
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::control_service_server::ControlService as _;
@@ -8,7 +12,9 @@ use tonic::{Request, Status};
 
 use super::query::Query;
 use super::sessions::Visitor;
-use super::{Site, conflicts, invites, mass_change, ui};
+use super::{Site, conflicts, frame, invites, mass_change, ui};
+
+pub(super) const LIVE: &str = "/questions/now";
 
 /// Missing files that are named; the rest is counted.
 const MAX_NAMED: usize = 10;
@@ -24,6 +30,40 @@ pub(super) fn count(site: &Site) -> usize {
 
 /// Returns the view.
 pub(super) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
+    let state = state(site).await?;
+    Ok(html! { div data-live=(visitor.at(LIVE)) { (list(site, visitor, &state).await?) } })
+}
+
+/// Returns the view's content, or no content if the browser has it: comparing the versions of conflicts is expensive.
+pub(super) async fn update(site: &Site, visitor: &Visitor, query: &Query) -> Result<Response<Body>, Status> {
+    let state = state(site).await?;
+    if query.text("state") != state {
+        return Ok(frame::page_of(&list(site, visitor, &state).await?));
+    }
+    let mut response = Response::new(Body::empty());
+    *response.status_mut() = StatusCode::NO_CONTENT;
+    Ok(response)
+}
+
+/// Returns a fingerprint of what is pending.
+async fn state(site: &Site) -> Result<String, Status> {
+    // This refreshes the snapshot.
+    site.rpcs
+        .get_status(Request::new(v1::GetStatusRequest {}))
+        .await?;
+    let status = site.rpcs.backend.status.borrow();
+    let (engine, mut hasher) = (&status.engine, DefaultHasher::new());
+    (engine.deletions_held, engine.join_held, engine.conflicts).hash(&mut hasher);
+    for request in &engine.join_requests {
+        request.device.short().to_hex().hash(&mut hasher);
+    }
+    for change in &engine.mass_changes {
+        (change.device.short().to_hex(), change.count).hash(&mut hasher);
+    }
+    Ok(hasher.finish().to_string())
+}
+
+async fn list(site: &Site, visitor: &Visitor, state: &str) -> Result<Markup, Status> {
     let rpcs = &site.rpcs;
     let status = rpcs.get_status(Request::new(v1::GetStatusRequest {})).await?;
     let folder = status
@@ -36,6 +76,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
     let waiting = folder.deletions_held + folder.join_held + folder.conflicts;
     let is_nothing = requests.is_empty() && folder.mass_changes.is_empty() && waiting == 0;
     Ok(html! {
+        span hidden data-state=(state) {}
         (ui::heading("Pending", "", &html! {}))
         @if is_nothing {
             section { (ui::empty("inbox", "Nothing pending", "Join requests, paused deletions and conflicts appear here.")) }

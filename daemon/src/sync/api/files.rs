@@ -72,6 +72,10 @@ pub(crate) struct RestorePreview {
     pub(crate) reverted: u64,
     /// Some of the paths, and whether each exists now.
     pub(crate) examples: Vec<(RelPath, bool)>,
+    /// Paths that stay as they are because another device has locked them.
+    pub(crate) locked: u64,
+    /// Some of those paths, each with the reason.
+    pub(crate) problems: Vec<(RelPath, String)>,
     /// Whether anything changes, including directories.
     pub(crate) has_effect: bool,
 }

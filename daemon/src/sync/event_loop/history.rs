@@ -47,6 +47,15 @@ impl EventLoop {
                 Some(error) => drop(reply.send(Err(error))),
                 None => return self.do_for_task(Command::Why { path }, Some(Waiting::Why(reply))),
             },
+            Ask::Why { path, reply } => {
+                return self.do_for_task(Command::Why { path }, Some(Waiting::Why(reply)));
+            }
+            Ask::Name { device, reply } => {
+                let status = self.services.status.borrow();
+                let peer = status.engine.peers.iter().find(|peer| peer.device == device);
+                let name = peer.map(|peer| peer.name.clone()).filter(|name| !name.is_empty());
+                let _ = reply.send(name.unwrap_or_else(|| device.short().to_hex()));
+            }
             Ask::Cause { path, reply } => {
                 return self.do_for_task(Command::Why { path }, Some(Waiting::Cause(reply)));
             }

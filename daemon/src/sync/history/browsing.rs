@@ -14,6 +14,7 @@ use tokio::sync::oneshot;
 
 use super::events::Events;
 use super::lookup::path_then;
+use super::renames::Renamed;
 use super::{History, lookup};
 use crate::store::StoreView;
 use crate::sync::api::ControlError;
@@ -175,13 +176,19 @@ fn deleted(
             .filter(|time| time.saturating_add(SAME_DELETION_MS) >= time_ms)
             .fold(time_ms, u64::min)
     };
-    let mut events = Events::default();
+    let (mut events, mut renamed) = (Events::default(), None);
     let rows = matching.into_iter().filter_map(|(path, (hlc, dot))| {
         if events.is_move(view, *dot) || view.next_live_below(Some(path), None).is_some() {
             return None;
         }
         let puts = view.versions_of(path).into_iter().filter(|it| it.entry.is_some());
         let last = puts.max_by_key(|version| (version.order(), version.dot))?;
+        if last.entry.as_ref()?.node.is_dir() {
+            let renamed = renamed.get_or_insert_with(|| Renamed::of(view));
+            if renamed.reappeared(view, path, hlc.wall_ms().saturating_sub(SAME_DELETION_MS)) {
+                return None;
+            }
+        }
         Some(Deleted {
             path: path.clone(),
             version: lookup::id_of(last.dot),

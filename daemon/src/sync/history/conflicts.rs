@@ -134,6 +134,14 @@ impl History {
             self.blocking(move |this| this.read(|view| plan(view, &this.installer, &choice)))
                 .await?
         };
+        // The engine checks the locks of a merge.
+        if plan.merge.is_none()
+            && plan.node.is_some()
+            && let Some(why) = self.lock_refusal(choice.path.clone()).await?
+        {
+            let path = choice.path.clone();
+            return Err(ControlError::NotChanged { path, why });
+        }
         let bytes = match &choice.file {
             NewFile::Content(bytes) => Some(Arc::from(bytes.as_slice())),
             NewFile::Same | NewFile::Version(_) => None,

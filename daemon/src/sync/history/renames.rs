@@ -9,6 +9,30 @@ use p2p_sync_core::rel_path::RelPath;
 use super::lookup::{existed, path_then};
 use crate::store::StoreView;
 
+/// Tells renamed directories from deleted ones: the ledger records both as deletions.
+#[derive(Debug)]
+pub(super) struct Renamed(Scope);
+
+impl Renamed {
+    pub(super) fn of(view: &StoreView) -> Self {
+        let renamed = DirRenames::since(view, 0).directories();
+        Self(Scope {
+            source: None,
+            renamed,
+        })
+    }
+
+    /// Returns whether a directory was created under its new name at or after a time.
+    pub(super) fn reappeared(&self, view: &StoreView, dir: &RelPath, since_ms: u64) -> bool {
+        let now = self.0.target(dir);
+        now != *dir
+            && view
+                .versions_of(&now)
+                .iter()
+                .any(|it| it.entry.is_some() && it.hlc.wall_ms() >= since_ms)
+    }
+}
+
 /// The part of the folder that a restore by time covers.
 #[derive(Debug)]
 pub(super) struct Scope {

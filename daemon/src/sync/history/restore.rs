@@ -88,7 +88,7 @@ impl History {
             if stands {
                 total.unchanged = 1;
             } else {
-                self.restore_batch(vec![job], &mut total).await?;
+                self.restore_unlocked(vec![job], &mut total).await?;
             }
         }
         total.version = Some(version);
@@ -114,7 +114,7 @@ impl History {
                 })
                 .await?;
             total.unchanged += batch.unchanged;
-            self.restore_batch(batch.jobs, &mut total).await?;
+            self.restore_unlocked(batch.jobs, &mut total).await?;
             if batch.is_last {
                 break;
             }
@@ -143,27 +143,55 @@ impl History {
         time: SystemTime,
     ) -> Result<RestorePreview, ControlError> {
         let before_ms = lookup::millis(time);
-        self.blocking(move |this| {
-            let scope = this.read(|view| Ok(Scope::of(view, path.as_ref(), before_ms)))?;
-            let (mut preview, mut at) = (RestorePreview::default(), None);
-            loop {
-                let batch = this.read(|view| Ok(next_batch(view, &this.installer, &scope, at, before_ms)))?;
-                preview.has_effect |= !batch.jobs.is_empty();
-                for job in batch.jobs.into_iter().filter(|job| !job.entry.node.is_dir()) {
-                    let exists = this.installer.is_taken(&job.path);
-                    preview.reverted += u64::from(exists);
-                    preview.recreated += u64::from(!exists);
-                    if preview.examples.len() < MAX_EXAMPLES {
-                        preview.examples.push((job.path, exists));
+        let scope = self
+            .blocking(move |this| this.read(|view| Ok(Arc::new(Scope::of(view, path.as_ref(), before_ms)))))
+            .await?;
+        let (mut preview, mut at) = (RestorePreview::default(), None);
+        loop {
+            let scope = Arc::clone(&scope);
+            let mut batch = self
+                .blocking(move |this| {
+                    this.read(|view| Ok(next_batch(view, &this.installer, &scope, at, before_ms)))
+                })
+                .await?;
+            let mut jobs = std::mem::take(&mut batch.jobs);
+            let locked = self.take_locked(&mut jobs).await?;
+            preview.locked += locked.len() as u64;
+            let room = MAX_EXAMPLES.saturating_sub(preview.problems.len());
+            preview
+                .problems
+                .extend(locked.into_iter().take(room).map(|it| (it.path, it.reason)));
+            preview.has_effect |= !jobs.is_empty();
+            preview = self
+                .blocking(move |this| {
+                    for job in jobs.into_iter().filter(|job| !job.entry.node.is_dir()) {
+                        let exists = this.installer.is_taken(&job.path);
+                        preview.reverted += u64::from(exists);
+                        preview.recreated += u64::from(!exists);
+                        if preview.examples.len() < MAX_EXAMPLES {
+                            preview.examples.push((job.path, exists));
+                        }
                     }
-                }
-                if batch.is_last {
-                    return Ok(preview);
-                }
-                at = batch.at;
+                    Ok(preview)
+                })
+                .await?;
+            if batch.is_last {
+                return Ok(preview);
             }
-        })
-        .await
+            at = batch.at;
+        }
+    }
+
+    /// Restores a few paths; those that another device has locked fail.
+    async fn restore_unlocked(
+        self: &Arc<Self>,
+        mut jobs: Vec<RestoreJob>,
+        total: &mut RestoreStep,
+    ) -> Result<(), ControlError> {
+        let locked = self.take_locked(&mut jobs).await?;
+        total.failed += locked.len() as u64;
+        total.problems.extend(locked);
+        self.restore_batch(jobs, total).await
     }
 
     /// Returns whether exactly this stands at its path, on disk too.

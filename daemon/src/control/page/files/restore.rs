@@ -8,6 +8,7 @@ use p2p_sync_proto::v1::restore_request::Pick;
 use p2p_sync_proto::words::{counted, escape, number};
 use tonic::{Request, Status};
 
+use super::super::frame::QUESTIONS;
 use super::super::guard::Refusal;
 use super::super::query::{Query, link};
 use super::super::sessions::Visitor;
@@ -30,9 +31,29 @@ pub(super) async fn preview(site: &Site, visitor: &Visitor, query: &Query) -> Re
     let path = bytes(dir.as_ref());
     let url = |view: &str| link(&link(view, "path", path), "at", at.to_string().as_bytes());
     let more = preview.recreated + preview.reverted - preview.examples.len() as u64;
+    let status = site
+        .rpcs
+        .get_status(Request::new(v1::GetStatusRequest {}))
+        .await?;
+    let warnings = status.into_inner().status.unwrap_or_default().warnings;
+    let held: Vec<_> = warnings.iter().filter(|it| it.code == "MASS_CHANGES").collect();
     Ok(html! {
         (ui::heading(&format!("Restore {}", name(path)), &format!("As of {}", time::exact(at)), &html! {}))
+        @if !held.is_empty() {
+            section.narrow {
+                h2 { "A mass change awaits confirmation" }
+                p { "Restoring by date does not undo changes that are held. Restore those files under Pending." }
+                @for warning in &held { p { (ui::message(&escape(warning.message.as_bytes()))) } }
+                a.button href=(visitor.at(QUESTIONS)) { "Review" }
+            }
+        }
         section.narrow {
+            @if preview.locked > 0 {
+                p { (counted(preview.locked, "locked item", "locked items")) " cannot be restored:" }
+                ul.effects {
+                    @for (path, reason) in &preview.problems { li { (escape(path.as_bytes())) ": " (reason) } }
+                }
+            }
             @if preview.has_effect {
                 ul.effects {
                     @if preview.recreated > 0 {
@@ -55,7 +76,7 @@ pub(super) async fn preview(site: &Site, visitor: &Visitor, query: &Query) -> Re
                     }
                     @if more > 0 { li.faint { "and " (number(more)) " more" } }
                 }
-            } @else {
+            } @else if preview.locked == 0 && held.is_empty() {
                 (ui::empty("check", "Nothing to restore", "No file of that time has been changed or deleted since."))
             }
             div.acts {
