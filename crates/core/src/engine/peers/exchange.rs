@@ -133,7 +133,7 @@ impl Peers {
         }
     }
 
-    /// Handles that a peer has not acknowledged [`Request::InSync`].
+    /// Handles that a peer has not acknowledged `Request::InSync`.
     pub(in crate::engine) fn in_sync_refused(&mut self, from: DeviceId, cx: &Context<'_>) {
         if let Some(peer) = self.map.get_mut(&from) {
             // `InSync` is sent again only after the peer has answered a request for its heads: sent at once, it would
