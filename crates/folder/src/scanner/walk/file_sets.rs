@@ -76,8 +76,11 @@ impl Walk<'_> {
             }]),
             // The engine may know the path from a report that the index does not contain yet.
             // It is not examined again: the next transaction's journal would pass for an ordinary file.
-            None if is_gone() => self.hold_deletion(path.clone(), true),
-            None => {}
+            None => {
+                if is_gone() {
+                    self.hold_deletion(path.clone(), true);
+                }
+            }
         }
         true
     }
