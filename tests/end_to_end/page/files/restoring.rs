@@ -93,7 +93,7 @@ fn pending_follows_a_conflict_whose_locked_file_cannot_be_replaced() -> Result<(
 
 #[test]
 fn a_renamed_directory_is_not_listed_as_deleted() -> Result<()> {
-    let group = Group::of(1)?;
+    let group = Group::of(2)?;
     let anna = &group[0];
     for path in [
         "proj/a.txt",
