@@ -34,7 +34,6 @@ pub(crate) fn check(world: &World, oracle: &Oracle) -> Result<(), String> {
             || (users.crossed(&content) && !world.plan.has_action("populate"))
             || is_refused(save, world, oracle)
             || is_stranded(save, world, oracle)
-            || is_reported_as_damage(save, &world.devices[save.device])
             || is_cut_off(&content, world)
             || is_withdrawn(&content, world, oracle);
         if !(is_kept && is_exempt) {
@@ -140,15 +139,4 @@ fn is_withdrawn(content: &ContentHash, world: &World, oracle: &Oracle) -> bool {
         let member = members.iter().find(|member| member.index == *device);
         ignored == content && member.is_none_or(|member| !oracle.rights.writable(&member.id).covers(path))
     })
-}
-
-/// Returns whether a device without change times reports a save's file as possibly damaged. The daemon's watcher would know of
-/// the write; the simulator gives the engine no such evidence.
-fn is_reported_as_damage(save: &Save, device: &Device) -> bool {
-    let findings = device.store.durable().settings.get("damage");
-    let is_listed = |path: &RelPath| {
-        let name = path.as_bytes();
-        findings.is_some_and(|bytes| bytes.windows(name.len()).any(|part| part == name))
-    };
-    !device.disk.habits().notes_changes && save.paths.iter().any(is_listed)
 }
