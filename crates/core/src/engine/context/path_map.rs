@@ -139,6 +139,12 @@ pub(in crate::engine) fn first_below(path: &RelPath) -> Option<RelPath> {
     path.join(b"\x01").ok()
 }
 
+/// Returns whether a set has a path below a directory.
+pub(in crate::engine) fn any_below(set: &BTreeSet<RelPath>, dir: &RelPath) -> bool {
+    let next = first_below(dir).and_then(|first| set.range(first..).next());
+    next.is_some_and(|next| next.is_below(dir))
+}
+
 /// Returns the entries of a map whose paths lie below a path.
 pub(in crate::engine) fn below<'m, V>(
     map: &'m BTreeMap<RelPath, V>,

@@ -36,7 +36,7 @@ use self::renames::Renames;
 use self::vanished::Vanished;
 use super::{Folder, Phase};
 use crate::engine::context::Context;
-use crate::engine::context::path_map::{below, first_below};
+use crate::engine::context::path_map::{any_below, below};
 use crate::engine::context::times::Times;
 use crate::engine::io::{BatchNo, JoinCounts, LocalChange, Observed};
 use crate::engine::merge::Merge;
@@ -180,9 +180,9 @@ impl Local {
             return false;
         }
         let is_it = |path: &RelPath| self.unfinished.contains(path);
-        let next = || self.unfinished.range(first_below(path)?..).next();
-        let is_below = || next().is_some_and(|other| other.is_below(path));
-        is_it(path) || path.ancestors().any(|dir| is_it(&dir)) || (!is_dir && is_below())
+        is_it(path)
+            || path.ancestors().any(|dir| is_it(&dir))
+            || (!is_dir && any_below(&self.unfinished, path))
     }
 
     pub(in crate::engine) fn next_at(&self) -> BootInstant {

@@ -28,7 +28,7 @@ use self::fetching::Fetching;
 use self::file_sets::Ordering;
 use self::overtaken::Overtaken;
 use self::ready::ReadyPuts;
-use crate::engine::context::path_map::first_below;
+use crate::engine::context::path_map::any_below;
 use crate::engine::context::times::Times;
 use crate::engine::io::InstallJob;
 use crate::engine::replica::versions::Want;
@@ -243,8 +243,7 @@ impl Work {
 
     /// Returns whether an install is in progress below a directory.
     pub(super) fn is_busy_below(&self, dir: &RelPath) -> bool {
-        let next = first_below(dir).and_then(|first| self.busy.range(first..).next());
-        next.is_some_and(|next| next.is_below(dir))
+        any_below(&self.busy, dir)
     }
 
     /// Like [`Work::rescan_after`], for all paths below another with an install in progress.

@@ -38,6 +38,9 @@ impl Local {
 impl Folder {
     /// Returns whether a queued change waits for nothing, or only for a lease that was granted.
     pub(in crate::engine) fn has_publishable(&self) -> bool {
+        if self.local.queue.is_empty() {
+            return false;
+        }
         let leasing = &self.leasing;
         let lacks_lock = |path: &RelPath, is_dir| !leasing.allows_publishing(path, is_dir);
         let is_blocked = self.local.blocked(leasing, lacks_lock);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Bound;
 
 use super::{Need, Stage, Work};
-use crate::engine::context::path_map::first_below;
+use crate::engine::context::path_map::any_below;
 use crate::ids::ContentHash;
 use crate::rel_path::RelPath;
 
@@ -172,7 +172,6 @@ impl Work {
         {
             return true;
         }
-        let next = first_below(path).and_then(|first| self.deferred_removes.range(first..).next());
-        next.is_some_and(|next| next.is_below(path))
+        any_below(&self.deferred_removes, path)
     }
 }
