@@ -90,6 +90,14 @@ fn classify(
     (!is_written).then_some(DamageKind::Uncertain)
 }
 
+/// Returns whether a write may have left a fingerprint as it was: the file's times are coarse, and as a write sets them, and
+/// recent. This happens when a file is saved right after it was installed.
+fn may_hide_write(fingerprint: &Fingerprint, now_ns: i64) -> bool {
+    fingerprint.mtime_ns % SECOND_NS == 0
+        && fingerprint.ctime_ns == fingerprint.mtime_ns
+        && now_ns.saturating_sub(fingerprint.mtime_ns).saturating_abs() <= REPORTED_WITHIN_NS
+}
+
 impl Folder {
     /// Handles changes that the scanner found, without publishing suspect bytes.
     pub(in crate::engine) fn screened_changes(
@@ -219,13 +227,18 @@ impl Folder {
         let (recorded, found) = (row.entry.node.content()?, after.entry.node.content()?);
         let earlier = self.scrub.findings.pending(from);
         let expected = earlier.map_or(recorded, |earlier| earlier.expected);
-        // A full scan reads a file that looks unchanged only if it may have been written since the previous scan.
-        let is_rewritten =
-            change.found_by == FoundBy::Scan && *from == change.path && row.fingerprint == after.fingerprint;
+        let now_ns = i64::try_from(cx.now.wall_ms).ok()?.saturating_mul(1_000_000);
+        let is_rewritten = *from == change.path
+            && row.fingerprint == after.fingerprint
+            && match change.found_by {
+                // A full scan reads a file that looks unchanged only if it may have been written since the previous scan.
+                FoundBy::Scan => true,
+                FoundBy::Watcher => may_hide_write(&after.fingerprint, now_ns),
+                FoundBy::Look => false,
+            };
         if found == recorded || found == expected || is_rewritten {
             return None;
         }
-        let now_ns = i64::try_from(cx.now.wall_ms).ok()?.saturating_mul(1_000_000);
         let written_at = || written_at(&change.path).max(written_at(from));
         Some(Finding {
             kind: classify(
