@@ -1,7 +1,11 @@
 //! The engine's rules for file sets: the order of installs, and companions that older releases published.
 
-use p2p_sync_core::engine::{FoundBy, Input, InstallOutcome, Observed, StateView as _};
+use std::time::Duration;
+
+use p2p_sync_core::engine::{Command, FoundBy, Input, InstallOutcome, LockCommand, Observed, StateView as _};
 use p2p_sync_core::file_set::{IN_USE, WITHHELD};
+use p2p_sync_core::ledger::Item;
+use p2p_sync_core::lock::Resource;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
 
@@ -148,11 +152,37 @@ fn an_overtaken_state_of_a_database_is_installed_before_the_newest() {
 
 #[test]
 fn two_busy_writers_keep_their_own_database_until_they_pause() {
+    write_on_two_devices(|_, _| {});
+}
+
+#[test]
+fn a_lock_taken_while_two_devices_write_adds_no_database() {
+    let peers = write_on_two_devices(|peers, number| {
+        if number == 9 {
+            let acquire = LockCommand::Acquire {
+                resource: Resource::file(path("db")).expect("a valid resource"),
+                until_ms: None,
+                note: String::new(),
+                wait: Duration::ZERO,
+            };
+            peers.command(0, Command::Lock(acquire));
+        }
+    });
+    let items = peers.devices[1].changes_by_event().concat();
+    assert!(
+        items.iter().any(|item| matches!(item, Item::Discard { .. })),
+        "{items:?}"
+    );
+}
+
+/// Checks that commits on two devices in turns end as two databases. `before_commit` gets the number of each.
+fn write_on_two_devices(before_commit: impl Fn(&mut TestGroup, usize)) -> TestGroup {
     let mut peers = TestGroup::pair();
     peers.disconnect(0, 1);
     let mut states = [0, 1].map(|device| commit(&mut peers, device, device as u64 + 1));
     peers.connect(0, 1);
     for number in 4..20 {
+        before_commit(&mut peers, number);
         let device = number % 2;
         let installs = &peers.devices[device].installs;
         assert!(
@@ -173,4 +203,5 @@ fn two_busy_writers_keep_their_own_database_until_they_pause() {
         kept.len() == 2 && states.iter().all(|last| kept.contains(&last)),
         "{state:?}"
     );
+    peers
 }

@@ -218,8 +218,12 @@ def a_large_database_arrives_while_it_is_written_faster_than_it_is_sent(group: G
     writer.close()
 
 
-def two_continuous_writers_give_two_databases(group: Group) -> None:
-    """Each writer opens the database for one transaction, except those of `open.db`."""
+def continuous_writers_do_not_add_a_database_per_commit(group: Group) -> None:
+    """Each writer opens the database for one transaction, except those of `open.db`.
+
+    A writer that a busy machine stalls for five seconds has paused, and rightly starts another database when it goes on. So
+    the count is only bounded here; tests/simulation/file_sets.rs controls time and checks for exactly two.
+    """
     modes, count = {"wal": "wal", "delete": "delete", "open": "wal"}, 24
     for name, mode in modes.items():
         query(group.paths(f"{name}.db")[0], f"PRAGMA journal_mode={mode}; {CREATE}")
@@ -236,8 +240,8 @@ def two_continuous_writers_give_two_databases(group: Group) -> None:
         session.close()
     group.settle()
     rows = {name: [query(path, "SELECT who FROM t").split() for path in group.paths("")[2].glob(f"{name}*.db")] for name in modes}
-    found = {name: (len(each), len(set().union(*each))) for name, each in rows.items()}
-    expect(found, dict.fromkeys(modes, (2, 2 * count)), f"databases and distinct rows of {rows}")
+    found = {name: (2 <= len(each) <= 5, len(set().union(*each))) for name, each in rows.items()}
+    expect(found, dict.fromkeys(modes, (True, 2 * count)), f"few databases, and the distinct rows of {rows}")
 
 
 def commands_explain_a_database_with_a_log(group: Group) -> None:
@@ -291,7 +295,7 @@ def a_database_without_space_for_a_snapshot_is_not_in_sync(group: Group) -> None
 
 # The slowest come first.
 TESTS = [
-    two_continuous_writers_give_two_databases,
+    continuous_writers_do_not_add_a_database_per_commit,
     a_large_database_arrives_while_it_is_written_faster_than_it_is_sent,
     commands_explain_a_database_with_a_log,
     a_database_without_space_for_a_snapshot_is_not_in_sync,

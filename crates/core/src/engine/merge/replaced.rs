@@ -17,6 +17,8 @@ use crate::tree::{Entry, Installed, Node};
 /// The maximum time between two saves of a file by one device that count as one where other devices write the file as well:
 /// within it, no user has looked at the copy of the first save and begun to merge the two.
 const ONE_SAVE_MS: u64 = 10_000;
+/// The maximum number of fenced saves through which a file's earlier saves are looked for.
+const MAX_FENCED_SAVES: usize = 64;
 
 impl Merge {
     /// Returns the versions that this device wrote at a path a moment ago and that lost to others: of a file that is saved
@@ -83,6 +85,34 @@ impl Merge {
                 && !store.is_merge(*dot)
         });
         saves
+    }
+
+    /// Discards this device's conflict copy of a database that it went on writing under another device's lock. Fenced saves do not
+    /// replace it, so each change of the lock's holder would leave one more copy of the same work.
+    pub(in crate::engine) fn discard_continued_save(
+        &self,
+        path: &RelPath,
+        have: &Installed,
+        state: &PathState,
+        draft: &mut Draft,
+        store: Store<'_>,
+    ) {
+        let mut copies = state.copies();
+        copies.retain(|copy| !copy.standing.fenced && self.replica.is_own(copy.dot.device));
+        let mut dots = have.dots.clone();
+        for _ in (0..MAX_FENCED_SAVES).filter(|_| !copies.is_empty()) {
+            let [dot] = dots[..] else { return };
+            if copies.iter().any(|copy| copy.dot == dot) {
+                draft.bytes += path.as_bytes().len() + 16;
+                draft.discards.push((path.clone(), dots));
+                return;
+            }
+            let is_save = |save: &Version| save.standing.fenced && self.replica.is_own(save.dot.device);
+            let Some(save) = store.version(path, dot).filter(is_save) else {
+                return;
+            };
+            dots = save.base;
+        }
     }
 
     /// Returns the versions that this device wrote at a path under the current lock of another device.

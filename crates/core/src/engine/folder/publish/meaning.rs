@@ -7,6 +7,7 @@ use crate::engine::io::Observed;
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;
 use crate::file_set::WITHHELD;
+use crate::file_set::sqlite::is_database_size;
 use crate::ledger::{Item, Put, PutFlags};
 use crate::rel_path::RelPath;
 use crate::tree::Installed;
@@ -220,6 +221,12 @@ impl Folder {
             // Another file that was moved here is no newer save of this one.
             if !metadata && moved_from.is_none() {
                 base.extend(merge.superseded_saves(&path, &after.entry, draft.wall_ms, &state, cx.store()));
+                if let Some(have) = have
+                    .as_ref()
+                    .filter(|_| is_database_size(after.entry.node.size()))
+                {
+                    merge.discard_continued_save(&path, have, &state, draft, cx.store());
+                }
             }
             base = merge.base_of(&path, have.as_ref(), base, &state, cx.store());
         }
