@@ -22,7 +22,8 @@ pub(super) fn warnings(engine: &Engine) -> Vec<Warning> {
             Some(Role::Viewer) => "this device is a viewer",
             _ => "this device has no write access there; see: syncctl member list",
         };
-        let message = format!("{what} not published: {why}");
+        let message =
+            format!("{what} not published: {why}. If a role change undid any, see: syncctl quarantine list");
         list.push(Warning {
             code: "CHANGES_REJECTED",
             message,
@@ -153,7 +154,10 @@ mod tests {
         let mut viewer = engine(&[Role::Viewer, Role::Owner]);
         viewer.rejected = 3;
         let text = &warnings(&viewer)[0].message;
-        assert_eq!(text, "3 changes were not published: this device is a viewer");
+        assert_eq!(
+            text,
+            "3 changes were not published: this device is a viewer. If a role change undid any, see: syncctl quarantine list"
+        );
         let mut editor = engine(&[Role::Editor, Role::Owner]);
         editor.rejected = 1;
         let text = &warnings(&editor)[0].message;
