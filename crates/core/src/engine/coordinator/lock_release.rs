@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::Parts;
 use crate::engine::context::Context;
-use crate::engine::io::{CommandError, LockReply};
+use crate::engine::io::{CommandError, LockReply, LockReport};
 use crate::engine::locks::holding::Holding;
 use crate::ids::Dot;
 use crate::ledger::EventKind;
@@ -49,11 +49,18 @@ impl Parts {
         else {
             return;
         };
-        for lock in &locks {
+        let with_move = |lock: &LockReport| {
             let known = before.remove(&lock.place);
-            if let Some(mut moving) = Holding::current_move(known, lock, &self.merge, &self.folder, cx)
+            Holding::current_move(known, lock, &self.merge, &self.folder, cx)
+        };
+        let moves: Vec<_> = locks.iter().map(with_move).collect();
+        let leaving = locks.iter().zip(&moves).filter(|(_, moving)| moving.is_some());
+        let leaving: Vec<Dot> = leaving.map(|(lock, _)| lock.place).collect();
+        for (lock, moving) in locks.iter().zip(moves) {
+            if let Some(mut moving) = moving
                 && let ControlFlow::Continue(wish) =
-                    self.holding.step_lock_move(lock, &mut moving, &locks, cx)
+                    self.holding
+                        .step_lock_move(lock, &mut moving, &locks, &leaving, cx)
             {
                 // A refusal is reported by `stuck`, and the request is repeated.
                 if let Some(wish) = wish {

@@ -8,6 +8,7 @@ use crate::engine::context::{Context, Store};
 use crate::engine::io::LockReport;
 use crate::engine::merge::Merge;
 use crate::engine::replica::Replica;
+use crate::engine::replica::dir_moves::is_trash;
 use crate::ids::{DeviceId, Dot, ShortId};
 use crate::ledger::Policy;
 use crate::lock::{Certificate, Resource};
@@ -26,6 +27,8 @@ pub(in crate::engine) struct LockMove {
     pub(in crate::engine) due: Option<BootInstant>,
     pub(in crate::engine) attempts: u32,
     pub(in crate::engine) is_acquired: bool,
+    /// Whether the old path belongs to a directory that took the place of the moved one.
+    pub(in crate::engine) is_reused: bool,
 }
 
 /// The voters' grant, kept until all events that they reported are present.
@@ -171,10 +174,16 @@ impl Folder {
         };
         let (path, replica) = (from.path(), &merge.replica);
         let since = (lock.place, store.read_grant(lock.place)?.hlc);
-        if is_in_use(path, store) {
-            return None;
-        }
-        let to = if from.is_subtree() {
+        let is_reused = is_in_use(path, store);
+        let to = if is_reused {
+            let to = self.local.dir_moves.route_after(path, since, replica, store);
+            let to = to.filter(|to| is_in_use(to, store) && !is_trash(to))?;
+            if from.is_subtree() {
+                Resource::subtree(to)
+            } else {
+                Resource::file(to)
+            }
+        } else if from.is_subtree() {
             let route = self.local.dir_moves.route(path, Some(since), replica, store);
             Resource::subtree(
                 route
@@ -190,6 +199,7 @@ impl Folder {
             due: None,
             attempts: 0,
             is_acquired: false,
+            is_reused,
         })
     }
 }

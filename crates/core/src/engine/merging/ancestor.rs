@@ -189,6 +189,10 @@ fn derives_from_base(view: &dyn StateView, path: &RelPath, version: &Version) ->
     let base = base_of(view, path, version)?;
     let nodes: BTreeSet<Option<&Node>> = base.iter().map(Version::node).collect();
     let event = read_event(view, version.dot)?;
+    // The base was moved away with its directory; this is another file.
+    if event.dir_moves().iter().any(|moved| path.is_below(&moved.from)) {
+        return Some(false);
+    }
     if let Some(note) = note_in(&event, version.dot) {
         let parents = parents_of(view, version, &note)?;
         return Some(note.kind.is_merge() && nodes == parents.iter().map(Version::node).collect());

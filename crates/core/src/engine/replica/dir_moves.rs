@@ -120,6 +120,16 @@ impl DirMoves {
             .find(|moved| moved.at.0 == Dot { item: 0, ..item })
     }
 
+    /// Returns whether an item is in the event that moved a directory above its path and put another in its place.
+    pub(in crate::engine) fn is_in_successor(&self, path: &RelPath, item: Dot) -> bool {
+        self.move_in_event(path, item).is_some_and(|moved| !moved.vacated)
+    }
+
+    /// Returns whether a directory at or above a path was ever moved.
+    pub(in crate::engine) fn covers(&self, path: &RelPath) -> bool {
+        self.covering(path).next().is_some()
+    }
+
     /// Returns the paths at or above `path` from which a directory was moved, and where none was published since.
     pub(in crate::engine) fn vacated(&self, path: &RelPath, store: Store<'_>) -> Vec<RelPath> {
         let moves = self
@@ -169,11 +179,40 @@ impl DirMoves {
             .covering(path)
             .filter(|moved| is_outside(moved) && applies(moved, written));
         let first = first.min_by_key(|moved| moved.at.1)?;
+        Some((self.follow(path, first, replica, store)?, first))
+    }
+
+    /// Returns the path of an entry after the moves that were made with knowledge of an item, even if its name is in use again.
+    pub(in crate::engine) fn route_after(
+        &self,
+        path: &RelPath,
+        item: At,
+        replica: &Replica,
+        store: Store<'_>,
+    ) -> Option<RelPath> {
+        let is_later =
+            |moved: &&Recorded| moved.is_authorized(replica) && replica.is_before(item, moved.at, store);
+        let first = self
+            .covering(path)
+            .filter(is_later)
+            .min_by_key(|moved| moved.at.1)?;
+        self.follow(path, first, replica, store)
+    }
+
+    /// Returns the path of an entry after a move and those that continue it.
+    fn follow(
+        &self,
+        path: &RelPath,
+        first: &Recorded,
+        replica: &Replica,
+        store: Store<'_>,
+    ) -> Option<RelPath> {
+        let applies = |moved: &Recorded, at| self.applies(moved, at, replica, store);
         let mut to = path.clone();
         let mut taken: Vec<At> = Vec::new();
         let mut next = Some(first);
         while let Some(step) = next {
-            to = to.rebased(&step.from, &step.to)?;
+            to = step.new_path(&to)?;
             taken.push(step.at);
             let continues = |moved: &&Recorded| {
                 let is_later = || moved.is_authorized(replica) && replica.is_before(step.at, moved.at, store);
@@ -186,7 +225,7 @@ impl DirMoves {
         }
         // Two directories that were moved into each other would pass an entry back and forth forever.
         let is_cycle = to == *path || self.covering(&to).any(|moved| applies(moved, None));
-        (!is_cycle).then_some((to, first))
+        (!is_cycle).then_some(to)
     }
 
     /// Returns whether an entry below the old path of a move was written in the directory that was moved.
@@ -250,6 +289,11 @@ impl DirMoves {
 }
 
 impl Recorded {
+    /// Returns where the move takes a path.
+    pub(in crate::engine) fn new_path(&self, path: &RelPath) -> Option<RelPath> {
+        path.rebased(&self.from, &self.to)
+    }
+
     fn continues(&self, last: &Self) -> bool {
         let is_next = self.at.0.device == last.at.0.device && self.at.0.seq == last.at.0.seq + 1;
         is_next && self.to == last.to && self.vacated == last.vacated

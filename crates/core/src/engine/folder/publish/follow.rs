@@ -165,7 +165,10 @@ impl Folder {
         let is_move = matches!(item, Item::Del { moved_to, .. } if moved_to.is_some());
         let was_deleted = is_move || state.heads.iter().any(|head| head.entry.is_none());
         let is_there = state.standing().any(|version| version.entry.is_some());
-        if is_there && (was_deleted || self.local.dir_moves.may_apply(path, log, store)) {
+        // An edit that was published late is based on the moved file, although its author has received the move.
+        let moves = &self.local.dir_moves;
+        let is_contested = state.standing().count() > 1 && moves.covers(path);
+        if is_there && (was_deleted || is_contested || moves.may_apply(path, log, store)) {
             self.local.followers.unchecked.insert(path.clone());
         }
     }

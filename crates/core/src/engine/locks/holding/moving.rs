@@ -63,18 +63,24 @@ impl Holding {
         folder: &Folder,
         cx: &Context<'_>,
     ) -> Option<LockMove> {
-        let found = folder.lock_move(lock, merge, cx.store());
+        let mut found = folder.lock_move(lock, merge, cx.store());
+        if let Some(found) = found.as_mut().filter(|found| found.is_reused) {
+            // The renames of a swap may take several events.
+            found.due = Some(cx.now.boot.after(OVERLAP));
+        }
         let is_current =
             |known: &LockMove| known.is_acquired || found.as_ref().is_none_or(|found| found.to == known.to);
         known.filter(is_current).or(found)
     }
 
-    /// Advances the move of a lock; breaks when it is over, and otherwise returns the lock to request, if any.
+    /// Advances the move of a lock; breaks when it is over, and otherwise returns the lock to request, if any. `leaving` are
+    /// the locks that have a move to make.
     pub(in crate::engine) fn step_lock_move(
         &mut self,
         lock: &LockReport,
         moving: &mut LockMove,
         locks: &[LockReport],
+        leaving: &[Dot],
         cx: &mut Context<'_>,
     ) -> ControlFlow<(), Option<Wish>> {
         let covers = |other: &&LockReport| {
@@ -84,6 +90,13 @@ impl Holding {
                 .any(|resource| resource.covers(moving.to.path()))
         };
         let new = locks.iter().find(covers);
+        if !moving.is_acquired
+            && new.is_some_and(|new| new.place != lock.place && leaving.contains(&new.place))
+        {
+            // That lock is released first. If both sides of a swap are locked, both locks stay.
+            moving.due = None;
+            return ControlFlow::Continue(None);
+        }
         moving.is_acquired |= new.is_some();
         if moving.due.is_some_and(|due| cx.now.boot < due) {
             return ControlFlow::Continue(None);
@@ -92,7 +105,7 @@ impl Holding {
         if self.wishes.values().any(|wish| wish.resource == moving.to) {
             return ControlFlow::Continue(None);
         }
-        if is_in_use(moving.from.path(), cx.store()) {
+        if !moving.is_reused && is_in_use(moving.from.path(), cx.store()) {
             // The user locked a name that is in use again, so the lock stays there.
             if let Some(new) = new.filter(|new| moving.attempts > 0 && new.resources.contains(&moving.to)) {
                 self.look_and_release(new, None, cx);

@@ -42,7 +42,13 @@ impl Folder {
             let was_seen = replica.is_before((version.dot, version.hlc), route.moved, store);
             let is_mine = !is_fallback || (is_author && !was_seen);
             let would_hide = self.is_ignored(&route.to, None, None) && !self.is_ignored(path, None, None);
-            let has_lost = Some(version) != winner || version.import || (was_seen && route.base.is_empty());
+            // A winner that goes elsewhere or stays is another file of the same name.
+            let is_rival = |winner| {
+                let other = self.route(path, winner, replica, store);
+                other.is_some_and(|other| other.to == route.to) || !self.local.dir_moves.covers(path)
+            };
+            let is_beaten = Some(version) != winner && winner.is_none_or(is_rival);
+            let has_lost = is_beaten || version.import || (was_seen && route.base.is_empty());
             (is_mine && !would_hide && replica.may_write(&route.to)).then(|| Carry {
                 version: version.clone(),
                 route,

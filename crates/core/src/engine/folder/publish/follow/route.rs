@@ -17,7 +17,72 @@ use crate::tree::Node;
 /// The maximum number of successive renames of a file through which an edit is carried.
 const MAX_RENAMES: usize = 16;
 
+/// The maximum number of events between the two ends of a file in a directory move.
+const MAX_EVENTS_APART: u64 = 16;
+
 type Versions = BTreeMap<Dot, Version>;
+
+/// The versions of a path.
+struct History {
+    versions: Versions,
+    /// The files of a new directory that took the place of a moved one before the move was published. Each is based on the
+    /// file that was moved away, but is no edit of it: it ends that file at this path, and begins another.
+    successors: BTreeSet<Dot>,
+}
+
+impl History {
+    /// Returns the versions that a version replaces, directly or indirectly, back to the beginning of their file.
+    fn replaced_by(&self, version: &Version) -> BTreeSet<Dot> {
+        let mut found = BTreeSet::new();
+        let mut open = version.base.clone();
+        while let Some(dot) = open.pop() {
+            let before = self.versions.get(&dot).filter(|before| before.entry.is_some());
+            if let Some(before) = before
+                && found.insert(dot)
+                && !self.successors.contains(&dot)
+            {
+                open.extend(&before.base);
+            }
+        }
+        found
+    }
+
+    /// Returns a version and the earlier versions of its file.
+    fn lineage(&self, version: &Version) -> BTreeSet<Dot> {
+        let mut lineage = BTreeSet::from([version.dot]);
+        if !self.successors.contains(&version.dot) {
+            lineage.extend(self.replaced_by(version));
+        }
+        lineage
+    }
+
+    fn has_node<'d>(&self, dots: impl IntoIterator<Item = &'d Dot>, node: &Node) -> bool {
+        dots.into_iter()
+            .any(|dot| self.versions.get(dot).and_then(Version::node) == Some(node))
+    }
+
+    /// Returns the newest deletion or successor that satisfies `is_meant`. If concurrent moves disagree, each device follows
+    /// its own.
+    fn last_end(&self, replica: &Replica, is_meant: impl Fn(&Version) -> bool) -> Option<&Version> {
+        let is_end = |version: &Version| version.entry.is_none() || self.successors.contains(&version.dot);
+        let ends = self.versions.values().filter(|end| is_end(end) && is_meant(end));
+        let depth = |end: &Version| {
+            let base = end.base.iter().filter_map(|dot| self.versions.get(dot));
+            base.map(|version| version.hlc).max()
+        };
+        ends.max_by_key(|end| (depth(end), replica.is_own(end.dot.device), end.order()))
+    }
+
+    /// Returns whether one of these devices has put a moved file here as well, or a newer version: to its user they are two
+    /// files. What they wrote where the moved file is a successor belongs to the file that left.
+    fn have_both(&self, editors: &BTreeSet<ShortId>, put: Dot) -> bool {
+        let before = self.versions.get(&put).map(|put| self.replaced_by(put));
+        let is_before = |dot: &Dot| before.as_ref().is_some_and(|before| before.contains(dot));
+        let mut others = (self.versions.iter()).filter(|(dot, other)| **dot != put && other.entry.is_some());
+        !self.successors.contains(&put)
+            && others.any(|(dot, _)| editors.contains(&dot.device) && !is_before(dot))
+    }
+}
 
 /// Where a version belongs.
 #[derive(Debug)]
@@ -41,6 +106,20 @@ pub(in crate::engine) struct Target {
 }
 
 impl Folder {
+    fn history(&self, path: &RelPath, store: Store<'_>) -> History {
+        let versions = store.versions_of(path);
+        let is_successor = |version: &&Version| {
+            version.node().is_some_and(|node| !node.is_dir())
+                && !version.base.is_empty()
+                && self.local.dir_moves.is_in_successor(path, version.dot)
+        };
+        let successors = versions.values().filter(is_successor).map(|version| version.dot);
+        History {
+            successors: successors.collect(),
+            versions,
+        }
+    }
+
     /// Returns where a live version of a path belongs; `None` if it stays.
     pub(super) fn route(
         &self,
@@ -49,20 +128,19 @@ impl Folder {
         replica: &Replica,
         store: Store<'_>,
     ) -> Option<Route> {
-        let versions = store.versions_of(path);
-        let mut lineage = ancestors(version, &versions);
-        lineage.insert(version.dot);
+        let history = self.history(path, store);
+        let lineage = history.lineage(version);
         let mut route = self
-            .file_route(path, &lineage, &versions, replica, store)
+            .file_route(path, &lineage, &history, replica, store)
             .or_else(|| {
                 let written = Some((version.dot, version.hlc));
                 let (to, moved) = self.local.dir_moves.route(path, written, replica, store)?;
                 // The moved file is the first version at its new path.
-                let there = store.versions_of(&to);
+                let there = self.history(&to, store);
                 let is_known = |head: &&Version| {
                     head.node()
-                        .is_some_and(|node| has_node(&lineage, &versions, node))
-                        && ancestors(head, &there).is_empty()
+                        .is_some_and(|node| history.has_node(&lineage, node))
+                        && there.lineage(head).len() == 1
                 };
                 let state = store.path_state(&to).unwrap_or_default();
                 let mut base: Vec<Dot> = state.heads.iter().filter(is_known).map(|head| head.dot).collect();
@@ -86,7 +164,7 @@ impl Folder {
             })?;
         let is_earlier = |head: &&Version| {
             head.node()
-                .is_some_and(|node| Some(node) != version.node() && has_node(&lineage, &versions, node))
+                .is_some_and(|node| Some(node) != version.node() && history.has_node(&lineage, node))
                 && matches!(store.item_at(head.dot), Some(Item::Put(put)) if put.moved_from.is_some())
         };
         let there = store.path_state(&route.to).unwrap_or_default();
@@ -104,38 +182,42 @@ impl Folder {
         &self,
         path: &RelPath,
         lineage: &BTreeSet<Dot>,
-        versions: &Versions,
+        history: &History,
         replica: &Replica,
         store: Store<'_>,
     ) -> Option<Route> {
-        let is_superseded = |deletion: &Version| {
-            let mut writes = lineage.iter().filter_map(|dot| versions.get(dot));
-            writes.any(|write| write.base.contains(&deletion.dot))
+        let is_superseded = |end: &Version| {
+            let mut writes = lineage.iter().filter_map(|dot| history.versions.get(dot));
+            writes.any(|write| write.base.contains(&end.dot))
         };
-        let is_meant = |deletion: &Version| {
-            !is_superseded(deletion) && !ancestors(deletion, versions).is_disjoint(lineage)
-        };
-        let deletion = last_deletion(versions, replica, is_meant)?;
-        let known = ancestors(deletion, versions);
+        let is_meant = |end: &Version| !is_superseded(end) && !history.replaced_by(end).is_disjoint(lineage);
+        let end = history.last_end(replica, is_meant)?;
+        let known = history.replaced_by(end);
         let editors: BTreeSet<ShortId> = lineage.difference(&known).map(|dot| dot.device).collect();
-        let mut target = self.target_of(deletion, path, versions, store)?;
+        let mut target = self.target_of(end, path, history, store)?;
         for _ in 0..MAX_RENAMES {
-            let versions_there = store.versions_of(&target.path);
-            if target.path == *path || have_both(&editors, target.put, &versions_there) {
+            let there = self.history(&target.path, store);
+            if target.path == *path || there.have_both(&editors, target.put) {
                 return None;
             }
-            let there = store.path_state(&target.path).unwrap_or_default();
-            if let Some(node) = there.winner().and_then(Version::node) {
-                let base = has_node(lineage, versions, &target.node).then_some(target.put);
+            // After a directory move, a file at the old path is another one.
+            let has_left = |end: &Version| {
+                let moved = self.local.dir_moves.move_in_event(&target.path, end.dot);
+                moved.is_some() && there.replaced_by(end).contains(&target.put)
+            };
+            let next = there.last_end(replica, has_left);
+            let state = store.path_state(&target.path).unwrap_or_default();
+            if let Some(node) = state.winner().and_then(Version::node).filter(|_| next.is_none()) {
+                let base = history.has_node(lineage, &target.node).then_some(target.put);
                 return (!node.is_dir()).then(|| Route {
                     to: target.path,
                     base: base.into_iter().collect(),
                     earlier: Vec::new(),
-                    moved: (deletion.dot, deletion.hlc),
+                    moved: (end.dot, end.hlc),
                 });
             }
-            let deletion = last_deletion(&versions_there, replica, |_| true)?;
-            target = self.target_of(deletion, &target.path, &versions_there, store)?;
+            let next = next.or_else(|| there.last_end(replica, |end| end.entry.is_none()))?;
+            target = self.target_of(next, &target.path, &there, store)?;
         }
         None
     }
@@ -150,10 +232,11 @@ impl Folder {
     ) -> Option<RelPath> {
         let mut path = path.clone();
         for _ in 0..MAX_RENAMES {
-            let versions = store.versions_of(&path);
-            let is_meant = |deletion: &Version| replica.is_own(deletion.dot.device) && deletion.hlc > since.1;
-            let deletion = last_deletion(&versions, replica, is_meant)?;
-            path = self.target_of(deletion, &path, &versions, store)?.path;
+            let history = self.history(&path, store);
+            let is_meant =
+                |end: &Version| end.entry.is_none() && replica.is_own(end.dot.device) && end.hlc > since.1;
+            let deletion = history.last_end(replica, is_meant)?;
+            path = self.target_of(deletion, &path, &history, store)?.path;
             if store.is_live(&path) {
                 return Some(path).filter(|path| !is_trash(path));
             }
@@ -161,87 +244,66 @@ impl Folder {
         None
     }
 
-    /// Returns where a file was moved from a path with these versions, if `deletion` is part of a move.
+    /// Returns where a file was moved from a path with this history, if `end` is part of a move.
     fn target_of(
         &self,
-        deletion: &Version,
+        end: &Version,
         from: &RelPath,
-        versions: &Versions,
+        history: &History,
         store: Store<'_>,
     ) -> Option<Target> {
-        let stored = store.event(deletion.dot.device, deletion.dot.seq)?;
+        let stored = store.event(end.dot.device, end.dot.seq)?;
         let items = Body::from_bytes(&stored.event.body).ok()?.items;
-        let Item::Del { moved_to, .. } = items.get(usize::try_from(deletion.dot.item).ok()?)? else {
-            return None;
-        };
-        let Some(path) = moved_to else {
-            let had = |target: &&Target| {
-                target.put.device == deletion.dot.device && has_node(&deletion.base, versions, &target.node)
-            };
-            return self.local.followers.moved.get(from).filter(had).cloned();
+        let path = match items.get(usize::try_from(end.dot.item).ok()?)? {
+            Item::Del {
+                moved_to: Some(path), ..
+            } => path,
+            Item::Del { .. } => {
+                let had = |target: &&Target| {
+                    target.put.device == end.dot.device && history.has_node(&end.base, &target.node)
+                };
+                let noted = self.local.followers.moved.get(from).filter(had).cloned();
+                return noted.or_else(|| self.target_in_moved_dir(end, from, history, store));
+            }
+            _ => return self.target_in_moved_dir(end, from, history, store),
         };
         items.iter().zip(0..).find_map(|(there, item)| match there {
             Item::Put(put) if put.path == *path => Some(Target {
                 path: path.clone(),
-                put: Dot { item, ..deletion.dot },
+                put: Dot { item, ..end.dot },
                 node: put.entry.node.clone(),
             }),
             _ => None,
         })
     }
-}
 
-/// Returns the newest deletion that satisfies `is_meant`. If concurrent moves disagree, each device follows its own.
-fn last_deletion<'v>(
-    versions: &'v Versions,
-    replica: &Replica,
-    is_meant: impl Fn(&Version) -> bool,
-) -> Option<&'v Version> {
-    let deletions = versions
-        .values()
-        .filter(|version| version.entry.is_none() && is_meant(version));
-    let depth = |deletion: &Version| {
-        deletion
-            .base
-            .iter()
-            .filter_map(|dot| Some(versions.get(dot)?.hlc))
-            .max()
-    };
-    deletions.max_by_key(|deletion| {
-        (
-            depth(deletion),
-            replica.is_own(deletion.dot.device),
-            deletion.order(),
-        )
-    })
-}
-
-fn has_node<'d>(dots: impl IntoIterator<Item = &'d Dot>, versions: &Versions, node: &Node) -> bool {
-    dots.into_iter()
-        .any(|dot| versions.get(dot).and_then(Version::node) == Some(node))
-}
-
-/// Returns whether one of these devices has put the moved file there as well, or a newer version: to its user they are two files.
-fn have_both(editors: &BTreeSet<ShortId>, put: Dot, versions_there: &Versions) -> bool {
-    let before = versions_there.get(&put).map(|put| ancestors(put, versions_there));
-    let is_before = |dot: &Dot| before.as_ref().is_some_and(|before| before.contains(dot));
-    let mut others = versions_there
-        .iter()
-        .filter(|(dot, there)| **dot != put && there.entry.is_some());
-    others.any(|(dot, _)| editors.contains(&dot.device) && !is_before(dot))
-}
-
-/// Returns the versions that a version is based on, directly or indirectly, back to where there was no file.
-fn ancestors(version: &Version, versions: &Versions) -> BTreeSet<Dot> {
-    let mut found = BTreeSet::new();
-    let mut open = version.base.clone();
-    while let Some(dot) = open.pop() {
-        let before = versions.get(&dot).filter(|before| before.entry.is_some());
-        if let Some(before) = before
-            && found.insert(dot)
-        {
-            open.extend(&before.base);
-        }
+    /// Returns the new end of a file whose directory was moved in the event of `end`. If names are reused, as in a swap, the
+    /// two ends do not refer to each other and may be in different events.
+    fn target_in_moved_dir(
+        &self,
+        end: &Version,
+        from: &RelPath,
+        history: &History,
+        store: Store<'_>,
+    ) -> Option<Target> {
+        let path = self
+            .local
+            .dir_moves
+            .move_in_event(from, end.dot)?
+            .new_path(from)?;
+        let distance = |put: &Version| put.dot.seq.abs_diff(end.dot.seq);
+        let is_it = |put: &Version| {
+            let is_unchanged = put.node().is_some_and(|node| history.has_node(&end.base, node));
+            put.dot.device == end.dot.device
+                && put.entry.is_some()
+                && (distance(put) == 0 || (is_unchanged && distance(put) <= MAX_EVENTS_APART))
+        };
+        let puts = store.versions_of(&path).into_values().filter(is_it);
+        let put = puts.min_by_key(distance)?;
+        Some(Target {
+            path,
+            put: put.dot,
+            node: put.entry?.node,
+        })
     }
-    found
 }

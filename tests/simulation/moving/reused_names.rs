@@ -1,0 +1,76 @@
+//! Work follows a moved directory although its name, and the names of its files, are in use again.
+
+use super::{converges, each_timing};
+
+/// Checks concurrent work on device 2, published both before and after that device has received the moves.
+fn follows(setup: &str, moves: &str, work: &str, tree: &str) {
+    converges(
+        &format!("{setup}; rest; 2 offline; {moves}; {work}; 2 online"),
+        tree,
+    );
+    converges(&format!("{setup}; rest; 2 stop; {moves}; {work}; 2 start"), tree);
+    converges(&format!("{setup}; rest; 2 stop; {work}; {moves}; 2 start"), tree);
+}
+
+#[test]
+fn an_edit_follows_its_file_and_spares_a_new_file_of_that_name() {
+    for moves in ["1 mv a b; 1 write a/x 4", "1 mv a b & 1 write a/x 4"] {
+        follows("", moves, "2 write a/x 3", "a/x=4 b/s/y=2 b/x=3");
+    }
+}
+
+#[test]
+fn an_edit_follows_its_file_through_rotations() {
+    follows(
+        "",
+        "1 mv a b & 1 write a/x 4; 1 mv b c & 1 mv a b & 1 write a/x 5",
+        "2 write a/x 3",
+        "a/x=5 b/x=4 c/s/y=2 c/x=3",
+    );
+}
+
+#[test]
+fn edits_follow_a_swap() {
+    for swap in ["1 mv a t; 1 mv b a; 1 mv t b", "1 mv a t & 1 mv b a & 1 mv t b"] {
+        let work = "2 write a/x 3 & 2 write b/x 5";
+        follows("0 write b/x 4", swap, work, "a/x=5 b/s/y=2 b/x=3");
+    }
+}
+
+#[test]
+fn a_conflict_of_the_new_file_stays() {
+    each_timing(|group| {
+        group.play("1 mv a b & 1 write a/x 4; rest; 2 offline; 0 write a/x 5; rest; 2 write a/x 6; 2 online");
+        let tree = group.tree(0);
+        let either = ["a/x=5 a/x~=6 b/s/y=2 b/x=1", "a/x=6 a/x~=5 b/s/y=2 b/x=1"];
+        assert!(either.contains(&tree.as_str()), "{tree}");
+        group.all_have(&tree);
+    });
+}
+
+#[test]
+fn a_lock_follows_its_file_and_frees_the_name() {
+    each_timing(|group| {
+        group
+            .play("1 lock a/x; 1 mv a b & 1 write a/x 4")
+            .has(2, "a/x=4 b/s/y=2 b/x=1!");
+    });
+    each_timing(|group| {
+        group
+            .play("0 write b/x 4; rest; 1 lock a/x; 1 mv a t & 1 mv b a & 1 mv t b")
+            .has(2, "a/x=4 b/s/y=2 b/x=1!");
+    });
+}
+
+#[test]
+fn no_lock_is_lost_when_locked_files_take_each_others_names() {
+    for (moves, tree) in [
+        ("1 mv a t & 1 mv b a & 1 mv t b", "a/x=4! b/s/y=2 b/x=1!"),
+        ("1 mv a c & 1 mv b a", "a/x=4! c/s/y=2 c/x=1!"),
+    ] {
+        each_timing(|group| {
+            group.play(&format!("0 write b/x 4; rest; 1 lock a/x; 1 lock b/x; {moves}"));
+            group.has(2, tree).is_in_sync();
+        });
+    }
+}
