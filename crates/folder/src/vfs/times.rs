@@ -12,6 +12,8 @@ pub(crate) const RACY_NS: u64 = 20_000_000;
 /// The same for file systems with times in whole seconds, such as ext3, small ext4 disks and SSHFS, or in steps of two seconds,
 /// such as FAT.
 const RACY_COARSE_NS: u64 = 2_000_000_000 + RACY_NS;
+/// A file from a device whose clock is ahead is dated in the future, and a write at that very time would not change its date.
+const CLOCK_SKEW_NS: i64 = 15 * SECOND;
 /// A second in nanoseconds.
 pub(crate) const SECOND: i64 = 1_000_000_000;
 
@@ -25,7 +27,9 @@ pub(crate) fn now_ns(root: &Root) -> i64 {
 /// be visible, the change time is set to 0, which no file has: the next scan finds the file changed and reads it again.
 pub(crate) fn remembered(fingerprint: Fingerprint, looked_at_ns: i64) -> Fingerprint {
     // A time far in the future was not set by the clock, and a write would change it.
-    if fingerprint.mtime_ns.abs_diff(looked_at_ns) < racy_for(&fingerprint) {
+    let is_imminent = is_coarse(&fingerprint)
+        && (0..=CLOCK_SKEW_NS).contains(&fingerprint.mtime_ns.saturating_sub(looked_at_ns));
+    if is_imminent || fingerprint.mtime_ns.abs_diff(looked_at_ns) < racy_for(&fingerprint) {
         return Fingerprint {
             ctime_ns: 0,
             ..fingerprint
@@ -101,6 +105,8 @@ mod tests {
     fn of_an_install_only_a_coarse_time_of_just_now_can_hide_a_change() {
         let is_sure = |fingerprint, now| installed(fingerprint, now) == fingerprint;
         assert!(!is_sure(fingerprint(7 * SECOND, 7 * SECOND), 8 * SECOND));
+        assert!(!is_sure(fingerprint(17 * SECOND, 17 * SECOND), 8 * SECOND));
+        assert!(is_sure(fingerprint(70 * SECOND, 70 * SECOND), 8 * SECOND));
         assert!(is_sure(fingerprint(7 * SECOND, 10 * SECOND), 10 * SECOND));
         assert!(is_sure(
             fingerprint(7 * SECOND + 1, 7 * SECOND + 2),
