@@ -267,14 +267,14 @@ impl Folder {
     }
 
     /// Drops the rows that earlier releases kept for evicted files. A new file at such a path would count as an edit of a
-    /// version that its user could not see.
+    /// version that its user could not see. Ignored files keep theirs, or their outdated contents would count as new.
     fn drop_unconfirmed_rows(&mut self, dir: &RelPath, cx: &mut Context<'_>) {
         let mut after = None;
         while let Some(path) = cx.view.next_installed_below(Some(dir), after.as_ref()) {
             if cx
                 .store()
                 .installed(&path)
-                .is_some_and(|have| have.is_set_aside())
+                .is_some_and(|have| have.is_set_aside() && !self.is_ignored(&path, None, Some(&have)))
             {
                 self.record_installed(&path, None, cx);
             }
