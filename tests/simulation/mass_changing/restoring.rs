@@ -453,3 +453,17 @@ fn files_that_were_rewritten_before_their_rename_was_published_come_back() {
     answer(&mut peers, 1, true);
     assert_everywhere(&peers, &[files("e", 150, 1), gone("d", 150)].concat());
 }
+
+#[test]
+fn rewritten_files_come_back_in_their_directory_although_its_name_was_reused() {
+    let mut peers = group(&files("d", 150, 1));
+    peers.report_dirs_as(0, &[path("d")], 7_000);
+    peers.pass(5_000);
+    change(&mut peers, &files("d", 150, 2));
+    peers.report_dirs_as(0, &[path("d")], 7_001);
+    peers.report_dirs_as(0, &[path("e")], 7_000);
+    peers.witness(0, &[files("e", 150, 2), gone("d", 150)].concat());
+    peers.pass(60_000);
+    answer(&mut peers, 1, true);
+    assert_everywhere(&peers, &[files("e", 150, 1), gone("d", 150)].concat());
+}

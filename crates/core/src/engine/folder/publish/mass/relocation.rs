@@ -32,7 +32,9 @@ pub(super) fn relocate(
             let change = tracker
                 .change(path)
                 .filter(|change| change.kind == Kind::Rewrite)?;
-            let (to, _) = moves.route(path, Some((change.first, change.hlc)), replica, store)?;
+            let written = (change.first, change.hlc);
+            let to = moves.route(path, Some(written), replica, store).map(|(to, _)| to);
+            let to = to.or_else(|| moves.route_after(path, written, replica, store))?;
             let is_result =
                 |version: &Version| version.node() == change.written.as_ref() && version.origins.is_empty();
             let has_left = store
