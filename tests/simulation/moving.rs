@@ -21,6 +21,7 @@ use p2p_sync_tests::sim::world::World;
 struct Group(World);
 
 /// Runs a case with several timings, with and without automatic locks, on a folder with `a/x=1` and `a/s/y=2`.
+/// `TRACE=1` prints all that happens.
 fn each_timing(case: impl Fn(&mut Group)) {
     for seed in 0..4 {
         let plan = Plan {
@@ -29,7 +30,8 @@ fn each_timing(case: impl Fn(&mut Group)) {
             automatic_locks: seed % 2 == 1,
             ..Plan::quiet(3)
         };
-        let mut group = Group(World::with_plan(plan, Sink::Drop, Vec::new()));
+        let sink = std::env::var_os("TRACE").map_or(Sink::Drop, |_| Sink::Print);
+        let mut group = Group(World::with_plan(plan, sink, Vec::new()));
         case(group.play("rest; 0 write a/x 1 & 0 write a/s/y 2"));
     }
 }

@@ -74,3 +74,72 @@ fn no_lock_is_lost_when_locked_files_take_each_others_names() {
         });
     }
 }
+
+#[test]
+fn new_files_follow_the_directory_that_they_were_created_in() {
+    for moves in ["1 mv a b; 1 write a/m 4", "1 mv a b & 1 write a/m 4"] {
+        follows("", moves, "2 write a/n 3", "a/m=4 b/n=3 b/s/y=2 b/x=1");
+    }
+    let swap = "1 mv a t & 1 mv b a & 1 mv t b";
+    follows(
+        "0 write b/x 4",
+        swap,
+        "2 write a/n 3",
+        "a/x=4 b/n=3 b/s/y=2 b/x=1",
+    );
+}
+
+#[test]
+fn a_copy_at_the_old_path_survives_a_concurrent_edit() {
+    let moves = "1 mv a b; 1 mkdir a & 1 cp b/x a/x";
+    for (away, back) in [("offline", "online"), ("stop", "start")] {
+        each_timing(|group| {
+            group.play(&format!("2 {away}; {moves}; 2 write a/x 3; 2 {back}"));
+            let tree = group.tree(0);
+            assert!(
+                ["a/x=3 b/s/y=2 b/x=1", "a/x=1 b/s/y=2 b/x=3"].contains(&tree.as_str()),
+                "{tree}"
+            );
+            group.all_have(&tree);
+        });
+    }
+}
+
+#[test]
+fn git_objects_go_to_both_repositories() {
+    let init = |head: u8| {
+        format!(
+            "1 write r/.git/HEAD {head} & 1 write r/.git/objects/aa/{head} {head} & 1 write r/.git/refs/heads/m {head}"
+        )
+    };
+    for (reuse, is_shared) in [(init(7), true), ("1 write r/readme 7".to_owned(), false)] {
+        each_timing(|group| {
+            group.play(&format!(
+                "{}; rest; 2 stop; 1 mv r q; {reuse}; 2 write r/.git/objects/bb/c 8; 2 start",
+                init(6)
+            ));
+            let tree = group.tree(0);
+            assert!(tree.contains("q/.git/objects/bb/c=8"), "{tree}");
+            assert_eq!(tree.contains("r/.git/objects/bb/c=8"), is_shared, "{tree}");
+            group.all_have(&tree);
+        });
+    }
+}
+
+#[test]
+fn a_carried_edit_waits_for_the_movers_lock() {
+    each_timing(|group| {
+        group.play("2 stop; 1 lock a/x; 1 mv a b; rest; 1 write b/x 4; 2 write a/x 3; 2 start");
+        assert!(group.tree(1).contains("b/x=4"), "{}", group.tree(1));
+        group.reports(1, "you have locked");
+        group.play("1 unlock b/x").all_have("b/s/y=2 b/x=4 b/x~=3");
+    });
+}
+
+#[test]
+fn a_move_waits_for_the_report_of_its_new_path() {
+    converges(
+        "2 offline; 2 write a/x 3; 1 mv-unseen a b & 1 write a/x 4; 2 online",
+        "a/x=4 b/s/y=2 b/x=3",
+    );
+}

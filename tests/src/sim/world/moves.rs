@@ -12,8 +12,8 @@ use crate::sim::disk::Kind;
 
 impl World {
     /// Plays steps that are separated by `;`. A step is `rest`, `wait MS`, or a device's number and one of: `write PATH
-    /// TEXT`, `cp FROM TO`, `mv FROM TO`, `mv-late FROM TO` (the watcher reports the old path last), `mkdir PATH`,
-    /// `rm PATH`, `lock PATH`, `unlock PATH`, `open PATH`, `close PATH`, `offline`, `online`,
+    /// TEXT`, `cp FROM TO`, `mv FROM TO`, `mv-late FROM TO` (the watcher reports the old path last), `mv-unseen FROM TO`
+    /// (the new path last), `mkdir PATH`, `rm PATH`, `lock PATH`, `unlock PATH`, `open PATH`, `close PATH`, `offline`, `online`,
     /// `stop`, `start`, `exclude PATH`. The group gets a few seconds after each step, unless `&` joins the next one to it.
     ///
     /// # Errors
@@ -58,10 +58,13 @@ impl World {
             ["online"] => others.for_each(|other| self.mend(device, other)),
             ["stop"] => self.crash(device, false)?,
             ["start"] => self.start(device)?,
-            ["mv-late", from, to] => {
+            [verb @ ("mv-late" | "mv-unseen"), from, to] => {
                 let mut paths = self.play_step(device, &["mv", from, to])?;
-                let old = Vec::from_iter(paths.pop());
-                self.later(device, 325, Work::Look(old, FoundBy::Watcher));
+                if verb == "mv-unseen" {
+                    paths.reverse();
+                }
+                let late = Vec::from_iter(paths.pop());
+                self.later(device, 325, Work::Look(late, FoundBy::Watcher));
                 return Ok(paths);
             }
             ["exclude", dir] => self.exclude(device, resource(dir)?.path())?,

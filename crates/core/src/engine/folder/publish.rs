@@ -74,6 +74,8 @@ pub(in crate::engine) struct Local {
     /// The joiner's files, counted by kind; those that differ are in `held`.
     pub(in crate::engine) counts: JoinCounts,
     pub(in crate::engine) published_at: Option<BootInstant>,
+    /// The earliest time of the next event.
+    delayed_until: BootInstant,
     pub(in crate::engine) published_in: BatchNo,
     /// All batches up to this one are durable.
     persisted: BatchNo,
@@ -188,6 +190,14 @@ impl Local {
     pub(in crate::engine) fn next_at(&self) -> BootInstant {
         self.published_at
             .map_or(BootInstant::default(), |at| at.after(PUBLISH_INTERVAL))
+            .max(self.delayed_until)
+    }
+
+    /// Delays the next event, unless it was delayed before.
+    fn delay(&mut self, until: BootInstant) {
+        if self.published_at.unwrap_or_default() >= self.delayed_until {
+            self.delayed_until = until;
+        }
     }
 
     /// Drops all changes that wait to be published or for the end of a scan; a new scan finds them again.

@@ -1,10 +1,14 @@
 //! The directory moves in the ledger, and which versions each of them applies to.
 //!
 //! A move applies to a version below its old path if the version was written in the directory that was moved, and not in a
-//! later directory of the same name. Causality decides this, so it does not depend on the order in which events arrive.
+//! later directory of the same name. Causality decides this, so it does not depend on the order in which events arrive. The
+//! exception is a device's own work that it publishes between receiving a move and applying it (`late`).
+
+mod late;
 
 use std::collections::BTreeMap;
 
+use self::late::Lateness;
 use super::Replica;
 use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, infallible};
 use crate::engine::context::{Context, Store};
@@ -33,6 +37,8 @@ pub(in crate::engine) struct Recorded {
     pub(in crate::engine) at: At,
     /// Whether the event deleted the old path. It does not if the user created a new directory there at once.
     vacated: bool,
+    /// Not stored.
+    lateness: Lateness,
 }
 
 /// The recorded moves, by old path.
@@ -85,6 +91,7 @@ impl DirMoves {
                 to,
                 at: (dot, event.header.hlc),
                 vacated,
+                lateness: Lateness::default(),
             };
             let last = self.0.get(&moved.from).and_then(|moves| moves.last());
             if !last.is_some_and(|last| moved.continues(last)) {
@@ -148,7 +155,9 @@ impl DirMoves {
                     .winner()
                     .is_some_and(|dir| is_creation(dir) && dir.hlc >= hlc)
             };
-            !log.has_seen(dot.device, dot.seq) || (moved.vacated && !is_recreated())
+            !log.has_seen(dot.device, dot.seq)
+                || moved.lateness.is_any()
+                || (moved.vacated && !is_recreated())
         })
     }
 
@@ -230,7 +239,11 @@ impl DirMoves {
 
     /// Returns whether an entry below the old path of a move was written in the directory that was moved.
     fn applies(&self, moved: &Recorded, written: Option<At>, replica: &Replica, store: Store<'_>) -> bool {
+        let is_late = written.is_some_and(|at| moved.is_late(at.0, replica));
         let writer_saw = |other: At| {
+            if is_late && !replica.is_own(other.0.device) {
+                return false;
+            }
             written.is_none_or(|at| {
                 (other.0.device, other.0.seq) == (at.0.device, at.0.seq)
                     || replica.is_before(other, at, store)
@@ -282,6 +295,7 @@ impl DirMoves {
                 to: read_path(d)?,
                 at: (read_dot(d)?, Hlc::from_bits(d.u64()?)),
                 vacated: d.bool()?,
+                lateness: Lateness::default(),
             });
         }
         Ok(moves)

@@ -25,12 +25,17 @@ impl Local {
         }
         let parts = &self.renames.parts;
         let dirs: BTreeSet<_> = waiting.iter().filter_map(|path| parts.get(*path)).collect();
+        // In separate events, the moves of a swap would read as a move and its reversal.
+        let ends: BTreeSet<_> = dirs.iter().flat_map(|moved| [&moved.from, &moved.to]).collect();
         move |path, change| {
             let other_end = || self.moves.target(path).or_else(|| self.moves.source(path));
             lacks_lock(path, change.is_dir())
                 || self.is_unfinished(path, change.is_dir())
                 || (!waiting.is_empty() && other_end().is_some_and(|other| waiting.contains(other)))
-                || (!dirs.is_empty() && parts.get(path).is_some_and(|moved| dirs.contains(moved)))
+                || (!ends.is_empty()
+                    && parts
+                        .get(path)
+                        .is_some_and(|moved| ends.contains(&moved.from) || ends.contains(&moved.to)))
         }
     }
 }

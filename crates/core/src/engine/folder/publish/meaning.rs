@@ -51,6 +51,8 @@ impl Folder {
             self.held_changed(path, change.after, draft);
             return;
         }
+        let is_running = self.phase == Phase::Running;
+        (self.local.dir_moves).note_change(&path, draft.seq, is_running, &merge.replica, cx.store());
         if let Some(after) = &change.after {
             self.publish_reused_dirs(&path, after, draft, merge, cx.store());
         }

@@ -6,6 +6,8 @@ use crate::engine::folder::{Folder, Phase};
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;
 use crate::engine::replica::Replica;
+use crate::file_set::Role;
+use crate::file_set::git::GitDir;
 use crate::fold::Version;
 use crate::ledger::{Item, Put, PutFlags};
 use crate::rel_path::RelPath;
@@ -20,6 +22,9 @@ pub(in crate::engine) struct Carry {
     has_lost: bool,
     /// Whether this device is only the version's author, and steps in if no other device carries it.
     pub(in crate::engine) is_fallback: bool,
+    /// Whether it also stays at its old path: a git object in a directory that holds a repository again. Which of the two
+    /// repositories needs it depends on where each ref ends up.
+    is_shared: bool,
 }
 
 impl Folder {
@@ -37,7 +42,7 @@ impl Folder {
         let is_author = state.standing().any(|version| replica.is_own(version.dot.device));
         state.copies().into_iter().chain(winner).find_map(|version| {
             let route = self.route(path, version, replica, store)?;
-            let is_fallback = !is_holder && !replica.is_own(route.moved.0.device);
+            let is_fallback = !is_holder && !route.is_late && !replica.is_own(route.moved.0.device);
             // Only the device that made the move knows whether its user has deleted a version that it had seen.
             let was_seen = replica.is_before((version.dot, version.hlc), route.moved, store);
             let is_mine = !is_fallback || (is_author && !was_seen);
@@ -49,12 +54,27 @@ impl Folder {
             };
             let is_beaten = Some(version) != winner && winner.is_none_or(is_rival);
             let has_lost = is_beaten || version.import || (was_seen && route.base.is_empty());
-            (is_mine && !would_hide && replica.may_write(&route.to)).then(|| Carry {
+            let is_shared = self.is_in_new_repository(path, replica, store);
+            let is_done = is_shared && store.is_live(&route.to);
+            (is_mine && !is_done && !would_hide && replica.may_write(&route.to)).then(|| Carry {
                 version: version.clone(),
                 route,
                 has_lost,
                 is_fallback,
+                is_shared,
             })
+        })
+    }
+
+    /// Returns whether a path is an object of a git repository that stays where it is.
+    fn is_in_new_repository(&self, path: &RelPath, replica: &Replica, store: Store<'_>) -> bool {
+        let Some((dir, Role::Object)) = GitDir::member(path, |entry| store.is_live(entry)) else {
+            return false;
+        };
+        dir.file("HEAD").is_some_and(|head| {
+            let state = store.path_state(&head).unwrap_or_default();
+            let mut files = state.heads.iter().filter(|version| version.entry.is_some());
+            files.any(|version| self.route(&head, version, replica, store).is_none())
         })
     }
 
@@ -112,6 +132,14 @@ impl Folder {
         if let Some(why) = [path, to]
             .into_iter()
             .find_map(|end| merge.why_locked(end, cx.store()))
+            .or_else(|| {
+                // Carried under this device's lock, another device's write would replace the holder's file.
+                let is_foreign = !merge.replica.is_own(carry.version.dot.device);
+                let fences = merge.open_fences(to, cx.store()).into_iter();
+                let mut locks = fences.filter_map(|(place, _)| cx.store().read_grant(place));
+                (is_foreign && locks.any(|lock| lock.item.durable))
+                    .then(|| "it is another device's change, and you have locked that path".to_owned())
+            })
             .or_else(|| {
                 let is_held = self.mass.is_rewrite_pending(path, cx.store());
                 is_held.then(|| "its change awaits confirmation; see syncctl status".to_owned())
@@ -211,12 +239,15 @@ impl Carry {
                     import,
                     metadata: false,
                 },
-                moved_from: (!is_dir).then(|| path.clone()),
+                moved_from: (!is_dir && !self.is_shared).then(|| path.clone()),
             }));
             if import && !earlier.is_empty() {
                 let (path, drop) = (to.clone(), earlier);
                 draft.add(Item::Discard { path, drop });
             }
+        }
+        if self.is_shared {
+            return;
         }
         draft.add(if is_winner {
             let base = [carried, state.heads_with(None)].concat();

@@ -73,6 +73,30 @@ impl History {
         ends.max_by_key(|end| (depth(end), replica.is_own(end.dot.device), end.order()))
     }
 
+    /// Returns whether a version has replaced a copy of its file that was put here after a move. The fold treats equal contents
+    /// as one version, so the edit belongs to the copy; carrying it would delete that.
+    fn has_replaced_copy(
+        &self,
+        path: &RelPath,
+        version: &Version,
+        lineage: &BTreeSet<Dot>,
+        moved: At,
+        replica: &Replica,
+        store: Store<'_>,
+    ) -> bool {
+        let state = store.path_state(path).unwrap_or_default();
+        let is_copy = |copy: &Version| {
+            let mut originals = lineage.iter().filter_map(|dot| self.versions.get(dot));
+            copy.hlc >= moved.1
+                && copy.dot.device != version.dot.device
+                && copy.node().is_some_and(|node| !node.is_dir())
+                && state.head(copy.dot).is_none()
+                && originals.any(|original| original.hlc < copy.hlc && original.node() == copy.node())
+                && (copy.hlc == moved.1 || replica.is_before(moved, (copy.dot, copy.hlc), store))
+        };
+        self.versions.values().any(is_copy)
+    }
+
     /// Returns whether one of these devices has put a moved file here as well, or a newer version: to its user they are two
     /// files. What they wrote where the moved file is a successor belongs to the file that left.
     fn have_both(&self, editors: &BTreeSet<ShortId>, put: Dot) -> bool {
@@ -94,6 +118,8 @@ pub(in crate::engine) struct Route {
     pub(super) earlier: Vec<Dot>,
     /// The move that left it behind.
     pub(in crate::engine) moved: At,
+    /// Whether no other device can know that the move applies.
+    pub(super) is_late: bool,
 }
 
 /// The new end of a file's move.
@@ -160,8 +186,12 @@ impl Folder {
                     base,
                     earlier: Vec::new(),
                     moved: moved.at,
+                    is_late: moved.is_late(version.dot, replica),
                 })
             })?;
+        if history.has_replaced_copy(path, version, &lineage, route.moved, replica, store) {
+            return None;
+        }
         let is_earlier = |head: &&Version| {
             head.node()
                 .is_some_and(|node| Some(node) != version.node() && history.has_node(&lineage, node))
@@ -214,6 +244,7 @@ impl Folder {
                     base: base.into_iter().collect(),
                     earlier: Vec::new(),
                     moved: (end.dot, end.hlc),
+                    is_late: false,
                 });
             }
             let next = next.or_else(|| there.last_end(replica, |end| end.entry.is_none()))?;

@@ -6,6 +6,7 @@
 //! recent installs are recognized by their new end alone.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use super::{Rename, within};
 use crate::engine::context::{Context, Store};
@@ -19,6 +20,8 @@ use crate::tree::{Fingerprint, Node};
 const MAX_DIRS: usize = 8_192;
 /// The number of entries by which two directories with one inode are compared.
 const SAMPLE: usize = 256;
+/// How long changes wait after a directory was replaced by another: the old one may be about to be reported at a new path.
+const OTHER_END: Duration = Duration::from_millis(400);
 
 impl Folder {
     /// Looks for renames in the new reports, and sets aside the reports that belong to one.
@@ -26,6 +29,16 @@ impl Folder {
         let reported = std::mem::take(&mut self.local.renames.reported);
         if reported.is_empty() || self.phase == (Phase::Scanning { joining: true }) {
             return;
+        }
+        let is_replaced = |path: &RelPath| {
+            let now = self.local.seen_at(path).filter(|after| after.entry.node.is_dir());
+            now.is_some_and(|now| {
+                let row = cx.store().installed(path);
+                row.is_some_and(|row| row.entry.node.is_dir() && row.fingerprint.ino != now.fingerprint.ino)
+            })
+        };
+        if reported.iter().any(is_replaced) {
+            self.local.delay(cx.now.boot.after(OTHER_END));
         }
         let files = self.moved_files(&reported, cx.store());
         let mut dirs = self.moved_dirs(&reported, cx.store());
@@ -123,14 +136,14 @@ impl Folder {
                 .get(&after.fingerprint.ino)
                 .copied()
                 .or_else(|| local.moves.source(to));
-            // A full scan's deletions wait in the guard until it ends.
-            let scanned = || {
-                let content = after.entry.node.content().filter(|_| local.guard.is_scanning())?;
-                let from = store.view.path_with_file(&content, after.fingerprint.ino)?;
+            // The old path is not reported missing if it has another file now, or before a full scan ends.
+            let recorded = || {
                 let has_replaced = store.installed(to)?.fingerprint.ino != after.fingerprint.ino;
-                (has_replaced && from != *to && !from.is_own()).then_some(from)
+                let content = after.entry.node.content().filter(|_| has_replaced)?;
+                let from = store.view.path_with_file(&content, after.fingerprint.ino)?;
+                (from != *to && !from.is_own()).then_some(from)
             };
-            let known = known.cloned().or_else(scanned);
+            let known = known.cloned().or_else(recorded);
             let known = known.and_then(|from| store.installed(&from).map(|row| (from, row)));
             let (from, row) = known.or_else(|| local.vanished.file(to, after).cloned())?;
             let is_same =
@@ -170,7 +183,7 @@ impl Folder {
         moved.collect()
     }
 
-    /// Returns whether a directory has an unchanged file of another one, or all of its names. Empty directories match only if
+    /// Returns whether a directory has an unchanged file of another one, under any name, or all of its names. Empty directories match only if
     /// they were reported together.
     fn has_entries_of(&self, from: &RelPath, to: &RelPath, reported: &[RelPath], store: Store<'_>) -> bool {
         let next = |after: Option<&RelPath>| store.ask(|view| view.next_installed_below(Some(from), after));
@@ -184,7 +197,11 @@ impl Folder {
             let is_unchanged = |(fingerprint, node): &(Fingerprint, Node)| {
                 !node.is_dir() && *node == row.entry.node && fingerprint.mtime_ns == row.fingerprint.mtime_ns
             };
-            if there.as_ref().is_some_and(is_unchanged) {
+            let is_moved_within = || {
+                let new = self.local.moves.target(&path);
+                new.is_some_and(|new| new.is_below(to))
+            };
+            if is_moved_within() || there.as_ref().is_some_and(is_unchanged) {
                 return true;
             }
             has_all = Some(has_all.unwrap_or(true) && there.is_some());
