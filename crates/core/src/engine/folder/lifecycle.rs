@@ -73,6 +73,7 @@ impl Folder {
             return None;
         }
         self.local.published_at = None;
+        self.local.delayed_until = BootInstant::default();
         self.local.published_in = BatchNo(0);
         Some(self.local.queue.len())
     }

@@ -75,7 +75,7 @@ pub(in crate::engine) struct Local {
     pub(in crate::engine) counts: JoinCounts,
     pub(in crate::engine) published_at: Option<BootInstant>,
     /// The earliest time of the next event.
-    delayed_until: BootInstant,
+    pub(super) delayed_until: BootInstant,
     pub(in crate::engine) published_in: BatchNo,
     /// All batches up to this one are durable.
     persisted: BatchNo,
