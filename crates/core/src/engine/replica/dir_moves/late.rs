@@ -91,7 +91,9 @@ fn pending_events(
         let Some(installed) = versions.max_by_key(|version| version.hlc) else {
             continue;
         };
-        if !replica.is_own(installed.dot.device) {
+        // A file that the new directory shares with the old one takes its new version without being installed.
+        let is_new = || store.view.versions_with(&path, &row.entry.node).len() == 1;
+        if !replica.is_own(installed.dot.device) && is_new() {
             newest = newest.max(Some(installed.hlc));
         }
         if store
