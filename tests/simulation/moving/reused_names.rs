@@ -80,6 +80,8 @@ fn new_files_follow_the_directory_that_they_were_created_in() {
     for moves in ["1 mv a b; 1 write a/m 4", "1 mv a b & 1 write a/m 4"] {
         follows("", moves, "2 write a/n 3", "a/m=4 b/n=3 b/s/y=2 b/x=1");
     }
+    let copy = "1 mv a b; 1 mkdir a & 1 cp b/x a/x";
+    follows("", copy, "2 write a/n 3", "a/x=1 b/n=3 b/s/y=2 b/x=1");
     let swap = "1 mv a t & 1 mv b a & 1 mv t b";
     follows(
         "0 write b/x 4",
