@@ -2,6 +2,8 @@
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
+mod opt_in;
+
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{Command, CommandId, FolderState, Input, StateView as _, SyncEngine};
 use p2p_sync_core::rel_path::RelPath;

@@ -51,6 +51,19 @@ impl World {
         self.drain(device)
     }
 
+    /// Starts or ends opt-in mode on a running device.
+    ///
+    /// # Errors
+    /// What an observer found in the outputs.
+    pub fn set_opt_in(&mut self, device: usize, is_opt_in: bool) -> Result<(), String> {
+        let here = &mut self.devices[device];
+        let now = here.now(self.time_ms);
+        if let Some(engine) = &mut here.engine {
+            engine.set_opt_in(is_opt_in, now, here.store.durable());
+        }
+        self.drain(device)
+    }
+
     /// Returns the directories that a running device excludes.
     #[must_use]
     pub fn excluded(&self, device: usize) -> Vec<RelPath> {

@@ -17,16 +17,30 @@ impl SyncEngine {
     /// Returns the directories whose files this device does not download.
     #[must_use]
     pub const fn excluded_dirs(&self) -> &BTreeSet<RelPath> {
-        &self.parts.folder.selection.excluded
+        &self.parts.folder.selection.excluded.dirs
     }
 
-    /// Returns whether a path is an excluded directory or lies below one.
+    /// Returns the only directories that this device downloads; `None` unless it is in opt-in mode.
+    #[must_use]
+    pub fn included_dirs(&self) -> Option<&BTreeSet<RelPath>> {
+        self.parts.folder.selection.included.as_ref().map(|set| &set.dirs)
+    }
+
+    /// Starts opt-in mode, in which only [included](Self::include) directories are downloaded, or ends it. Files that are present
+    /// stay and keep syncing.
+    pub fn set_opt_in(&mut self, is_opt_in: bool, now: Now, view: &dyn StateView) {
+        self.with(now, view, |parts, cx| {
+            parts.folder.set_opt_in(is_opt_in, &parts.merge, cx)
+        });
+    }
+
+    /// Returns whether a path is within an excluded directory or, in opt-in mode, neither within nor above an included one.
     #[must_use]
     pub fn is_excluded(&self, path: &RelPath) -> bool {
         self.parts.folder.selection.excludes(path)
     }
 
-    /// Ends the exclusion of directories, so that their files are downloaded. Exclusions below them stay.
+    /// Ends the exclusion of directories, also that by opt-in mode, so that their files are downloaded. Exclusions below them stay.
     ///
     /// # Errors
     /// [`SelectionError`]; nothing has changed then.

@@ -4,9 +4,13 @@
 //! user put them there, are scanned, published and updated like any others. So a move into an excluded directory is an ordinary
 //! move, and an absent file has no installed row that could be mistaken for a deletion or for the base of an edit.
 //!
-//! `evict` removes the local copies when a directory is excluded, and `renames` makes exclusions follow their directories.
+//! In opt-in mode everything outside the included directories is excluded as well, except the group's ignore file.
 //!
-//! The setting is `[1, [dir bstr, …], [[dir bstr, log bstr, seq uint], …]]`: the exclusions, then the renamed ones.
+//! `evict` removes the local copies when a directory is excluded, and `renames` makes exclusions and inclusions follow their
+//! directories.
+//!
+//! The setting is `[1, [dir bstr, …], [[dir bstr, log bstr, seq uint], …]]`: the exclusions, then the renamed ones. In opt-in
+//! mode its version is 2, and the same two lists follow for the inclusions.
 
 pub(in crate::engine) mod evict;
 mod renames;
@@ -21,6 +25,7 @@ use crate::engine::io::Recovered;
 use crate::engine::merge::Merge;
 use crate::engine::replica::versions::Want;
 use crate::ids::ShortId;
+use crate::ignore::GROUP_FILE;
 use crate::ledger::{DirMove, read_path};
 use crate::rel_path::RelPath;
 use crate::tree::Installed;
@@ -28,7 +33,8 @@ use crate::tree::Installed;
 /// Setting: the excluded directories.
 const SELECTION: &str = "selection";
 const FORMAT: u64 = 1;
-/// The maximum number of excluded directories; they are stored as one value.
+const OPT_IN_FORMAT: u64 = 2;
+/// The maximum number of excluded directories, and of included ones; they are stored as one value.
 const MAX_EXCLUDED: usize = 4096;
 
 /// Why the set of excluded directories was not changed.
@@ -57,14 +63,59 @@ pub enum SelectionError {
     TooMany,
 }
 
-/// The directories that this device excludes.
+/// A set of directories that follows renames.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct DirSet {
+    pub(in crate::engine) dirs: BTreeSet<RelPath>,
+    /// Old names of the directories, each with the log and number of the event that renamed it.
+    renamed: BTreeMap<RelPath, (ShortId, u64)>,
+    /// Directories from which files were just moved, each with their new directory and the log and number of the event.
+    suspected: BTreeMap<RelPath, (RelPath, (ShortId, u64))>,
+}
+
+impl DirSet {
+    fn decode(d: &mut Decoder<'_>) -> Result<Self, ShapeError> {
+        let mut set = Self::default();
+        for _ in 0..array_len(d)? {
+            set.dirs.insert(read_path(d)?);
+        }
+        for _ in 0..array_len(d)? {
+            array_of(d, 3)?;
+            set.renamed
+                .insert(read_path(d)?, (ShortId::new(bytes_of(d)?), d.u64()?));
+        }
+        Ok(set)
+    }
+
+    fn insert(&mut self, dir: &RelPath) {
+        self.dirs.insert(dir.clone());
+        self.renamed.remove(dir);
+    }
+
+    /// Returns whether a path is one of the directories or lies below one.
+    fn covers(&self, path: &RelPath) -> bool {
+        let is_below = || path.ancestors().any(|dir| self.dirs.contains(&dir));
+        !self.dirs.is_empty() && (self.dirs.contains(path) || is_below())
+    }
+
+    fn has_below(&self, path: &RelPath) -> bool {
+        let after = self.dirs.range(path.clone()..);
+        let mut near = after.take_while(|dir| dir.as_bytes().starts_with(path.as_bytes()));
+        near.any(|dir| dir.is_below(path))
+    }
+
+    fn remove_within(&mut self, path: &RelPath) {
+        self.dirs.retain(|dir| !dir.is_within(path));
+        self.renamed.retain(|dir, _| !dir.is_within(path));
+    }
+}
+
+/// The directories that this device excludes and includes.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Selection {
-    pub(in crate::engine) excluded: BTreeSet<RelPath>,
-    /// Old names of excluded directories, each with the log and number of the event that renamed it.
-    pub(in crate::engine) renamed: BTreeMap<RelPath, (ShortId, u64)>,
-    /// Excluded directories from which files were just moved, each with their new directory and the log and number of the event.
-    pub(in crate::engine) suspected: BTreeMap<RelPath, (RelPath, (ShortId, u64))>,
+    pub(in crate::engine) excluded: DirSet,
+    /// `Some` in opt-in mode. Exclusions override it.
+    pub(in crate::engine) included: Option<DirSet>,
     /// The newest event of each log with directory moves, and these moves. A large move repeats them in the next event.
     pub(in crate::engine) last_moves: BTreeMap<ShortId, (u64, Vec<DirMove>)>,
     /// Excluded paths that are installed nevertheless, because a file that is present here moves to them.
@@ -90,40 +141,39 @@ impl Selection {
 
     fn decode(bytes: &[u8]) -> Result<Self, ShapeError> {
         let d = &mut Decoder::new(bytes);
-        array_of(d, 3)?;
-        if d.u64()? != FORMAT {
-            return Err(ShapeError::new());
-        }
-        let excluded = (0..array_len(d)?)
-            .map(|_| read_path(d))
-            .collect::<Result<_, _>>()?;
-        let mut renamed = BTreeMap::new();
-        for _ in 0..array_len(d)? {
-            array_of(d, 3)?;
-            renamed.insert(read_path(d)?, (ShortId::new(bytes_of(d)?), d.u64()?));
-        }
+        let is_opt_in = match (array_len(d)?, d.u64()?) {
+            (3, FORMAT) => false,
+            (5, OPT_IN_FORMAT) => true,
+            _ => return Err(ShapeError::new()),
+        };
         Ok(Self {
-            excluded,
-            renamed,
+            excluded: DirSet::decode(d)?,
+            included: is_opt_in.then(|| DirSet::decode(d)).transpose()?,
             is_stored: true,
             ..Self::default()
         })
     }
 
     fn encode(&self) -> Vec<u8> {
+        let (len, format) = match self.included {
+            None => (3, FORMAT),
+            Some(_) => (5, OPT_IN_FORMAT),
+        };
         encoding::to_vec(|e| {
-            infallible(e.array(3));
-            infallible(e.u64(FORMAT));
-            infallible(e.array(self.excluded.len() as u64));
-            for dir in &self.excluded {
-                infallible(e.bytes(dir.as_bytes()));
-            }
-            infallible(e.array(self.renamed.len() as u64));
-            for (dir, (log, seq)) in &self.renamed {
-                infallible(e.array(3));
-                infallible(e.bytes(dir.as_bytes()));
-                infallible(e.bytes(log.as_bytes()));
-                infallible(e.u64(*seq));
+            infallible(e.array(len));
+            infallible(e.u64(format));
+            for set in std::iter::once(&self.excluded).chain(&self.included) {
+                infallible(e.array(set.dirs.len() as u64));
+                for dir in &set.dirs {
+                    infallible(e.bytes(dir.as_bytes()));
+                }
+                infallible(e.array(set.renamed.len() as u64));
+                for (dir, (log, seq)) in &set.renamed {
+                    infallible(e.array(3));
+                    infallible(e.bytes(dir.as_bytes()));
+                    infallible(e.bytes(log.as_bytes()));
+                    infallible(e.u64(*seq));
+                }
             }
         })
     }
@@ -134,13 +184,21 @@ impl Selection {
     }
 
     pub(in crate::engine) fn is_empty(&self) -> bool {
-        self.excluded.is_empty()
+        self.excluded.dirs.is_empty() && self.included.is_none()
     }
 
-    /// Returns whether a path is an excluded directory or lies below one.
+    /// Returns whether a path is within an excluded directory or, in opt-in mode, neither within nor above an included one.
     pub(in crate::engine) fn excludes(&self, path: &RelPath) -> bool {
-        let is_below = || path.ancestors().any(|dir| self.excluded.contains(&dir));
-        !self.is_empty() && (self.excluded.contains(path) || is_below())
+        let is_outside = |included: &DirSet| {
+            !included.covers(path) && !included.has_below(path) && path.as_bytes() != GROUP_FILE.as_bytes()
+        };
+        self.excluded.covers(path) || self.included.as_ref().is_some_and(is_outside)
+    }
+
+    /// Returns whether an exclusion is needed only to override inclusions within it, so that it can be replaced by removing them.
+    fn only_overrides(&self, dir: &RelPath) -> bool {
+        let is_outside = |included: &DirSet| dir.parent().is_none_or(|parent| !included.covers(&parent));
+        self.included.as_ref().is_some_and(is_outside)
     }
 
     /// Returns whether selective sync keeps the wanted entry of a path off this device.
@@ -199,7 +257,9 @@ impl Selection {
     /// Keeps the exclusions when all other state of the group is deleted.
     pub(super) fn left_group(&mut self, cx: &mut Context<'_>) {
         self.abort_eviction(cx);
-        self.renamed.clear();
+        for set in std::iter::once(&mut self.excluded).chain(&mut self.included) {
+            set.renamed.clear();
+        }
         self.admitted.clear();
         if self.is_stored {
             self.save(cx);
@@ -216,8 +276,7 @@ impl Folder {
         cx: &mut Context<'_>,
     ) {
         for dir in dirs {
-            self.selection.excluded.insert(dir.clone());
-            self.selection.renamed.remove(dir);
+            self.selection.excluded.insert(dir);
         }
         self.selection.save(cx);
         let needed = self
@@ -231,13 +290,56 @@ impl Folder {
 
     /// Ends exclusions. The walk that follows creates the needs, and starts again after a crash.
     pub(in crate::engine) fn remove_exclusions(&mut self, dirs: &[RelPath], cx: &mut Context<'_>) {
-        let before = self.selection.excluded.len();
-        self.selection.excluded.retain(|dir| !dirs.contains(dir));
-        self.selection.renamed.retain(|dir, _| !dirs.contains(dir));
-        if self.selection.excluded.len() < before {
+        let excluded = &mut self.selection.excluded;
+        let before = excluded.dirs.len();
+        excluded.dirs.retain(|dir| !dirs.contains(dir));
+        excluded.renamed.retain(|dir, _| !dirs.contains(dir));
+        if excluded.dirs.len() < before {
             self.selection.save(cx);
             self.ignoring.restart_walk(cx);
         }
+    }
+
+    /// Starts opt-in mode with nothing included, or ends it. No file is removed.
+    pub(in crate::engine) fn set_opt_in(&mut self, is_opt_in: bool, merge: &Merge, cx: &mut Context<'_>) {
+        match (is_opt_in, self.selection.included.is_some()) {
+            (true, false) => {
+                self.selection.included = Some(DirSet::default());
+                self.add_exclusions(&[], merge, cx);
+            }
+            (false, true) => {
+                self.selection.included = None;
+                self.selection.save(cx);
+                self.ignoring.restart_walk(cx);
+            }
+            _ => {}
+        }
+    }
+
+    /// Includes directories in opt-in mode. The rest of an excluded directory above them stays excluded.
+    fn add_inclusions(&mut self, dirs: &[RelPath], cx: &mut Context<'_>) {
+        let Selection {
+            excluded,
+            included: Some(included),
+            ..
+        } = &mut self.selection
+        else {
+            return;
+        };
+        for above in dirs.iter().flat_map(RelPath::ancestors) {
+            if excluded.dirs.remove(&above) {
+                excluded.renamed.remove(&above);
+                included.remove_within(&above);
+            }
+        }
+        for dir in dirs {
+            if dir.parent().is_none_or(|parent| !included.covers(&parent)) {
+                included.remove_within(dir);
+                included.insert(dir);
+            }
+        }
+        self.selection.save(cx);
+        self.ignoring.restart_walk(cx);
     }
 
     pub(in crate::engine) fn include(
@@ -248,9 +350,20 @@ impl Folder {
         if self.selection.eviction.is_some() {
             return Err(SelectionError::Busy);
         }
+        let selection = &self.selection;
+        if (selection.included.as_ref()).is_some_and(|set| set.dirs.len() + dirs.len() > MAX_EXCLUDED) {
+            return Err(SelectionError::TooMany);
+        }
         for dir in dirs {
-            let stays = |above: &RelPath| self.selection.excluded.contains(above) && !dirs.contains(above);
-            if let Some(above) = dir.ancestors().find(stays) {
+            let is_excluded = |above: &RelPath| selection.excluded.dirs.contains(above);
+            let outermost = dir.ancestors().filter(is_excluded).last();
+            if outermost.is_some_and(|above| selection.only_overrides(&above)) {
+                continue;
+            }
+            if let Some(above) = dir
+                .ancestors()
+                .find(|above| is_excluded(above) && !dirs.contains(above))
+            {
                 return Err(SelectionError::ExcludedAbove {
                     path: dir.clone(),
                     above,
@@ -263,6 +376,7 @@ impl Folder {
             }
         }
         self.remove_exclusions(dirs, cx);
+        self.add_inclusions(dirs, cx);
         Ok(())
     }
 
@@ -293,6 +407,17 @@ mod tests {
         let selection = Selection::decode(bytes).unwrap();
         assert!(selection.excludes(&RelPath::parse(&b"b/\xff/x"[..]).unwrap()));
         assert!(!selection.excludes(&RelPath::parse("a").unwrap()));
+        assert_eq!(selection.encode(), bytes);
+        assert!((0..bytes.len()).all(|len| Selection::decode(&bytes[..len]).is_err()));
+    }
+
+    #[test]
+    fn opt_in_mode_excludes_what_is_neither_within_nor_above_an_inclusion() {
+        let bytes = b"\x85\x02\x81\x45a/b/c\x80\x82\x43a.x\x43a/b\x80";
+        let selection = Selection::decode(bytes).unwrap();
+        let excludes = |path: &&str| selection.excludes(&RelPath::parse(*path).unwrap());
+        assert!(!["a", "a/b", "a/b/d", GROUP_FILE].iter().any(excludes));
+        assert!(["a/b/c/d", "a/bb", "a.", "top"].iter().all(excludes));
         assert_eq!(selection.encode(), bytes);
         assert!((0..bytes.len()).all(|len| Selection::decode(&bytes[..len]).is_err()));
     }

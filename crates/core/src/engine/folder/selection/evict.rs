@@ -144,9 +144,11 @@ impl Folder {
         if let Some(dir) = dirs.iter().find(|dir| !merge.wants_dir(dir, cx.store())) {
             return Err(SelectionError::NoDirectory(dir.clone()));
         }
-        let added = dirs.iter().filter(|dir| !self.selection.excluded.contains(dir));
+        let added = dirs
+            .iter()
+            .filter(|dir| !self.selection.excluded.dirs.contains(dir));
         let added: Vec<RelPath> = added.cloned().collect();
-        if self.selection.excluded.len() + added.len() > MAX_EXCLUDED {
+        if self.selection.excluded.dirs.len() + added.len() > MAX_EXCLUDED {
             return Err(SelectionError::TooMany);
         }
         let unpublished = self

@@ -1,4 +1,4 @@
-//! Makes exclusions follow renamed directories.
+//! Makes exclusions follow renamed directories. Inclusions follow by the same rules.
 //!
 //! The new name is excluded in the batch that stores the event, before any need is computed from it. The old name stays excluded
 //! until nothing old is left there, since a move can span several events. After that it is still remembered, because another
@@ -6,13 +6,15 @@
 
 use std::collections::BTreeSet;
 
-use super::{MAX_EXCLUDED, Selection};
+use super::{DirSet, MAX_EXCLUDED, Selection};
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
 use crate::engine::merge::Merge;
+use crate::fold::Version;
 use crate::ids::ShortId;
 use crate::ledger::{DirMove, Item, LogState, VerifiedEvent};
 use crate::rel_path::RelPath;
+use crate::tree::Node;
 
 /// The number of old names that are remembered after their exclusion has ended.
 const MAX_RENAMED: usize = 256;
@@ -20,7 +22,7 @@ const MAX_RENAMED: usize = 256;
 const DELETED_WITHIN: u64 = 4;
 
 impl Folder {
-    /// Makes exclusions and anchored ignore patterns follow the renames of an event whose items have just been applied.
+    /// Makes the selection and anchored ignore patterns follow the renames of an event whose items have just been applied.
     pub(in crate::engine) fn follow_renames(
         &mut self,
         event: &VerifiedEvent,
@@ -39,28 +41,61 @@ impl Folder {
             Item::Put(put) if writable.covers(&put.path) => Some((put.moved_from.as_ref()?, &put.path)),
             _ => None,
         });
-        let files: Vec<_> = files.filter(|(from, _)| self.selection.excludes(from)).collect();
+        let files: Vec<_> = files.collect();
         self.selection.admit_present(&files, cx.store());
         self.selection
             .drop_repeated(&mut moves, log.name, event.header.seq);
-        let mut renames = self.selection.recorded_renames(&moves, log);
-        let at = (log.name, event.header.seq);
-        self.selection.suspect_renames(&files, at, cx.store());
-        renames.extend(self.selection.confirmed_renames(event, at, cx.store()));
-        if !renames.is_empty() {
-            let (old, mut new): (Vec<_>, Vec<_>) = renames.into_iter().unzip();
-            // Old and new names coexist for a while.
-            new.truncate((2 * MAX_EXCLUDED).saturating_sub(self.selection.excluded.len()));
-            self.selection
-                .renamed
-                .extend(old.into_iter().map(|dir| (dir, at)));
-            self.add_exclusions(&new, merge, cx);
+        let (renames, store) = (
+            Renames {
+                event,
+                log,
+                moves,
+                files,
+            },
+            cx.store(),
+        );
+        let Selection {
+            excluded, included, ..
+        } = &mut self.selection;
+        let is_excluded = excluded.follow(&renames, |to| !store.has_content_below(to), store);
+        let is_included =
+            (included.as_mut()).is_some_and(|set| set.follow(&renames, |to| is_new(to, store), store));
+        if is_excluded || is_included {
+            self.add_exclusions(&[], merge, cx);
         }
-        self.selection.retire_old_names(cx);
-        if self.selection.retire_reused_names(log, at.1, cx) {
+        let Selection {
+            excluded, included, ..
+        } = &mut self.selection;
+        let (mut is_retired, mut is_reused) = (false, false);
+        for set in std::iter::once(excluded).chain(included) {
+            is_retired |= set.retire_old_names(cx.store());
+            is_reused |= set.retire_reused_names(log, event.header.seq, cx.store());
+        }
+        if is_retired || is_reused {
+            self.selection.save(cx);
+        }
+        // Earlier events may have put files under a newly included name.
+        if is_reused || is_included {
             self.ignoring.restart_walk(cx);
         }
     }
+}
+
+/// What the newest event of a log says about renames.
+struct Renames<'a> {
+    event: &'a VerifiedEvent,
+    log: &'a LogState,
+    moves: Vec<DirMove>,
+    /// The old and new path of each moved entry.
+    files: Vec<(&'a RelPath, &'a RelPath)>,
+}
+
+/// Returns whether the stored ledger has no file below a directory.
+fn is_new(dir: &RelPath, store: Store<'_>) -> bool {
+    let next = |after: Option<&RelPath>| store.view.next_live_below(Some(dir), after);
+    std::iter::successors(next(None), |path| next(Some(path)))
+        .filter_map(|path| store.view.path_state(&path))
+        .all(|state| state.winner().and_then(Version::node).is_none_or(Node::is_dir))
 }
 
 impl Selection {
@@ -74,10 +109,45 @@ impl Selection {
         }
     }
 
-    /// Ends the exclusion of old names that now belong to another directory: all its files were written with or after the rename.
+    /// Keeps the files that are present in an excluded directory present under their new names.
+    fn admit_present(&mut self, files: &[(&RelPath, &RelPath)], store: Store<'_>) {
+        for &(from, to) in files {
+            let is_present = || store.installed(from).is_some_and(|have| !have.is_set_aside());
+            if self.excludes(from) && (self.admitted.contains(from) || is_present()) {
+                self.admitted.insert(to.clone());
+            }
+        }
+    }
+}
+
+impl DirSet {
+    /// Adds the new names of the directories that an event renames; returns whether there were any. `may_be_target` says whether
+    /// a rename to a directory can be inferred.
+    fn follow(
+        &mut self,
+        event: &Renames<'_>,
+        may_be_target: impl Fn(&RelPath) -> bool,
+        store: Store<'_>,
+    ) -> bool {
+        let at = (event.log.name, event.event.header.seq);
+        let mut renames = self.recorded_renames(&event.moves, event.log);
+        self.suspect_renames(&event.files, at, may_be_target);
+        renames.extend(self.confirmed_renames(event.event, at, store));
+        let is_renamed = !renames.is_empty();
+        let (old, mut new): (Vec<_>, Vec<_>) = renames.into_iter().unzip();
+        // Old and new names coexist for a while.
+        new.truncate((2 * MAX_EXCLUDED).saturating_sub(self.dirs.len()));
+        self.renamed.extend(old.into_iter().map(|dir| (dir, at)));
+        for dir in &new {
+            self.insert(dir);
+        }
+        is_renamed
+    }
+
+    /// Removes old names that now belong to another directory: all its files were written with or after the rename.
     /// `seq` is the newest event of `log`. Returns whether there were any.
-    fn retire_reused_names(&mut self, log: &LogState, seq: u64, cx: &mut Context<'_>) -> bool {
-        let (store, before) = (cx.store(), self.excluded.len());
+    fn retire_reused_names(&mut self, log: &LogState, seq: u64, store: Store<'_>) -> bool {
+        let before = self.dirs.len();
         for (dir, &(by, at)) in &self.renamed {
             let is_newer = |path: RelPath| {
                 let state = store.path_state(&path)?;
@@ -92,7 +162,7 @@ impl Selection {
             };
             let next = |after: Option<&RelPath>| store.view.next_live_below(Some(dir), after);
             // The stored paths are tried first, since an old file ends the search.
-            if self.excluded.contains(dir)
+            if self.dirs.contains(dir)
                 && std::iter::successors(next(None), |path| next(Some(path)))
                     .filter_map(is_newer)
                     .all(|is| is)
@@ -100,35 +170,21 @@ impl Selection {
                 let verdicts: BTreeSet<bool> =
                     store.live_within(dir).into_iter().filter_map(is_newer).collect();
                 if verdicts == BTreeSet::from([true]) {
-                    self.excluded.remove(dir);
+                    self.dirs.remove(dir);
                 }
             }
         }
-        let is_changed = self.excluded.len() < before;
-        if is_changed {
-            self.save(cx);
-        }
-        is_changed
+        self.dirs.len() < before
     }
 
-    /// Keeps the files that are present in an excluded directory present under their new names.
-    fn admit_present(&mut self, files: &[(&RelPath, &RelPath)], store: Store<'_>) {
-        for &(from, to) in files {
-            if self.admitted.contains(from) || store.installed(from).is_some_and(|have| !have.is_set_aside())
-            {
-                self.admitted.insert(to.clone());
-            }
-        }
-    }
-
-    /// Returns the old and new name of each exclusion that these moves of a log's newest event affect.
+    /// Returns the old and new name of each directory that these moves of a log's newest event affect.
     fn recorded_renames(&self, moves: &[DirMove], log: &LogState) -> BTreeSet<(RelPath, RelPath)> {
         let concurrent = self
             .renamed
             .iter()
             .filter(|(_, (by, seq))| *by != log.name && !log.has_seen(*by, *seq));
         let mut renames = BTreeSet::new();
-        for dir in self.excluded.iter().chain(concurrent.map(|(dir, _)| dir)) {
+        for dir in self.dirs.iter().chain(concurrent.map(|(dir, _)| dir)) {
             let targets = moves
                 .iter()
                 .filter_map(|moved| dir.rebased(&moved.from, &moved.to));
@@ -137,12 +193,17 @@ impl Selection {
         renames
     }
 
-    /// Notes possible renames, which earlier releases record only file by file: files of an excluded directory moved, with their
-    /// relative paths, into a directory of which this device has no content.
-    fn suspect_renames(&mut self, files: &[(&RelPath, &RelPath)], at: (ShortId, u64), store: Store<'_>) {
+    /// Notes possible renames, which earlier releases record only file by file: files of a directory moved, with their
+    /// relative paths, into a directory that may be its new name.
+    fn suspect_renames(
+        &mut self,
+        files: &[(&RelPath, &RelPath)],
+        at: (ShortId, u64),
+        may_be_target: impl Fn(&RelPath) -> bool,
+    ) {
         let mut renames = BTreeSet::new();
         for (from, to) in files {
-            for dir in from.ancestors().filter(|dir| self.excluded.contains(dir)) {
+            for dir in from.ancestors().filter(|dir| self.dirs.contains(dir)) {
                 let target = to
                     .as_bytes()
                     .strip_suffix(&from.as_bytes()[dir.as_bytes().len()..]);
@@ -151,7 +212,7 @@ impl Selection {
         }
         for (dir, to) in renames {
             let continues = self.suspected.get(&dir).is_some_and(|(known, _)| *known == to);
-            if !self.excluded.contains(&to) && (continues || !store.has_content_below(&to)) {
+            if !self.dirs.contains(&to) && (continues || may_be_target(&to)) {
                 self.suspected.insert(dir, (to, at));
             }
         }
@@ -164,9 +225,8 @@ impl Selection {
         (log, seq): (ShortId, u64),
         store: Store<'_>,
     ) -> Vec<(RelPath, RelPath)> {
-        self.suspected.retain(|dir, (_, at)| {
-            self.excluded.contains(dir) && (at.0 != log || seq <= at.1 + DELETED_WITHIN)
-        });
+        self.suspected
+            .retain(|dir, (_, at)| self.dirs.contains(dir) && (at.0 != log || seq <= at.1 + DELETED_WITHIN));
         let deletes = |dir: &RelPath| {
             event
                 .body
@@ -180,19 +240,18 @@ impl Selection {
         confirmed.map(|(dir, (to, _))| (dir, to)).collect()
     }
 
-    /// Ends the exclusion of old names under which the ledger has nothing left.
-    fn retire_old_names(&mut self, cx: &mut Context<'_>) {
-        let before = self.excluded.len();
+    /// Removes old names under which the ledger has nothing left; returns whether there were any.
+    fn retire_old_names(&mut self, store: Store<'_>) -> bool {
+        let before = self.dirs.len();
         for dir in self.renamed.keys() {
-            if self.excluded.contains(dir) && !cx.store().is_live(dir) && !cx.store().has_live_below(dir) {
-                self.excluded.remove(dir);
+            if self.dirs.contains(dir) && !store.is_live(dir) && !store.has_live_below(dir) {
+                self.dirs.remove(dir);
             }
         }
-        if self.excluded.len() < before {
-            if self.renamed.len() > MAX_RENAMED {
-                self.renamed.retain(|dir, _| self.excluded.contains(dir));
-            }
-            self.save(cx);
+        let is_changed = self.dirs.len() < before;
+        if is_changed && self.renamed.len() > MAX_RENAMED {
+            self.renamed.retain(|dir, _| self.dirs.contains(dir));
         }
+        is_changed
     }
 }
