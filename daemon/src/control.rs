@@ -43,6 +43,7 @@ mod socket;
 mod status;
 mod ticket_addresses;
 mod transfers;
+mod tree;
 mod undo;
 mod versions;
 mod watch;

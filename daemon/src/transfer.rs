@@ -43,6 +43,7 @@ use p2p_sync_core::ids::{ContentHash, DeviceId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Installed;
 
+pub(crate) use fetcher::reader::{ChunkId, ChunkReader};
 pub use fetcher::{FetchEvent, FetchHandle, FetchTiming, Fetcher};
 pub use provider::{Provider, ServeError};
 pub use under_way::{Coming, Going};

@@ -45,5 +45,8 @@ pub mod peer {
 /// The encoded descriptors of all packages, for gRPC reflection.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/p2psync_descriptor.bin"));
 
+/// The size of the chunks that `TreeService.ReadChunk` returns.
+pub const CHUNK_SIZE: u64 = 1 << 20;
+
 /// The request metadata that selects a folder by its name.
 pub const FOLDER_METADATA: &str = "p2p-sync-folder";

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::v1::choose_service_server::ChooseService;
+use p2p_sync_proto::v1::selection_service_server::SelectionService;
 use p2p_sync_proto::{reason, v1};
 use tokio::sync::mpsc;
 use tonic::{Request, Response, Status};
@@ -12,7 +13,7 @@ use super::service::Rpcs;
 use super::status::invalid;
 use super::{convert, history};
 use crate::sync::api::selection::{Held, LeaveStep, Part};
-use crate::sync::api::{ChoiceCommand, ControlCommand};
+use crate::sync::api::{ChoiceCommand, ControlCommand, LoopRequest};
 
 /// Directories that one call may name.
 const MAX_DIRS: usize = 100;
@@ -62,6 +63,20 @@ impl ChooseService for Rpcs {
             free_bytes: taken.free,
             still_out: bytes(taken.still_out),
         }))
+    }
+}
+
+#[tonic::async_trait]
+impl SelectionService for Rpcs {
+    async fn set_opt_in(
+        &self,
+        request: Request<v1::SetOptInRequest>,
+    ) -> Result<Response<v1::SetOptInResponse>, Status> {
+        let is_opt_in = request.into_inner().opt_in;
+        let changed = self
+            .ask_loop(|reply| LoopRequest::SetOptIn(is_opt_in, reply))
+            .await?;
+        Ok(Response::new(v1::SetOptInResponse { changed }))
     }
 }
 

@@ -30,7 +30,9 @@ use p2p_sync_proto::v1::progress_service_server::ProgressServiceServer;
 use p2p_sync_proto::v1::quarantine_service_server::QuarantineServiceServer;
 use p2p_sync_proto::v1::recovery_service_server::RecoveryServiceServer;
 use p2p_sync_proto::v1::scrub_service_server::ScrubServiceServer;
+use p2p_sync_proto::v1::selection_service_server::SelectionServiceServer;
 use p2p_sync_proto::v1::transfer_service_server::TransferServiceServer;
+use p2p_sync_proto::v1::tree_service_server::TreeServiceServer;
 use p2p_sync_proto::v1::version_service_server::VersionServiceServer;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::UnixStream;
@@ -201,7 +203,9 @@ impl ControlService {
             .add_service(ProgressServiceServer::new(rpcs.clone()))
             .add_service(QuarantineServiceServer::new(rpcs.clone()))
             .add_service(ScrubServiceServer::new(rpcs.clone()))
+            .add_service(SelectionServiceServer::new(rpcs.clone()))
             .add_service(TransferServiceServer::new(rpcs.clone()))
+            .add_service(TreeServiceServer::new(rpcs.clone()))
             .add_service(VersionServiceServer::new(rpcs.clone()))
             .add_service(RecoveryServiceServer::new(rpcs.clone()))
             .add_service(health);
@@ -291,7 +295,9 @@ async fn set_health(reporter: &HealthReporter, failed: bool) {
         <QuarantineServiceServer<Rpcs> as NamedService>::NAME,
         <GuardServiceServer<Rpcs> as NamedService>::NAME,
         <ScrubServiceServer<Rpcs> as NamedService>::NAME,
+        <SelectionServiceServer<Rpcs> as NamedService>::NAME,
         <TransferServiceServer<Rpcs> as NamedService>::NAME,
+        <TreeServiceServer<Rpcs> as NamedService>::NAME,
         <VersionServiceServer<Rpcs> as NamedService>::NAME,
         <RecoveryServiceServer<Rpcs> as NamedService>::NAME,
     ];

@@ -131,6 +131,7 @@ impl Running {
             stats.clone(),
             FetchTiming::default(),
         )?;
+        let chunk_reader = Arc::new(fetch_task.chunk_reader(provider.clone()));
         tokio::spawn(fetch_task.with_device(engine.device()).run());
         let (watcher, hints) = FileWatcher::start(&options.folder);
         let watcher = Arc::new(watcher);
@@ -234,6 +235,7 @@ impl Running {
             },
             fetcher,
             provider,
+            chunk_reader,
             limits,
             history,
             describe_merge: crate::control::describe_merge,

@@ -6,7 +6,8 @@
 //! The installer then writes the restored file, and the scanner reports it like an edit.
 //!
 //! Submodules handle unauthorized writes that await the user's decision ([`quarantine`]), conflict resolution
-//! ([`conflicts`]), selective sync ([`choice`]), and the file browser ([`browsing`], [`uploads`]).
+//! ([`conflicts`]), selective sync ([`choice`]), the file browser ([`browsing`], [`uploads`]), and
+//! files on demand ([`tree`]).
 //!
 //! A crash interrupts a restore between two files. Restored files stay, and the files they replaced are kept.
 
@@ -27,6 +28,7 @@ mod quarantine;
 mod renames;
 mod restore;
 mod settling;
+pub(crate) mod tree;
 mod unmerge;
 mod uploads;
 

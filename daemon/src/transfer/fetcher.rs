@@ -16,6 +16,7 @@ mod job;
 mod lane;
 mod priority;
 mod probe;
+pub(super) mod reader;
 mod schedule;
 mod store;
 mod swarm;

@@ -26,7 +26,7 @@ use self::answer::{Answerer, Source};
 use super::compression::{ACCEPT, Budget, CONTENT_OFFER, Encoded, Encoder};
 use super::disk::Folder;
 use super::pool::{Buffer, BufferPool};
-use super::wire::{HEADER_LEN, HELLO, PREAMBLE, REQUEST_LEN, Request, Want, WireError, delta};
+use super::wire::{Answer, HEADER_LEN, HELLO, PREAMBLE, REQUEST_LEN, Request, Want, WireError, delta};
 use super::{ContentIndex, OpenFolderError, TransferStats};
 
 /// Buffers of 1 MiB for all streams together: the memory that serving may take. A stream uses up to four.
@@ -127,6 +127,12 @@ impl Provider {
                 .unwrap_or_else(PoisonError::into_inner)
                 .clear();
         }
+    }
+
+    /// Reads a verified chunk for this device's own use, also while serving is paused. Blocks.
+    pub(super) fn read_local(&self, request: &Request) -> Option<Vec<u8>> {
+        let mut bytes = vec![0; request.payload_len()];
+        (self.answerer().find(request, &mut bytes) != Answer::NotFound).then_some(bytes)
     }
 
     fn answerer(&self) -> Answerer {

@@ -80,7 +80,11 @@ pub(in crate::control) fn why(answer: WhyAnswer, names: &StatusSnapshot) -> v1::
         (Some(Obstacle::Ignored), _) => {
             let mut dirs = names.left_out.iter();
             if let Some(dir) = dirs.find(|dir| report.path == **dir || report.path.is_below(dir)) {
-                response.reason = format!("this device excludes the directory {dir}");
+                response.reason = if report.path == *dir {
+                    format!("this device excludes {dir}")
+                } else {
+                    format!("this device excludes the directory {dir}")
+                };
             }
             v1::PathCause::Ignored
         }

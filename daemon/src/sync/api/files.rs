@@ -26,6 +26,15 @@ pub(crate) enum FilesCommand {
     Search(Option<RelPath>, NameFilter, ReplyTo<Vec<Listed>>),
     /// List the children that a directory had before a time.
     Before(Option<RelPath>, SystemTime, ReplyTo<Vec<Listed>>),
+    /// Describe a path of the group's tree, now or before a time.
+    Entry {
+        path: RelPath,
+        before: Option<SystemTime>,
+        follows_renames: bool,
+        reply: ReplyTo<Listed>,
+    },
+    /// List all children of a directory of the group's tree, now or before a time.
+    Children(Option<RelPath>, Option<SystemTime>, ReplyTo<Vec<Listed>>),
     /// List deletions below a directory, newest first.
     Deleted {
         dir: Option<RelPath>,

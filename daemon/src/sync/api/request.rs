@@ -11,6 +11,7 @@ use tokio::sync::oneshot;
 
 use super::ReplyTo;
 use super::files::FilesCommand;
+use crate::transfer::ChunkId;
 
 /// A request to the event loop that is not part of the public [`ControlCommand`](super::ControlCommand).
 #[derive(Debug)]
@@ -24,6 +25,9 @@ pub(crate) enum LoopRequest {
     /// Report the end of a timed pause.
     PauseEnd(ReplyTo<Option<u64>>),
     Fetch(RelPath, ReplyTo<FetchState>),
+    ReadChunk(ChunkId, ReplyTo<Vec<u8>>),
+    /// Start or end the opt-in mode of selective sync; the reply says whether that was a change.
+    SetOptIn(bool, ReplyTo<bool>),
 }
 
 /// The state of a path that a user wants first.

@@ -11,12 +11,15 @@ use tokio::sync::oneshot;
 
 use super::{EventLoop, LoopError, Waiting};
 use crate::network::NetworkCommand;
-use crate::sync::api::{ChoiceCommand, ControlError, ReplyTo, Warning};
+use crate::sync::api::{ChoiceCommand, ControlError, ReplyTo, Warning, other_members};
 use crate::sync::history::choice::{Selection, SelectionAsk};
+use crate::sync::history::tree::live_children;
 use crate::sync::progress::LOCAL_ONLY_WARNING;
 
 /// The number of local-only files that the warning names.
 const MAX_LISTED: usize = 20;
+/// The number of entries that each status looks at to find those that opt-in mode excludes.
+const MAX_VISITED: usize = 200;
 
 fn refusal(error: SelectionError) -> ControlError {
     match error {
@@ -24,7 +27,8 @@ fn refusal(error: SelectionError) -> ControlError {
         SelectionError::NoDirectory(path) => ControlError::NoDirectory { path: Some(path) },
         SelectionError::ExcludedAbove { path, above } => ControlError::LeftOutAbove { path, above },
         SelectionError::TooMany => {
-            CommandError::Invalid("Too many excluded directories; exclude their parent instead").into()
+            CommandError::Invalid("Too many excluded or included directories; name their parent instead")
+                .into()
         }
         _ => ControlError::NotReady,
     }
@@ -36,6 +40,7 @@ impl EventLoop {
         let history = &self.services.history;
         let selection = self.rules.clone().map(|rules| Selection {
             dirs: self.unheld_dirs(),
+            included: self.engine.included_dirs().cloned(),
             rules,
             source: self.services.changing.now.ignore.clone(),
         });
@@ -85,6 +90,30 @@ impl EventLoop {
         Ok(())
     }
 
+    pub(super) fn set_opt_in(&mut self, is_opt_in: bool, reply: ReplyTo<bool>) -> Result<(), LoopError> {
+        if is_opt_in == self.engine.included_dirs().is_some() {
+            let _ = reply.send(Ok(false));
+            return Ok(());
+        }
+        let status = self.engine.status();
+        if is_opt_in && status.role.is_some() && other_members(&status).next().is_some() {
+            let _ = reply.send(Err(CommandError::AlreadyInGroup.into()));
+            return Ok(());
+        }
+        self.with_engine(|engine, now, view| engine.set_opt_in(is_opt_in, now, view))?;
+        if self.may_not_choose().is_some() {
+            // There can be no scan yet. A join that follows is stored after this setting.
+            let _ = reply.send(Ok(true));
+            return Ok(());
+        }
+        let (done, stored) = oneshot::channel();
+        tokio::spawn(async move {
+            let stored = stored.await.unwrap_or(Err(ControlError::Stopping));
+            let _ = reply.send(stored.map(|()| true));
+        });
+        self.rescan_when_stored(done)
+    }
+
     /// Requests a full scan; like every reply of the engine, `reply` follows once all earlier writes are durable.
     fn rescan_when_stored(&mut self, reply: ReplyTo<()>) -> Result<(), LoopError> {
         self.do_for_task(Command::Rescan { path: None }, Some(Waiting::Done(reply)))
@@ -110,10 +139,20 @@ impl EventLoop {
             .collect()
     }
 
-    /// Returns the non-empty directories of the group's folder that this device does not download.
+    /// Returns the non-empty directories of the group's folder that this device does not download. In opt-in mode, adds the
+    /// outermost entries that are not included.
     pub(super) fn left_out(&self) -> Vec<RelPath> {
         let has_entries = |dir: &RelPath| self.services.view.next_live_below(Some(dir), None).is_some();
-        self.unheld_dirs().into_iter().filter(has_entries).collect()
+        let mut out: BTreeSet<RelPath> = self.unheld_dirs().into_iter().filter(has_entries).collect();
+        if let Some(included) = self.engine.included_dirs() {
+            let view = &self.services.view;
+            let above: BTreeSet<RelPath> = included.iter().flat_map(RelPath::ancestors).collect();
+            let dirs = std::iter::once(None).chain(above.iter().map(Some));
+            let visited = dirs.flat_map(|dir| live_children(view, dir)).take(MAX_VISITED);
+            let is_present = |path: &RelPath| view.installed(path).is_some() && !has_entries(path);
+            out.extend(visited.filter(|path| self.engine.is_excluded(path) && !is_present(path)));
+        }
+        out.into_iter().collect()
     }
 
     pub(super) fn local_only_warning(&self) -> Option<Warning> {

@@ -153,8 +153,14 @@ impl EventLoop {
             let excluded = path
                 .ancestors()
                 .find(|dir| self.engine.excluded_dirs().contains(dir));
-            let above = excluded.unwrap_or_else(|| path.clone());
-            return Some(ControlError::LeftOutAbove { path, above });
+            let itself = self.engine.excluded_dirs().get(&path).cloned();
+            return Some(match excluded.or(itself).or_else(|| path.parent()) {
+                Some(above) => ControlError::LeftOutAbove { path, above },
+                None => {
+                    CommandError::Invalid("This device syncs only included directories; see: syncctl choose")
+                        .into()
+                }
+            });
         }
         if rules.is_some_and(|rules| rules.is_ignored(&path, false)) {
             return Some(ControlError::Ignored { path });

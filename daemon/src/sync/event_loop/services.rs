@@ -21,7 +21,7 @@ use crate::sync::tasks::install::{DiskCommand, DiskEvent};
 use crate::sync::tasks::scan::{ScanCommand, ScanEvent};
 use crate::sync::tasks::scrub::{Scrubbed, Scrubber};
 use crate::sync::tasks::versions::OldVersions;
-use crate::transfer::{FetchEvent, FetchHandle, Provider, TransferStats};
+use crate::transfer::{ChunkReader, FetchEvent, FetchHandle, Provider, TransferStats};
 use crate::watcher::{FileWatcher, Hints};
 
 /// The loop's ends of all channels.
@@ -67,6 +67,7 @@ pub(crate) struct Services {
     pub(crate) changing: changing::Changing,
     pub(crate) fetcher: FetchHandle,
     pub(crate) provider: Provider,
+    pub(crate) chunk_reader: Arc<ChunkReader>,
     pub(crate) limits: StreamLimits,
     pub(crate) history: Arc<History>,
     /// Words a merge for the log.

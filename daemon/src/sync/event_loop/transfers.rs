@@ -1,6 +1,7 @@
 //! Passes the engine's scheduling decisions to the transfer service, and users' requests about transfers to the engine.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use p2p_sync_core::engine::{CommandId, FetchFailure, FetchJob, Input, Remaining, StateView as _};
 use p2p_sync_core::ids::ContentHash;
@@ -8,7 +9,7 @@ use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 
 use super::{EventLoop, LoopError, Waiting};
-use crate::sync::api::{FetchState, LoopRequest};
+use crate::sync::api::{FetchState, LoopRequest, other_members};
 
 /// Who cancelled a fetch. The engine and the tasks of `history` share the fetcher, and neither may take the other's cancellation
 /// for a failure.
@@ -86,6 +87,14 @@ impl EventLoop {
             LoopRequest::Device(command) => self.device_command(command)?,
             LoopRequest::Scrub(command) => self.scrub_command(command)?,
             LoopRequest::Files(command) => self.services.history.browse(command),
+            LoopRequest::ReadChunk(chunk, reply) => {
+                let status = Arc::clone(&self.services.status.borrow());
+                let members = other_members(&status.engine).filter(|peer| peer.connected);
+                let members = members.map(|peer| peer.device).collect();
+                let reader = Arc::clone(&self.services.chunk_reader);
+                self.services.history.read_chunk(reader, chunk, members, reply);
+            }
+            LoopRequest::SetOptIn(is_opt_in, reply) => self.set_opt_in(is_opt_in, reply)?,
             LoopRequest::PauseUntil(wall_ms, reply) => {
                 self.next_command += 1;
                 let id = CommandId(self.next_command);

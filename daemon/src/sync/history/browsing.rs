@@ -41,6 +41,21 @@ impl History {
                     let list = move |view: &StoreView| before(view, dir.as_ref(), lookup::millis(time));
                     answer(reply, this.query(list)).await;
                 }
+                FilesCommand::Entry {
+                    path,
+                    before,
+                    follows_renames,
+                    reply,
+                } => {
+                    answer(
+                        reply,
+                        this.entry(path, before.map(lookup::millis), follows_renames),
+                    )
+                    .await
+                }
+                FilesCommand::Children(dir, before, reply) => {
+                    answer(reply, this.children(dir, before.map(lookup::millis))).await;
+                }
                 FilesCommand::Deleted {
                     dir,
                     filter,
@@ -66,7 +81,7 @@ impl History {
         });
     }
 
-    async fn query<T: Send + 'static>(
+    pub(super) async fn query<T: Send + 'static>(
         self: &Arc<Self>,
         query: impl FnOnce(&StoreView) -> T + Send + 'static,
     ) -> Result<T, ControlError> {
@@ -101,7 +116,7 @@ impl History {
     }
 }
 
-async fn answer<T>(mut reply: oneshot::Sender<T>, work: impl Future<Output = T>) {
+pub(super) async fn answer<T>(mut reply: oneshot::Sender<T>, work: impl Future<Output = T>) {
     let result = tokio::select! {
         () = reply.closed() => return,
         result = work => result,
@@ -109,7 +124,7 @@ async fn answer<T>(mut reply: oneshot::Sender<T>, work: impl Future<Output = T>)
     let _ = reply.send(result);
 }
 
-fn listed(entries: BTreeMap<RelPath, Option<Entry>>) -> Vec<Listed> {
+pub(super) fn listed(entries: BTreeMap<RelPath, Option<Entry>>) -> Vec<Listed> {
     let entries = entries.into_iter();
     entries.map(|(path, entry)| Listed { path, entry }).collect()
 }
@@ -126,7 +141,7 @@ fn search(view: &StoreView, dir: Option<&RelPath>, filter: &NameFilter) -> Vec<L
 }
 
 /// Like a restore by time, this follows a rename of the directory. The children are returned below its present name.
-fn before(view: &StoreView, dir: Option<&RelPath>, before_ms: u64) -> Vec<Listed> {
+pub(super) fn before(view: &StoreView, dir: Option<&RelPath>, before_ms: u64) -> Vec<Listed> {
     let source = dir.map(|dir| path_then(view, dir, before_ms));
     let depth = source.as_ref().map_or(0, |source| source.components().count());
     let mut children = BTreeMap::new();
@@ -142,11 +157,14 @@ fn before(view: &StoreView, dir: Option<&RelPath>, before_ms: u64) -> Vec<Listed
         };
         let below = |dir: Option<&RelPath>| dir.map_or_else(|| RelPath::parse(name), |dir| dir.join(name));
         let Ok(child) = below(dir) else { continue };
-        children.insert(child, Some(entry).filter(|_| !is_deeper));
+        let known: &mut Option<Entry> = children.entry(child).or_default();
         if is_deeper {
+            known.take_if(|entry| !entry.node.is_dir());
             // One entry proves that the subdirectory existed; skip the others.
             let last = below(source.as_ref()).and_then(|child| child.join(&[0xff; RelPath::MAX_COMPONENT]));
             after = after.max(last.ok());
+        } else {
+            *known = Some(entry);
         }
     }
     listed(children)

@@ -196,7 +196,11 @@ impl History {
         selection: Selection,
     ) -> Result<TakenIn, ControlError> {
         let _permit = self.choosing.try_acquire().map_err(|_| ControlError::Choosing)?;
-        let (named, out) = (dirs.clone(), selection.dirs.clone());
+        let (named, mut out) = (dirs.clone(), selection.dirs.clone());
+        if selection.included.is_some() {
+            // The engine decides whether part of an excluded directory can be included.
+            out.retain(|dir| dirs.contains(dir) || selection.rules.is_ignored(dir, true));
+        }
         let mut taken = self
             .blocking(move |this| this.measure_included(&named, &out))
             .await?;

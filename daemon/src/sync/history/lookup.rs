@@ -313,9 +313,16 @@ pub(super) fn path_then(view: &StoreView, path: &RelPath, before_ms: u64) -> Rel
 
 /// A directory can exist without a version of its own.
 pub(super) fn existed(view: &StoreView, path: &RelPath, before_ms: u64) -> bool {
-    let was_there = |path: &RelPath| then(view, path, before_ms).is_some_and(|it| it.entry.is_some());
+    was_there(view, path, before_ms) || had_children(view, path, before_ms)
+}
+
+pub(super) fn had_children(view: &StoreView, path: &RelPath, before_ms: u64) -> bool {
     let next = |after: Option<&RelPath>| view.next_with_history(Some(path), after);
-    was_there(path) || std::iter::successors(next(None), |after| next(Some(after))).any(|it| was_there(&it))
+    std::iter::successors(next(None), |after| next(Some(after))).any(|it| was_there(view, &it, before_ms))
+}
+
+fn was_there(view: &StoreView, path: &RelPath, before_ms: u64) -> bool {
+    then(view, path, before_ms).is_some_and(|it| it.entry.is_some())
 }
 
 /// Folds versions; their order respects what each had seen.

@@ -20,6 +20,8 @@ use crate::sync::api::selection::{Amount, Held, Part, Parts};
 pub(crate) struct Selection {
     /// The excluded directories, and those that a pattern of this device ignores by name.
     pub(crate) dirs: BTreeSet<RelPath>,
+    /// The included directories, in opt-in mode.
+    pub(crate) included: Option<BTreeSet<RelPath>>,
     pub(crate) rules: Arc<Rules>,
     pub(crate) source: RuleSource,
 }
@@ -68,10 +70,17 @@ pub(super) fn list(
 }
 
 fn held(view: &StoreView, selection: &Selection, dir: &RelPath) -> Held {
-    let is_excluded = selection.dirs.iter().any(|out| dir == out || dir.is_below(out));
+    let is_within =
+        |dirs: &BTreeSet<RelPath>| dirs.contains(dir) || dir.ancestors().any(|above| dirs.contains(&above));
+    let others = selection
+        .included
+        .as_ref()
+        .filter(|included| !is_within(included));
+    let is_excluded = is_within(&selection.dirs)
+        || others.is_some_and(|others| !others.iter().any(|other| other.is_below(dir)));
     if selection.rules.is_ignored(dir, true) || (is_excluded && !has_files(view, dir)) {
         Held::No
-    } else if is_excluded || selection.dirs.iter().any(|other| other.is_below(dir)) {
+    } else if is_excluded || others.is_some() || selection.dirs.iter().any(|other| other.is_below(dir)) {
         Held::Partly
     } else {
         Held::Yes

@@ -223,8 +223,15 @@ impl Answerer {
 
     /// Puts the payload of the answer to the start of `payload`.
     fn answer(&mut self, request: &Request, payload: &mut [u8]) -> Answer {
+        if self.source.paused.load(Ordering::Relaxed) {
+            return Answer::NotFound;
+        }
+        self.find(request, payload)
+    }
+
+    /// Like [`Self::answer`], even while serving is paused.
+    pub(super) fn find(&mut self, request: &Request, payload: &mut [u8]) -> Answer {
         match request.want {
-            _ if self.source.paused.load(Ordering::Relaxed) => Answer::NotFound,
             Want::Whole => {
                 let expected = *request.content.as_bytes();
                 self.read(request, 0, &expected, payload)

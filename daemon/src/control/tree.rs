@@ -1,0 +1,112 @@
+//! The RPCs that read the group's files on demand.
+
+use std::time::SystemTime;
+
+use p2p_sync_core::ids::ContentHash;
+use p2p_sync_core::tree::Node;
+use p2p_sync_proto::v1::tree_service_server::TreeService;
+use p2p_sync_proto::{reason, v1};
+use tonic::{Request, Response, Status};
+
+use super::convert;
+use super::service::Rpcs;
+use super::status::{from_error, invalid};
+use crate::sync::api::files::{FilesCommand, Listed};
+use crate::sync::api::{LoopRequest, ReplyTo};
+use crate::transfer::ChunkId;
+
+/// The permission bits of a directory that has no version of its own.
+const IMPLIED_MODE: u32 = 0o755;
+
+#[tonic::async_trait]
+impl TreeService for Rpcs {
+    async fn get_entry(
+        &self,
+        request: Request<v1::GetEntryRequest>,
+    ) -> Result<Response<v1::GetEntryResponse>, Status> {
+        let request = request.into_inner();
+        let (before, follows_renames) = (time(request.before)?, request.follow_renames);
+        let entry = match convert::rel_path(request.path)? {
+            None => implied_dir(Vec::new()),
+            Some(path) => {
+                let command = |reply| FilesCommand::Entry {
+                    path,
+                    before,
+                    follows_renames,
+                    reply,
+                };
+                to_proto(self.ask_loop(|reply| LoopRequest::Files(command(reply))).await?)
+            }
+        };
+        Ok(Response::new(v1::GetEntryResponse { entry: Some(entry) }))
+    }
+
+    async fn list_directory(
+        &self,
+        request: Request<v1::ListDirectoryRequest>,
+    ) -> Result<Response<v1::ListDirectoryResponse>, Status> {
+        let request = request.into_inner();
+        let (dir, before) = (convert::rel_path(request.path)?, time(request.before)?);
+        let children = self.ask_loop(|reply| LoopRequest::Files(FilesCommand::Children(dir, before, reply)));
+        let entries = children.await?.into_iter().map(to_proto).collect();
+        Ok(Response::new(v1::ListDirectoryResponse { entries }))
+    }
+
+    async fn read_chunk(
+        &self,
+        request: Request<v1::ReadChunkRequest>,
+    ) -> Result<Response<v1::ReadChunkResponse>, Status> {
+        let v1::ReadChunkRequest { content, size, index } = request.into_inner();
+        let content = <[u8; 32]>::try_from(content)
+            .map_err(|_| invalid(reason::INVALID_ARGUMENT, "A content hash has 32 bytes"))?;
+        let chunk = ChunkId::new(ContentHash::new(content), size, index).ok_or_else(|| {
+            let text = format!("A content of {size} bytes has no chunk {index}");
+            invalid(reason::INVALID_ARGUMENT, text)
+        })?;
+        let data = self
+            .ask_loop(|reply| LoopRequest::ReadChunk(chunk, reply))
+            .await?;
+        Ok(Response::new(v1::ReadChunkResponse { data }))
+    }
+}
+
+impl Rpcs {
+    pub(super) async fn ask_loop<T>(
+        &self,
+        request: impl FnOnce(ReplyTo<T>) -> LoopRequest,
+    ) -> Result<T, Status> {
+        self.request(request).await?.map_err(|error| from_error(&error))
+    }
+}
+
+fn time(before: Option<prost_types::Timestamp>) -> Result<Option<SystemTime>, Status> {
+    let time = before.map(SystemTime::try_from).transpose();
+    time.map_err(|error| invalid(reason::INVALID_ARGUMENT, error.to_string()))
+}
+
+fn implied_dir(name: Vec<u8>) -> v1::TreeEntry {
+    v1::TreeEntry {
+        name,
+        kind: v1::VersionKind::Directory.into(),
+        mode: IMPLIED_MODE,
+        ..Default::default()
+    }
+}
+
+fn to_proto(Listed { path, entry }: Listed) -> v1::TreeEntry {
+    let mut message = implied_dir(path.file_name().to_vec());
+    let Some(entry) = entry else { return message };
+    (message.mode, message.mtime_ns) = (entry.mode, entry.mtime_ns);
+    match entry.node {
+        Node::Dir => {}
+        Node::Link { target } => {
+            message.set_kind(v1::VersionKind::Link);
+            message.target = target;
+        }
+        Node::File { content, size } => {
+            message.set_kind(v1::VersionKind::File);
+            (message.content, message.size) = (content.as_bytes().to_vec(), size);
+        }
+    }
+    message
+}

@@ -1,0 +1,146 @@
+//! The group's tree, now or at an earlier time, and the chunks of its files.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use p2p_sync_core::engine::StateView as _;
+use p2p_sync_core::fold::names::{self, Here};
+use p2p_sync_core::fold::{PathState, Version};
+use p2p_sync_core::ids::DeviceId;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::tree::{Entry, Node};
+
+use super::browsing::{answer, before, listed};
+use super::{History, lookup};
+use crate::store::StoreView;
+use crate::sync::api::files::Listed;
+use crate::sync::api::{ControlError, ReplyTo};
+use crate::transfer::{ChunkId, ChunkReader};
+
+impl History {
+    pub(super) async fn entry(
+        self: &Arc<Self>,
+        path: RelPath,
+        before_ms: Option<u64>,
+        follows_renames: bool,
+    ) -> Result<Listed, ControlError> {
+        let missing = ControlError::NoVersion(match before_ms {
+            None => format!("No such file in the synced folder: {path}"),
+            Some(_) => format!("{path} did not exist at that time"),
+        });
+        let find = move |view: &StoreView| match before_ms.filter(|_| follows_renames) {
+            Some(time) => entry(view, &lookup::path_then(view, &path, time), before_ms),
+            None => entry(view, &path, before_ms),
+        };
+        self.query(find).await?.ok_or(missing)
+    }
+
+    pub(super) async fn children(
+        self: &Arc<Self>,
+        dir: Option<RelPath>,
+        before_ms: Option<u64>,
+    ) -> Result<Vec<Listed>, ControlError> {
+        let missing = ControlError::NoDirectory { path: dir.clone() };
+        let list = move |view: &StoreView| children(view, dir.as_ref(), before_ms);
+        self.query(list).await?.ok_or(missing)
+    }
+
+    /// Reads a chunk in a task of its own, which ends when the caller has gone.
+    pub(crate) fn read_chunk(
+        self: &Arc<Self>,
+        reader: Arc<ChunkReader>,
+        chunk: ChunkId,
+        members: Vec<DeviceId>,
+        reply: ReplyTo<Vec<u8>>,
+    ) {
+        let this = Arc::clone(self);
+        tokio::spawn(answer(reply, async move {
+            if let Some(bytes) = reader.read(chunk, members).await {
+                return Ok(bytes);
+            }
+            this.blocking(move |this| {
+                let size = chunk.whole_size().ok_or(ControlError::NotAtHand)?;
+                let text = this.last_texts.read(&chunk.content);
+                text.filter(|text| text.len() as u64 == size)
+                    .ok_or(ControlError::NotAtHand)
+            })
+            .await
+        }));
+    }
+}
+
+/// Returns what is at a path now, or was there before a time in milliseconds since 1970.
+fn entry(view: &StoreView, path: &RelPath, before_ms: Option<u64>) -> Option<Listed> {
+    let entry = match before_ms {
+        None => own_entry(view, path, &view.path_state(path).unwrap_or_default())
+            .or_else(|| copy_entry(view, path).map(Some))?,
+        Some(before_ms) => {
+            let own = lookup::then(view, path, before_ms).and_then(|version| version.entry);
+            match own {
+                Some(entry) if entry.node.is_dir() => Some(entry),
+                _ if lookup::had_children(view, path, before_ms) => None,
+                _ => Some(own?),
+            }
+        }
+    };
+    Some(Listed {
+        path: path.clone(),
+        entry,
+    })
+}
+
+/// Returns the children of a directory, sorted; `None` if it is not a directory.
+fn children(view: &StoreView, dir: Option<&RelPath>, before_ms: Option<u64>) -> Option<Vec<Listed>> {
+    if let Some(dir) = dir
+        && entry(view, dir, before_ms)?
+            .entry
+            .is_some_and(|entry| !entry.node.is_dir())
+    {
+        return None;
+    }
+    if let Some(before_ms) = before_ms {
+        return Some(before(view, dir, before_ms));
+    }
+    let mut children = BTreeMap::new();
+    for path in live_children(view, dir).collect::<BTreeSet<_>>() {
+        let state = view.path_state(&path).unwrap_or_default();
+        for (name, dot) in state.shown.iter().filter(|(name, _)| !name.is_own()) {
+            let copy = state.head(*dot).and_then(|version| version.entry.clone());
+            children.extend(copy.map(|entry| (name.clone(), Some(entry))));
+        }
+        children.extend(own_entry(view, &path, &state).map(|entry| (path, entry)));
+    }
+    Some(listed(children))
+}
+
+/// Returns the children of a directory that are live or have live paths below them. One may come twice.
+pub(crate) fn live_children<'a>(
+    view: &'a StoreView,
+    dir: Option<&'a RelPath>,
+) -> impl Iterator<Item = RelPath> + 'a {
+    let mut after: Option<RelPath> = None;
+    std::iter::from_fn(move || {
+        let path = view.next_live_below(dir, after.as_ref())?;
+        let above = path.ancestors().take_while(|above| Some(above) != dir).last();
+        let last_below = (above.as_ref()).and_then(|child| child.join(&[0xff; RelPath::MAX_COMPONENT]).ok());
+        after = last_below.max(Some(path.clone()));
+        Some(above.unwrap_or(path))
+    })
+}
+
+/// Returns `Some(None)` for a directory that exists only because of its contents.
+fn own_entry(view: &StoreView, path: &RelPath, state: &PathState) -> Option<Option<Entry>> {
+    let is_dir = state.winner().and_then(Version::node).is_some_and(Node::is_dir);
+    let is_crowded = !is_dir && view.next_live_below(Some(path), None).is_some();
+    match names::resolve(state, is_crowded).here {
+        Here::Nothing => None,
+        Here::ImpliedDir => Some(None),
+        Here::Version(version) => Some(version.entry.clone()),
+    }
+}
+
+fn copy_entry(view: &StoreView, path: &RelPath) -> Option<Entry> {
+    let state = view.path_state(&view.copy_origin(path)?)?;
+    let (_, dot) = state.shown.iter().find(|(name, _)| name == path)?;
+    state.head(*dot)?.entry.clone()
+}
