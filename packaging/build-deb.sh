@@ -90,6 +90,7 @@ Maintainer: $maintainer
 Installed-Size: $size
 Depends: libc6 (>= $glibc), libgcc-s1
 Recommends: acl, systemd
+Suggests: fuse3
 Section: net
 Priority: optional
 Description: peer-to-peer file sync with locks, roles and signed history

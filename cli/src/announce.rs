@@ -88,6 +88,7 @@ fn only_reads(command: &Command) -> bool {
         | Command::Watch
         | Command::Wait { .. }
         | Command::History { .. }
+        | Command::Cat(_)
         | Command::Ledger { .. }
         | Command::Log(_)
         | Command::Journal

@@ -9,6 +9,7 @@ mod ignore;
 mod ledger;
 mod limit;
 mod members;
+mod on_demand;
 mod peers;
 mod policy;
 mod quarantine;
@@ -37,6 +38,7 @@ pub(crate) use self::members::{
     DeviceCommand, InviteCommand, InviteRole, InviteWanted, MemberCommand, PersonWanted, RecoveryCommand,
     RemovalWanted, RoleName, RoleWanted,
 };
+pub(crate) use self::on_demand::CatArgs;
 pub(crate) use self::peers::PeersCommand;
 pub(crate) use self::policy::{PolicyCommand, PolicyName};
 pub(crate) use self::quarantine::QuarantineCommand;
@@ -206,6 +208,9 @@ Examples:
         /// Replace differing local files with the group's
         #[arg(long)]
         prefer_group: bool,
+        /// Download nothing until directories are included
+        #[arg(long, requires = "ticket", conflicts_with = "dry_run")]
+        exclude_all: bool,
         /// Describe the ticket without joining; without a ticket, count differing files
         #[arg(long)]
         dry_run: bool,
@@ -280,6 +285,16 @@ Examples:
         #[arg(short, long, value_name = "FILE", value_parser = value::path())]
         output: Option<PathBuf>,
     },
+    /// Mount a read-only view of all files and their history
+    #[command(after_help = on_demand::MOUNT_HELP)]
+    Mount {
+        /// An empty directory outside all synced folders
+        #[arg(value_name = "DIR", value_parser = value::path(), value_hint = ValueHint::DirPath)]
+        directory: PathBuf,
+    },
+    /// Print a file, even if it is not on this device
+    #[command(after_help = on_demand::CAT_HELP)]
+    Cat(CatArgs),
     /// List, compare and resolve conflicts
     #[command(
         visible_alias = "conflicts",
@@ -354,10 +369,11 @@ Examples:
         paths: Vec<OsString>,
     },
     /// Sync excluded directories to this device again
-    #[command(after_help = "Example:
-  syncctl include photos/2019")]
+    #[command(after_help = "Examples:
+  syncctl include photos/2019
+  syncctl include .              # after join --exclude-all: the whole folder")]
     Include {
-        /// Directories to download again
+        /// Directories to download
         #[arg(required = true, value_name = "DIRECTORY", value_hint = ValueHint::DirPath)]
         paths: Vec<OsString>,
     },

@@ -1,5 +1,6 @@
 //! One module per command.
 
+pub(crate) mod cat;
 pub(crate) mod choose;
 pub(crate) mod confirm;
 pub(crate) mod conflict;
@@ -18,6 +19,7 @@ pub(crate) mod limit;
 pub(crate) mod locks;
 pub(crate) mod manual;
 pub(crate) mod member;
+pub(crate) mod mount;
 pub(crate) mod open;
 pub(crate) mod overriding;
 pub(crate) mod overview;

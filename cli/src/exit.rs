@@ -29,7 +29,7 @@ pub(crate) const SEE_LOG: &str = "check the log (add --user for a user service):
 pub(crate) const TOO_OLD: &str = "TOO_OLD";
 
 /// A command that did not succeed.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, Clone, thiserror::Error)]
 #[error("{message}")]
 pub(crate) struct Failure {
     pub(crate) exit: Exit,

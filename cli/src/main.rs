@@ -10,6 +10,7 @@ mod cmds;
 mod exit;
 mod hints;
 mod layout;
+mod on_demand;
 mod output;
 mod view;
 mod when;
@@ -325,13 +326,25 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
             new,
             keep_both,
             prefer_group,
+            exclude_all,
             dry_run,
         }) => {
             let choice = cmds::join::choice(keep_both, prefer_group);
             let ticket = cmds::join::ticket_text(&ticket)?;
             match directory {
                 Some(directory) => {
-                    cmds::folder::join_at(session, &directory, new, ticket.unwrap_or_default(), choice).await
+                    cmds::folder::join_at(
+                        session,
+                        &directory,
+                        new,
+                        ticket.unwrap_or_default(),
+                        choice,
+                        exclude_all,
+                    )
+                    .await
+                }
+                None if exclude_all => {
+                    cmds::join::excluding_all(session, ticket.unwrap_or_default(), choice).await
                 }
                 None => cmds::join::run(session, ticket, choice, dry_run).await,
             }
@@ -364,6 +377,8 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
             let wanted = cmds::restore::Wanted { version, before };
             cmds::restore::run(session, path, wanted, output).await
         }
+        Some(Command::Mount { directory }) => cmds::mount::run(session, &directory).await,
+        Some(Command::Cat(args)) => cmds::cat::run(session, args).await,
         Some(Command::Conflict { command }) => cmds::conflict::run(session, command).await,
         Some(Command::Versions { command }) => cmds::versions::run(session, command).await,
         Some(Command::Purge(args)) => cmds::purge::run(session, args).await,

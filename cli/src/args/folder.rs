@@ -82,6 +82,9 @@ Example:
         directory: PathBuf,
         #[command(flatten)]
         new: NewFolder,
+        /// Download nothing until directories are included
+        #[arg(long)]
+        exclude_all: bool,
     },
     /// Decline an offer
     Decline {

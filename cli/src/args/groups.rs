@@ -19,6 +19,7 @@ const GROUPS: &[(&str, &str)] = &[
         "Control syncing",
         "pause resume fetch rescan exclude include choose ignore limit",
     ),
+    ("Read files on demand", "mount cat"),
     ("Configure locking", "policy voters"),
     (
         "Monitor and troubleshoot",

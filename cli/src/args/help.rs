@@ -104,6 +104,7 @@ them and keeps them as old versions on this device.
 Examples:
   syncctl join p2ps1…
   syncctl join p2ps1… --keep-both
+  syncctl join p2ps1… --exclude-all && syncctl include photos
   syncctl join lan:              # list devices on the local network
   syncctl join lan:photos
   syncctl join --dry-run         # after joining: count differing files

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use tonic::transport;
 
 use super::selection::{self, path_of};
-use super::{Ambiguity, CONNECT_PAUSE, Channel, Client, Environment, HOW_TO_START, connect};
+use super::{Ambiguity, CONNECT_PAUSE, Channel, Client, Environment, Folders, HOW_TO_START, connect};
 use crate::args::Global;
 use crate::exit::{Exit, Failure, TOO_OLD};
 use crate::output::shell;
@@ -25,7 +25,7 @@ use crate::{CALL_TIMEOUT, time_is_up};
 /// The folder of a daemon that was started without one.
 const DEFAULT_FOLDER: &str = "sync_folder";
 /// The directory that marks the top of a synced folder.
-const MARKER: &str = ".p2p-sync";
+pub(crate) const MARKER: &str = ".p2p-sync";
 const NOT_RUNNING: &str = "NOT_RUNNING";
 
 /// What a command needs a connection for.
@@ -73,6 +73,21 @@ pub(crate) async fn folder_of(channel: Channel, timeout: Duration) -> Result<Pat
     let status = answer.map_err(|_| time_is_up(timeout))??.into_inner().status;
     let folder = status.and_then(|status| status.folder).unwrap_or_default();
     Ok(OsString::from_vec(folder.path).into())
+}
+
+/// Asks a daemon for the paths of all its folders.
+pub(crate) async fn all_folders(channel: Channel, timeout: Duration) -> Result<Vec<PathBuf>, Failure> {
+    let mut client = Folders::new(channel);
+    let call = client.list_folders(v1::ListFoldersRequest { without_status: true });
+    let list = tokio::time::timeout(timeout, call)
+        .await
+        .map_err(|_| time_is_up(timeout))??;
+    Ok(list
+        .get_ref()
+        .folders
+        .iter()
+        .map(|folder| path_of(folder).to_owned())
+        .collect())
 }
 
 async fn reach_once(global: &Global, wanted: &Wanted, environment: &Environment) -> Result<Channel, Failure> {

@@ -4,6 +4,7 @@ use std::ffi::OsString;
 
 use p2p_sync_proto::v1::PartHeld;
 use p2p_sync_proto::v1::choose_service_client::ChooseServiceClient;
+use p2p_sync_proto::v1::selection_service_client::SelectionServiceClient;
 use p2p_sync_proto::{reason, v1};
 use serde::Serialize;
 
@@ -79,14 +80,7 @@ async fn list(session: &mut Session<'_>, path: Option<OsString>) -> Result<(), S
         Some(path) => place::of(session, &path).await?,
         None => Vec::new(),
     };
-    let request = v1::ListPartsRequest { path: path.clone() };
-    let call = async |channel: Channel| {
-        ChooseServiceClient::new(channel)
-            .max_decoding_message_size(MAX_RESPONSE)
-            .list_parts(request)
-            .await
-    };
-    let listed = session.call_on(CALL_TIMEOUT, call).await.map_err(advise)?;
+    let listed = parts(session, path.clone()).await?;
     let json = ListJson {
         schema: "p2psync.choose/1",
         path: JsonPath::new(&path),
@@ -96,6 +90,16 @@ async fn list(session: &mut Session<'_>, path: Option<OsString>) -> Result<(), S
         free_bytes: listed.free_bytes,
     };
     session.out.answer(&json, || render_list(&listed))
+}
+
+async fn parts(session: &Session<'_>, path: Vec<u8>) -> Result<v1::ListPartsResponse, Failure> {
+    let call = async |channel: Channel| {
+        ChooseServiceClient::new(channel)
+            .max_decoding_message_size(MAX_RESPONSE)
+            .list_parts(v1::ListPartsRequest { path })
+            .await
+    };
+    session.call_on(CALL_TIMEOUT, call).await.map_err(advise)
 }
 
 fn render_list(listed: &v1::ListPartsResponse) -> String {
@@ -233,14 +237,18 @@ fn obstacles(last: &v1::LeaveOutResponse) -> Vec<String> {
 
 async fn with(session: &mut Session<'_>, typed: Vec<OsString>) -> Result<(), Stop> {
     let paths = read(session, &typed).await?;
-    let request = v1::TakeInRequest { paths };
-    let call = async |channel: Channel| {
-        ChooseServiceClient::new(channel)
-            .max_decoding_message_size(MAX_RESPONSE)
-            .take_in(request)
-            .await
+    let whole = matches!(&paths[..], [path] if path.is_empty());
+    let taken = if whole && ends_opt_in(session).await? {
+        whole_folder(session).await?
+    } else {
+        let call = async |channel: Channel| {
+            ChooseServiceClient::new(channel)
+                .max_decoding_message_size(MAX_RESPONSE)
+                .take_in(v1::TakeInRequest { paths })
+                .await
+        };
+        session.call_on(CALL_TIMEOUT, call).await.map_err(advise)?
     };
-    let taken = session.call_on(CALL_TIMEOUT, call).await.map_err(advise)?;
     let json = WithJson {
         schema: "p2psync.choose_with/1",
         files: taken.files,
@@ -249,6 +257,37 @@ async fn with(session: &mut Session<'_>, typed: Vec<OsString>) -> Result<(), Sto
         still_out: taken.still_out.iter().map(|path| JsonPath::new(path)).collect(),
     };
     session.out.answer(&json, || render_with(&taken))
+}
+
+/// Starts or ends opt-in mode; returns whether that was a change.
+pub(super) async fn set_opt_in(session: &Session<'_>, opt_in: bool) -> Result<bool, Failure> {
+    let call = async |channel: Channel| {
+        let mut client = SelectionServiceClient::new(channel);
+        client.set_opt_in(v1::SetOptInRequest { opt_in }).await
+    };
+    Ok(session.call_on(CALL_TIMEOUT, call).await?.changed)
+}
+
+async fn ends_opt_in(session: &Session<'_>) -> Result<bool, Failure> {
+    match set_opt_in(session, false).await {
+        Err(failure) if failure.grpc == Some(tonic::Code::Unimplemented) => Ok(false),
+        result => result,
+    }
+}
+
+/// Adds up what is included once opt-in mode has ended.
+async fn whole_folder(session: &Session<'_>) -> Result<v1::TakeInResponse, Failure> {
+    let listed = parts(session, Vec::new()).await?;
+    let (out, parts): (Vec<_>, Vec<_>) = listed
+        .parts
+        .into_iter()
+        .partition(|part| part.held() == PartHeld::No);
+    Ok(v1::TakeInResponse {
+        files: listed.loose_files + parts.iter().map(|part| part.files).sum::<u64>(),
+        bytes: listed.loose_bytes + parts.iter().map(|part| part.bytes).sum::<u64>(),
+        free_bytes: listed.free_bytes,
+        still_out: out.into_iter().map(|part| part.path).collect(),
+    })
 }
 
 fn render_with(taken: &v1::TakeInResponse) -> String {

@@ -136,11 +136,20 @@ pub(crate) async fn run(session: &mut Session<'_>, command: Option<FolderCommand
             offer,
             directory,
             new,
+            exclude_all,
         } => {
             let request =
                 async |mut client: Folders| client.get_offer(v1::GetOfferRequest { name: offer }).await;
             let ticket = call(session, CALL_TIMEOUT, request).await?.ticket;
-            join_at(session, &directory, new, ticket, v1::JoinChoice::Unspecified).await
+            join_at(
+                session,
+                &directory,
+                new,
+                ticket,
+                v1::JoinChoice::Unspecified,
+                exclude_all,
+            )
+            .await
         }
         FolderCommand::Decline { offer } => {
             let name = offer.clone();
@@ -207,6 +216,7 @@ pub(crate) async fn join_at(
     new: NewFolder,
     ticket: String,
     choice: v1::JoinChoice,
+    exclude_all: bool,
 ) -> Result<(), Stop> {
     let path = absolute(session, directory);
     // An earlier attempt that timed out may have added it.
@@ -231,7 +241,11 @@ pub(crate) async fn join_at(
     }
     session.global.folder = Some(folder.name.clone());
     session.out.folder = Some(folder.name.clone());
-    let joined = join::run(session, Some(ticket), choice, false).await;
+    let joined = if exclude_all {
+        join::excluding_all(session, ticket, choice).await
+    } else {
+        join::run(session, Some(ticket), choice, false).await
+    };
     // After a time-out the daemon may still be joining.
     if is_added && matches!(&joined, Err(Stop::Failed(failure)) if failure.grpc.is_some()) {
         session.out.folder = None;

@@ -5,8 +5,8 @@ use std::ffi::{OsStr, OsString};
 use p2p_sync_proto::v1;
 use serde::Serialize;
 
-use super::pairing;
 use super::reach::host_port;
+use super::{choose, pairing};
 use crate::exit::{Exit, Failure};
 use crate::output::{Stop, escape, number, or_null, short};
 use crate::view::{JoinCountsJson, role};
@@ -74,6 +74,34 @@ pub(crate) async fn run(
         })
         .await?;
     show(session, &joined, dry_run)
+}
+
+/// Joins in the opt-in mode of selective sync. The mode is set first, so that no download can begin.
+pub(crate) async fn excluding_all(
+    session: &mut Session<'_>,
+    ticket: String,
+    choice: v1::JoinChoice,
+) -> Result<(), Stop> {
+    if pairing::lan_name(&ticket) == Some("") {
+        return pairing::list_lan(session).await;
+    }
+    let is_changed = choose::set_opt_in(session, true).await?;
+    let joined = run(session, Some(ticket), choice, false).await;
+    match &joined {
+        // After a time-out the daemon may still be joining.
+        Err(Stop::Failed(failure)) if is_changed && failure.grpc.is_some() => {
+            if choose::set_opt_in(session, false).await.is_err() {
+                session.warn(
+                    "This folder still excludes everything; to undo that, run in it: syncctl include .",
+                );
+            }
+        }
+        Ok(()) if !session.out.json => {
+            session.note("Only included directories are downloaded; add one: syncctl include DIRECTORY");
+        }
+        _ => {}
+    }
+    joined
 }
 
 /// Shows what came of a join.

@@ -1,0 +1,136 @@
+//! The inodes that the kernel knows.
+//!
+//! Each version of a file has an inode of its own. So an open file keeps its size and content, and the kernel's page cache never
+//! mixes two versions.
+
+use std::collections::HashMap;
+use std::hash::{BuildHasher as _, RandomState};
+use std::time::SystemTime;
+
+use p2p_sync_proto::v1;
+
+pub(super) const ROOT: u64 = 1;
+
+/// What an inode shows.
+#[derive(Debug, Clone)]
+pub(super) enum Place {
+    /// The mount point.
+    Root,
+    /// The directory `at`, in which every time can be looked up.
+    Times,
+    /// A path of the group's tree, before a time or now.
+    Tree(Vec<u8>, Option<SystemTime>),
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Inode {
+    pub(super) parent: u64,
+    pub(super) place: Place,
+    pub(super) entry: v1::TreeEntry,
+    /// The kernel's references.
+    lookups: u64,
+}
+
+#[derive(Debug)]
+pub(super) struct Inodes {
+    known: HashMap<u64, Inode>,
+    hasher: RandomState,
+}
+
+/// Returns a directory that is not part of the group's tree.
+pub(super) fn directory(name: &[u8]) -> v1::TreeEntry {
+    v1::TreeEntry {
+        name: name.to_vec(),
+        kind: v1::VersionKind::Directory.into(),
+        mode: 0o755,
+        ..Default::default()
+    }
+}
+
+fn identity(parent: u64, entry: &v1::TreeEntry) -> (u64, i32, u64, [&[u8]; 3]) {
+    (
+        parent,
+        entry.kind,
+        entry.size,
+        [&entry.name, &entry.content, &entry.target],
+    )
+}
+
+impl Inodes {
+    pub(super) fn new() -> Self {
+        let root = Inode {
+            parent: ROOT,
+            place: Place::Root,
+            entry: directory(b""),
+            lookups: 1,
+        };
+        Self {
+            known: HashMap::from([(ROOT, root)]),
+            hasher: RandomState::new(),
+        }
+    }
+
+    pub(super) fn get(&self, number: u64) -> Option<&Inode> {
+        self.known.get(&number)
+    }
+
+    /// Returns the number of a directory's entry. It is a hash, so that listings need not be remembered.
+    pub(super) fn number(&self, parent: u64, entry: &v1::TreeEntry) -> u64 {
+        let wanted = identity(parent, entry);
+        let mut number = self.hasher.hash_one(wanted);
+        while number <= ROOT
+            || self
+                .get(number)
+                .is_some_and(|other| identity(other.parent, &other.entry) != wanted)
+        {
+            number = number.wrapping_add(1);
+        }
+        number
+    }
+
+    /// Records a reference of the kernel to an entry, and returns its number.
+    pub(super) fn look_up(&mut self, parent: u64, place: Place, entry: v1::TreeEntry) -> u64 {
+        let number = self.number(parent, &entry);
+        let lookups = self.get(number).map_or(0, |known| known.lookups) + 1;
+        let inode = Inode {
+            parent,
+            place,
+            entry,
+            lookups,
+        };
+        self.known.insert(number, inode);
+        number
+    }
+
+    pub(super) fn forget(&mut self, number: u64, lookups: u64) {
+        if let Some(inode) = self.known.get_mut(&number).filter(|_| number != ROOT) {
+            inode.lookups = inode.lookups.saturating_sub(lookups);
+            if inode.lookups == 0 {
+                self.known.remove(&number);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_version_has_its_own_inode_until_the_kernel_forgets_it() {
+        let mut inodes = Inodes::new();
+        let mut look_up = |content: &[u8]| {
+            let entry = v1::TreeEntry {
+                content: content.to_vec(),
+                ..Default::default()
+            };
+            inodes.look_up(ROOT, Place::Tree(b"a".to_vec(), None), entry)
+        };
+        let [old, again, new] = [b"1", b"1", b"2"].map(|content| look_up(content));
+        assert!(old == again && old != new);
+        inodes.forget(old, 1);
+        assert_eq!(inodes.get(old).unwrap().entry.content, b"1");
+        inodes.forget(old, 1);
+        assert!(inodes.get(old).is_none() && inodes.get(new).is_some());
+    }
+}

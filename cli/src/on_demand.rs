@@ -1,0 +1,151 @@
+//! Files on demand: the client of `TreeService` that `syncctl cat` and `syncctl mount` share.
+//!
+//! Calls have no time limit, because a chunk may take long on a slow link and the daemon gives up on a silent member. They fail
+//! if the daemon itself stops responding.
+
+mod chunks;
+
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, SystemTime};
+
+use p2p_sync_proto::v1;
+use p2p_sync_proto::v1::tree_service_client::TreeServiceClient;
+use tonic::{Response, Status};
+
+pub(crate) use self::chunks::{Chunks, OpenFile};
+use crate::args::Global;
+use crate::client::{self, Channel, Environment, MAX_RESPONSE, Wanted};
+use crate::exit::{Exit, Failure};
+use crate::{CALL_TIMEOUT, Session, time_is_up};
+
+/// The time between two checks whether the daemon responds, while a call waits.
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
+type Client = TreeServiceClient<Channel>;
+
+/// The group's tree of one folder. It connects again if the daemon restarts.
+pub(crate) struct Tree {
+    pub(crate) folder: PathBuf,
+    global: Global,
+    environment: Environment,
+    timeout: Duration,
+    channel: Mutex<Option<Channel>>,
+}
+
+impl Tree {
+    pub(crate) async fn connect(session: &Session<'_>) -> Result<Self, Failure> {
+        let (channel, timeout) = (session.channel().await?, session.timeout(CALL_TIMEOUT));
+        let folder = client::folder_of(channel.clone(), timeout).await?;
+        let (mut global, mut environment) = (session.global.clone(), session.environment.clone());
+        global.socket = (global.socket.filter(|path| !path.as_os_str().is_empty()))
+            .map(|path| environment.current_dir.join(path));
+        (global.folder, global.sync_dir) = (None, Some(folder.clone()));
+        // The working directory may become the mount point, which this process must not wait for.
+        environment.current_dir = PathBuf::from("/");
+        Ok(Self {
+            folder,
+            global,
+            environment,
+            timeout,
+            channel: Mutex::new(Some(channel)),
+        })
+    }
+
+    pub(crate) async fn entry(
+        &self,
+        path: Vec<u8>,
+        before: Option<SystemTime>,
+        follow_renames: bool,
+    ) -> Result<v1::TreeEntry, Failure> {
+        let request = v1::GetEntryRequest {
+            path,
+            before: before.map(Into::into),
+            follow_renames,
+        };
+        let call =
+            |mut client: Client, request: v1::GetEntryRequest| async move { client.get_entry(request).await };
+        Ok(self.call(request, call).await?.entry.unwrap_or_default())
+    }
+
+    pub(crate) async fn list(
+        &self,
+        path: Vec<u8>,
+        before: Option<SystemTime>,
+    ) -> Result<Vec<v1::TreeEntry>, Failure> {
+        let before = before.map(Into::into);
+        let call = |mut client: Client, request: v1::ListDirectoryRequest| async move {
+            client.list_directory(request).await
+        };
+        Ok(self
+            .call(v1::ListDirectoryRequest { path, before }, call)
+            .await?
+            .entries)
+    }
+
+    async fn chunk(&self, request: v1::ReadChunkRequest) -> Result<Vec<u8>, Failure> {
+        let call = |mut client: Client, request: v1::ReadChunkRequest| async move {
+            client.read_chunk(request).await
+        };
+        Ok(self.call(request, call).await?.data)
+    }
+
+    async fn call<R: Clone, T, F: Future<Output = Result<Response<T>, Status>>>(
+        &self,
+        request: R,
+        call: impl Fn(Client, R) -> F,
+    ) -> Result<T, Failure> {
+        let mut may_retry = true;
+        loop {
+            let client = Client::new(self.channel().await?).max_decoding_message_size(MAX_RESPONSE);
+            let failure = tokio::select! {
+                result = call(client.clone(), request.clone()) => match result {
+                    Ok(response) => return Ok(response.into_inner()),
+                    Err(status) => Failure::from(status),
+                },
+                () = self.until_silent(client) => time_is_up(self.timeout),
+            };
+            if failure.exit != Exit::Unavailable || !std::mem::take(&mut may_retry) {
+                return Err(failure);
+            }
+            *lock(&self.channel) = None;
+        }
+    }
+
+    async fn until_silent(&self, mut client: Client) {
+        loop {
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            let check = client.get_entry(v1::GetEntryRequest::default());
+            if tokio::time::timeout(self.timeout, check).await.is_err() {
+                return;
+            }
+        }
+    }
+
+    async fn channel(&self) -> Result<Channel, Failure> {
+        let known = lock(&self.channel).clone();
+        if let Some(channel) = known {
+            return Ok(channel);
+        }
+        let channel = client::reach(
+            &self.global,
+            &Wanted::ONE_FOLDER,
+            &self.environment,
+            Duration::ZERO,
+        )
+        .await?;
+        if client::folder_of(channel.clone(), self.timeout).await? != self.folder {
+            return Err(other_folder(&self.folder));
+        }
+        Ok(lock(&self.channel).get_or_insert(channel).clone())
+    }
+}
+
+fn other_folder(folder: &Path) -> Failure {
+    let text = format!("The daemon no longer syncs {}", folder.display());
+    Failure::new(Exit::NoInput, p2p_sync_proto::reason::NO_SUCH_FOLDER, text)
+}
+
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
