@@ -34,6 +34,7 @@ mod network;
 mod new_key;
 mod offline;
 mod old_versions;
+mod on_demand;
 mod open_documents;
 mod page;
 mod pairing;

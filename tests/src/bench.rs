@@ -6,6 +6,7 @@ mod contender;
 mod folders;
 mod groups;
 mod locks;
+mod on_demand;
 mod p2p_sync;
 mod picture;
 mod report;
@@ -109,6 +110,8 @@ pub enum Work {
     History,
     /// A note saved during a large transfer at 1 MB/s, and the traffic after a pause
     SlowLink,
+    /// A large file read through `syncctl mount`, and synced for comparison; needs FUSE
+    Mount,
 }
 
 /// What is measured if nothing is named.
@@ -190,6 +193,7 @@ pub fn run(options: &Options) -> Result<Report> {
                 }
                 Work::History => groups::joins(&binaries, &below, scale).context("A long history")?,
                 Work::SlowLink => slow_link::rows(&binaries, &below).context("A slow link")?,
+                Work::Mount => on_demand::rows(&binaries, &below, scale.large_bytes).context("A mount")?,
                 _ => in_turns(*work, scale, options, &binaries, &below)?,
             });
         }
