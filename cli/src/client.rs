@@ -46,8 +46,6 @@ or run it directly: p2p_sync_daemon";
 pub(crate) const MAX_RESPONSE: usize = 1 << 30;
 /// Size limit for response headers. They carry error messages, which can name several 4 KiB paths.
 const MAX_HEADERS: u32 = 1 << 20;
-/// Size limit for HTTP/2 frames. With the default of 16 KiB, a chunk of a file takes 64 frames and as many writes.
-const MAX_FRAME: u32 = 2 << 20;
 
 /// Where to look, and what that depends on.
 #[derive(Debug, Clone)]
@@ -108,7 +106,6 @@ async fn connect(path: &Path) -> Result<transport::Channel, Failure> {
     // The name goes into :authority and means nothing on a Unix socket.
     let channel = Endpoint::from_static("http://localhost")
         .http2_max_header_list_size(MAX_HEADERS)
-        .max_frame_size(MAX_FRAME)
         .connect_with_connector(connector)
         .await;
     channel.map_err(|e| {
