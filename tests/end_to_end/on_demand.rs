@@ -27,7 +27,7 @@ fn joined_with_nothing(files: &[(&str, &str)]) -> Result<(Device, Device)> {
     nas.wait_in_sync()?;
     let laptop = Device::started("laptop")?;
     laptop.ctl_ok(["join", &nas.invite()?, "--exclude-all"])?;
-    let (name, text) = files.last().context("No files")?;
+    let &(name, text) = files.last().context("No files")?;
     wait_for_cat(&laptop, &[name], text)?;
     laptop.wait_in_sync()?;
     Ok((nas, laptop))
@@ -72,7 +72,7 @@ fn cat_downloads_only_the_chunks_that_it_prints_and_stores_nothing() -> Result<(
     let sparse = "\0".repeat(2 * MIB) + "end";
     let files = [
         ("d/large", &*large),
-        ("d/sparse", &sparse),
+        ("d/sparse", &*sparse),
         ("empty", ""),
         ("small", "hello"),
     ];
@@ -161,7 +161,7 @@ fn a_device_that_joined_with_nothing_gets_what_it_includes() -> Result<()> {
     wait_for_files(&laptop, &[])?;
     laptop.ctl_ok(["include", "photos/2019"])?;
     wait_for_files(&laptop, &["photos/2019/a"])?;
-    let listed = laptop.ctl_json(["choose", "list", "photos"])?;
+    let listed = laptop.ctl_json(["choose", "list", "photos", "--json"])?;
     ensure!(
         listed["parts"][0]["held"] == "yes" && listed["parts"][1]["held"] == "no",
         "{listed}"
@@ -198,7 +198,7 @@ fn exclude_all_applies_to_one_folder_and_only_if_the_join_succeeds() -> Result<(
     fs::create_dir(&there)?;
     fs::write(there.join("plan"), "work")?;
     nas.ctl_ok(["folder", "add", text_of(&there)?])?;
-    let invite = nas.ctl_json(["--folder", "work", "invite", "create"])?;
+    let invite = nas.ctl_json(["--folder", "work", "invite", "create", "--json"])?;
     let ticket = invite["ticket"].as_str().context("No ticket")?;
     laptop.ctl_ok(["join", ticket, "--path", text_of(&here)?, "--exclude-all"])?;
     wait_for_cat(&laptop, &["--folder", "work", "plan"], "work")?;
@@ -212,10 +212,10 @@ fn exclude_all_applies_to_one_folder_and_only_if_the_join_succeeds() -> Result<(
     let (parent, full) = (here.parent().context("No parent")?, laptop.state());
     for (dir, why) in [
         (&*inside, "is inside the synced folder"),
-        (&link, "is inside the synced folder"),
-        (&here, "is inside the synced folder"),
+        (&*link, "is inside the synced folder"),
+        (&*here, "is inside the synced folder"),
         (parent, "contains the synced folder"),
-        (&full, "is not empty"),
+        (&*full, "is not empty"),
     ] {
         ensure_fails(&laptop, &["mount", "--folder", "work", text_of(dir)?], 64, why)?;
     }

@@ -82,7 +82,7 @@ fn an_inclusion_follows_renames() {
             rig.write(NAS, "x/y/new=n");
             rig.write(NAS, "old/other=o");
             let moved = ["x/y/a=a", "x/y/deep/b=b", "x/y/new=n"];
-            rig.expect(&[&[ALL[2], "old/other=o", TOP], &moved[..]].concat(), &moved);
+            rig.expect(&[&[ALL[2], "old/other=o", TOP][..], &moved[..]].concat(), &moved);
             assert_eq!(rig.included(), ["x/y"]);
         });
     }
