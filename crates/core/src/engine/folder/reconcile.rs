@@ -3,6 +3,7 @@
 //! A path with a need is in exactly one stage. The wanted entry is looked up again at each step, so a need never acts on an
 //! outdated one. One group of installs is in progress at a time; fetching goes on meanwhile.
 
+mod by_content;
 mod dates;
 pub(in crate::engine) mod explain;
 mod fetch;
@@ -24,6 +25,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
+use self::by_content::ByContent;
 use self::fetching::Fetching;
 use self::file_sets::Ordering;
 use self::overtaken::Overtaken;
@@ -120,7 +122,8 @@ pub(in crate::engine) struct Installing {
 /// The paths that need something, and the fetches and installs for them.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Work {
-    needs: BTreeMap<RelPath, NeedState>,
+    /// Boxed, because paths arrive in order, which leaves the map's nodes half empty.
+    needs: BTreeMap<RelPath, Box<NeedState>>,
     bytes: u64,
     pub(in crate::engine) ready_puts: ReadyPuts,
     ready_removes: BTreeSet<RelPath>,
@@ -128,7 +131,7 @@ pub(in crate::engine) struct Work {
     deferred_removes: BTreeSet<RelPath>,
     removable: BTreeMap<ContentHash, BTreeSet<RelPath>>,
     /// Paths that lack a content, by content.
-    wanted: BTreeMap<ContentHash, BTreeSet<RelPath>>,
+    wanted: ByContent,
     /// Paths with a file whose content others lack; they wait until that is in the temporary directory.
     blocked: Vec<Blocked>,
     /// Paths whose installed content changed since `blocked` was last checked.
@@ -280,7 +283,7 @@ impl Work {
                 Need::Put {
                     content: Some(content),
                     ..
-                } => remove_from(&mut self.wanted, &content, path),
+                } => self.wanted.remove(&content, path),
                 Need::Remove { content: None } | Need::Put { content: None, .. } => {}
             }
             self.ready_puts.remove(path);
@@ -302,19 +305,26 @@ impl Work {
         {
             self.note_move_source(&content);
         }
-        let (map, content) = match need {
-            Need::Remove { content } => (&mut self.removable, content),
-            Need::Put { content, .. } => (&mut self.wanted, content),
-        };
-        if let Some(content) = content {
-            map.entry(content).or_default().insert(path.clone());
+        match need {
+            Need::Remove {
+                content: Some(content),
+            } => {
+                self.removable.entry(content).or_default().insert(path.clone());
+            }
+            Need::Put {
+                content: Some(content),
+                ..
+            } => self.wanted.insert(&content, path),
+            Need::Remove { content: None } | Need::Put { content: None, .. } => {}
         }
-        let state = self.needs.entry(path.clone()).or_insert(NeedState {
-            need,
-            stage: Stage::Ready,
-            attempts: 0,
-            unsourced: 0,
-            is_urgent: false,
+        let state = self.needs.entry(path.clone()).or_insert_with(|| {
+            Box::new(NeedState {
+                need,
+                stage: Stage::Ready,
+                attempts: 0,
+                unsourced: 0,
+                is_urgent: false,
+            })
         });
         // A report about the same entry as before changes nothing for a path that was given up.
         let is_given_up = old.is_some_and(|(was, _)| was == need) && self.given_up.contains(path);
@@ -454,7 +464,7 @@ impl Work {
     /// Returns the path that lacks this content and may be given the file at `from`. If several paths lack it, none may: the user
     /// could delete the moved file, not knowing of the others, before they have copied it.
     fn in_want_of(&self, content: &ContentHash, from: &RelPath) -> Option<RelPath> {
-        let mut takers = self.wanted.get(content)?.iter().filter(|path| *path != from);
+        let mut takers = self.paths_lacking(content).filter(|path| *path != from);
         let taker = takers
             .next()
             .filter(|path| !path.is_below(from) && !self.is_busy(path))?;
@@ -470,8 +480,9 @@ impl Work {
     /// Returns whether another path lacks the content of the file at `from`, with no other copy available yet. Stuck paths do not
     /// count, since they would keep the file at `from` in place for as long as they are stuck.
     fn must_stay(&self, content: &ContentHash, from: &RelPath) -> bool {
-        let mut takers = others(&self.wanted, content, from);
-        let mut doomed = others(&self.removable, content, from);
+        let mut takers = self.paths_lacking(content).filter(|path| *path != from);
+        let doomed = self.removable.get(content).into_iter().flatten();
+        let mut doomed = doomed.filter(|path| *path != from);
         takers.any(|path| !self.is_stuck(path))
             && !doomed.any(|path| !self.is_busy(path))
             && !self.held.contains_key(content)
@@ -546,16 +557,6 @@ fn remove_from(map: &mut BTreeMap<ContentHash, BTreeSet<RelPath>>, content: &Con
             map.remove(content);
         }
     }
-}
-
-/// Returns the paths of a content, except one.
-fn others<'a>(
-    map: &'a BTreeMap<ContentHash, BTreeSet<RelPath>>,
-    content: &ContentHash,
-    but: &'a RelPath,
-) -> impl Iterator<Item = &'a RelPath> {
-    let paths = map.get(content).into_iter().flatten();
-    paths.filter(move |path| *path != but)
 }
 
 fn content_of(want: &Option<Want>) -> Option<ContentHash> {

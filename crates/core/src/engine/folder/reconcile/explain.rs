@@ -97,7 +97,7 @@ impl Work {
         let Some(content) = content.filter(|_| !self.unsourced.is_empty()) else {
             return;
         };
-        if self.wanted.contains_key(&content) {
+        if self.is_wanted(&content) {
             self.appeared.insert(content);
         }
     }
@@ -106,9 +106,9 @@ impl Work {
     /// become an old version first.
     pub(in crate::engine) fn try_what_appeared(&mut self, now: Now) {
         for content in std::mem::take(&mut self.appeared) {
-            let paths = self.wanted.get(&content).into_iter().flatten();
-            for path in paths.filter(|path| self.unsourced.remove(*path)) {
-                self.retry.insert((now.boot.after(SOURCE_RETRY), path.clone()));
+            let paths: Vec<RelPath> = self.paths_lacking(&content).cloned().collect();
+            for path in paths.into_iter().filter(|path| self.unsourced.remove(path)) {
+                self.retry.insert((now.boot.after(SOURCE_RETRY), path));
             }
         }
     }

@@ -85,7 +85,7 @@ impl Folder {
         };
         let is_cancelled = fetch.is_cancelled();
         let is_needed = |path| self.work.needs(path) && !self.work.removes(path);
-        if is_cancelled && !self.work.wanted.contains_key(&content) && !fetch.waiters.iter().any(is_needed) {
+        if is_cancelled && !self.work.is_wanted(&content) && !fetch.waiters.iter().any(is_needed) {
             self.work.unused.insert(content);
         } else {
             self.work.failed.insert(content);

@@ -179,7 +179,7 @@ impl Work {
         }
         let is_needed = |content, fetch: &Fetch| {
             fetch.is_prefetch
-                || self.wanted.contains_key(content)
+                || self.is_wanted(content)
                 || fetch
                     .waiters
                     .iter()

@@ -72,7 +72,7 @@ impl Work {
         if self.release(content).is_none() {
             return;
         }
-        if self.wanted.contains_key(&content) {
+        if self.is_wanted(&content) {
             self.unused.remove(&content);
             self.failed.insert(content);
         } else {

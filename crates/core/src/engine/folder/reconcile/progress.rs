@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Stage, Work, bytes_of};
+use super::{Need, Stage, Work, bytes_of};
 use crate::engine::io::Lacks;
 use crate::ids::ContentHash;
 use crate::rel_path::RelPath;
@@ -10,7 +10,7 @@ use crate::rel_path::RelPath;
 impl Work {
     /// Sets the number of bytes that are here of each incomplete content.
     pub(in crate::engine) fn set_parts(&mut self, mut parts: BTreeMap<ContentHash, u64>) {
-        parts.retain(|content, _| self.wanted.contains_key(content));
+        parts.retain(|content, _| self.is_wanted(content));
         self.parts = parts;
     }
 
@@ -21,8 +21,18 @@ impl Work {
     }
 
     /// Returns the paths that lack a content.
-    pub(in crate::engine) fn paths_lacking(&self, content: &ContentHash) -> impl Iterator<Item = &RelPath> {
-        self.wanted.get(content).into_iter().flatten()
+    pub(in crate::engine) fn paths_lacking(
+        &self,
+        content: &ContentHash,
+    ) -> impl Iterator<Item = &RelPath> + use<'_> {
+        let wanted = Some(*content);
+        let lacks = move |path: &&RelPath| matches!(self.need(path), Some(Need::Put { content, .. }) if content == wanted);
+        self.wanted.candidates(content).filter(lacks)
+    }
+
+    /// Returns whether any path lacks a content.
+    pub(super) fn is_wanted(&self, content: &ContentHash) -> bool {
+        self.paths_lacking(content).next().is_some()
     }
 
     /// Returns the number of needed bytes that are already here: all bytes of paths that only wait to be installed, and the

@@ -150,9 +150,9 @@ impl Work {
 
     /// Lets the puts of a content bypass their windows, because a file that is to be removed can be moved there.
     pub(super) fn note_move_source(&mut self, content: &ContentHash) {
-        for path in self.wanted.get(content).into_iter().flatten() {
-            if self.ready_puts.remove(path) {
-                self.ready_puts.insert(Class::Local, path.clone());
+        for path in self.paths_lacking(content).cloned().collect::<Vec<_>>() {
+            if self.ready_puts.remove(&path) {
+                self.ready_puts.insert(Class::Local, path);
             }
         }
     }
