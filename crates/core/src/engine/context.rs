@@ -21,8 +21,8 @@ use crate::engine::io::{
 };
 use crate::time::Now;
 
-/// Outputs for which an empty outbox keeps room. Those of one large event take megabytes.
-const ROOM_KEPT: usize = 1024;
+/// Outputs for which an empty outbox keeps room. Those of one large event take megabytes, and every idle folder has an outbox.
+const ROOM_KEPT: usize = 32;
 /// Stands for the command of a request that no user waits for.
 pub(super) const NO_COMMAND: CommandId = CommandId(u64::MAX);
 
