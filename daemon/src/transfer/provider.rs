@@ -33,6 +33,8 @@ use super::{ContentIndex, OpenFolderError, TransferStats};
 const MAX_BUFFERS: usize = 64;
 /// Filled buffers that wait for sending on one stream.
 const READ_AHEAD: usize = 2;
+/// The first bytes of a stream, during which the fetcher's window is too small to cause a backlog even on a slow link.
+const RAMP_UP: usize = 4 << 20;
 /// Requests taken off one stream before they are answered, what a fetcher asks at most at once; after that the stream
 /// is not read, so the peer waits.
 const MAX_QUEUED: usize = 1024 + 16;
@@ -236,9 +238,13 @@ impl Provider {
         mut writer: impl AsyncWrite + Unpin,
         budget: &Budget,
     ) -> Result<(), ServeError> {
+        let mut sent = 0_usize;
         while let Some(Outgoing { encoded, buffer }) = answers.recv().await {
             let plain = buffer.as_ref().map_or(&[][..], Buffer::filled);
-            self.write(&mut writer, &encoded, plain, budget).await?;
+            sent = sent.saturating_add(plain.len());
+            let is_backlogged = !answers.is_empty() || sent <= RAMP_UP;
+            self.write(&mut writer, &encoded, plain, budget, is_backlogged)
+                .await?;
             drop(buffer);
             if answers.is_empty() {
                 in_time(writer.flush()).await?;
@@ -248,12 +254,16 @@ impl Provider {
     }
 
     /// Writes encoded answers, and credits the budget for the time that it took. `plain` is the encoder's input.
+    ///
+    /// Compression has saved time only if further answers were waiting for the link. Otherwise something else limits the transfer,
+    /// and a slow write shows a busy CPU.
     async fn write(
         &self,
         writer: &mut (impl AsyncWrite + Unpin),
         encoded: &Encoded,
         plain: &[u8],
         budget: &Budget,
+        is_backlogged: bool,
     ) -> Result<(), ServeError> {
         let began = Instant::now();
         let tail = plain.get(encoded.plain_from..).unwrap_or_default();
@@ -267,11 +277,13 @@ impl Provider {
                 rest = &rest[count..];
             }
         }
-        budget.earn(
-            encoded.plain_from + tail.len(),
-            encoded.head.len() + tail.len(),
-            began.elapsed(),
-        );
+        let wire = encoded.head.len() + tail.len();
+        let credited = if is_backlogged {
+            encoded.plain_from + tail.len()
+        } else {
+            wire
+        };
+        budget.earn(credited, wire, began.elapsed());
         Ok(())
     }
 }

@@ -63,7 +63,8 @@ impl Provider {
                 .transpose()
                 .map_err(ServeError::Stream)?
                 .unwrap_or_default();
-            self.write(&mut writer, &encoded, &answer, &budget).await?;
+            // Requests are answered one at a time, so the next one always waits.
+            self.write(&mut writer, &encoded, &answer, &budget, true).await?;
         }
     }
 }
