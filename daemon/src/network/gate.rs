@@ -14,7 +14,8 @@ use std::task::{Context, Poll};
 use libp2p::core::Endpoint;
 use libp2p::core::transport::PortUse;
 use libp2p::swarm::behaviour::{
-    AddressChange, ConnectionClosed, ConnectionEstablished, NewExternalAddrOfPeer,
+    AddressChange, ConnectionClosed, ConnectionEstablished, ExpiredListenAddr, NewExternalAddrOfPeer,
+    NewListenAddr,
 };
 use libp2p::swarm::derive_prelude::Either;
 use libp2p::swarm::{
@@ -22,6 +23,8 @@ use libp2p::swarm::{
     THandlerOutEvent, ToSwarm, dummy,
 };
 use libp2p::{Multiaddr, PeerId};
+
+use super::address::is_relayed;
 
 /// Connections that strangers made, at a time. Enough for a room full of devices that join at once; further strangers
 /// are refused after the handshake and may try again. Those that this device made take no place: otherwise no device
@@ -224,6 +227,13 @@ impl<B: NetworkBehaviour> NetworkBehaviour for Gated<B> {
             }
             FromSwarm::NewExternalAddrOfPeer(NewExternalAddrOfPeer { peer_id, .. })
                 if !self.members.contains(&peer_id) =>
+            {
+                return;
+            }
+            // Nobody uses announced relay reservations, and identify would push each change of them to every member.
+            FromSwarm::NewListenAddr(NewListenAddr { addr, .. })
+            | FromSwarm::ExpiredListenAddr(ExpiredListenAddr { addr, .. })
+                if is_relayed(addr) =>
             {
                 return;
             }

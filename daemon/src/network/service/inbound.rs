@@ -143,6 +143,8 @@ impl NetworkService {
                 .is_open_connection(&peer, connection),
         };
         self.links.add(peer, device, connection, link, now);
+        // The peer may have restarted.
+        self.sharing.forget(&peer);
         self.publish_open();
         self.report_connected(&peer);
         self.ask_lan(&peer);

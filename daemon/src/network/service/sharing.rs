@@ -1,8 +1,9 @@
 //! Members share the addresses of members.
 //!
 //! Each member is sent the addresses at which this device reached the others, and those that they announce; reported
-//! ones are not passed on, so that no stale address circulates for ever. They are sent once a member is connected, and
-//! after each change. Devices of an earlier version do not know this protocol: after a few failed requests they are
+//! ones are not passed on, so that no stale address circulates for ever. A new connection gets all of them, and later only
+//! the entries that changed, so that a join does not make every device send its whole table to every other.
+//! Devices of an earlier version do not know this protocol: after a few failed requests they are
 //! sent no more.
 
 use std::collections::BTreeMap;
@@ -19,6 +20,9 @@ use crate::support::backoff::next_wait;
 
 /// The shortest time between two messages to one member; changes in between are sent together.
 const SHARE_INTERVAL: Duration = Duration::from_secs(5);
+/// That time is multiplied by the number of connections divided by this. A newcomer dials the members itself, so it needs their
+/// reports to each other only where it cannot reach one.
+const CONNECTIONS_PER_INTERVAL: usize = 8;
 /// The longest wait after a failed message.
 const MAX_WAIT: Duration = Duration::from_secs(80);
 /// Failed messages after which a member is sent no more until it is connected anew.
@@ -32,6 +36,7 @@ pub(super) struct Sharing {
 
 #[derive(Debug)]
 struct Sent {
+    /// Sorted.
     addresses: MemberAddresses,
     /// The revision of the known addresses at that time.
     revision: Option<u64>,
@@ -52,8 +57,15 @@ impl Sharing {
         })
     }
 
-    /// Records the addresses for a member; returns whether they differ from those last sent.
-    fn record(&mut self, peer: PeerId, addresses: &MemberAddresses, revision: u64, now: Instant) -> bool {
+    /// Records the sorted addresses for a member; returns the entries that it has not been sent yet.
+    fn record(
+        &mut self,
+        peer: PeerId,
+        addresses: MemberAddresses,
+        revision: u64,
+        now: Instant,
+    ) -> MemberAddresses {
+        let factor = u32::try_from(self.sent.len() / CONNECTIONS_PER_INTERVAL).unwrap_or(u32::MAX);
         let sent = self.sent.entry(peer).or_insert_with(|| Sent {
             addresses: Vec::new(),
             revision: None,
@@ -62,12 +74,15 @@ impl Sharing {
             wait: SHARE_INTERVAL,
         });
         sent.revision = Some(revision);
-        let is_new = sent.addresses != *addresses;
-        if is_new {
-            sent.addresses.clone_from(addresses);
-            sent.not_before = now + SHARE_INTERVAL;
+        let changed = addresses
+            .iter()
+            .filter(|entry| sent.addresses.binary_search(entry).is_err());
+        let changed: MemberAddresses = changed.cloned().collect();
+        sent.addresses = addresses;
+        if !changed.is_empty() {
+            sent.not_before = now + SHARE_INTERVAL * factor.max(1);
         }
-        is_new
+        changed
     }
 
     fn failed(&mut self, peer: &PeerId, now: Instant) {
@@ -106,9 +121,10 @@ impl NetworkService {
                 continue;
             };
             let addresses = addresses_for(&known, &peer, &seen_at);
-            if self.sharing.record(peer, &addresses, revision, now) {
+            let changed = self.sharing.record(peer, addresses, revision, now);
+            if !changed.is_empty() {
                 let members = self.swarm.behaviour_mut().members.inner_mut();
-                members.addresses.send_request(&peer, addresses);
+                members.addresses.send_request(&peer, changed);
             }
         }
     }
@@ -126,7 +142,9 @@ impl NetworkService {
             },
             request_response::Event::OutboundFailure { peer, error, .. } => {
                 tracing::debug!(%peer, %error, "Cannot share addresses with a member");
-                if !matches!(error, OutboundFailure::ConnectionClosed) {
+                if matches!(error, OutboundFailure::ConnectionClosed) {
+                    self.sharing.forget(&peer);
+                } else {
                     self.sharing.failed(&peer, Instant::now());
                 }
             }
@@ -202,15 +220,29 @@ mod tests {
         let (mut sharing, peer, now) = (Sharing::default(), PeerId::random(), Instant::now());
         let (first, second) = (sent(1), sent(2));
         assert!(sharing.is_due(&peer, 1, now));
-        assert!(sharing.record(peer, &first, 1, now));
+        assert_eq!(sharing.record(peer, first.clone(), 1, now), first);
         assert!(
             !sharing.is_due(&peer, 1, now + SHARE_INTERVAL),
             "nothing has changed"
         );
         assert!(!sharing.is_due(&peer, 2, now), "too soon");
         assert!(sharing.is_due(&peer, 2, now + SHARE_INTERVAL));
-        assert!(!sharing.record(peer, &first, 2, now), "it knows that");
-        assert!(sharing.record(peer, &second, 3, now));
+        assert_eq!(sharing.record(peer, first, 2, now), vec![], "it knows that");
+        assert_eq!(sharing.record(peer, second.clone(), 3, now), second);
+    }
+
+    #[test]
+    fn only_changed_entries_are_sent_unless_a_message_was_lost() {
+        let (mut sharing, peer, now) = (Sharing::default(), PeerId::random(), Instant::now());
+        let mut table: MemberAddresses = (1..50).flat_map(sent).collect();
+        table.sort_unstable();
+        assert_eq!(sharing.record(peer, table.clone(), 1, now), table);
+        let newcomer = sent(50);
+        table.extend(newcomer.clone());
+        table.sort_unstable();
+        assert_eq!(sharing.record(peer, table.clone(), 2, now), newcomer);
+        sharing.failed(&peer, now);
+        assert_eq!(sharing.record(peer, table.clone(), 2, now), table);
     }
 
     #[test]
@@ -219,7 +251,7 @@ mod tests {
         let mut asked = 0;
         for _ in 0..1000 {
             if sharing.is_due(&peer, 1, now) {
-                assert!(sharing.record(peer, &sent(1), 1, now));
+                assert_eq!(sharing.record(peer, sent(1), 1, now).len(), 1);
                 sharing.failed(&peer, now);
                 asked += 1;
             }
