@@ -16,10 +16,10 @@ use tokio::time::Instant;
 /// Stream bytes within [`Timing::busy`] that count as a transfer. A short, completed exchange needs no probe.
 const TRANSFER: usize = 4 << 10;
 /// The idle interval grows with the number of connections, up to [`MAX_IDLE`], to keep a device's total traffic low.
-const IDLE_PER_CONNECTION: Duration = Duration::from_secs(2);
+const IDLE_PER_CONNECTION: Duration = Duration::from_secs(3);
 const MIN_IDLE: Duration = Duration::from_secs(30);
 /// Well below the four minutes after which the strictest common NATs forget a TCP connection.
-const MAX_IDLE: Duration = Duration::from_secs(90);
+const MAX_IDLE: Duration = Duration::from_secs(150);
 /// The listener waits this much longer, so that normally only the dialer probes.
 const LISTENER_DELAY: Duration = Duration::from_secs(5);
 
@@ -199,19 +199,19 @@ mod tests {
     #[test]
     fn an_idle_connection_is_probed_rarely_and_dies_when_a_probe_is_unanswered() {
         let (probes, death) = run(u32::MAX, |_, _, _| {});
-        assert_eq!((probes.len(), death), (39, None));
-        assert_eq!(run(100, |_, _, _| {}), (vec![90, 180], Some(193)));
+        assert_eq!((probes.len(), death), (23, None));
+        assert_eq!(run(160, |_, _, _| {}), (vec![150, 300], Some(313)));
     }
 
     #[test]
     fn a_dead_link_is_noticed_20_seconds_after_a_write() {
         let write = |pulse: &mut Pulse, second, now| {
-            if second >= 100 {
+            if second >= 160 {
                 pulse.used(50, true, now);
                 pulse.sent(now);
             }
         };
-        assert_eq!(run(95, write).1, Some(120));
+        assert_eq!(run(155, write).1, Some(180));
     }
 
     #[test]
@@ -264,7 +264,7 @@ mod tests {
     #[test]
     fn the_idle_interval_grows_with_the_number_of_connections() {
         let seconds = [1, 20, 49, usize::MAX].map(|count| idle_interval(count, true).as_secs());
-        assert_eq!(seconds, [30, 40, 90, 90]);
+        assert_eq!(seconds, [30, 60, 147, 150]);
         assert!(idle_interval(1, false) > idle_interval(1, true));
     }
 }

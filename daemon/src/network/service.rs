@@ -311,7 +311,10 @@ impl NetworkService {
         loop {
             let regate = self.links.next_regate();
             let due = self.dialer.next_due().into_iter().chain(regate).min();
-            let next_tick = self.ticks.next();
+            let has_members = self.swarm.behaviour().members.members().next().is_some();
+            let next_tick = self
+                .ticks
+                .next(!has_members && self.links.peers().next().is_none());
             let is_drained = self.backlog.is_empty();
             tokio::select! {
                 biased;

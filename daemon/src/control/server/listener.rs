@@ -7,9 +7,12 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::time::{Instant, timeout_at};
 
 use super::{Access, ControlSocket};
+use crate::support::backoff::next_wait;
 
-/// The time between two checks that the socket's file exists.
+/// The time between two checks that the socket's file exists, while the socket is in use.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// Without connections that time doubles up to this, so that an idle daemon rarely wakes.
+const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Dropping it removes the socket.
 pub(super) struct Listener {
@@ -18,6 +21,7 @@ pub(super) struct Listener {
     /// `None` until the socket, or its replacement, is registered with the runtime.
     registered: Option<UnixListener>,
     check_at: Instant,
+    interval: Duration,
     has_warned: bool,
 }
 
@@ -29,6 +33,7 @@ impl Listener {
             access,
             registered,
             check_at: Instant::now(),
+            interval: CHECK_INTERVAL,
             has_warned: false,
         })
     }
@@ -40,6 +45,8 @@ impl Listener {
                 none => none.insert(UnixListener::from_std(self.socket.listener()?)?),
             };
             if let Ok(accepted) = timeout_at(self.check_at, listener.accept()).await {
+                self.interval = CHECK_INTERVAL;
+                self.check_at = self.check_at.min(Instant::now() + CHECK_INTERVAL);
                 return accepted.map(|(stream, _)| stream);
             }
             self.check();
@@ -47,7 +54,8 @@ impl Listener {
     }
 
     fn check(&mut self) {
-        self.check_at = Instant::now() + CHECK_INTERVAL;
+        self.check_at = Instant::now() + self.interval;
+        self.interval = next_wait(self.interval, MAX_CHECK_INTERVAL);
         let restored = self.socket.restore(&self.access);
         match &restored {
             Ok(true) => {

@@ -82,6 +82,7 @@ impl Tls {
             .with_client_cert_verifier(verifier)
             .with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(key)));
         server.send_tls13_tickets = 0;
+        server.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
         // Else the device that dials chooses, which may have instructions that this one lacks.
         server.ignore_client_order = !fast_aes;
         Ok(Self {

@@ -6,6 +6,8 @@ use tokio::time::Instant;
 
 const ACTIVE: Duration = Duration::from_secs(1);
 const IDLE: Duration = Duration::from_secs(5);
+/// The interval of an idle device that has no other members and no connections.
+const ALONE: Duration = Duration::from_secs(20);
 /// Short ticks after an event. They cover the first searches through relays and the closing of replaced connections.
 const ACTIVE_TICKS: u32 = 15;
 /// The wall clock gains at least this much on the monotonic clock, which stops, in a suspension that peers may have noticed.
@@ -29,8 +31,9 @@ impl Ticks {
         }
     }
 
-    pub(super) fn next(&self) -> Instant {
-        let interval = if self.active_left > 0 { ACTIVE } else { IDLE };
+    pub(super) fn next(&self, is_alone: bool) -> Instant {
+        let idle = if is_alone { ALONE } else { IDLE };
+        let interval = if self.active_left > 0 { ACTIVE } else { idle };
         self.last.map_or(self.clocks.0, |last| last + interval)
     }
 
@@ -57,13 +60,14 @@ mod tests {
         let mut ticks = Ticks::new(start, wall);
         let mut now = start;
         for _ in 0..ACTIVE_TICKS {
-            assert!(ticks.next() <= now + ACTIVE);
-            now = ticks.next();
+            assert!(ticks.next(false) <= now + ACTIVE);
+            now = ticks.next(false);
             assert!(!ticks.tick(now, wall + (now - start)));
         }
-        assert_eq!(ticks.next(), now + IDLE);
+        assert_eq!(ticks.next(false), now + IDLE);
+        assert_eq!(ticks.next(true), now + ALONE);
         ticks.note_activity();
-        assert_eq!(ticks.next(), now + ACTIVE);
+        assert_eq!(ticks.next(false), now + ACTIVE);
         assert!(ticks.tick(now + ACTIVE, wall + Duration::from_secs(600)));
         assert!(!ticks.tick(now + IDLE, wall), "the clock was set back");
     }
