@@ -10,6 +10,7 @@ mod p2p_sync;
 mod picture;
 mod report;
 mod rsync;
+mod shaping;
 mod slow_link;
 mod stream;
 mod syncthing;
@@ -64,6 +65,9 @@ pub struct Options {
     /// Measure `rsync -z` too, which compresses
     #[arg(long)]
     pub with_rsync_z: bool,
+    /// Sync a copy of this directory as the source tree; the generated one has random bytes, which do not compress
+    #[arg(long, value_name = "DIR")]
+    pub tree: Option<PathBuf>,
     /// The sizes of the groups for `--work group`
     #[arg(long, value_name = "N", value_delimiter = ',', default_value = "5,50", value_parser = clap::value_parser!(u16).range(2..))]
     pub devices: Vec<u16>,
@@ -109,6 +113,8 @@ pub enum Work {
     History,
     /// A note saved during a large transfer at 1 MB/s, and the traffic after a pause
     SlowLink,
+    /// The source tree at 20 Mbit/s; needs `tc` and a network namespace that has only loopback
+    SlowTree,
 }
 
 /// What is measured if nothing is named.
@@ -205,12 +211,14 @@ fn in_turns(
     binaries: &Binaries,
     below: &Path,
 ) -> Result<Vec<Row>> {
-    let mut rows = measure(p2p_sync::start(binaries, below)?, work, scale)?;
+    let tree = options.tree.as_deref();
+    let mut rows = measure(p2p_sync::start(binaries, below)?, work, scale, tree)?;
     if options.with_roles {
         rows.extend(measure(
             p2p_sync::start_with_roles(binaries, below)?,
             work,
             scale,
+            tree,
         )?);
     }
     if options.with_stream && work == Work::Large {
@@ -222,20 +230,27 @@ fn in_turns(
         (options.with_rsync_z, rsync::Variant::Compress),
     ] {
         if is_wanted {
-            rows.extend(measure(rsync::start(below, variant)?, work, scale)?);
+            rows.extend(measure(rsync::start(below, variant)?, work, scale, tree)?);
         }
     }
     if options.with_syncthing {
-        rows.extend(measure(syncthing::start(below)?, work, scale)?);
+        rows.extend(measure(syncthing::start(below)?, work, scale, tree)?);
     }
     Ok(rows)
 }
 
-fn measure(mut contender: impl Contender, work: Work, scale: Scale) -> Result<Vec<Row>> {
+fn measure(mut contender: impl Contender, work: Work, scale: Scale, tree: Option<&Path>) -> Result<Vec<Row>> {
     let (name, folders) = (contender.name(), contender.folders());
     let row = match work {
         Work::Large => large_file(&mut contender, &folders, scale),
-        Work::Tree => small_files(&mut contender, &folders, scale),
+        Work::Tree => small_files(&mut contender, &folders, scale, tree),
+        Work::SlowTree => {
+            let _shaped = shaping::Shaped::to("20mbit")?;
+            small_files(&mut contender, &folders, scale, tree).map(|row| Row {
+                work: "tree, 20 Mbit/s".to_owned(),
+                ..row
+            })
+        }
         Work::Tiny => tiny::moved_in(&mut contender, &folders, scale),
         Work::Latency if contender.is_continuous() => latency(&mut contender, &folders, scale),
         Work::Changes => return changes::rows(&mut contender, &folders).context(name),
@@ -264,14 +279,25 @@ fn large_file(contender: &mut impl Contender, folders: &[PathBuf; 2], scale: Sca
 }
 
 /// A source tree appears by rename in the first folder, until all its files are in the second.
-fn small_files(contender: &mut impl Contender, folders: &[PathBuf; 2], scale: Scale) -> Result<Row> {
+fn small_files(
+    contender: &mut impl Contender,
+    folders: &[PathBuf; 2],
+    scale: Scale,
+    tree: Option<&Path>,
+) -> Result<Row> {
     let staged = contender.staging().join("tree");
     fs::create_dir(&staged).context("Making the staged tree")?;
-    let written: Written = SourceTree {
+    let generated = SourceTree {
         seed: 2,
         files: scale.tree_files,
+    };
+    let mut written = Written::default();
+    match tree {
+        Some(tree) => {
+            copy_tree(tree, &staged, &mut written).with_context(|| format!("Copying {}", tree.display()))?
+        }
+        None => written = generated.write_to(&staged)?,
     }
-    .write_to(&staged)?;
     let target = folders[1].join("tree");
     let entries = Tree::read(&staged)?.items.into_keys();
     let timed = timed(contender, |contender| {
@@ -288,6 +314,24 @@ fn small_files(contender: &mut impl Contender, folders: &[PathBuf; 2], scale: Sc
         Ok(verify(folders).map_err(|error| error.to_string()))
     })?;
     Ok(timed.row(contender.name(), "source tree", written.bytes, written.files))
+}
+
+/// Copies the directories and regular files below `from`, and counts them.
+fn copy_tree(from: &Path, to: &Path, written: &mut Written) -> std::io::Result<()> {
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let (kind, target) = (entry.file_type()?, to.join(entry.file_name()));
+        if kind.is_dir() {
+            fs::create_dir(&target)?;
+            written.dirs += 1;
+            copy_tree(&entry.path(), &target, written)?;
+        } else if kind.is_file() {
+            written.bytes += fs::copy(entry.path(), &target)?;
+            written.files += 1;
+            fs::File::open(target)?.set_modified(entry.metadata()?.modified()?)?;
+        }
+    }
+    Ok(())
 }
 
 /// Has a program bring these entries: all give a file its name when it is whole.

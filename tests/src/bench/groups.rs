@@ -15,7 +15,7 @@ const EDIT: Duration = Duration::from_secs(50);
 /// The time that the programs get to become idle.
 const CALMING: Duration = Duration::from_secs(90);
 
-/// Measures one 1 KiB edit in a fully connected group, and then the idle group.
+/// Measures the forming of a fully connected group, one 1 KiB edit in it, and then the idle group.
 pub(super) fn edit_and_idle(
     binaries: &Binaries,
     below: &Path,
@@ -23,6 +23,31 @@ pub(super) fn edit_and_idle(
     scale: Scale,
 ) -> Result<Vec<Row>> {
     let mut group = Group::with_options(1, &DeviceOptions::of(binaries, below))?;
+    let usages = |group: &Group| {
+        group
+            .devices
+            .iter()
+            .map(Device::usage)
+            .collect::<Result<Vec<_>>>()
+    };
+    let total = |group: &Group| Ok(sum(&usages(group)?));
+    let formed = Timed::of(&mut group, total, |group| form(group, binaries, below, size))?;
+    save(&group, 1)?;
+    pass(CALMING)?;
+    let edit = Timed::of(&mut group, total, |group| {
+        save(group, 2).and_then(|()| pass(EDIT))
+    })?;
+    Ok(vec![
+        formed.row("p2p-sync", &format!("form, {size} devices"), 0, 0),
+        edit.row("p2p-sync", &format!("edit, {size} devices"), 1024, 1),
+        idle("p2p-sync", &format!("idle, {size} devices"), scale, || {
+            usages(&group)
+        })?,
+    ])
+}
+
+/// Adds devices one by one, and waits until each is connected to every other.
+fn form(group: &mut Group, binaries: &Binaries, below: &Path, size: usize) -> Result<()> {
     for number in 1..size {
         let mut device = Device::with_options(&format!("d{number}"), DeviceOptions::of(binaries, below))?;
         device.start()?;
@@ -35,26 +60,7 @@ pub(super) fn edit_and_idle(
             Ok(is_all.then_some(()).ok_or(format!("{connected} are connected")))
         })?;
     }
-    let usages = |group: &Group| {
-        group
-            .devices
-            .iter()
-            .map(Device::usage)
-            .collect::<Result<Vec<_>>>()
-    };
-    save(&group, 1)?;
-    pass(CALMING)?;
-    let edit = Timed::of(
-        &mut group,
-        |group| Ok(sum(&usages(group)?)),
-        |group| save(group, 2).and_then(|()| pass(EDIT)),
-    )?;
-    Ok(vec![
-        edit.row("p2p-sync", &format!("edit, {size} devices"), 1024, 1),
-        idle("p2p-sync", &format!("idle, {size} devices"), scale, || {
-            usages(&group)
-        })?,
-    ])
+    Ok(())
 }
 
 /// Saves 1 KiB on the last device, and waits until all have it.
