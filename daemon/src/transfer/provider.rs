@@ -35,6 +35,8 @@ const MAX_BUFFERS: usize = 64;
 const READ_AHEAD: usize = 2;
 /// The first bytes of a stream, during which the fetcher's window is too small to cause a backlog even on a slow link.
 const RAMP_UP: usize = 4 << 20;
+/// A write that takes this long has waited for the link; the scheduler's delays are shorter.
+const SLOW_WRITE: Duration = Duration::from_millis(20);
 /// Requests taken off one stream before they are answered, what a fetcher asks at most at once; after that the stream
 /// is not read, so the peer waits.
 const MAX_QUEUED: usize = 1024 + 16;
@@ -255,8 +257,8 @@ impl Provider {
 
     /// Writes encoded answers, and credits the budget for the time that it took. `plain` is the encoder's input.
     ///
-    /// Compression has saved time only if further answers were waiting for the link. Otherwise something else limits the transfer,
-    /// and a slow write shows a busy CPU.
+    /// Compression has saved time only if the link limits the transfer: further answers were waiting, or the write was slow.
+    /// Otherwise the time mostly shows a busy CPU.
     async fn write(
         &self,
         writer: &mut (impl AsyncWrite + Unpin),
@@ -278,12 +280,13 @@ impl Provider {
             }
         }
         let wire = encoded.head.len() + tail.len();
-        let credited = if is_backlogged {
+        let took = began.elapsed();
+        let credited = if is_backlogged || took >= SLOW_WRITE {
             encoded.plain_from + tail.len()
         } else {
             wire
         };
-        budget.earn(credited, wire, began.elapsed());
+        budget.earn(credited, wire, took);
         Ok(())
     }
 }
