@@ -173,7 +173,10 @@ impl Relays {
     ) -> Vec<(PeerId, Vec<PeerId>)> {
         self.searches.retain(|peer, _| missing.contains(peer));
         let present: BTreeSet<PeerId> = helpers.iter().map(|helper| helper.peer).collect();
-        let is_helped = present.difference(&self.helpers).next().is_some();
+        let new: BTreeSet<PeerId> = present.difference(&self.helpers).copied().collect();
+        // Otherwise every connection in a large group would restart the searches for all absent members.
+        let is_helped =
+            |peer: PeerId| !new.is_empty() && asked_for(peer, helpers).iter().any(|it| new.contains(it));
         for peer in missing {
             let head_start = if self.local < *peer {
                 HEAD_START
@@ -185,7 +188,7 @@ impl Relays {
                 next: FIRST_WAIT,
             };
             let search = self.searches.entry(*peer).or_insert(first);
-            if is_helped && search.until > first.until {
+            if search.until > first.until && is_helped(*peer) {
                 *search = first;
             }
         }
@@ -198,9 +201,7 @@ impl Relays {
                 continue;
             }
             search.begin(now, longest);
-            let members = helpers.iter().filter(|helper| helper.kind != Kind::Relay);
-            let asked = all_relays(helpers).chain(nearest(*peer, members, ASKED));
-            found.push((*peer, asked.collect()));
+            found.push((*peer, asked_for(*peer, helpers)));
         }
         found
     }
@@ -216,6 +217,12 @@ impl Relays {
         let members = [Kind::Near, Kind::Far].into_iter().flat_map(of_kind);
         all_relays(&willing).chain(members).collect()
     }
+}
+
+/// Returns the helpers through which a device is searched for.
+fn asked_for(peer: PeerId, helpers: &[Helper]) -> Vec<PeerId> {
+    let members = helpers.iter().filter(|helper| helper.kind != Kind::Relay);
+    all_relays(helpers).chain(nearest(peer, members, ASKED)).collect()
 }
 
 fn all_relays(helpers: &[Helper]) -> impl Iterator<Item = PeerId> {
@@ -346,6 +353,25 @@ mod tests {
         };
         let second_hour: usize = (0..1_440).map(due).collect::<Vec<_>>()[720..].iter().sum();
         assert!((45..=135).contains(&second_hour), "{second_hour}");
+    }
+
+    #[test]
+    fn a_new_helper_restarts_only_the_searches_that_would_ask_it() {
+        let mut relays = Relays::new(PeerId::random());
+        let (all, start) = (helpers(50, Kind::Far), Instant::now());
+        let missing: BTreeSet<PeerId> = (0..40).map(|_| PeerId::random()).collect();
+        relays.searches_due(&missing, &all[1..], start);
+        let later = start + LONGEST_WAIT;
+        for search in relays.searches.values_mut() {
+            search.until = later;
+        }
+        relays.searches_due(&missing, &all, start);
+        for (peer, search) in &relays.searches {
+            assert_eq!(
+                search.until < later,
+                asked_for(*peer, &all).contains(&all[0].peer)
+            );
+        }
     }
 
     #[test]
