@@ -5,9 +5,10 @@ mod events;
 mod file;
 mod installed;
 mod large;
+mod time;
 
 use std::cell::Cell;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
 use p2p_sync_core::access::{Role, Scopes};
@@ -86,6 +87,8 @@ pub(crate) struct TestGroup {
     inbox: VecDeque<(usize, Input)>,
     questions: BTreeMap<InboundId, (usize, RequestId)>,
     next: u64,
+    /// The devices whose deadline [`TestGroup::pass`] has to poll again.
+    changed: BTreeSet<usize>,
     /// Whether fetched contents come with the next step of the clock, and those that are under way.
     pub(crate) fetches_late: bool,
     late: Vec<(usize, Input)>,
@@ -126,6 +129,7 @@ impl TestGroup {
             inbox: VecDeque::new(),
             questions: BTreeMap::new(),
             next: 0,
+            changed: BTreeSet::new(),
             fetches_late: false,
             late: Vec::new(),
             loses_question: Box::new(|_, _, _| false),
@@ -216,29 +220,6 @@ impl TestGroup {
     pub(crate) fn tell(&mut self, index: usize, input: Input) {
         self.inbox.push_back((index, input));
         self.settle();
-    }
-
-    /// Sets the clock forward; whoever has something to do meanwhile does it at its time.
-    pub(crate) fn pass(&mut self, ms: u64) {
-        let end = self.now_ms() + ms;
-        loop {
-            for (index, input) in std::mem::take(&mut self.late) {
-                self.tell(index, input);
-            }
-            let deadlines = self.devices.iter().enumerate();
-            let due =
-                deadlines.filter_map(|(i, device)| Some((device.engine.poll_timeout()?.0.as_millis(), i)));
-            let Some((at, index)) = due.min().filter(|(at, _)| *at <= end) else {
-                break;
-            };
-            self.clock.set(self.now_ms().max(at));
-            let now = self.now();
-            let device = &mut self.devices[index];
-            device.engine.handle_timeout(now, device.store.durable());
-            self.drain(index);
-            self.settle();
-        }
-        self.clock.set(end);
     }
 
     /// Makes the installs that were held.
@@ -419,6 +400,7 @@ impl TestGroup {
     }
 
     fn drain(&mut self, index: usize) {
+        self.changed.insert(index);
         while let Some(output) = self.devices[index].engine.poll_output() {
             self.take(index, output);
         }

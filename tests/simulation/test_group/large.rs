@@ -18,18 +18,22 @@ impl TestGroup {
             new
         };
         let mut devices: Vec<TestDevice> = (0..count).map(new).collect();
-        for new in &devices {
-            let grant = Item::Grant(Grant {
-                device: new.id(),
-                role: Role::Editor,
-                name: String::new(),
-                via: GrantVia::Author,
-                scopes: Scopes::whole(),
-                flags: GrantFlags::default(),
-                person: None,
-            });
-            group.forge(0, EventKind::Admin, vec![grant], None, &[1]);
+        // One event per device would exceed the rate limit for pushes.
+        for batch in devices.chunks(100) {
+            let grant = |new: &TestDevice| {
+                Item::Grant(Grant {
+                    device: new.id(),
+                    role: Role::Editor,
+                    name: String::new(),
+                    via: GrantVia::Author,
+                    scopes: Scopes::whole(),
+                    flags: GrantFlags::default(),
+                    person: None,
+                })
+            };
+            group.forge(0, EventKind::Admin, batch.iter().map(grant).collect(), None, &[1]);
         }
+        assert_eq!(group.devices[1].engine.status().peers.len(), count + 2);
         for new in &mut devices {
             new.store.restore(group.devices[1].store.durable().clone());
             new.engine = SyncEngine::new(new.config.clone(), new.store.recover());
