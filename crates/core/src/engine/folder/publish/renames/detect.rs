@@ -30,14 +30,7 @@ impl Folder {
         if reported.is_empty() || self.phase == (Phase::Scanning { joining: true }) {
             return;
         }
-        let is_replaced = |path: &RelPath| {
-            let now = self.local.seen_at(path).filter(|after| after.entry.node.is_dir());
-            now.is_some_and(|now| {
-                let row = cx.store().installed(path);
-                row.is_some_and(|row| row.entry.node.is_dir() && row.fingerprint.ino != now.fingerprint.ino)
-            })
-        };
-        if reported.iter().any(is_replaced) {
+        if reported.iter().any(|path| self.is_replaced_dir(path, cx.store())) {
             self.local.delay(cx.now.boot.after(OTHER_END));
         }
         let files = self.moved_files(&reported, cx.store());
@@ -123,6 +116,15 @@ impl Folder {
         (node.is_dir() && fingerprint.ino != 0).then_some(fingerprint.ino)
     }
 
+    /// Returns whether a directory was reported at a path where another one is recorded.
+    fn is_replaced_dir(&self, path: &RelPath, store: Store<'_>) -> bool {
+        let now = self.local.seen_at(path).filter(|after| after.entry.node.is_dir());
+        now.is_some_and(|now| {
+            let row = store.installed(path);
+            row.is_some_and(|row| row.entry.node.is_dir() && row.fingerprint.ino != now.fingerprint.ino)
+        })
+    }
+
     /// Returns the old and new paths of the reported files that were moved.
     fn moved_files(&self, reported: &[RelPath], store: Store<'_>) -> Vec<(RelPath, RelPath)> {
         let local = &self.local;
@@ -136,8 +138,11 @@ impl Folder {
                 .get(&after.fingerprint.ino)
                 .copied()
                 .or_else(|| local.moves.source(to));
-            // The old path is not reported missing if it has another file now, or before a full scan ends.
+            // The old path is not reported missing before a full scan ends, or if directories were swapped.
             let recorded = || {
+                if !local.guard.is_scanning() && !self.is_replaced_dir(&to.parent()?, store) {
+                    return None;
+                }
                 let has_replaced = store.installed(to)?.fingerprint.ino != after.fingerprint.ino;
                 let content = after.entry.node.content().filter(|_| has_replaced)?;
                 let from = store.view.path_with_file(&content, after.fingerprint.ino)?;
