@@ -298,7 +298,7 @@ fn small_files(
     let mut written = Written::default();
     match tree {
         Some(tree) => {
-            copy_tree(tree, &staged, &mut written).with_context(|| format!("Copying {}", tree.display()))?
+            copy_tree(tree, &staged, &mut written).with_context(|| format!("Copying {}", tree.display()))?;
         }
         None => written = generated.write_to(&staged)?,
     }

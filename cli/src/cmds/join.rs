@@ -90,7 +90,8 @@ pub(crate) async fn excluding_all(
     match &joined {
         // After a time-out the daemon may still be joining.
         Err(Stop::Failed(failure)) if is_changed && failure.grpc.is_some() => {
-            if choose::set_opt_in(session, false).await.is_err() {
+            let reset = choose::set_opt_in(session, false).await;
+            if reset.is_err() {
                 session.warn(
                     "This folder still excludes everything; to undo that, run in it: syncctl include .",
                 );

@@ -50,7 +50,7 @@ impl History {
                     answer(
                         reply,
                         this.entry(path, before.map(lookup::millis), follows_renames),
-                    )
+                    );
                     .await
                 }
                 FilesCommand::Children(dir, before, reply) => {

@@ -30,7 +30,7 @@ impl SyncEngine {
     /// stay and keep syncing.
     pub fn set_opt_in(&mut self, is_opt_in: bool, now: Now, view: &dyn StateView) {
         self.with(now, view, |parts, cx| {
-            parts.folder.set_opt_in(is_opt_in, &parts.merge, cx)
+            parts.folder.set_opt_in(is_opt_in, &parts.merge, cx);
         });
     }
 
