@@ -50,8 +50,8 @@ impl History {
                     answer(
                         reply,
                         this.entry(path, before.map(lookup::millis), follows_renames),
-                    );
-                    .await
+                    )
+                    .await;
                 }
                 FilesCommand::Children(dir, before, reply) => {
                     answer(reply, this.children(dir, before.map(lookup::millis))).await;
