@@ -222,10 +222,10 @@ impl DirMoves {
         let mut next = Some(first);
         while let Some(step) = next {
             to = step.new_path(&to)?;
-            taken.push(step.at);
+            taken.push(self.beginning(step));
             let continues = |moved: &&Recorded| {
                 let is_later = || moved.is_authorized(replica) && replica.is_before(step.at, moved.at, store);
-                !taken.contains(&moved.at) && (is_later() || applies(moved, Some(step.at)))
+                !taken.contains(&self.beginning(moved)) && (is_later() || applies(moved, Some(step.at)))
             };
             next = self
                 .covering(&to)
@@ -235,6 +235,19 @@ impl DirMoves {
         // Two directories that were moved into each other would pass an entry back and forth forever.
         let is_cycle = to == *path || self.covering(&to).any(|moved| applies(moved, None));
         (!is_cycle).then_some(to)
+    }
+
+    /// Returns the first event of a move that fills several. Otherwise the later events of a swap would read as its reversal.
+    fn beginning(&self, moved: &Recorded) -> At {
+        let moves = self.0.get(&moved.from).map_or(&[][..], Vec::as_slice);
+        let mut earlier = &moves[..moves.partition_point(|other| other.at.1 < moved.at.1)];
+        let mut first = moved;
+        while let [rest @ .., last] = earlier
+            && first.continues(last)
+        {
+            (earlier, first) = (rest, last);
+        }
+        first.at
     }
 
     /// Returns whether an entry below the old path of a move was written in the directory that was moved.

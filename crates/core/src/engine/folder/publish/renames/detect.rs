@@ -188,7 +188,7 @@ impl Folder {
         moved.collect()
     }
 
-    /// Returns whether a directory has an unchanged file of another one, under any name, or all of its names. Empty directories match only if
+    /// Returns whether a directory has an unchanged file of another one, or all of its names. Empty directories match only if
     /// they were reported together.
     fn has_entries_of(&self, from: &RelPath, to: &RelPath, reported: &[RelPath], store: Store<'_>) -> bool {
         let next = |after: Option<&RelPath>| store.ask(|view| view.next_installed_below(Some(from), after));
@@ -202,11 +202,7 @@ impl Folder {
             let is_unchanged = |(fingerprint, node): &(Fingerprint, Node)| {
                 !node.is_dir() && *node == row.entry.node && fingerprint.mtime_ns == row.fingerprint.mtime_ns
             };
-            let is_moved_within = || {
-                let new = self.local.moves.target(&path);
-                new.is_some_and(|new| new.is_below(to))
-            };
-            if is_moved_within() || there.as_ref().is_some_and(is_unchanged) {
+            if there.as_ref().is_some_and(is_unchanged) {
                 return true;
             }
             has_all = Some(has_all.unwrap_or(true) && there.is_some());
