@@ -145,3 +145,14 @@ fn a_move_waits_for_the_report_of_its_new_path() {
         "a/x=4 b/s/y=2 b/x=3",
     );
 }
+
+#[test]
+fn a_file_that_is_created_after_a_swap_has_arrived_stays() {
+    let swap = "1 mv a t & 1 mv b a & 1 mv t b";
+    for (away, back) in [("", ""), ("2 stop", "2 start")] {
+        converges(
+            &format!("0 write b/x 4; rest; {away}; {swap}; {back}; rest; 2 write a/n 3"),
+            "a/n=3 a/x=4 b/s/y=2 b/x=1",
+        );
+    }
+}

@@ -357,6 +357,10 @@ impl Folder {
             self.local.queue.entry(path).or_insert(change);
         }
         draft.finish();
+        // Without items there is no event, and the number goes to a later one.
+        if !draft.items.is_empty() {
+            self.local.dir_moves.note_late(&draft.unapplied, draft.seq);
+        }
         outdated
     }
 }

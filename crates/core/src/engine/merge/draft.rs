@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::engine::context::Context;
 use crate::engine::io::{Notification, Observed};
+use crate::engine::replica::dir_moves::late::Unapplied;
 use crate::ids::{Dot, ShortId};
 use crate::ledger::{Annotation, Byline, DirMove, Item, MAX_ITEMS, Put};
 use crate::rel_path::RelPath;
@@ -40,6 +41,8 @@ pub(in crate::engine) struct Draft {
     pub(in crate::engine) author: Option<String>,
     /// The directory moves among the annotations.
     pub(in crate::engine) dir_moves: BTreeSet<DirMove>,
+    /// Other devices' moves that had not reached the changed directories.
+    pub(in crate::engine) unapplied: Unapplied,
     /// Conflict copies to publish after this event.
     pub(in crate::engine) moved_copies: Vec<MovedCopy>,
 }

@@ -4,7 +4,7 @@
 //! later directory of the same name. Causality decides this, so it does not depend on the order in which events arrive. The
 //! exception is a device's own work that it publishes between receiving a move and applying it (`late`).
 
-mod late;
+pub(in crate::engine) mod late;
 
 use std::collections::BTreeMap;
 

@@ -51,8 +51,14 @@ impl Folder {
             self.held_changed(path, change.after, draft);
             return;
         }
-        let is_running = self.phase == Phase::Running;
-        (self.local.dir_moves).note_change(&path, draft.seq, is_running, &merge.replica, cx.store());
+        let (moves, is_running) = (&mut self.local.dir_moves, self.phase == Phase::Running);
+        moves.find_unapplied(
+            &path,
+            &mut draft.unapplied,
+            is_running,
+            &merge.replica,
+            cx.store(),
+        );
         if let Some(after) = &change.after {
             self.publish_reused_dirs(&path, after, draft, merge, cx.store());
         }

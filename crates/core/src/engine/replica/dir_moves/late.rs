@@ -4,7 +4,7 @@
 //! these as written with knowledge of the move, that is, in the new directory of the old name. Only this device knows better: the
 //! moved files are still installed at their old paths. A restart before it has carried the work leaves it in the new directory.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{DirMoves, Recorded};
 use crate::engine::context::Store;
@@ -19,33 +19,36 @@ const SAMPLE: usize = 64;
 /// Which of this device's events were written before a move was applied to its disk.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Lateness {
-    /// Those with a smaller number.
-    until: u64,
+    events: BTreeSet<u64>,
     /// Whether the move has been applied since.
     is_over: bool,
 }
 
+/// The moves that are not applied yet, by old path, for the directories that one draft has looked at.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct Unapplied(BTreeMap<RelPath, Vec<Dot>>);
+
 impl Lateness {
     /// Returns whether there are any.
-    pub(super) const fn is_any(&self) -> bool {
-        self.until > 0
+    pub(super) fn is_any(&self) -> bool {
+        !self.events.is_empty()
     }
 }
 
 impl Recorded {
     /// Returns whether this device wrote an item while its disk still had the moved directory at the old path.
     pub(in crate::engine) fn is_late(&self, item: Dot, replica: &Replica) -> bool {
-        item.seq < self.lateness.until && replica.is_own(item.device)
+        self.lateness.events.contains(&item.seq) && replica.is_own(item.device)
     }
 }
 
 impl DirMoves {
-    /// Notes that this device's event `seq` changes a path. Must be called before the change is recorded as installed.
-    /// `may_have_installed` is false if nothing was installed since the previous call.
-    pub(in crate::engine) fn note_change(
+    /// Finds the moves above a changed path that are not applied yet. Must be called before the change is recorded as
+    /// installed. `may_have_installed` is false if nothing was installed since the previous event.
+    pub(in crate::engine) fn find_unapplied(
         &mut self,
         path: &RelPath,
-        seq: u64,
+        found: &mut Unapplied,
         may_have_installed: bool,
         replica: &Replica,
         store: Store<'_>,
@@ -54,20 +57,33 @@ impl DirMoves {
             return;
         }
         for dir in path.ancestors() {
-            let moves = self.0.get_mut(&dir).into_iter().flatten();
-            let open = moves.filter(|moved| {
-                !moved.lateness.is_over && moved.lateness.until <= seq && !replica.is_own(moved.at.0.device)
-            });
-            let mut pending = None;
-            for moved in open {
+            let Some(moves) = self.0.get_mut(&dir).filter(|_| !found.0.contains_key(&dir)) else {
+                continue;
+            };
+            let (mut pending, mut unapplied) = (None, Vec::new());
+            for moved in moves {
                 let (dot, hlc) = moved.at;
+                if moved.lateness.is_over || replica.is_own(dot.device) {
+                    continue;
+                }
                 let (events, newest) = pending.get_or_insert_with(|| pending_events(&dir, replica, store));
                 let is_pending = events.contains(&(dot.device, dot.seq)) && *newest < Some(hlc);
                 if is_pending || (moved.lateness.is_any() && !may_have_installed) {
-                    moved.lateness.until = seq + 1;
+                    unapplied.push(dot);
                 } else {
                     moved.lateness.is_over = true;
                 }
+            }
+            found.0.insert(dir, unapplied);
+        }
+    }
+
+    /// Records that this device's event `seq` was written before these moves were applied.
+    pub(in crate::engine) fn note_late(&mut self, unapplied: &Unapplied, seq: u64) {
+        for (dir, dots) in &unapplied.0 {
+            let moves = self.0.get_mut(dir).into_iter().flatten();
+            for moved in moves.filter(|moved| dots.contains(&moved.at.0)) {
+                moved.lateness.events.insert(seq);
             }
         }
     }
