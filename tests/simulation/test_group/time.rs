@@ -3,7 +3,7 @@
 use super::TestGroup;
 
 impl TestGroup {
-    /// Sets the clock forward; whoever has something to do meanwhile does it at its time.
+    /// Advances the clock, and runs each device's timers at their deadlines.
     pub(crate) fn pass(&mut self, ms: u64) {
         let end = self.now_ms() + ms;
         let mut deadlines = vec![None; self.devices.len()];
