@@ -88,6 +88,8 @@ pub struct NetworkService {
     /// The host, if no other folder shares it.
     own_host: Option<HostTask>,
     punch_port: PunchPort,
+    /// The public IPv4 address at which another device last saw this one.
+    seen_at: Option<Multiaddr>,
     /// Takes the offers of other folders.
     offers: Option<mpsc::Sender<Received>>,
     own: OwnAddresses,
@@ -186,6 +188,7 @@ impl NetworkService {
             host_state: HostState::default(),
             own_host: None,
             punch_port,
+            seen_at: None,
             offers: None,
             own: OwnAddresses::default(),
             dialer,

@@ -59,8 +59,11 @@ impl NetworkService {
                 tracing::debug!(%error, "An incoming connection failed");
             }
             SwarmEvent::NewListenAddr { address, .. } => self.address_came(address),
-            SwarmEvent::NewExternalAddrCandidate { address } if !self.slot.is_lobby() => {
-                self.add_punch_address(&address);
+            SwarmEvent::NewExternalAddrCandidate { address } => {
+                if !self.slot.is_lobby() {
+                    self.add_punch_address(&address);
+                }
+                self.note_seen_at(address);
             }
             SwarmEvent::ExpiredListenAddr { address, .. } => self.address_went(&address),
             SwarmEvent::ListenerClosed { listener_id, .. } if self.place_closed(listener_id) => {}

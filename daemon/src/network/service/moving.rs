@@ -33,6 +33,7 @@ impl NetworkService {
             return;
         };
         self.offer_at(&address);
+        self.offer_router_address();
         if Reach::of(&address).is_some() {
             self.dialer.wake(Instant::now());
         }

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use super::NetworkService;
 use super::dialing::PARALLEL;
-use crate::network::address::{at_router, is_relayed};
+use crate::network::address::{Reach, at_router, is_relayed};
 use crate::network::behaviour::{relay_config, relay_server};
 use crate::network::codec::SeenQuestion;
 use crate::network::dialer::peer_in;
@@ -105,15 +105,32 @@ impl NetworkService {
     /// Takes a relay's answer. Members tell the same by libp2p's identify, which relays do not speak: without either the device
     /// at the other end of a forwarded connection could not be told where to dial.
     pub(super) fn handle_seen(&mut self, event: request_response::Event<SeenQuestion, Option<Multiaddr>>) {
-        let request_response::Event::Message {
-            message: request_response::Message::Response { response, .. },
-            ..
-        } = event
-        else {
-            return;
-        };
+        if let request_response::Event::Message { message, .. } = event
+            && let request_response::Message::Response {
+                response: Some(address),
+                ..
+            } = message
+        {
+            self.note_seen_at(address);
+        }
+    }
+
+    /// Records where another device sees this one. The report can arrive before the listen port is known, and is not repeated.
+    pub(super) fn note_seen_at(&mut self, address: Multiaddr) {
+        if Reach::of(&address) == Some(Reach::Public) && !is_relayed(&address) {
+            self.seen_at = Some(address);
+            self.offer_router_address();
+        }
+    }
+
+    /// Returns the listen port at the public address, once both are known.
+    fn router_address(&self) -> Option<Multiaddr> {
         let listening: Vec<Multiaddr> = self.swarm.listeners().cloned().collect();
-        if let Some(router) = response.and_then(|seen_at| at_router(&listening, &seen_at)) {
+        at_router(&listening, self.seen_at.as_ref()?)
+    }
+
+    pub(super) fn offer_router_address(&mut self) {
+        if let Some(router) = self.router_address() {
             self.add_punch_address(&router);
         }
     }

@@ -77,3 +77,15 @@ async fn a_reservation_that_is_accepted_after_nearer_ones_is_kept() {
     assert!(!is_accepted(&services, 3));
     run_until(&mut services, |all| is_accepted(all, 3)).await;
 }
+
+#[tokio::test]
+async fn a_public_address_that_is_reported_before_the_port_is_open_is_kept_for_hole_punching() {
+    let (mut service, _handle) = start(1);
+    service.note_seen_at("/ip4/203.0.113.4/tcp/46712".parse().unwrap());
+    assert_eq!(service.router_address(), None);
+    let mut services = [service];
+    run_until(&mut services, |all| !all[0].own.sockets().is_empty()).await;
+    let port = services[0].own.sockets().first().unwrap().port();
+    let expected = format!("/ip4/203.0.113.4/tcp/{port}").parse().unwrap();
+    assert_eq!(services[0].router_address(), Some(expected));
+}
