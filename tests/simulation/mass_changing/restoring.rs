@@ -8,7 +8,7 @@ use p2p_sync_core::ledger::{EventKind, Item};
 use super::{Found, LONG_MS, answer, asked, files, gone, group, path, there};
 use crate::test_group::{File, TestGroup};
 
-fn one(name: &str, content: u64) -> Found {
+pub(super) fn one(name: &str, content: u64) -> Found {
     vec![(
         path(name),
         Some(File {
@@ -19,7 +19,7 @@ fn one(name: &str, content: u64) -> Found {
 }
 
 /// Makes changes on the first device, 40 to an event, so that the others install some before they ask.
-fn change(peers: &mut TestGroup, changes: &Found) {
+pub(super) fn change(peers: &mut TestGroup, changes: &Found) {
     for part in changes.chunks(40) {
         peers.witness(0, part);
         peers.pass(100);
@@ -28,7 +28,7 @@ fn change(peers: &mut TestGroup, changes: &Found) {
 }
 
 #[track_caller]
-fn assert_everywhere(peers: &TestGroup, expected: &Found) {
+pub(super) fn assert_everywhere(peers: &TestGroup, expected: &Found) {
     for (index, device) in peers.devices.iter().enumerate() {
         for (path, file) in expected {
             let node = file.map(|file| file.observed().entry.node);
@@ -37,11 +37,11 @@ fn assert_everywhere(peers: &TestGroup, expected: &Found) {
     }
 }
 
-fn counts(peers: &TestGroup) -> [u64; 3] {
+pub(super) fn counts(peers: &TestGroup) -> [u64; 3] {
     [0, 1, 2].map(|index| asked(peers, index).iter().map(|change| change.count).sum())
 }
 
-fn reconnect(peers: &mut TestGroup, index: usize) {
+pub(super) fn reconnect(peers: &mut TestGroup, index: usize) {
     for other in (0..3).filter(|other| *other != index) {
         peers.connect(index, other);
     }
@@ -438,32 +438,4 @@ fn a_held_file_that_a_receiver_renamed_is_reported_as_moved() {
     );
     peers.pass(5_000);
     assert_eq!(preview(&peers, 2)[149].1, RestoreOutcome::Moved(to));
-}
-
-#[test]
-fn files_that_were_rewritten_before_their_rename_was_published_come_back() {
-    let mut peers = group(&files("d", 150, 1));
-    peers.report_dirs_as(0, &[path("d")], 7_000);
-    peers.pass(5_000);
-    peers.report_dirs_as(0, &[path("e")], 7_000);
-    let moved = [files("e", 150, 2), vec![(path("d"), None)], gone("d", 150)];
-    peers.witness(0, &moved.concat());
-    peers.pass(60_000);
-    assert_eq!((counts(&peers), there(&peers, 1, "d/")), ([150; 3], 150));
-    answer(&mut peers, 1, true);
-    assert_everywhere(&peers, &[files("e", 150, 1), gone("d", 150)].concat());
-}
-
-#[test]
-fn rewritten_files_come_back_in_their_directory_although_its_name_was_reused() {
-    let mut peers = group(&files("d", 150, 1));
-    peers.report_dirs_as(0, &[path("d")], 7_000);
-    peers.pass(5_000);
-    change(&mut peers, &files("d", 150, 2));
-    peers.report_dirs_as(0, &[path("d")], 7_001);
-    peers.report_dirs_as(0, &[path("e")], 7_000);
-    peers.witness(0, &[files("e", 150, 2), gone("d", 150)].concat());
-    peers.pass(60_000);
-    answer(&mut peers, 1, true);
-    assert_everywhere(&peers, &[files("e", 150, 1), gone("d", 150)].concat());
 }

@@ -382,13 +382,14 @@ impl Folder {
         have: Option<&Installed>,
         store: Store<'_>,
     ) -> bool {
-        let was_moved = || !self.local.dir_moves.vacated(path, store).is_empty();
         let is_guarded = match have {
-            None => self.mass.holds(path) && was_moved(),
+            None => self.mass.holds(path) && !self.local.dir_moves.vacated(path, store).is_empty(),
             Some(have) if have.copy_of.is_some() => false,
             Some(have) if have.entry.node.is_dir() => below(&self.mass.waiting, path).next().is_some(),
             // A file in a moved directory may be the last copy of one whose change is pending under the new name.
-            Some(have) => self.mass.holds(path) || (self.mass.endangers(have) && was_moved()),
+            Some(have) => {
+                self.mass.holds(path) || (self.local.dir_moves.covers(path) && self.mass.endangers(have))
+            }
         };
         let is_held = is_guarded && {
             let state = store.path_state(path).unwrap_or_default();

@@ -14,10 +14,6 @@ use crate::tree::Node;
 
 /// The time within which the changes of one device count together.
 pub(super) const WINDOW_MS: u64 = 10 * 60 * 1_000;
-/// Two writes of a file within this time are steps of one operation.
-const STEP_MS: u64 = 1_000;
-/// The same if the first write left the file empty: a scan fell between the truncation and the write.
-const FILL_MS: u64 = 10_000;
 /// Programs rewrite their own files again and again; a user's file is rarely written twice in this time.
 const OWN_WORK_MS: u64 = 24 * 3_600 * 1_000;
 /// Larger bursts are evaluated only when they have grown by an eighth, which keeps the total cost linear.
@@ -109,23 +105,19 @@ impl Burst {
         let is_restore = event.restore().is_some();
         let dir_moves = event.dir_moves();
         let mut moves = Vec::new();
-        let sources: BTreeMap<&RelPath, (Dot, &RelPath)> = items(event, log)
-            .filter_map(|(dot, path, item)| match item {
-                Item::Del { moved_to, .. } => Some((moved_to.as_ref()?, (dot, path))),
-                _ => None,
-            })
-            .collect();
+        let sources = sources(event, log, &dir_moves);
+        let successors: BTreeSet<Dot> = sources.values().map(|(dot, _)| *dot).collect();
         // Puts come first: they look up the files that they were moved from.
         for (dot, path, item) in items(event, log) {
             let Item::Put(put) = item else { continue };
             let is_new = self.add_write(put, event);
             moves.extend(put.moved_from.as_ref().map(|from| (from, &put.entry.node)));
-            if !put.base.is_empty() {
+            if let Some(source) = sources.get(path).filter(|_| put.base.is_empty()) {
+                self.add_moved_rewrite((dot, put), *source, store);
+            } else if !put.base.is_empty() && !successors.contains(&dot) {
                 // Together with a Discard, a Put resolves a conflict.
                 let is_lossless = is_restore || discarded.contains(path) || merges.contains(&dot.item);
                 self.add_change(path, dot, is_lossless, !is_new, store);
-            } else if let Some(source) = sources.get(path) {
-                self.add_moved_rewrite((dot, put), *source, store);
             }
         }
         for (dot, path, item) in items(event, log) {
@@ -142,6 +134,12 @@ impl Burst {
                 // A file that is overwritten and then renamed is published either in two steps or as one deletion.
                 (change.kind, change.keep_both) = (Kind::Deletion, false);
                 self.unevaluated.insert(path.clone());
+            }
+        }
+        for (_, from) in sources.into_values() {
+            if let Some(change) = self.changes.get_mut(from) {
+                change.has_left |=
+                    change.kind == Kind::Rewrite && dir_moves.iter().any(|moved| from.is_below(&moved.from));
             }
         }
         for (from, node) in moves {
@@ -217,20 +215,26 @@ impl Burst {
             return;
         }
         let after = version.entry.as_ref().and_then(content_of);
+        if let Some(change) = self.changes.get_mut(path).filter(|change| change.has_left) {
+            change.has_left = version.node() != change.written.as_ref();
+            if change.has_left && self.selected.contains(path) {
+                return;
+            }
+        }
         let earlier = self.changes.get_mut(path).filter(|change| {
-            base.iter()
-                .any(|version| change.led_to(version) && version.node() != Some(&change.before.node))
+            let is_result =
+                |version: &Version| change.led_to(version) && version.node() != Some(&change.before.node);
+            !change.has_left && base.iter().any(is_result)
         });
         let continues_counted = earlier.as_ref().is_some_and(|change| !change.is_routine);
         if let Some(change) = earlier {
-            let is_truncated = matches!(change.written, Some(Node::File { size: 0, .. }));
-            let is_step = elapsed_ms(change.hlc, version.hlc) <= if is_truncated { FILL_MS } else { STEP_MS };
-            let is_second_write =
-                is_step && version.entry.is_some() && !change.is_routine && !change.keep_both;
+            let is_second_write = change.is_step(version.hlc)
+                && version.entry.is_some()
+                && !change.is_routine
+                && !change.keep_both;
             if is_second_write || is_lossless || change.after.is_none() || self.selected.contains(path) {
                 if let Some(node) = version.node() {
-                    change.keep_both |= moved_here || !is_step;
-                    change.written = Some(node.clone());
+                    change.continue_with(node, version.hlc, moved_here);
                 } else if !is_lossless {
                     change.keep_both = false;
                 }
@@ -249,11 +253,20 @@ impl Burst {
 
     /// Records a moved file whose content is not the one that left the old path: it was rewritten before the move was published.
     fn add_moved_rewrite(&mut self, (dot, put): (Dot, &Put), (del, from): (Dot, &RelPath), store: Store<'_>) {
-        let Some((_, base)) = store.write_with_base(from, del) else {
+        let Some((end, base)) = store.write_with_base(from, del) else {
             return;
         };
         if base.iter().any(|before| before.node() == Some(&put.entry.node)) {
             return;
+        }
+        if let Some(change) = self
+            .changes
+            .get_mut(from)
+            .filter(|_| self.selected.contains(from))
+            && base.iter().any(|before| change.led_to(before))
+            && put.path.parent() != from.parent()
+        {
+            return change.continue_with(&put.entry.node, end.hlc, false);
         }
         let files = base
             .iter()
@@ -293,6 +306,7 @@ impl Burst {
             is_routine,
             keep_both,
             lost_copy: false,
+            has_left: false,
         };
         self.changes.insert(path.clone(), change);
         self.change_order
@@ -368,6 +382,29 @@ impl Burst {
         }
         sources
     }
+}
+
+/// Returns the items that end the files which an event moves, with their paths, by new path. Such an item is a deletion, or the
+/// Put of another file if a new directory has taken the place of a moved one.
+fn sources<'e>(
+    event: &'e VerifiedEvent,
+    log: ShortId,
+    dir_moves: &[DirMove],
+) -> BTreeMap<RelPath, (Dot, &'e RelPath)> {
+    let new_path = |path: &RelPath| {
+        dir_moves
+            .iter()
+            .find_map(|moved| path.rebased(&moved.from, &moved.to))
+    };
+    let ends = items(event, log).filter_map(|(dot, path, item)| {
+        let to = match item {
+            Item::Del { moved_to, .. } => moved_to.clone()?,
+            Item::Put(put) if !put.base.is_empty() && !put.entry.node.is_dir() => new_path(path)?,
+            _ => return None,
+        };
+        Some((to, (dot, path)))
+    });
+    ends.collect()
 }
 
 /// Returns the items of an event that have a path.

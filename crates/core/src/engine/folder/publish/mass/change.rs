@@ -1,5 +1,6 @@
 //! One deletion or rewrite, and its inverse.
 
+use super::burst::elapsed_ms;
 use crate::engine::context::Store;
 use crate::fold::Version;
 use crate::ids::{ContentHash, Dot};
@@ -7,6 +8,11 @@ use crate::ledger::{Put, PutFlags};
 use crate::rel_path::RelPath;
 use crate::time::Hlc;
 use crate::tree::{Entry, Node};
+
+/// Two writes of a file within this time are steps of one operation.
+const STEP_MS: u64 = 1_000;
+/// The same if the first write left the file empty: a scan fell between the truncation and the write.
+const FILL_MS: u64 = 10_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::engine) enum Kind {
@@ -38,6 +44,8 @@ pub(in crate::engine) struct Change {
     pub(super) keep_both: bool,
     /// Whether a conflict copy of the path was deleted as well.
     pub(super) lost_copy: bool,
+    /// Whether the rewritten file was moved away with its directory. Later files at the path are unrelated to it.
+    pub(super) has_left: bool,
 }
 
 /// The present effect of a change.
@@ -52,6 +60,18 @@ pub(super) enum Effect {
 }
 
 impl Change {
+    /// Records that the author replaced the result of this change with `node`.
+    pub(super) fn continue_with(&mut self, node: &Node, hlc: Hlc, moved_here: bool) {
+        self.keep_both |= moved_here || !self.is_step(hlc);
+        self.written = Some(node.clone());
+    }
+
+    /// Returns whether a write at this time is a step of the same operation.
+    pub(super) fn is_step(&self, hlc: Hlc) -> bool {
+        let is_truncated = matches!(self.written, Some(Node::File { size: 0, .. }));
+        elapsed_ms(self.hlc, hlc) <= if is_truncated { FILL_MS } else { STEP_MS }
+    }
+
     /// Returns whether a version is the result of this change, perhaps with another mode or time.
     pub(super) fn led_to(&self, version: &Version) -> bool {
         version.dot == self.last || version.origins.iter().any(|origin| origin.dot == self.last)
