@@ -194,6 +194,23 @@ fn a_file_moved_over_another_is_not_an_edit_of_it() {
 }
 
 #[test]
+fn a_file_in_the_place_of_one_that_was_moved_into_a_subdirectory_is_not_an_edit_of_it() {
+    let mut script = Script::new(plan(&[(LAPTOP, 1, 1)]));
+    script.command(DESK, Command::SetPaused { paused: true });
+    script.change_disk(DESK, &path("d"), |disk| {
+        let file = disk.lstat(&path("d/notes.txt")).expect("the file");
+        disk.rename(&path("d"), &path("t"));
+        disk.create(&path("d"), Kind::Dir, 0o755, 0);
+        disk.rename(&path("t"), &path("d/old"));
+        disk.create(&path("d/notes.txt"), file.kind, file.mode, 0);
+    });
+    script.edit(DESK, "d/notes.txt", |lines| lines[2] = "desk".to_owned());
+    script.command(DESK, Command::SetPaused { paused: false });
+    script.edit(LAPTOP, "d/notes.txt", |lines| lines[17] = "laptop".to_owned());
+    assert_eq!(script.outcome("d/notes.txt").1, 1);
+}
+
+#[test]
 fn a_write_that_ignored_a_lock_stays_a_conflict_after_the_unlock() {
     write_against_lock(Resource::file(path(PLAN)).unwrap());
     write_against_lock(Resource::subtree(path(PLAN)).unwrap());

@@ -19,6 +19,8 @@ use crate::tree::Node;
 
 /// The maximum number of versions that one search visits.
 const MAX_VERSIONS: usize = 1_000;
+/// The reports of one operation are published within this time.
+const ADJACENT_MS: u64 = 5_000;
 /// Flags of a visited version: the sides that reach it, and whether a common ancestor does.
 const OURS: u8 = 1;
 const THEIRS: u8 = 2;
@@ -189,8 +191,10 @@ fn derives_from_base(view: &dyn StateView, path: &RelPath, version: &Version) ->
     let base = base_of(view, path, version)?;
     let nodes: BTreeSet<Option<&Node>> = base.iter().map(Version::node).collect();
     let event = read_event(view, version.dot)?;
-    // The base was moved away with its directory; this is another file.
-    if event.dir_moves().iter().any(|moved| path.is_below(&moved.from)) {
+    // The base was moved away; this is another file.
+    if event.dir_moves().iter().any(|moved| path.is_below(&moved.from))
+        || was_put_elsewhere(view, path, version.dot, &nodes)
+    {
         return Some(false);
     }
     if let Some(note) = note_in(&event, version.dot) {
@@ -205,6 +209,28 @@ fn derives_from_base(view: &dyn StateView, path: &RelPath, version: &Version) ->
         }
         _ => Some(true),
     }
+}
+
+/// Returns whether the author of a write put the content that it replaces into another directory, in the same event or an
+/// adjacent one. A move is not recorded as such if its old path is in use again at once. An editor's backup has another name.
+fn was_put_elsewhere(
+    view: &dyn StateView,
+    path: &RelPath,
+    write: Dot,
+    replaced: &BTreeSet<Option<&Node>>,
+) -> bool {
+    let events = (write.seq.saturating_sub(1)..=write.seq + 1)
+        .filter_map(|seq| read_event(view, Dot { seq, ..write }));
+    let written = view.version(path, write).map(|version| version.hlc.wall_ms());
+    let mut items = events
+        .filter(|event| written.is_some_and(|at| at.abs_diff(event.header.hlc.wall_ms()) <= ADJACENT_MS))
+        .flat_map(|event| event.body.items);
+    items.any(|item| {
+        matches!(item, Item::Put(put) if put.path != *path
+            && put.path.file_name() == path.file_name()
+            && put.moved_from.as_ref().is_none_or(|from| from == path)
+            && replaced.contains(&Some(&put.entry.node)))
+    })
 }
 
 /// Returns a version's base; `None` if part of it has lost its authorization.
