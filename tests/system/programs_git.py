@@ -6,7 +6,7 @@ import subprocess
 from dataclasses import dataclass
 from pathlib import Path
 
-from programs_group import Group, expect
+from programs_group import Group, expect, wait_until_published
 from twohosts import Failed, eventually
 
 # `commit` and `stash` record their commits in $MADE. `push` commits to the bare repository that is the working directory.
@@ -196,6 +196,28 @@ def a_commit_follows_the_rename_of_its_repository(group: Group) -> None:
     verify(group, "final/app", 0, '[ -z "$(git status --porcelain)" ]')
 
 
+def a_clone_at_the_old_path_is_not_mixed_with_the_moved_repository(group: Group) -> None:
+    shell(group, group.paths("app")[0], "init; commit")
+    group.settle()
+    with group.alone(1) as folder:
+        shell(group, folder / "app", "commit", "laptop")
+    with group.alone(0) as folder:
+        shell(group, folder, "mv app old; git clone -q --no-hardlinks old app")
+    # The author meets the move while the device that would carry its commit is away.
+    group.start(2)
+    wait_until_published(group.devices[2])
+    eventually("the move to reach host2", (group.paths("old")[2] / ".git/HEAD").exists)
+    wait_until_published(group.devices[2])
+    group.devices[0].stop()
+    group.start(1)
+    eventually("the move to reach host1", (group.paths("old")[1] / ".git/HEAD").exists)
+    wait_until_published(group.devices[1])
+    group.settle()
+    reachable = [shell(group, group.paths(name)[2], "git fsck --strict; git rev-list --all") for name in ("app", "old")]
+    expect({commit for commit in (group.work / "app.made").read_text().split() if commit not in "".join(reachable)}, set(), "lost commits")
+    expect("laptop" in shell(group, group.paths("app")[2], "cat .git/logs/HEAD"), False, "the clone's reflog names the other commit")
+
+
 def work_tree_patterns_do_not_apply_in_git(group: Group) -> None:
     device, patterns = group.devices[0], ["build/", "logs/", "*.pack", "/notes/**", "!/notes/**/"]
     expect(device.ctl("ignore", "add", *patterns).returncode, 0, "adding patterns")
@@ -224,6 +246,7 @@ TESTS = [
     a_commit_brings_its_deleted_repository_back,
     a_dropped_commit_is_not_staged_again,
     a_commit_follows_the_rename_of_its_repository,
+    a_clone_at_the_old_path_is_not_mixed_with_the_moved_repository,
     work_in_turns_needs_no_repair,
     work_tree_patterns_do_not_apply_in_git,
     an_ignored_branch_is_reported,

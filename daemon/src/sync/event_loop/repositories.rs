@@ -158,7 +158,7 @@ impl EventLoop {
         let ready = state
             .pending
             .iter()
-            .filter(|(dir, check)| check.attempts < MAX_ATTEMPTS && self.engine.is_settled(dir));
+            .filter(|(dir, check)| check.attempts < MAX_ATTEMPTS && engine.is_settled(dir));
         let Some((dir, &check)) = ready.min_by_key(|(_, check)| check.due) else {
             return false;
         };
@@ -171,6 +171,10 @@ impl EventLoop {
                 .is_some_and(|objects| self.engine.is_excluded(&objects))
             {
                 state.warnings.remove(&dir);
+                return true;
+            }
+            if view.together(|view| engine.awaits_move(&dir, view)) {
+                state.finish(Finished::Checked(dir, check, Err(CheckError::Moving)));
                 return true;
             }
             state

@@ -68,6 +68,8 @@ pub(crate) enum CheckError {
     /// The disk is ahead of the ledger, because of git or the check's own repair. The check is to be repeated.
     #[error("its files keep changing")]
     Changing,
+    #[error("it contains changes that have yet to follow a renamed directory; see syncctl conflicts")]
+    Moving,
     #[error(
         "it was deleted on one device and changed on another; bring the rest back with syncctl restore, or delete it"
     )]

@@ -206,4 +206,13 @@ impl SyncEngine {
             |dir| folder.work.needs_below(dir) || folder.local.queue().any(|(path, _)| path.is_below(dir));
         !std::iter::once(dir).chain(&copies).any(is_busy)
     }
+
+    /// Returns whether a git directory has a conflict with a file of a repository that was moved away from there. It must not
+    /// be repaired before that file has followed the move.
+    #[must_use]
+    pub fn awaits_move(&self, dir: &GitDir, view: &dyn StateView) -> bool {
+        let (folder, replica) = (&self.parts.folder, &self.parts.merge.replica);
+        dir.path()
+            .is_some_and(|dir| folder.has_conflict_to_carry(dir, replica, self.store(view)))
+    }
 }

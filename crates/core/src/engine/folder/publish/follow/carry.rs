@@ -78,6 +78,22 @@ impl Folder {
         })
     }
 
+    /// Returns whether one side of a conflict in a moved directory belongs at the new path, whichever device is to carry it.
+    pub(in crate::engine) fn has_conflict_to_carry(
+        &self,
+        dir: &RelPath,
+        replica: &Replica,
+        store: Store<'_>,
+    ) -> bool {
+        let has_one = |path: RelPath| {
+            let state = store.path_state(&path).unwrap_or_default();
+            let mut files = state.standing().filter(|version| version.entry.is_some());
+            !state.copies().is_empty()
+                && files.any(|version| self.route(&path, version, replica, store).is_some())
+        };
+        self.local.dir_moves.covers(dir) && store.live_within(dir).into_iter().any(has_one)
+    }
+
     /// Checks again whether a version at a path is to be carried; `is_settled` is true if the path needs nothing else.
     pub(in crate::engine::folder) fn look_after_edit(
         &mut self,
