@@ -35,6 +35,7 @@ pub(crate) fn check(world: &World, oracle: &Oracle) -> Result<(), String> {
             || is_refused(save, world, oracle)
             || is_stranded(save, world, oracle)
             || is_cut_off(&content, world)
+            || is_moved_unreported(save, world)
             || is_withdrawn(&content, world, oracle);
         if !(is_kept && is_exempt) {
             return Err(format!(
@@ -130,6 +131,27 @@ fn is_cut_off(content: &ContentHash, world: &World) -> bool {
                 && contents.all(|counted| counted != *content)
         })
     })
+}
+
+/// Returns whether a device was removed after it had published only the old end of a rename, because its watcher missed the new
+/// one. The save is at the new path on that device.
+fn is_moved_unreported(save: &Save, world: &World) -> bool {
+    let (tables, members) = (world.devices[0].store.durable(), world.insiders());
+    let is_removed = |device: &&Device| members.iter().all(|member| member.id != device.id);
+    let has_only_old_end = |device: &Device| {
+        let own = tables.events.values().filter(|stored| stored.author == device.id);
+        let events = own.filter_map(|stored| stored.event.read_stored().ok());
+        let items: Vec<Item> = events.flat_map(|event| event.body.items).collect();
+        let is_old_end =
+            |item: &Item| matches!(item, Item::Del { path, moved_to: None, .. } if save.paths.contains(path));
+        items.iter().any(is_old_end)
+            && device.disk.tree().iter().any(|(path, inode)| {
+                matches!(&inode.kind, Kind::File(bytes) if *bytes == save.bytes)
+                    && !save.paths.contains(path)
+                    && items.iter().all(|item| item.path() != Some(path))
+            })
+    };
+    world.plan.missed_hints > 0 && world.devices.iter().filter(is_removed).any(has_only_old_end)
 }
 
 /// Returns whether a user kept a file in an ignored path, and lost the right to publish it before the patterns were dropped.
