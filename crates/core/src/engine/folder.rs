@@ -33,7 +33,6 @@ use self::selection::Selection;
 use crate::engine::context::Context;
 use crate::engine::io::{EngineConfig, Output, Recovered, ScanNo};
 use crate::engine::merge::Merge;
-use crate::engine::replica::dir_moves::DirMoves;
 use crate::engine::replica::{COMPARE, PRESENTED};
 
 /// The state of the folder on this device.
@@ -93,7 +92,7 @@ impl Folder {
                 settings.contains_key(DELETIONS_HELD),
                 settings.get(JOIN_COUNTS),
             )
-            .with_dir_moves(DirMoves::recover(settings)),
+            .with_moves(settings),
             mass: MassChanges::new(config.delete_guard, settings),
             work: Work::new(recovered.needs.clone()),
             ignoring: Ignoring::recover(settings),

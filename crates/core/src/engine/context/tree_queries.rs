@@ -120,11 +120,19 @@ impl Store<'_> {
         there.is_some_and(|there| have.dots.iter().all(|dot| there.dots.contains(dot)))
     }
 
+    /// Returns the paths below a directory that have a durable installed row, in order. [`Self::installed_below`] has the others.
+    pub(in crate::engine) fn saved_below(self, dir: &RelPath) -> impl Iterator<Item = RelPath> {
+        let next =
+            move |after: Option<&RelPath>| self.ask(|view| view.next_installed_below(Some(dir), after));
+        std::iter::successors(next(None), move |path| next(Some(path)))
+    }
+
     /// Returns whether a non-empty file is installed below a directory.
     pub(in crate::engine) fn has_content_below(self, dir: &RelPath) -> bool {
-        let next = |after: Option<&RelPath>| self.view.next_installed_below(Some(dir), after);
-        let stored = std::iter::successors(next(None), |path| next(Some(path)));
-        let mut paths = self.installed_below(Some(dir)).into_iter().chain(stored);
+        let mut paths = self
+            .installed_below(Some(dir))
+            .into_iter()
+            .chain(self.saved_below(dir));
         paths.any(|path| {
             self.installed(&path)
                 .is_some_and(|have| have.entry.node.size() > 0)

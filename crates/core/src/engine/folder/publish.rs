@@ -109,8 +109,13 @@ impl Local {
         }
     }
 
-    pub(super) fn with_dir_moves(self, dir_moves: DirMoves) -> Self {
-        Self { dir_moves, ..self }
+    /// Restores what is stored about moves.
+    pub(super) fn with_moves(self, settings: &BTreeMap<String, Vec<u8>>) -> Self {
+        Self {
+            dir_moves: DirMoves::recover(settings),
+            vanished: Vanished::recover(settings),
+            ..self
+        }
     }
 
     pub(in crate::engine) fn queue_len(&self) -> usize {

@@ -92,7 +92,7 @@ impl Folder {
         replica: &Replica,
         cx: &mut Context<'_>,
     ) {
-        self.local.vanished.insert(dir, &have);
+        self.local.vanished.insert_remade(dir, &have, cx);
         self.recheck_new_dir(have.fingerprint.ino);
         // The watcher may have missed a rename, which is recognized only while the old inode is remembered.
         if self.local.vanished.start_search() && self.phase == Phase::Running {

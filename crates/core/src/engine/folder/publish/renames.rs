@@ -46,8 +46,8 @@ pub(in crate::engine) struct Renames {
     pub(super) reported: Vec<RelPath>,
     /// Recently reported directories, by inode.
     new_dirs: BTreeMap<u64, RelPath>,
-    /// The directories of recent installs, by the inode that they had before.
-    install_dirs: BTreeMap<u64, RelPath>,
+    /// Directories that may appear at a new path, by inode: those of recent installs, and those that have left their paths.
+    old_dirs: BTreeMap<u64, RelPath>,
     /// The move that each queued change is a part of.
     pub(in crate::engine) parts: BTreeMap<RelPath, DirMove>,
     /// The conflict copies among the queued changes, by new path.

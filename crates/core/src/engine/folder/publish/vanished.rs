@@ -4,7 +4,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, infallible};
+use crate::engine::context::Context;
 use crate::engine::io::Observed;
+use crate::ledger::read_path;
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
 use crate::tree::{Installed, Node};
@@ -13,17 +16,44 @@ use crate::tree::{Installed, Node};
 const KEEP: Duration = Duration::from_secs(30);
 /// The maximum number of entries.
 const MAX_VANISHED: usize = 4_096;
+/// Setting: [`Vanished::remade`]. CBOR: `[1, [[inode uint, path bstr] …]]`.
+const REMADE_DIRS: &str = "remade_dirs";
+const FORMAT: u64 = 1;
+/// The maximum number of stored directories.
+const MAX_REMADE: usize = 256;
 
 /// The vanished entries with their last paths, by inode and node.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Vanished {
     entries: BTreeMap<(u64, Node), (RelPath, Installed)>,
+    /// The former inodes of directories that an install had to create again. They are stored, since the new directory's row
+    /// replaces the only other record by which a scan after a crash could recognize the rename.
+    remade: BTreeMap<u64, RelPath>,
     expires: Option<BootInstant>,
     /// Whether a full scan is looking for the entries. They do not expire before it ends.
     is_searching: bool,
 }
 
 impl Vanished {
+    /// Restores the stored directories, which the first scan looks for.
+    pub(in crate::engine) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Self {
+        let stored = settings.get(REMADE_DIRS).and_then(|bytes| decode(bytes).ok());
+        Self {
+            is_searching: stored.is_some(),
+            remade: stored.unwrap_or_default(),
+            ..Self::default()
+        }
+    }
+
+    /// Adds a directory that an install has created again.
+    pub(super) fn insert_remade(&mut self, dir: &RelPath, have: &Installed, cx: &mut Context<'_>) {
+        self.insert(dir, have);
+        if !dir.is_own() && self.remade.len() < MAX_REMADE {
+            self.remade.insert(have.fingerprint.ino, dir.clone());
+            cx.pending.set_setting(REMADE_DIRS, Some(encode(&self.remade)));
+        }
+    }
+
     pub(in crate::engine) fn insert(&mut self, path: &RelPath, have: &Installed) {
         let node = &have.entry.node;
         if (node.size() > 0 || node.is_dir()) && !path.is_own() && self.entries.len() < MAX_VANISHED {
@@ -60,7 +90,8 @@ impl Vanished {
 
     /// Returns the previous path of the directory with this inode.
     pub(super) fn dir(&self, ino: u64) -> Option<&RelPath> {
-        self.entries.get(&(ino, Node::Dir)).map(|(path, _)| path)
+        let recent = self.entries.get(&(ino, Node::Dir)).map(|(path, _)| path);
+        recent.or_else(|| self.remade.get(&ino))
     }
 
     /// Keeps the entries until the end of a full scan; returns whether one must be requested.
@@ -74,12 +105,57 @@ impl Vanished {
     }
 
     /// Drops the entries that have not appeared elsewhere in time; to be called before each event.
-    pub(in crate::engine) fn expire(&mut self, now: BootInstant) {
+    pub(in crate::engine) fn expire(&mut self, cx: &mut Context<'_>) {
         if self.is_searching {
             return;
         }
-        if self.entries.is_empty() || *self.expires.get_or_insert(now.after(KEEP)) <= now {
+        let (now, is_stored) = (cx.now.boot, !self.remade.is_empty());
+        if (self.entries.is_empty() && !is_stored) || *self.expires.get_or_insert(now.after(KEEP)) <= now {
+            if is_stored {
+                cx.pending.set_setting(REMADE_DIRS, None);
+            }
             *self = Self::default();
         }
+    }
+}
+
+fn encode(dirs: &BTreeMap<u64, RelPath>) -> Vec<u8> {
+    encoding::to_vec(|e| {
+        infallible(e.array(2));
+        infallible(e.u64(FORMAT));
+        infallible(e.array(dirs.len() as u64));
+        for (ino, path) in dirs {
+            infallible(e.array(2));
+            infallible(e.u64(*ino));
+            infallible(e.bytes(path.as_bytes()));
+        }
+    })
+}
+
+fn decode(bytes: &[u8]) -> Result<BTreeMap<u64, RelPath>, ShapeError> {
+    let d = &mut Decoder::new(bytes);
+    array_of(d, 2)?;
+    if d.u64()? != FORMAT {
+        return Err(ShapeError::new());
+    }
+    let mut dirs = BTreeMap::new();
+    for _ in 0..array_len(d)? {
+        array_of(d, 2)?;
+        dirs.insert(d.u64()?, read_path(d)?);
+    }
+    Ok(dirs)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stored_format_is_stable() {
+        let bytes = b"\x82\x01\x81\x82\x07\x43a/b";
+        let dirs = BTreeMap::from([(7, RelPath::parse("a/b").unwrap())]);
+        assert_eq!(encode(&dirs), bytes);
+        assert_eq!(decode(bytes).unwrap(), dirs);
+        assert!(decode(&bytes[..6]).is_err());
     }
 }

@@ -96,9 +96,8 @@ fn pending_events(
     replica: &Replica,
     store: Store<'_>,
 ) -> (BTreeSet<(ShortId, u64)>, Option<Hlc>) {
-    let next = |after: Option<&RelPath>| store.ask(|view| view.next_installed_below(Some(dir), after));
     let (mut events, mut newest) = (BTreeSet::new(), None);
-    for path in std::iter::successors(next(None), |path| next(Some(path))).take(SAMPLE) {
+    for path in store.saved_below(dir).take(SAMPLE) {
         let row = store.installed(&path);
         let Some(row) = row.filter(|row| !row.entry.node.is_dir() && !row.is_set_aside()) else {
             continue;

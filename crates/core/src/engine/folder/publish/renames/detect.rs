@@ -35,7 +35,7 @@ impl Folder {
         }
         let files = self.moved_files(&reported, cx.store());
         let mut dirs = self.moved_dirs(&reported, cx.store());
-        dirs.extend(self.moved_install_dirs(&reported, cx.store()));
+        dirs.extend(self.moved_old_dirs(&reported, cx.store()));
         let witnesses = files
             .iter()
             .filter(|(from, to)| from.file_name() == to.file_name());
@@ -68,7 +68,7 @@ impl Folder {
 
     /// Remembers the directories in which installs are about to start.
     pub(in crate::engine) fn note_install_dirs(&mut self, jobs: &[InstallJob], store: Store<'_>) {
-        let known = &mut self.local.renames.install_dirs;
+        let known = &mut self.local.renames.old_dirs;
         if known.len() >= MAX_DIRS {
             known.clear();
         }
@@ -85,9 +85,9 @@ impl Folder {
         renames.reported.extend(renames.new_dirs.get(&ino).cloned());
     }
 
-    /// Returns the directories of recent installs that are at or directly above a reported path now, each with its new path.
-    fn moved_install_dirs(&self, reported: &[RelPath], store: Store<'_>) -> Vec<(RelPath, RelPath)> {
-        let known = &self.local.renames.install_dirs;
+    /// Returns the remembered directories that are at or directly above a reported path now, each with its new path.
+    fn moved_old_dirs(&self, reported: &[RelPath], store: Store<'_>) -> Vec<(RelPath, RelPath)> {
+        let known = &self.local.renames.old_dirs;
         if known.is_empty() {
             return Vec::new();
         }
@@ -180,6 +180,12 @@ impl Folder {
                 left.extend(was.map(|ino| (path, ino)));
             }
         }
+        // The entries at the new path may be reported later.
+        let known = &mut self.local.renames.old_dirs;
+        if known.len() >= MAX_DIRS {
+            known.clear();
+        }
+        known.extend(left.iter().map(|(path, ino)| (*ino, (*path).clone())));
         let moved = left.into_iter().filter_map(|(from, ino)| {
             let to = self.local.renames.new_dirs.get(&ino)?;
             self.has_entries_of(from, to, reported, store)
@@ -188,11 +194,10 @@ impl Folder {
         moved.collect()
     }
 
-    /// Returns whether a directory has an unchanged file of another one, or all of its names. Empty directories match only if
+    /// Returns whether a directory has an unchanged file of another one, under any name, or all of its names. Empty directories match only if
     /// they were reported together.
     fn has_entries_of(&self, from: &RelPath, to: &RelPath, reported: &[RelPath], store: Store<'_>) -> bool {
-        let next = |after: Option<&RelPath>| store.ask(|view| view.next_installed_below(Some(from), after));
-        let paths = std::iter::successors(next(None), |path| next(Some(path))).take(SAMPLE);
+        let paths = store.saved_below(from).take(SAMPLE);
         let paths = paths.chain(store.installed_below(Some(from)));
         let rows = paths.filter_map(|path| Some((path.clone(), store.installed(&path)?)));
         let rows = rows.filter(|(_, row)| !row.is_set_aside());
@@ -202,7 +207,7 @@ impl Folder {
             let is_unchanged = |(fingerprint, node): &(Fingerprint, Node)| {
                 !node.is_dir() && *node == row.entry.node && fingerprint.mtime_ns == row.fingerprint.mtime_ns
             };
-            if there.as_ref().is_some_and(is_unchanged) {
+            if there.as_ref().is_some_and(is_unchanged) || self.is_moved_into(&path, to) {
                 return true;
             }
             has_all = Some(has_all.unwrap_or(true) && there.is_some());
@@ -215,6 +220,14 @@ impl Folder {
         };
         has_all
             .unwrap_or_else(|| reported.contains(to) || store.live_within(from).into_iter().any(has_wanted))
+    }
+
+    /// Returns whether a recorded entry is known to have been moved to another name below a directory.
+    fn is_moved_into(&self, path: &RelPath, dir: &RelPath) -> bool {
+        let renamed = self.local.renames.open.get(path).map(|rename| &rename.to);
+        renamed
+            .or_else(|| self.local.moves.target(path))
+            .is_some_and(|to| to.is_below(dir))
     }
 
     /// Returns the outermost directory whose rename took `from` to `to`, with its inode.
@@ -264,7 +277,7 @@ impl Folder {
         }
         let local = &mut self.local;
         if dir.is_some() {
-            local.renames.install_dirs.retain(|_, old| !old.is_within(&from));
+            local.renames.old_dirs.retain(|_, old| !old.is_within(&from));
         }
         if local.report(&from).is_none() && !local.guard.is_scanning() {
             cx.emit_now(Output::Rescan(vec![from.clone()]));
