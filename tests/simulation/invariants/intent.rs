@@ -106,6 +106,13 @@ fn is_stranded(save: &Save, world: &World, oracle: &Oracle) -> bool {
     })
 }
 
+/// Returns whether a content is among the authorized versions of a path.
+fn is_counted(content: &ContentHash, path: &RelPath, world: &World) -> bool {
+    let versions = world.devices[0].store.durable().versions.get(path);
+    let mut versions = versions.into_iter().flat_map(|all| all.values());
+    versions.any(|version| version.node().and_then(Node::content) == Some(*content))
+}
+
 /// Returns whether an admin's cut fell between the two events of a rename: the removed device's deletion counts, and its new
 /// file is in the quarantine.
 fn is_cut_off(content: &ContentHash, world: &World) -> bool {
@@ -120,15 +127,9 @@ fn is_cut_off(content: &ContentHash, world: &World) -> bool {
         };
         items.iter().any(|item| {
             let Item::Put(put) = item else { return false };
-            let versions = tables
-                .versions
-                .get(&put.path)
-                .into_iter()
-                .flat_map(|all| all.values());
-            let mut contents = versions.filter_map(|version| version.node()?.content());
             put.entry.node.content() == Some(*content)
                 && put.moved_from.as_ref().is_some_and(lacks_source)
-                && contents.all(|counted| counted != *content)
+                && !is_counted(content, &put.path, world)
         })
     })
 }
@@ -148,7 +149,7 @@ fn is_moved_unreported(save: &Save, world: &World) -> bool {
             && device.disk.tree().iter().any(|(path, inode)| {
                 matches!(&inode.kind, Kind::File(bytes) if *bytes == save.bytes)
                     && !save.paths.contains(path)
-                    && items.iter().all(|item| item.path() != Some(path))
+                    && !is_counted(&ContentHash::of(bytes), path, world)
             })
     };
     world.plan.missed_hints > 0 && world.devices.iter().filter(is_removed).any(has_only_old_end)
