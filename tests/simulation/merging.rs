@@ -211,6 +211,23 @@ fn a_file_in_the_place_of_one_that_was_moved_into_a_subdirectory_is_not_an_edit_
 }
 
 #[test]
+fn a_file_that_takes_the_name_of_a_renamed_one_is_not_an_edit_of_it_unless_that_is_a_backup() {
+    for (renamed, conflicts) in [("old plan.txt", 1), ("plan.txt~", 0)] {
+        let mut script = Script::new(plan(&[(LAPTOP, 1, 1)]));
+        script.command(DESK, Command::SetPaused { paused: true });
+        script.change_disk(DESK, &path(renamed), |disk| {
+            let file = disk.lstat(&path(PLAN)).expect("the file");
+            disk.rename(&path(PLAN), &path(renamed));
+            disk.create(&path(PLAN), file.kind, file.mode, 0);
+        });
+        script.set_line(DESK, 2, "desk");
+        script.command(DESK, Command::SetPaused { paused: false });
+        script.set_line(LAPTOP, 17, "laptop");
+        assert_eq!(script.outcome(PLAN).1, conflicts, "{renamed}");
+    }
+}
+
+#[test]
 fn a_write_that_ignored_a_lock_stays_a_conflict_after_the_unlock() {
     write_against_lock(Resource::file(path(PLAN)).unwrap());
     write_against_lock(Resource::subtree(path(PLAN)).unwrap());

@@ -149,7 +149,7 @@ fn is_moved_unreported(save: &Save, world: &World) -> bool {
             && device.disk.tree().iter().any(|(path, inode)| {
                 matches!(&inode.kind, Kind::File(bytes) if *bytes == save.bytes)
                     && !save.paths.contains(path)
-                    && !is_counted(&ContentHash::of(bytes), path, world)
+                    && !is_counted(&ContentHash::of(&save.bytes), path, world)
             })
     };
     world.plan.missed_hints > 0 && world.devices.iter().filter(is_removed).any(has_only_old_end)

@@ -211,8 +211,8 @@ fn derives_from_base(view: &dyn StateView, path: &RelPath, version: &Version) ->
     }
 }
 
-/// Returns whether the author of a write put the content that it replaces into another directory, in the same event or an
-/// adjacent one. A move is not recorded as such if its old path is in use again at once. An editor's backup has another name.
+/// Returns whether the author of a write put the content that it replaces at another path, in the same event or an adjacent
+/// one. A move is not recorded as such if its old path is in use again at once. An editor's backup, `NAME~`, does not count.
 fn was_put_elsewhere(
     view: &dyn StateView,
     path: &RelPath,
@@ -227,7 +227,7 @@ fn was_put_elsewhere(
         .flat_map(|event| event.body.items);
     items.any(|item| {
         matches!(item, Item::Put(put) if put.path != *path
-            && put.path.file_name() == path.file_name()
+            && put.path.as_bytes().strip_suffix(b"~") != Some(path.as_bytes())
             && put.moved_from.as_ref().is_none_or(|from| from == path)
             && replaced.contains(&Some(&put.entry.node)))
     })
