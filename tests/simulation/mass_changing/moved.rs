@@ -1,4 +1,4 @@
-//! A mass rewrite is undone in its directory, wherever that was moved.
+//! A mass change is undone in its directory, wherever that was moved.
 
 use super::restoring::{assert_everywhere, change, counts, one, reconnect};
 use super::{Found, answer, files, gone, group, path, there};
@@ -96,4 +96,44 @@ fn a_rewrite_that_ends_in_the_event_of_the_move_is_undone_whole() {
         let mut there = peers.devices[2].folder.0.iter();
         assert!(there.any(|(at, found)| at.to_string().starts_with("e/") && Some(found) == node.as_ref()));
     }
+}
+
+#[test]
+fn deleted_files_come_back_in_their_directory_although_their_names_were_reused() {
+    for is_published in [true, false] {
+        let mut peers = group_with_dir();
+        change(&mut peers, &one("d/stays", 5));
+        if is_published {
+            change(&mut peers, &gone("d", 150));
+        }
+        peers.report_dirs_as(0, &[path("d")], 7_001);
+        peers.report_dirs_as(0, &[path("e")], 7_000);
+        let moved = [one("e/stays", 5), vec![(path("d/stays"), None)], gone("d", 150)];
+        peers.witness(0, &moved.concat());
+        peers.pass(5_000);
+        let new = [one("d/f00000", 1), one("d/f00149", 2)].concat();
+        change(&mut peers, &new);
+        peers.restart(1);
+        reconnect(&mut peers, 1);
+        assert_eq!(counts(&peers), [150; 3], "published: {is_published}");
+        answer(&mut peers, 1, true);
+        assert_everywhere(&peers, &[files("e", 150, 1), new].concat());
+        assert_eq!((counts(&peers), there(&peers, 2, "d/")), ([0; 3], 2));
+    }
+}
+
+#[test]
+fn an_edit_of_a_held_file_supersedes_its_moved_rewrite() {
+    let mut peers = group_with_dir();
+    peers.witness(0, &files("d", 150, 2));
+    peers.pass(5_000);
+    move_and_reuse(&mut peers, &Vec::new());
+    peers.witness(1, &one("d/f00149", 1));
+    peers.pass(60_000);
+    assert_eq!(counts(&peers), [149; 3]);
+    answer(&mut peers, 1, true);
+    assert_everywhere(
+        &peers,
+        &[files("e", 149, 1), one("e/f00149", 1), gone("d", 150)].concat(),
+    );
 }

@@ -456,7 +456,13 @@ impl Folder {
             .iter()
             .filter_map(Item::path)
             .for_each(|path| mass.mark_dirty(path));
-        mass.selection_changed |= !mass.pending.is_empty() && !event.dir_moves().is_empty();
+        let is_relocated = |path: &RelPath| {
+            let mut trackers = mass.trackers.values();
+            trackers.any(|tracker| tracker.relocated.old_paths.contains(path))
+        };
+        let mut paths = event.body.items.iter().filter_map(Item::path);
+        mass.selection_changed |=
+            !mass.pending.is_empty() && (!event.dir_moves().is_empty() || paths.any(is_relocated));
         self.apply_answers(event, log, limit, merge, cx);
         self.mass.save(cx);
     }

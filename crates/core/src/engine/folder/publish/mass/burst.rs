@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use super::change::{Change, Kind, content_of};
 use super::selection::select;
 use crate::engine::context::Store;
+use crate::engine::context::path_map::below;
 use crate::fold::Version;
 use crate::ids::{ContentHash, Dot, ShortId};
 use crate::ledger::{DirMove, Item, Put, VerifiedEvent};
@@ -136,12 +137,8 @@ impl Burst {
                 self.unevaluated.insert(path.clone());
             }
         }
-        for (_, from) in sources.into_values() {
-            if let Some(change) = self.changes.get_mut(from) {
-                change.has_left |=
-                    change.kind == Kind::Rewrite && dir_moves.iter().any(|moved| from.is_below(&moved.from));
-            }
-        }
+        let ended: BTreeSet<&RelPath> = sources.into_values().map(|(_, from)| from).collect();
+        self.note_left(&dir_moves, &ended);
         for (from, node) in moves {
             if self
                 .changes
@@ -155,6 +152,20 @@ impl Burst {
         for path in discarded {
             if let Some(change) = self.changes.get_mut(path) {
                 change.lost_copy = true;
+            }
+        }
+    }
+
+    /// Marks the changes that belong to moved directories: the deletions in them, and the rewrites of the files in `ended`.
+    fn note_left(&mut self, dir_moves: &[DirMove], ended: &BTreeSet<&RelPath>) {
+        for moved in dir_moves {
+            let paths: Vec<RelPath> = below(&self.changes, &moved.from)
+                .map(|(path, _)| path.clone())
+                .collect();
+            for path in paths {
+                if let Some(change) = self.changes.get_mut(&path) {
+                    change.has_left |= change.kind == Kind::Deletion || ended.contains(&path);
+                }
             }
         }
     }
@@ -216,7 +227,7 @@ impl Burst {
         }
         let after = version.entry.as_ref().and_then(content_of);
         if let Some(change) = self.changes.get_mut(path).filter(|change| change.has_left) {
-            change.has_left = version.node() != change.written.as_ref();
+            change.has_left = version.entry.is_none() || version.node() != change.written.as_ref();
             if change.has_left && self.selected.contains(path) {
                 return;
             }

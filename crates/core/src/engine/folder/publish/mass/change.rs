@@ -44,7 +44,7 @@ pub(in crate::engine) struct Change {
     pub(super) keep_both: bool,
     /// Whether a conflict copy of the path was deleted as well.
     pub(super) lost_copy: bool,
-    /// Whether the rewritten file was moved away with its directory. Later files at the path are unrelated to it.
+    /// Whether its author has moved its directory away since. Later files at the path are unrelated to it.
     pub(super) has_left: bool,
 }
 
@@ -84,6 +84,16 @@ impl Change {
         if state.heads.iter().any(is_before) {
             return Effect::Reverted;
         }
+        // A deletion has no version at its directory's new path.
+        if self.kind == Kind::Deletion && self.has_left && *path != self.before_path {
+            let mut versions = store.versions_of(path).into_values();
+            let was_restored = versions.any(|version| version.hlc >= self.hlc && is_before(&version));
+            return if was_restored {
+                Effect::Reverted
+            } else {
+                Effect::Current
+            };
+        }
         let is_head = state.heads.iter().any(|head| self.led_to(head));
         if is_head && state.heads.len() == 1 && !self.keep_both {
             return Effect::Current;
@@ -117,6 +127,21 @@ impl Change {
         } else {
             Effect::Superseded
         }
+    }
+
+    /// Returns whether another device has edited the entry that this change replaced.
+    pub(super) fn has_rival_edit(&self, path: &RelPath, store: Store<'_>) -> bool {
+        let versions = store.versions_of(path);
+        let is_before = |version: &Version| version.node() == Some(&self.before.node);
+        versions.values().any(|version| {
+            let mut base = version.base.iter().filter_map(|dot| versions.get(dot));
+            version.dot.device != self.first.device
+                && version.hlc > self.before_hlc
+                && version.entry.is_some()
+                && !version.standing.fenced
+                && !is_before(version)
+                && base.any(is_before)
+        })
     }
 
     /// Returns whether the replaced entry is still authorized. The removal of its author may have undone it since.

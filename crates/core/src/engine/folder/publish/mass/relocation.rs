@@ -1,8 +1,8 @@
-//! Follows rewritten files through later directory moves, whichever device made them.
+//! Follows changed files through later directory moves.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::change::{Change, Kind};
+use super::change::{Change, Effect, Kind};
 use super::tracker::Tracker;
 use crate::engine::context::Store;
 use crate::engine::replica::Replica;
@@ -11,11 +11,11 @@ use crate::fold::Version;
 use crate::ids::ShortId;
 use crate::rel_path::RelPath;
 
-/// The selected rewrites of one log whose results were moved with their directory.
+/// The selected changes of one log whose directory was moved.
 #[derive(Debug, Default)]
 pub(super) struct Relocated {
     pub(super) old_paths: BTreeSet<RelPath>,
-    /// The changes by new path, each ending with the version that the move wrote.
+    /// The changes by new path. A rewrite ends with the version that the move wrote.
     pub(super) changes: BTreeMap<RelPath, Change>,
 }
 
@@ -29,25 +29,16 @@ pub(super) fn relocate(
     for tracker in trackers.values_mut() {
         tracker.relocated = Relocated::default();
         let follow = |path: &RelPath| {
-            let change = tracker
-                .change(path)
-                .filter(|change| change.kind == Kind::Rewrite)?;
-            let written = (change.first, change.hlc);
-            let to = moves.route(path, Some(written), replica, store).map(|(to, _)| to);
-            let to = to.or_else(|| moves.route_after(path, written, replica, store))?;
-            let is_result =
-                |version: &Version| version.node() == change.written.as_ref() && version.origins.is_empty();
-            let has_left = store
-                .path_state(path)?
-                .heads_with(change.written.as_ref())
-                .is_empty();
-            let last = store
-                .versions_of(&to)
-                .into_values()
-                .filter(is_result)
-                .max_by_key(Version::order)?
-                .dot;
-            (has_left && store.is_live(&to)).then(|| (path.clone(), (to, Change { last, ..change })))
+            let change = tracker.change(path).filter(|_| moves.covers(path))?;
+            // Such an edit supersedes the change, and follows the move by itself.
+            if change.has_rival_edit(path, store) {
+                return None;
+            }
+            let moved = match change.kind {
+                Kind::Rewrite => follow_rewrite(path, change, moves, replica, store),
+                Kind::Deletion => follow_deletion(path, change, moves, replica, store),
+            };
+            Some((path.clone(), moved?))
         };
         let (old_paths, changes) = tracker
             .bursts()
@@ -56,4 +47,55 @@ pub(super) fn relocate(
             .unzip();
         tracker.relocated = Relocated { old_paths, changes };
     }
+}
+
+/// Follows the result of a rewrite, whichever device moved it.
+fn follow_rewrite(
+    path: &RelPath,
+    change: Change,
+    moves: &DirMoves,
+    replica: &Replica,
+    store: Store<'_>,
+) -> Option<(RelPath, Change)> {
+    let written = (change.first, change.hlc);
+    let to = moves.route(path, Some(written), replica, store).map(|(to, _)| to);
+    let to = to.or_else(|| moves.route_after(path, written, replica, store))?;
+    let is_result =
+        |version: &Version| version.node() == change.written.as_ref() && version.origins.is_empty();
+    let has_left = store
+        .path_state(path)?
+        .heads_with(change.written.as_ref())
+        .is_empty();
+    let results = store.versions_of(&to).into_values().filter(is_result);
+    let last = results.max_by_key(Version::order)?.dot;
+    (has_left && store.is_live(&to)).then_some((to, Change { last, ..change }))
+}
+
+/// Follows a deletion through its author's moves. Another device moves the files that it holds along with the directory.
+fn follow_deletion(
+    path: &RelPath,
+    change: Change,
+    moves: &DirMoves,
+    replica: &Replica,
+    store: Store<'_>,
+) -> Option<(RelPath, Change)> {
+    if !change.has_left || change.effect(path, |_| false, store) == Effect::Reverted {
+        return None;
+    }
+    let after = |path: &RelPath| moves.route_after(path, (change.first, change.hlc), replica, store);
+    let to = match moves.move_in_event(path, change.first) {
+        Some(moved) => moved.new_path(path).map(|to| after(&to).unwrap_or(to)),
+        None => after(path),
+    }?;
+    let keep_both = store.is_live(&to);
+    let (last, before_path) = (change.first, path.clone());
+    Some((
+        to,
+        Change {
+            last,
+            before_path,
+            keep_both,
+            ..change
+        },
+    ))
 }

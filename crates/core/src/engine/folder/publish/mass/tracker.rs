@@ -121,7 +121,7 @@ impl Tracker {
     /// Returns the unanswered mass change of a path. Consecutive ones, such as a rewrite and a later deletion, count as one.
     pub(super) fn change(&self, path: &RelPath) -> Option<Change> {
         if self.relocated.old_paths.contains(path) {
-            return None;
+            return self.relocated.changes.get(path).cloned();
         }
         let bursts = self.bursts().filter(|burst| burst.selected.contains(path));
         let mut changes = bursts
