@@ -196,6 +196,14 @@ def a_commit_follows_the_rename_of_its_repository(group: Group) -> None:
     verify(group, "final/app", 0, '[ -z "$(git status --porcelain)" ]')
 
 
+def verify_move_and_clone(group: Group) -> None:
+    """Checks that the other device's commit is whole in the moved repository, and that the clone is untouched."""
+    (group.work / "app.made").rename(group.work / "old.made")
+    verify(group, "old", 0, '[ -z "$(git status --porcelain)" ]')
+    clone = shell(group, group.paths("app")[2], "git fsck --strict --no-dangling; git status --porcelain; git log -g --format=%an")
+    expect(clone.split(), ["base"], "the clone's status and reflog")
+
+
 def a_clone_at_the_old_path_is_not_mixed_with_the_moved_repository(group: Group) -> None:
     shell(group, group.paths("app")[0], "init; commit")
     group.settle()
@@ -213,9 +221,18 @@ def a_clone_at_the_old_path_is_not_mixed_with_the_moved_repository(group: Group)
     eventually("the move to reach host1", (group.paths("old")[1] / ".git/HEAD").exists)
     wait_until_published(group.devices[1])
     group.settle()
-    reachable = [shell(group, group.paths(name)[2], "git fsck --strict; git rev-list --all") for name in ("app", "old")]
-    expect({commit for commit in (group.work / "app.made").read_text().split() if commit not in "".join(reachable)}, set(), "lost commits")
-    expect("laptop" in shell(group, group.paths("app")[2], "cat .git/logs/HEAD"), False, "the clone's reflog names the other commit")
+    verify_move_and_clone(group)
+
+
+def a_move_and_clone_that_are_found_at_the_start_leave_two_sound_repositories(group: Group) -> None:
+    shell(group, group.paths("app")[0], "init; commit")
+    group.settle()
+    group.devices[0].stop()
+    shell(group, group.paths("app")[1], "commit", "laptop")
+    wait_until_published(group.devices[1])
+    shell(group, Path(group.devices[0].folder), "mv app old; git clone -q --no-hardlinks old app")
+    group.settle()
+    verify_move_and_clone(group)
 
 
 def work_tree_patterns_do_not_apply_in_git(group: Group) -> None:
@@ -247,6 +264,7 @@ TESTS = [
     a_dropped_commit_is_not_staged_again,
     a_commit_follows_the_rename_of_its_repository,
     a_clone_at_the_old_path_is_not_mixed_with_the_moved_repository,
+    a_move_and_clone_that_are_found_at_the_start_leave_two_sound_repositories,
     work_in_turns_needs_no_repair,
     work_tree_patterns_do_not_apply_in_git,
     an_ignored_branch_is_reported,

@@ -92,18 +92,18 @@ fn new_files_follow_the_directory_that_they_were_created_in() {
 }
 
 #[test]
-fn a_copy_at_the_old_path_survives_a_concurrent_edit() {
-    let moves = "1 mv a b; 1 mkdir a & 1 cp b/x a/x";
-    for (away, back) in [("offline", "online"), ("stop", "start")] {
-        each_timing(|group| {
-            group.play(&format!("2 {away}; {moves}; 2 write a/x 3; 2 {back}"));
-            let tree = group.tree(0);
-            assert!(
-                ["a/x=3 b/s/y=2 b/x=1", "a/x=1 b/s/y=2 b/x=3"].contains(&tree.as_str()),
-                "{tree}"
-            );
-            group.all_have(&tree);
-        });
+fn an_edit_follows_its_file_and_spares_a_copy_at_the_old_path() {
+    let tree = "a/x=1 b/s/y=2 b/x=3";
+    for moves in [
+        "1 mv a b; 1 mkdir a & 1 cp b/x a/x",
+        "1 mv a b & 1 mkdir a & 1 cp b/x a/x",
+    ] {
+        follows("", moves, "2 write a/x 3", tree);
+        follows("", moves, "2 write a/x 4; 2 write a/x 3", tree);
+        converges(&format!("1 stop; 2 write a/x 3; {moves}; 1 start"), tree);
+        converges(&format!("{moves}; rest; 2 write a/x 3"), "a/x=3 b/s/y=2 b/x=1");
+        let deleted = format!("2 offline; {moves}; 1 rm a/x; 2 write a/x 3; 2 online");
+        converges(&deleted, "a/ b/s/y=2 b/x=3");
     }
 }
 
@@ -155,4 +155,32 @@ fn a_file_that_is_created_after_a_swap_has_arrived_stays() {
             "a/n=3 a/x=4 b/s/y=2 b/x=1",
         );
     }
+}
+
+#[test]
+fn work_that_the_mover_received_before_it_published_the_move_follows() {
+    let (work, moves) = ("2 write a/x 3 & 2 write a/n 5", "1 mv a b & 1 write a/x 4");
+    let tree = "a/x=4 b/n=5 b/s/y=2 b/x=3";
+    converges(&format!("1 stop; {work}; {moves}; 1 start"), tree);
+    let all_reused = format!("{moves} & 1 write a/s/y 6");
+    converges(
+        &format!("1 stop; 2 write a/n 5; {all_reused}; 1 start"),
+        "a/s/y=6 a/x=4 b/n=5 b/s/y=2 b/x=1",
+    );
+    for delay in (0..3_000).step_by(250) {
+        converges(
+            &format!("1 stop; {work}; {moves}; 1 start & wait {delay} & 1 stop; 1 start"),
+            tree,
+        );
+    }
+}
+
+#[test]
+fn a_late_edit_follows_a_file_whose_name_is_in_use_again() {
+    follows(
+        "",
+        "1 mv a/x a/z; 1 write a/x 4",
+        "2 write a/x 3",
+        "a/s/y=2 a/x=4 a/z=3",
+    );
 }

@@ -365,6 +365,7 @@ impl Folder {
         // Without items there is no event, and the number goes to a later one.
         if !draft.items.is_empty() {
             self.local.dir_moves.note_late(&draft.unapplied, draft.seq);
+            self.local.followers.drafted_move = (!draft.dir_moves.is_empty()).then_some(draft.seq);
         }
         outdated
     }

@@ -312,7 +312,7 @@ impl Peers {
             if !merge.replica.may_write(&to) {
                 folder.restore_source(&from, merge, cx);
             } else if merge.replica.may_write(&from) {
-                folder.pair_up(&from, &rename, cx.store());
+                folder.pair_up(&from, &rename, &merge.replica, cx.store());
             }
             folder.work.let_go_within([&from, &to]);
         }

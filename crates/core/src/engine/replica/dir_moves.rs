@@ -2,11 +2,12 @@
 //!
 //! A move applies to a version below its old path if the version was written in the directory that was moved, and not in a
 //! later directory of the same name. Causality decides this, so it does not depend on the order in which events arrive. The
-//! exception is a device's own work that it publishes between receiving a move and applying it (`late`).
+//! exceptions are what a device publishes between receiving events and installing them: its work after another device's move
+//! (`late`), and its own move after other devices' work.
 
 pub(in crate::engine) mod late;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use self::late::Lateness;
 use super::Replica;
@@ -19,9 +20,10 @@ use crate::ledger::{DirMove, Item, LogState, VerifiedEvent, read_dot, read_path,
 use crate::rel_path::RelPath;
 use crate::time::Hlc;
 
-/// Setting: the most recent moves. CBOR: `[1, [[from bstr, to bstr, dot, hlc uint, vacated bool] …]]`.
+/// Setting: the most recent moves. CBOR: `[2, [[from bstr, to bstr, dot, hlc uint, vacated bool, [uninstalled dot …]] …]]`.
+/// Format 1 lacks the last field.
 const DIR_MOVES: &str = "dir_moves";
-const FORMAT: u64 = 1;
+const FORMAT: u64 = 2;
 /// The number of moves that are kept. A file written concurrently with an older move stays at its old path.
 const MAX_MOVES: usize = 4_096;
 
@@ -37,6 +39,8 @@ pub(in crate::engine) struct Recorded {
     pub(in crate::engine) at: At,
     /// Whether the event deleted the old path. It does not if the user created a new directory there at once.
     vacated: bool,
+    /// If this device made the move: the first items of the events that it had received, but not installed in the directory.
+    uninstalled: BTreeSet<Dot>,
     /// Not stored.
     lateness: Lateness,
 }
@@ -69,11 +73,13 @@ impl DirMoves {
     }
 
     /// Records the authorized moves of an applied event, and returns the old paths of those that do not merely continue
-    /// a move of the previous event.
+    /// a move of the previous event. `drafted` is given for an event that this device has just written, with the uninstalled
+    /// events of each moved directory at the time when its rename was complete.
     pub(in crate::engine) fn record(
         &mut self,
         event: &VerifiedEvent,
         log: &LogState,
+        mut drafted: Option<&mut BTreeMap<RelPath, BTreeSet<Dot>>>,
         replica: &Replica,
         cx: &mut Context<'_>,
     ) -> Vec<RelPath> {
@@ -86,16 +92,23 @@ impl DirMoves {
         for DirMove { from, to } in replica.authorized_moves(event, log) {
             let deletes = |item: &Item| matches!(item, Item::Del { path, .. } if *path == from);
             let vacated = event.body.items.iter().any(deletes) || !cx.store().is_live(&from);
-            let moved = Recorded {
+            let mut moved = Recorded {
                 from,
                 to,
                 at: (dot, event.header.hlc),
                 vacated,
+                uninstalled: BTreeSet::new(),
                 lateness: Lateness::default(),
             };
             let last = self.0.get(&moved.from).and_then(|moves| moves.last());
             if !last.is_some_and(|last| moved.continues(last)) {
                 sources.push(moved.from.clone());
+                if let Some(earlier) = drafted.as_mut().map(|drafted| drafted.remove(&moved.from))
+                    && !vacated
+                {
+                    moved.uninstalled = uninstalled_events(&moved.from, replica, cx.store());
+                    moved.uninstalled.extend(earlier.unwrap_or_default());
+                }
             }
             has_changed = true;
             self.insert(moved);
@@ -263,7 +276,8 @@ impl DirMoves {
             })
         };
         let mover_saw = |other: At| replica.is_before(other, moved.at, store);
-        let is_concurrent = || !writer_saw(moved.at) && !written.is_some_and(mover_saw);
+        let mover_had = |at: At| mover_saw(at) && !moved.uninstalled.contains(&Dot { item: 0, ..at.0 });
+        let is_concurrent = || !writer_saw(moved.at) && !written.is_some_and(mover_had);
         if !moved.is_authorized(replica) || !(moved.vacated || is_concurrent()) {
             return false;
         }
@@ -284,12 +298,16 @@ impl DirMoves {
             infallible(e.u64(FORMAT));
             infallible(e.array(self.0.values().flatten().count() as u64));
             for moved in self.0.values().flatten() {
-                infallible(e.array(5));
+                infallible(e.array(6));
                 infallible(e.bytes(moved.from.as_bytes()));
                 infallible(e.bytes(moved.to.as_bytes()));
                 write_dot(e, &moved.at.0);
                 infallible(e.u64(moved.at.1.bits()));
                 infallible(e.bool(moved.vacated));
+                infallible(e.array(moved.uninstalled.len() as u64));
+                for dot in &moved.uninstalled {
+                    write_dot(e, dot);
+                }
             }
         })
     }
@@ -297,17 +315,23 @@ impl DirMoves {
     fn from_bytes(bytes: &[u8]) -> Result<Self, ShapeError> {
         let d = &mut Decoder::new(bytes);
         array_of(d, 2)?;
-        if d.u64()? != FORMAT {
-            return Err(ShapeError::new());
-        }
+        let has_uninstalled = match d.u64()? {
+            1 => false,
+            FORMAT => true,
+            _ => return Err(ShapeError::new()),
+        };
         let mut moves = Self::default();
         for _ in 0..array_len(d)? {
-            array_of(d, 5)?;
+            array_of(d, if has_uninstalled { 6 } else { 5 })?;
             moves.insert(Recorded {
                 from: read_path(d)?,
                 to: read_path(d)?,
                 at: (read_dot(d)?, Hlc::from_bits(d.u64()?)),
                 vacated: d.bool()?,
+                uninstalled: {
+                    let count = if has_uninstalled { array_len(d)? } else { 0 };
+                    (0..count).map(|_| read_dot(d)).collect::<Result<_, _>>()?
+                },
                 lateness: Lateness::default(),
             });
         }
@@ -358,6 +382,28 @@ impl Replica {
     }
 }
 
+/// Returns the first items of other devices' events that wrote entries in a directory which are not on this disk.
+pub(in crate::engine) fn uninstalled_events(
+    dir: &RelPath,
+    replica: &Replica,
+    store: Store<'_>,
+) -> BTreeSet<Dot> {
+    let mut events = BTreeSet::new();
+    for path in store.live_within(dir) {
+        let row = store.installed(&path);
+        let is_uninstalled = |version: &&Version| {
+            let node = version.node().filter(|_| !replica.is_own(version.dot.device));
+            node.is_some_and(|node| row.as_ref().is_none_or(|row| row.entry.node != *node))
+        };
+        let state = store.path_state(&path).unwrap_or_default();
+        events.extend(state.standing().filter(is_uninstalled).map(|version| Dot {
+            item: 0,
+            ..version.dot
+        }));
+    }
+    events
+}
+
 /// Returns whether a version creates an entry, as opposed to deleting one or changing its metadata.
 fn is_creation(version: &Version) -> bool {
     version.entry.is_some() && version.origins.is_empty()
@@ -381,6 +427,10 @@ mod tests {
             (moved.to.as_bytes(), moved.at.0.seq, moved.vacated),
             (&b"b"[..], 3, true)
         );
-        assert_eq!(moves.to_bytes(), bytes);
+        let migrated = b"\x82\x02\x81\x86\x41a\x41b\x83\x4812345678\x03\x00\x07\xf5\x80";
+        assert_eq!(moves.to_bytes(), migrated);
+        let current =
+            b"\x82\x02\x81\x86\x41a\x41b\x83\x4812345678\x03\x00\x07\xf4\x81\x83\x4887654321\x02\x00";
+        assert_eq!(DirMoves::from_bytes(current).unwrap().to_bytes(), current);
     }
 }

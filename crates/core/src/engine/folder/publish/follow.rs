@@ -35,6 +35,11 @@ const MAX_NOTED: usize = 4_096;
 pub(in crate::engine) struct Followers {
     /// The newest item of this device that moved a file.
     newest_move: Option<Dot>,
+    /// The number of the event with a directory move that this device is writing.
+    pub(super) drafted_move: Option<u64>,
+    /// The events that were not installed in a renamed directory when the rename was complete, by old path. While it waits for
+    /// a lease, they may be installed in a new directory of that name.
+    pub(super) uninstalled: BTreeMap<RelPath, BTreeSet<Dot>>,
     /// Paths to check once they need nothing else.
     unchecked: BTreeSet<RelPath>,
     /// Paths with concurrent deletions, one of which may be a move.
@@ -167,7 +172,7 @@ impl Folder {
         let is_there = state.standing().any(|version| version.entry.is_some());
         // An edit that was published late is based on the moved file, although its author has received the move.
         let moves = &self.local.dir_moves;
-        let is_contested = state.standing().count() > 1 && moves.covers(path);
+        let is_contested = state.standing().count() > 1;
         if is_there && (was_deleted || is_contested || moves.may_apply(path, log, store)) {
             self.local.followers.unchecked.insert(path.clone());
         }
@@ -181,7 +186,15 @@ impl Folder {
         merge: &Merge,
         cx: &mut Context<'_>,
     ) {
-        for from in self.local.dir_moves.record(event, log, &merge.replica, cx) {
+        let followers = &mut self.local.followers;
+        let is_drafted = event.header.author == merge.replica.me
+            && followers.drafted_move.take() == Some(event.header.seq);
+        let drafted = is_drafted.then_some(&mut followers.uninstalled);
+        for from in self
+            .local
+            .dir_moves
+            .record(event, log, drafted, &merge.replica, cx)
+        {
             self.local.followers.has_moved = true;
             for path in cx.store().live_within(&from) {
                 // Most of what remains of a large move is in its next events.

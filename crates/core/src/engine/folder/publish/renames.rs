@@ -22,6 +22,8 @@ use crate::engine::folder::Folder;
 use crate::engine::io::Output;
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::{Draft, MovedCopy};
+use crate::engine::replica::Replica;
+use crate::engine::replica::dir_moves::uninstalled_events;
 use crate::ledger::DirMove;
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
@@ -275,9 +277,19 @@ impl Folder {
     }
 
     /// Pairs the files at both ends of a rename, and marks its changes as parts of it.
-    pub(in crate::engine) fn pair_up(&mut self, from: &RelPath, rename: &Rename, store: Store<'_>) {
+    pub(in crate::engine) fn pair_up(
+        &mut self,
+        from: &RelPath,
+        rename: &Rename,
+        replica: &Replica,
+        store: Store<'_>,
+    ) {
         let to = &rename.to;
         let is_dir_move = rename.dir.is_some() && self.dir_inode(from, store) != rename.dir;
+        if is_dir_move && self.dir_inode(from, store).is_some() {
+            let events = uninstalled_events(from, replica, store);
+            self.local.followers.uninstalled.insert(from.clone(), events);
+        }
         let old_paths = within(&self.local.renames.parked, from);
         self.note_moved_copies(&old_paths, from, to, store);
         let Renames { parked, parts, .. } = &mut self.local.renames;

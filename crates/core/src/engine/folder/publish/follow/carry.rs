@@ -224,6 +224,7 @@ impl Carry {
                 to,
                 mut base,
                 earlier,
+                displaced,
                 ..
             },
             Some(entry),
@@ -263,6 +264,29 @@ impl Carry {
             }
         }
         if self.is_shared {
+            return;
+        }
+        let is_last = (state.heads.iter()).all(|head| head.entry.is_none() || carried.contains(&head.dot));
+        if let Some((dot, entry)) = displaced.and_then(|file| Some((file.dot, file.entry?)))
+            && is_winner
+            && is_last
+        {
+            // With the displaced file in its base, the Put is no edit of the moved one.
+            let mut base = [carried, state.heads_with(None), vec![dot]].concat();
+            base.sort();
+            draft.add(Item::Put(Put {
+                path: path.clone(),
+                entry,
+                base,
+                flags: PutFlags::default(),
+                moved_from: None,
+            }));
+            if state.fenced.iter().any(|fenced| fenced.dot == dot) {
+                draft.add(Item::Discard {
+                    path,
+                    drop: vec![dot],
+                });
+            }
             return;
         }
         draft.add(if is_winner {

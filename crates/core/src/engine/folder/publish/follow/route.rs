@@ -73,9 +73,9 @@ impl History {
         ends.max_by_key(|end| (depth(end), replica.is_own(end.dot.device), end.order()))
     }
 
-    /// Returns whether a version has replaced a copy of its file that was put here after a move. The fold treats equal contents
-    /// as one version, so the edit belongs to the copy; carrying it would delete that.
-    fn has_replaced_copy(
+    /// Returns the file that was put here with or after a move, and that a version of the moved file has displaced. That is a copy
+    /// of the moved file, since the fold treats equal contents as one version, or a successor that lost to the version's lock.
+    fn displaced(
         &self,
         path: &RelPath,
         version: &Version,
@@ -83,9 +83,16 @@ impl History {
         moved: At,
         replica: &Replica,
         store: Store<'_>,
-    ) -> bool {
+    ) -> Option<Version> {
         let state = store.path_state(path).unwrap_or_default();
-        let is_copy = |copy: &Version| {
+        let is_replaced_by_user = |copy: &Version| {
+            let mut others = self
+                .versions
+                .values()
+                .filter(|other| !lineage.contains(&other.dot));
+            others.any(|other| other.base.contains(&copy.dot))
+        };
+        let is_copy = |copy: &&Version| {
             let mut originals = lineage.iter().filter_map(|dot| self.versions.get(dot));
             copy.hlc >= moved.1
                 && copy.dot.device != version.dot.device
@@ -93,8 +100,17 @@ impl History {
                 && state.head(copy.dot).is_none()
                 && originals.any(|original| original.hlc < copy.hlc && original.node() == copy.node())
                 && (copy.hlc == moved.1 || replica.is_before(moved, (copy.dot, copy.hlc), store))
+                && !is_replaced_by_user(copy)
         };
-        self.versions.values().any(is_copy)
+        let is_fenced_successor =
+            |other: &&Version| self.successors.contains(&other.dot) && other.hlc == moved.1;
+        let copy = self
+            .versions
+            .values()
+            .filter(is_copy)
+            .max_by_key(|copy| copy.order());
+        copy.or_else(|| state.fenced.iter().find(is_fenced_successor))
+            .cloned()
     }
 
     /// Returns whether one of these devices has put a moved file here as well, or a newer version: to its user they are two
@@ -120,6 +136,8 @@ pub(in crate::engine) struct Route {
     pub(in crate::engine) moved: At,
     /// Whether no other device can know that the move applies.
     pub(super) is_late: bool,
+    /// The file that gets the old path back.
+    pub(super) displaced: Option<Version>,
 }
 
 /// The new end of a file's move.
@@ -187,9 +205,19 @@ impl Folder {
                     earlier: Vec::new(),
                     moved: moved.at,
                     is_late: moved.is_late(version.dot, replica),
+                    displaced: None,
                 })
             })?;
-        if history.has_replaced_copy(path, version, &lineage, route.moved, replica, store) {
+        route.displaced = history.displaced(path, version, &lineage, route.moved, replica, store);
+        // Unless the mover put that file into a new directory, it is the same file again, and the edit belongs to it.
+        // A file that was put back has the displaced one in its lineage and is not late, so it is never carried in turn.
+        let is_in_new_dir = |file: &Version| {
+            file.dot.device == route.moved.0.device
+                && !file.import
+                && (route.is_late || !lineage.contains(&file.dot))
+                && self.local.dir_moves.move_in_event(path, route.moved.0).is_some()
+        };
+        if !route.displaced.iter().all(is_in_new_dir) {
             return None;
         }
         let is_earlier = |head: &&Version| {
@@ -245,6 +273,7 @@ impl Folder {
                     earlier: Vec::new(),
                     moved: (end.dot, end.hlc),
                     is_late: false,
+                    displaced: None,
                 });
             }
             let next = next.or_else(|| there.last_end(replica, |end| end.entry.is_none()))?;
