@@ -34,6 +34,7 @@ use p2p_sync_proto::words::shell_word;
 
 use crate::config::paths::{Environment, PathsError, SocketPlace};
 use crate::support::logging;
+use crate::support::user_program::ENV_JOIN;
 use crate::transfer::bandwidth::Limits;
 pub use cli::{Cli, Subcommand};
 pub use folders::Folders;
@@ -113,8 +114,10 @@ pub enum ConfigError {
         /// What is wrong with it.
         why: String,
     },
-    /// The ticket of `--join` is none.
-    #[error("--join: not a ticket; copy the whole line that `syncctl invite create` printed")]
+    /// The ticket of `--join` or `P2P_SYNC_JOIN` is invalid.
+    #[error(
+        "P2P_SYNC_JOIN or --join: not a ticket; copy the whole line that `syncctl invite create` printed"
+    )]
     Ticket(#[source] TicketError),
     /// A path cannot be determined.
     #[error(transparent)]
@@ -257,12 +260,9 @@ impl Settings {
         if let Some(path) = &file {
             layer.fill_from(file::read(path, &layer, environment)?);
         }
-        let join = cli
-            .join
-            .as_deref()
-            .map(Ticket::parse)
-            .transpose()
-            .map_err(ConfigError::Ticket)?;
+        let variable = environment.var(ENV_JOIN).map(|text| text.to_string_lossy());
+        let join = cli.join.as_deref().or(variable.as_deref());
+        let join = join.map(Ticket::parse).transpose().map_err(ConfigError::Ticket)?;
         let settings =
             Self::from_layer(layer.clone(), join, file, environment, None)?.with_checked_hooks(environment);
         settings.with_folders(&layer, &environment.real_path(&anchor)?, environment)

@@ -214,14 +214,15 @@ fn doctor_fails_for_real_problems_and_not_for_warnings() -> Result<()> {
 #[test]
 fn an_absent_member_runs_the_hook_without_systemds_variables() -> Result<()> {
     let mut anna = Device::started("anna")?;
-    let variables =
-        "env NOTIFY_SOCKET=notify WATCHDOG_USEC=600000000 WATCHDOG_PID=1 LISTEN_PID=1 LISTEN_FDS=0 KEPT=yes";
+    let variables = "env NOTIFY_SOCKET=notify WATCHDOG_USEC=600000000 WATCHDOG_PID=1 LISTEN_PID=1 LISTEN_FDS=0 \
+        P2P_SYNC_JOIN= KEPT=yes";
     let options = DeviceOptions {
         wrapper: variables.split(' ').map(str::to_owned).collect(),
         ..DeviceOptions::default()
     };
     let mut ben = Device::with_options("ben", options)?;
-    let hook = r#"echo "$NOTICE [$(env | grep -E "^(NOTIFY_|WATCHDOG_|LISTEN_|KEPT)")] $(cat)" >&2"#;
+    let hook =
+        r#"echo "$NOTICE [$(env | grep -E "^(NOTIFY_|WATCHDOG_|LISTEN_|P2P_SYNC_JOIN|KEPT)")] $(cat)" >&2"#;
     ben.configure(&format!(
         "[notify]\nabsent_after = '2s'\ncommand = ['sh', '-c', '{hook}']\n"
     ))?;

@@ -59,7 +59,7 @@ pub struct Cli {
     /// Device name [default: the host name]
     #[arg(long, value_name = "NAME")]
     pub name: Option<String>,
-    /// Join a group with an invite ticket
+    /// Join a group with an invite ticket [env: P2P_SYNC_JOIN]
     #[arg(long, value_name = "TICKET")]
     pub join: Option<String>,
     /// Disable local discovery (mDNS)

@@ -2,6 +2,7 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use clap::{CommandFactory as _, Parser as _};
+use p2p_sync_core::ids::GroupId;
 use tempfile::TempDir;
 
 use super::*;
@@ -56,6 +57,20 @@ impl Case {
         text.replace(&format!("{}:", shown.display()), "")
             .replace(&format!("{}:", file.display()), "")
     }
+}
+
+#[test]
+fn a_ticket_comes_from_the_environment_unless_the_command_line_has_one() {
+    let ticket = |secret| Ticket::new(GroupId::new([7; 32]), [secret; 32], []).to_string();
+    let join = |variable: &str, args: &str| {
+        let settings = Case::new().var("P2P_SYNC_JOIN", variable).resolve(args);
+        settings.map(|settings| settings.join.map(|ticket| ticket.to_string()))
+    };
+    assert_eq!(join(&ticket(1), "").unwrap(), Some(ticket(1)));
+    let option = format!("--join {}", ticket(2));
+    assert_eq!(join(&ticket(1), &option).unwrap(), Some(ticket(2)));
+    assert_eq!(join("", "").unwrap(), None);
+    assert!(matches!(join("p2ps1x", ""), Err(ConfigError::Ticket(_))));
 }
 
 #[test]

@@ -22,6 +22,9 @@ use tokio::sync::oneshot;
 pub(crate) use self::command_line::{Code, code_in, is_shell};
 pub(crate) use self::untrusted::executed_files;
 
+/// The ticket to use without `--join`. Unlike an argument, a variable is hidden from other users.
+pub(crate) const ENV_JOIN: &str = "P2P_SYNC_JOIN";
+
 /// The folders that this process has synced.
 static FOLDERS: Mutex<Vec<PathBuf>> = Mutex::new(Vec::new());
 /// The umask with which the daemon was started.
@@ -77,7 +80,9 @@ fn with_umask(command: &Command, mode: Mode) -> Command {
 }
 
 /// Removes the variables that systemd addresses to the daemon. A hook would take them for its own.
+/// Also removes the ticket, which is a secret.
 fn remove_service_variables(command: &mut Command) {
+    command.env_remove(ENV_JOIN);
     for (name, _) in std::env::vars_os() {
         let text = name.to_string_lossy();
         if text == "NOTIFY_SOCKET" || text.starts_with("WATCHDOG_") || text.starts_with("LISTEN_") {
