@@ -3,65 +3,33 @@
 #
 # Usage: packaging/build-deb.sh [OUTPUT_DIR]          (default: target/debian)
 # BIN_DIR names the directory of finished binaries; without it they are built with cargo first.
+# STAGED_TREE and DEB_ARCH replace it with the output of packaging/stage, which can be for another architecture.
 # COMPRESSION=gzip makes it larger, and much quicker. With SOURCE_DATE_EPOCH set, two runs give the same bytes.
 set -euo pipefail
-umask 022
+# shellcheck source=packaging/common.sh
+. "$(dirname "$0")/common.sh"
 
-root=$(cd "$(dirname "$0")/.." && pwd)
-target=${CARGO_TARGET_DIR:-$root/target}
 out=${1:-$target/debian}
-version=$(sed -n '/^\[workspace.package\]/,/^\[/s/^version = "\(.*\)"/\1/p' "$root/Cargo.toml")
 maintainer="The p2p-sync contributors <noreply@p2p-sync.invalid>"
-arch=$(dpkg --print-architecture)
-epoch=${SOURCE_DATE_EPOCH:-$(git -C "$root" log -1 --format=%ct 2>/dev/null || date +%s)}
 export SOURCE_DATE_EPOCH=$epoch
-
-if [ -z "${BIN_DIR:-}" ]; then
-    (cd "$root" && cargo build --release --locked --bin p2p_sync_daemon --bin syncctl)
-    BIN_DIR=$target/release
-fi
 
 stage=$(mktemp -d)
 trap 'rm -rf "$stage"' EXIT
 chmod 755 "$stage"
 
-put() { install -D -m "$1" "$root/$2" "$stage/$3"; }
+if [ -n "${STAGED_TREE:-}" ]; then
+    arch=${DEB_ARCH:?STAGED_TREE needs DEB_ARCH}
+    cp -a "$STAGED_TREE/." "$stage"
+else
+    arch=$(dpkg --print-architecture)
+    if [ -z "${BIN_DIR:-}" ]; then
+        (cd "$root" && cargo build --release --locked --target-dir "$target" --bin p2p_sync_daemon --bin syncctl)
+        BIN_DIR=$target/release
+    fi
+    "$root/packaging/stage" "$BIN_DIR" "$stage"
+fi
 
-install -D -m 755 "$BIN_DIR/p2p_sync_daemon" "$stage/usr/bin/p2p_sync_daemon"
-install -D -m 755 "$BIN_DIR/syncctl" "$stage/usr/bin/syncctl"
-for program in p2p_sync_daemon syncctl; do
-    "$stage/usr/bin/$program" manual "$stage/usr/share/man" >/dev/null
-    complete() { "$stage/usr/bin/$program" completions "$1" | install -D -m 644 /dev/stdin "$stage/usr/share/$2"; }
-    complete bash "bash-completion/completions/$program"
-    complete zsh "zsh/vendor-completions/_$program"
-    complete fish "fish/vendor_completions.d/$program.fish"
-done
-find "$stage/usr/share/man" -type f -exec gzip -9n {} +
-strip --strip-unneeded --remove-section=.comment --remove-section=.note "$stage"/usr/bin/*
-put 644 systemd/p2p-sync.service usr/lib/systemd/system/p2p-sync.service
-put 644 systemd/p2p-sync.socket usr/lib/systemd/system/p2p-sync.socket
-put 644 systemd/p2p-sync@.service usr/lib/systemd/system/p2p-sync@.service
-put 644 systemd/p2p-sync-relay.service usr/lib/systemd/system/p2p-sync-relay.service
-put 644 systemd/user/p2p-sync.service usr/lib/systemd/user/p2p-sync.service
-put 644 systemd/sysusers.conf usr/lib/sysusers.d/p2p-sync.conf
-put 644 systemd/tmpfiles.conf usr/lib/tmpfiles.d/p2p-sync.conf
-put 755 packaging/allow-folder usr/lib/p2p-sync/allow-folder
-put 644 packaging/config.toml etc/p2p-sync/config.toml
-put 644 packaging/prometheus/alerts.yml usr/share/p2p-sync/prometheus/alerts.yml
-put 644 packaging/debian/copyright usr/share/doc/p2p-sync/copyright
-docs=$stage/usr/share/doc/p2p-sync
-(cd "$root" && install -d "$docs/docs/internals" && install -m 644 README.md ARCHITECTURE.md CONTRIBUTING.md "$docs" &&
-    install -m 644 docs/*.md docs/*.png "$docs/docs" && install -m 644 docs/internals/*.md "$docs/docs/internals")
-# The pages link to each other.
-find "$docs" -name '*.md' | while read -r page; do
-    links=$(grep -o '](\([^):#]*\)[)#]' "$page" | sed 's/^](//; s/[)#]$//') || true
-    for link in $links; do
-        [ -e "${page%/*}/$link" ] || { echo "${page#"$docs"/} links to $link, which is not packaged" >&2; exit 1; }
-    done
-done
-install -d "$stage/usr/share/p2p-sync/proto/p2psync/v1"
-install -m 644 "$root"/proto/p2psync/v1/*.proto "$stage/usr/share/p2p-sync/proto/p2psync/v1/"
-gzip -9n < "$root/CHANGELOG.md" > "$stage/usr/share/doc/p2p-sync/CHANGELOG.md.gz"
+install -m 644 "$root/packaging/debian/copyright" "$stage/usr/share/doc/p2p-sync/copyright"
 gzip -9n > "$stage/usr/share/doc/p2p-sync/changelog.gz" <<CHANGELOG
 p2p-sync ($version) unstable; urgency=medium
 
@@ -70,9 +38,8 @@ p2p-sync ($version) unstable; urgency=medium
  -- $maintainer  $(LC_ALL=C date --utc --date="@$epoch" '+%a, %d %b %Y %H:%M:%S %z')
 CHANGELOG
 
-# The newest version of glibc that a program asks for is the oldest that it runs with.
-glibc=$(objdump -p "$stage"/usr/bin/* | sed -n 's/.* GLIBC_\([0-9.]*\)$/\1/p' | sort -Vu | tail -n 1)
-: "${glibc:?cannot determine the required glibc version}"
+depends="libc6 (>= $(required_glibc "$stage"/usr/bin/*))"
+if needed_libraries "$stage"/usr/bin/* | grep -x libgcc_s.so.1 > /dev/null; then depends+=", libgcc-s1"; fi
 
 install -d "$stage/DEBIAN"
 for script in postinst prerm postrm; do
@@ -88,7 +55,7 @@ Version: $version
 Architecture: $arch
 Maintainer: $maintainer
 Installed-Size: $size
-Depends: libc6 (>= $glibc), libgcc-s1
+Depends: $depends
 Recommends: acl, systemd
 Suggests: fuse3
 Section: net
@@ -102,7 +69,7 @@ Description: peer-to-peer file sync with locks, roles and signed history
  To sync your own ~/Sync, run: systemctl --user enable --now p2p-sync
 CONTROL
 
-find "$stage" -exec touch --no-dereference --date="@$epoch" {} +
+set_times "$stage"
 mkdir -p "$out"
 deb=$out/p2p-sync_${version}_${arch}.deb
 dpkg-deb --root-owner-group --build "-Z${COMPRESSION:-xz}" "$stage" "$deb" >/dev/null
