@@ -82,8 +82,8 @@ fn all_dependencies_come_from_the_default_registry() -> Result<()> {
 
 #[test]
 fn every_service_is_packaged_and_restarted_by_an_upgrade() -> Result<()> {
-    let lists = ["daemon/Cargo.toml", "packaging/build-deb.sh"];
-    let postinst = source::read(Path::new("packaging/debian/postinst"))?;
+    let lists = ["daemon/Cargo.toml", "packaging/stage"];
+    let scripts = ["packaging/debian/postinst", "packaging/rpm/p2p-sync.spec"];
     let mut findings = Vec::new();
     for unit in source::files("systemd")? {
         let path = unit.display().to_string();
@@ -95,8 +95,10 @@ fn every_service_is_packaged_and_restarted_by_an_upgrade() -> Result<()> {
                 findings.push(format!("{list}: {path}"));
             }
         }
-        if !postinst.contains(&name.replace('@', "@*")) {
-            findings.push(format!("postinst: {name}"));
+        for script in scripts {
+            if !source::read(Path::new(script))?.contains(&name.replace('@', "@*")) {
+                findings.push(format!("{script}: {name}"));
+            }
         }
     }
     none("These units are missing", &findings)
