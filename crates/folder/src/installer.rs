@@ -26,6 +26,7 @@ mod incoming;
 mod leftovers;
 mod letting_go;
 mod meta;
+mod names;
 mod recover;
 mod restore;
 mod session;
@@ -149,6 +150,7 @@ type Hook = Box<dyn FnMut(Step, &RelPath) + Send>;
 pub struct Installer {
     root: Root,
     own: OwnDirs,
+    names: names::NameTrials,
     journal: Arc<JournalService>,
     modes: Modes,
     reserve: SharedReserve,
@@ -201,6 +203,7 @@ impl Installer {
         Ok(Self {
             root,
             own,
+            names: names::NameTrials::default(),
             journal,
             modes,
             reserve: Reserve::Bytes(0).into(),
@@ -385,7 +388,7 @@ impl Installer {
     /// Processes one group; `put` is the journal action of its `Put` jobs.
     fn install_group(&self, jobs: &[InstallJob], put: IntentAction, batch: &mut InstallBatch) {
         let _using = self.use_paths(jobs);
-        let mut session = Session::new(&self.root, self.modes);
+        let mut session = Session::new(self);
         let staged = self.stage_group(jobs, put);
         let mut effects = Vec::with_capacity(jobs.len());
         for (job, staged) in jobs.iter().zip(&staged) {

@@ -264,6 +264,7 @@ impl Scanner {
     /// Returns whether a path is verifiably absent; `false` if it cannot be examined.
     #[must_use]
     pub fn is_gone(&self, path: &RelPath) -> bool {
+        self.root.forget_spelling(path);
         matches!(self.root.lstat(path), Ok(None))
     }
 

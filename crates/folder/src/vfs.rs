@@ -4,6 +4,7 @@
 //! unusual properties, and let other programs act between any two calls.
 
 mod bytes;
+mod listings;
 mod root;
 pub(crate) mod times;
 

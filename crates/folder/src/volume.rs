@@ -10,7 +10,10 @@ use crate::vfs::times::SECOND;
 use crate::vfs::{Handle, is_listed, lstat_at};
 
 /// The name of the file that is created to test the file system.
-const PROBE: &str = "probe";
+const PROBE: &str = "probe;";
+/// Other spellings of it: with U+037E, which every Unicode normalization form turns into a semicolon, and with the endings that
+/// Windows strips.
+const PROBE_ALIASES: [&str; 3] = ["probe\u{37e}", "probe;.", "probe; "];
 /// A mode that no file system assigns by default.
 const ODD_MODE: u32 = 0o640;
 /// A time that no clock shows, in nanoseconds: in 2001, an odd number of seconds.
@@ -68,8 +71,9 @@ pub struct Volume {
     /// A file keeps its inode number for its whole life. Otherwise a different number alone does not indicate a different file
     /// (`scanner/walk/renumbered`).
     pub keeps_inodes: bool,
-    /// Names that differ only in case refer to the same entry. An entry counts as present only if its directory lists it in
-    /// exactly the requested spelling (`root_dir`).
+    /// Different spellings can refer to the same entry: the file system ignores case, Unicode normalization, or trailing dots and
+    /// spaces. An entry counts as present only if its directory lists it in exactly the requested spelling (`vfs/root`), and is
+    /// created only under a name that is stored unchanged (`installer/names`).
     pub ignores_case: bool,
 }
 
@@ -114,6 +118,8 @@ impl Volume {
         let _ = file.set_mode(Mode::from_raw_mode(ODD_MODE));
         let _ = file.set_time(ODD_TIME);
         let found = file.stat()?;
+        let is_alias = |name: &&str| tmp.stat_at(name.as_bytes()).is_ok();
+        let ignores_case = ignores_case || PROBE_ALIASES.iter().any(is_alias);
         tmp.remove(PROBE)?;
         // FAT stores even seconds only.
         let takes_times = found.mtime_ns.abs_diff(ODD_TIME) < 2 * SECOND.unsigned_abs();

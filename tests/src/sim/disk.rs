@@ -5,6 +5,7 @@ mod damage;
 mod files;
 mod habits;
 mod mount;
+mod naming;
 mod power;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,6 +20,7 @@ use p2p_sync_folder::journal::Tx;
 use files::{Files, Name, Op, ROOT};
 pub use habits::Habits;
 pub use mount::Mount;
+pub use naming::{Normalization, Restriction};
 use power::Cache;
 pub use power::Loss;
 
@@ -412,7 +414,7 @@ impl Disk {
         }
         let mut state = self.state();
         if let (Some(from), Some((dir, _))) = (state.name(from), state.name(to)) {
-            let (to, ctime_ns) = ((dir, to.file_name().to_vec()), state.tick());
+            let (to, ctime_ns) = ((dir, state.habits.stored(to.file_name())), state.tick());
             state.apply(Op::Rename(from, to, ctime_ns));
         }
     }
@@ -440,7 +442,7 @@ impl Disk {
 impl State {
     /// Returns the name of a path as the disk has it.
     fn name(&self, path: &RelPath) -> Option<Name> {
-        self.files.name_of(path, self.habits.minds_case)
+        self.files.name_of(path, &self.habits)
     }
 
     fn tree(&mut self) -> Arc<Tree> {

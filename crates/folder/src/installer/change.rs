@@ -13,7 +13,7 @@ use rustix::io::Errno;
 
 pub(super) use self::set_meta::set_entry_meta;
 use super::session::{Missing, Session, writable};
-use super::{Effect, Installer, Step, meta, slots};
+use super::{Effect, Installer, Step, meta, names, slots};
 use crate::journal::{Intent, IntentAction};
 use crate::vfs::{Handle, MOUNTED, Root, Stat, is_dir_fingerprint, lstat_at};
 
@@ -34,17 +34,32 @@ impl Spot<'_> {
     }
 
     pub(super) fn fingerprint(&self, root: &Root) -> io::Result<Option<Fingerprint>> {
-        Ok(root.look_in(&self.dir, self.name())?.map(|s| s.fingerprint()))
-    }
-
-    /// Like `fingerprint`, for a path at which an entry is about to be created.
-    fn room(&self, root: &Root) -> io::Result<Option<Fingerprint>> {
         Ok(root
-            .look_for_room(&self.dir, self.name())?
+            .look_to_change(&self.dir, self.path)?
             .map(|s| s.fingerprint()))
     }
 
-    /// Returns whether both paths name the same entry because the file system ignores case.
+    /// Like `fingerprint`, for a path at which an entry is about to be created.
+    fn room(&self, root: &Root, session: &Session<'_>) -> Result<Option<Fingerprint>, Stop> {
+        let found = root
+            .look_to_change(&self.dir, self.path)
+            .and_then(|found| root.refuse_alias(&self.dir, self.name(), found))
+            .map_err(Stop::io("inspect the path"))?;
+        if found.is_none() {
+            session.check_name(self.path).map_err(Stop::io("use the name"))?;
+        }
+        Ok(found.map(|s| s.fingerprint()))
+    }
+
+    /// Like `fingerprint`, for an entry that was just put at this path, so that its spelling is known.
+    fn placed(&self, root: &Root) -> io::Result<Option<Fingerprint>> {
+        if root.volume().ignores_case {
+            return Ok(lstat_at(&self.dir, self.name())?.map(|s| s.fingerprint()));
+        }
+        self.fingerprint(root)
+    }
+
+    /// Returns whether both paths name the same entry in different spellings.
     fn is_respelled(&self, to: &Self, root: &Root) -> bool {
         let ino = |spot: &Self| Some(lstat_at(&spot.dir, spot.name()).ok()??.ino);
         root.volume().ignores_case && self.path != to.path && ino(self).is_some_and(|it| Some(it) == ino(to))
@@ -154,7 +169,7 @@ impl Installer {
             return Err(Stop::Outcome(InstallOutcome::Failed(why.to_owned())));
         }
         let spot = self.spot(&intent.path, session)?;
-        let now = spot.room(&self.root).map_err(Stop::io("inspect the path"))?;
+        let now = spot.room(&self.root, session)?;
         // The daemon's own directory is not scanned for unknown files: a copy that an earlier state left there is kept as a
         // version.
         let left_behind = intent.path.is_own() && now.is_some_and(|now| !is_dir_fingerprint(&now));
@@ -169,12 +184,12 @@ impl Installer {
             }) {
                 Ok(()) => {}
                 Err(Errno::EXIST) => return Err(CHANGED),
-                Err(Errno::NOENT | Errno::INVAL) if self.has_slot(&slot) => {
-                    let why = io::Error::other("the name is not valid on this file system");
+                Err(Errno::NOENT | Errno::INVAL | Errno::ILSEQ) if self.has_slot(&slot) => {
+                    let why = io::Error::other(names::INVALID);
                     return Err(Stop::Io("move the file into place", why));
                 }
                 Err(Errno::NAMETOOLONG) => {
-                    let why = io::Error::other("the name is too long for this file system");
+                    let why = io::Error::other(names::TOO_LONG);
                     return Err(Stop::Io("move the file into place", why));
                 }
                 Err(e) => return Err(Stop::Io("move the file into place", e.into())),
@@ -361,7 +376,7 @@ impl Installer {
     fn fingerprint_after(&self, spot: &Spot<'_>, intent: &Intent) -> Fingerprint {
         let _ = self;
         let staged = intent.staged.unwrap_or_default();
-        match spot.fingerprint(&self.root) {
+        match spot.placed(&self.root) {
             Ok(Some(now)) => meta::as_installed(&staged, now),
             _ => staged,
         }
@@ -370,7 +385,7 @@ impl Installer {
     fn put_dir(&self, intent: &Intent, entry: &Entry, session: &mut Session<'_>) -> Result<Effect, Stop> {
         let mode = meta::dir_mode(self.modes, entry.mode);
         let spot = self.spot(&intent.path, session)?;
-        let now = spot.room(&self.root).map_err(Stop::io("inspect the path"))?;
+        let now = spot.room(&self.root, session)?;
         self.at(Step::Checked, &intent.path);
         match (intent.expect.as_ref(), now) {
             (None, None) => match writable(&spot.dir, || slots::new_dir(&spot.dir, spot.name(), mode)) {
@@ -486,7 +501,12 @@ impl Installer {
         }
         let is_respelled = source.is_respelled(&spot, &self.root);
         let replaced = match is_respelled {
-            true => None,
+            true => {
+                session
+                    .check_name(&intent.path)
+                    .map_err(Stop::io("use the name"))?;
+                None
+            }
             false => match self.clear_way(intent, &spot, session)? {
                 Ok(replaced) => replaced,
                 Err(effect) => return Ok(effect),
@@ -504,7 +524,7 @@ impl Installer {
         self.at(Step::Changed, &intent.path);
         let out = match moved {
             Ok(()) => spot
-                .fingerprint(&self.root)
+                .placed(&self.root)
                 .map_err(Stop::io("inspect the moved file"))?,
             Err(_) => None,
         };
@@ -538,7 +558,7 @@ impl Installer {
         Ok(self.after_no_move(intent, &spot, session, replaced, outcome))
     }
 
-    /// Changes the case of a name where the file system ignores case. The entry is moved aside first, because it occupies its new
+    /// Changes the spelling of a name where the file system ignores it. The entry is moved aside first, because it occupies its new
     /// name.
     fn respell(&self, intent: &Intent, from: &Spot<'_>, to: &Spot<'_>) -> Result<(), Errno> {
         let (tmp, slot) = (&self.own.tmp, intent.tx.slot());
@@ -572,7 +592,7 @@ impl Installer {
         spot: &Spot<'_>,
         session: &mut Session<'_>,
     ) -> Result<Result<Option<Fingerprint>, Effect>, Stop> {
-        let now = spot.room(&self.root).map_err(Stop::io("inspect the path"))?;
+        let now = spot.room(&self.root, session)?;
         if !meta::is_expected(intent.expect.as_ref(), now.as_ref()) {
             return Err(CHANGED);
         }

@@ -269,7 +269,7 @@ impl Installer {
     }
 
     fn check_one(&self, file: &WatchedFile) -> io::Result<Option<Displaced>> {
-        let mut session = Session::new(&self.root, self.modes);
+        let mut session = Session::new(self);
         let found = self.check_version(&file.version, &file.fingerprint, &file.path, &mut session)?;
         session.make_durable();
         Ok(found)

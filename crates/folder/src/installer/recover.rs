@@ -73,7 +73,7 @@ impl Installer {
             return Ok(recovery);
         }
         self.check_root()?;
-        let mut session = Session::new(&self.root, self.modes);
+        let mut session = Session::new(self);
         for intent in self.journal.open_installs() {
             if self.journal.is_open(intent.tx) {
                 beside_users(|| {

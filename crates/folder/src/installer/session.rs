@@ -9,7 +9,8 @@ use p2p_sync_core::tree::Fingerprint;
 use rustix::fs::Mode;
 use rustix::io::Errno;
 
-use super::{meta, slots};
+use super::names::NameTrials;
+use super::{Installer, meta, slots};
 use crate::vfs::{Handle, Modes, Root};
 
 /// The maximum number of directories held open; well below the usual limit of 1024 descriptors.
@@ -21,6 +22,7 @@ const SYNC_THREADS: usize = 8;
 
 pub(super) struct Session<'a> {
     root: &'a Root,
+    names: &'a NameTrials,
     modes: Modes,
     dirs: BTreeMap<Option<RelPath>, Rc<Handle>>,
     touched_dirs: BTreeSet<Option<RelPath>>,
@@ -36,10 +38,12 @@ pub(super) enum Missing {
 }
 
 impl<'a> Session<'a> {
-    pub(super) const fn new(root: &'a Root, modes: Modes) -> Self {
+    pub(super) fn new(installer: &'a Installer) -> Self {
+        installer.root.forget_listings();
         Self {
-            root,
-            modes,
+            root: &installer.root,
+            names: &installer.names,
+            modes: installer.modes,
             dirs: BTreeMap::new(),
             touched_dirs: BTreeSet::new(),
             touched_files: BTreeSet::new(),
@@ -57,8 +61,14 @@ impl<'a> Session<'a> {
         self.dir(path.parent(), missing)
     }
 
+    /// Fails if the file system would refuse or alter the name of a new entry.
+    pub(super) fn check_name(&self, path: &RelPath) -> io::Result<()> {
+        self.names.check(self.root, path.file_name())
+    }
+
     /// Records that an entry in the parent directory of `path` was changed.
     pub(super) fn touch(&mut self, path: &RelPath) {
+        self.root.forget_spelling(path);
         self.touched_dirs.insert(path.parent());
     }
 
@@ -93,6 +103,7 @@ impl<'a> Session<'a> {
     fn make_dir(&mut self, path: &RelPath) -> io::Result<Handle> {
         let parent = self.dir(path.parent(), Missing::Make)?;
         let name = path.file_name();
+        self.check_name(path)?;
         let mode = if path.is_own() {
             Mode::RWXU
         } else {

@@ -11,7 +11,7 @@ use super::{InstallBatch, Installer, slots};
 impl Installer {
     /// Runs jobs that have an [`InstallJob::untracked_source`].
     pub(super) fn move_untracked(&self, jobs: &[InstallJob], batch: &mut InstallBatch) {
-        let mut session = Session::new(&self.root, self.modes);
+        let mut session = Session::new(self);
         let is_intact = self.check_root().is_ok();
         for job in jobs {
             let source = job.untracked_source().filter(|_| is_intact);
@@ -38,6 +38,7 @@ impl Installer {
 fn rename(from: &RelPath, to: &RelPath, session: &mut Session<'_>) -> io::Result<()> {
     let source = session.parent(from, Missing::Fail)?;
     let target = session.parent(to, Missing::Fail)?;
+    session.check_name(to)?;
     writable(&source, || {
         writable(&target, || {
             slots::rename_new(&source, from.file_name(), &target, to.file_name())

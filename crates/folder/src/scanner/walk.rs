@@ -83,6 +83,7 @@ impl<'a> Walk<'a> {
         stop: &'a AtomicBool,
         emit: &'a mut dyn FnMut(Vec<LocalChange>),
     ) -> Result<Self, ScanError> {
+        scanner.root.forget_listings();
         let walk = Self {
             scanner,
             stop,
@@ -358,7 +359,7 @@ impl<'a> Walk<'a> {
             if path.is_own() || self.scanner.rules.matches(&path, was_dir) {
                 continue;
             }
-            match self.scanner.root.look_in(&fd, path.file_name()) {
+            match self.scanner.root.look_at(&fd, &path) {
                 Ok(None) => self.hold_deletion(path, true),
                 Ok(Some(_)) => self.report.retry.push(path),
                 Err(e) => self.problem(path, &e),

@@ -10,13 +10,15 @@ use std::io;
 use std::os::fd::{BorrowedFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
-use std::time::Instant;
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use p2p_sync_core::rel_path::{OWN_DIR, RelPath};
 use p2p_sync_core::tree::Fingerprint;
 use rustix::fs::{AtFlags, FileType, Mode, OFlags, ResolveFlags, StatxAttributes, StatxFlags};
 use rustix::io::Errno;
 
+use super::listings::{Listings, Need};
+use super::times::RACY_COARSE_NS;
 use super::{Handle, Stat};
 use crate::volume::Volume;
 
@@ -78,6 +80,7 @@ pub struct Root {
     dev: u64,
     ino: u64,
     volume: Volume,
+    listings: Listings,
 }
 
 impl Root {
@@ -103,6 +106,7 @@ impl Root {
             path: path.to_owned(),
             dev: stat.dev,
             ino: stat.ino,
+            listings: Listings::default(),
         })
     }
 
@@ -187,14 +191,14 @@ impl Root {
     /// Any error that prevents this proof (EACCES, EIO, ...).
     pub fn lstat(&self, path: &RelPath) -> io::Result<Option<Stat>> {
         let mut failure = match self.open_parent(path) {
-            Ok(dir) => return self.look_in(&dir, path.file_name()),
+            Ok(dir) => return self.look_at(&dir, path),
             Err(e) if is_broken_path(&e) => e,
             Err(e) => return Err(e),
         };
         for above in path.ancestors() {
             match self.open_parent(&above) {
                 Ok(dir) => {
-                    return match self.look_in(&dir, above.file_name())? {
+                    return match self.look_at(&dir, &above)? {
                         Some(stat) if stat.is_dir() => Err(failure),
                         Some(_) | None => Ok(None),
                     };
@@ -212,24 +216,76 @@ impl Root {
     /// Any error that prevents this proof: ENOKEY in an encrypted directory whose key is missing, since the kernel finds none of
     /// its names.
     pub fn look_in(&self, dir: &Handle, name: &[u8]) -> io::Result<Option<Stat>> {
-        match lstat_at(dir, name)? {
-            None if is_locked(dir) => Err(Errno::NOKEY.into()),
-            Some(_) if self.volume.ignores_case && !is_listed(dir, name)? => Ok(None),
-            found => Ok(found),
-        }
+        self.look(dir, name, |_| is_listed(dir, name))
     }
 
     /// Like [`look_in`](Self::look_in), for a name at which an entry is about to be created.
     ///
     /// # Errors
-    /// The same, and if there is an entry whose name differs only in case.
+    /// The same, and if the name refers to an entry that is spelled differently.
     pub fn look_for_room(&self, dir: &Handle, name: &[u8]) -> io::Result<Option<Stat>> {
-        let found = self.look_in(dir, name)?;
-        if found.is_none() && self.volume.ignores_case && lstat_at(dir, name)?.is_some() {
-            let why = "another name differs only in case, and this file system is case-insensitive";
+        self.refuse_alias(dir, name, self.look_in(dir, name)?)
+    }
+
+    /// Like [`look_in`](Self::look_in) for a path and its open parent, but may take the spelling from a recent listing.
+    pub(crate) fn look_at(&self, parent: &Handle, path: &RelPath) -> io::Result<Option<Stat>> {
+        self.look(parent, path.file_name(), |_| {
+            self.listings.is_listed(parent, path, Need::Recent)
+        })
+    }
+
+    /// Like [`look_at`](Self::look_at), for an entry that is about to be changed. A recent listing counts only if the entry's
+    /// change time shows that it was not renamed since.
+    pub(crate) fn look_to_change(&self, parent: &Handle, path: &RelPath) -> io::Result<Option<Stat>> {
+        self.look(parent, path.file_name(), |stat| {
+            let need = match u64::try_from(stat.ctime_ns) {
+                Ok(ctime) if self.volume.notes_changes => {
+                    Need::After(UNIX_EPOCH + Duration::from_nanos(ctime + RACY_COARSE_NS))
+                }
+                _ => Need::Fresh,
+            };
+            self.listings.is_listed(parent, path, need)
+        })
+    }
+
+    /// Passes on the result of a lookup, but fails if the name is absent only in this spelling.
+    pub(crate) fn refuse_alias(
+        &self,
+        dir: &Handle,
+        name: &[u8],
+        found: Option<Stat>,
+    ) -> io::Result<Option<Stat>> {
+        if found.is_none() && self.volume.ignores_case && find(dir, name)?.is_some() {
+            let why = "another name differs only in case, Unicode normalization or trailing dots and spaces, \
+                       which this file system ignores";
             return Err(io::Error::new(io::ErrorKind::AlreadyExists, why));
         }
         Ok(found)
+    }
+
+    fn look(
+        &self,
+        dir: &Handle,
+        name: &[u8],
+        is_exact: impl FnOnce(&Stat) -> io::Result<bool>,
+    ) -> io::Result<Option<Stat>> {
+        match find(dir, name)? {
+            None if is_locked(dir) => Err(Errno::NOKEY.into()),
+            Some(stat) if self.volume.ignores_case && !is_exact(&stat)? => Ok(None),
+            found => Ok(found),
+        }
+    }
+
+    /// Makes later lookups independent of all earlier listings.
+    pub(crate) fn forget_listings(&self) {
+        self.listings.clear();
+    }
+
+    /// Makes later lookups of a path and below it independent of earlier listings.
+    pub(crate) fn forget_spelling(&self, path: &RelPath) {
+        if self.volume.ignores_case {
+            self.listings.forget(path);
+        }
     }
 
     /// Reads the root id.
@@ -292,13 +348,16 @@ impl Root {
     /// Fails with ENOENT if a component of the path is missing, or listed only in a different spelling.
     fn check_spelling(&self, path: &RelPath) -> io::Result<()> {
         let mut dir = self.dir.again()?;
-        let mut names = path.components().peekable();
-        while let Some(name) = names.next() {
-            if !is_listed(&dir, name)? {
+        let mut steps: Vec<RelPath> = std::iter::once(path.clone()).chain(path.ancestors()).collect();
+        while let Some(step) = steps.pop() {
+            // A missing name needs no listing.
+            if find(&dir, step.file_name())?.is_none()
+                || !self.listings.is_listed(&dir, &step, Need::Recent)?
+            {
                 return Err(Errno::NOENT.into());
             }
-            if names.peek().is_some() {
-                dir = dir.open_dir(name)?;
+            if !steps.is_empty() {
+                dir = dir.open_dir(step.file_name())?;
             }
         }
         Ok(())
@@ -377,6 +436,16 @@ pub(crate) fn lstat_at(dir: &Handle, name: &[u8]) -> io::Result<Option<Stat>> {
     }
 }
 
+/// Like [`lstat_at`], but a name that the file system rejects as invalid is absent, unless the directory lists it.
+fn find(dir: &Handle, name: &[u8]) -> io::Result<Option<Stat>> {
+    match dir.stat_at(name) {
+        Ok(stat) => Ok(Some(stat)),
+        Err(Errno::NOENT) => Ok(None),
+        Err(Errno::INVAL | Errno::ILSEQ) if !is_listed(dir, name)? => Ok(None),
+        Err(e) => Err(e.into()),
+    }
+}
+
 /// Returns whether a directory lists a name in exactly this spelling.
 pub(crate) fn is_listed(dir: &Handle, name: &[u8]) -> io::Result<bool> {
     Ok(dir.names()?.iter().any(|listed| listed == name))
@@ -429,10 +498,13 @@ impl Stat {
     }
 }
 
-/// Returns whether an error means that a component of the path is absent or not a directory.
+/// Returns whether an error means that a component of the path is absent, not a directory, or not a valid name.
 fn is_broken_path(e: &io::Error) -> bool {
     let errno = Errno::from_io_error(e);
-    matches!(errno, Some(Errno::NOENT | Errno::NOTDIR | Errno::LOOP))
+    matches!(
+        errno,
+        Some(Errno::NOENT | Errno::NOTDIR | Errno::LOOP | Errno::INVAL | Errno::ILSEQ)
+    )
 }
 
 #[cfg(test)]

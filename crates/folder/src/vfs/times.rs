@@ -11,7 +11,7 @@ use super::Root;
 pub(crate) const RACY_NS: u64 = 20_000_000;
 /// The same for file systems with times in whole seconds, such as ext3, small ext4 disks and SSHFS, or in steps of two seconds,
 /// such as FAT.
-const RACY_COARSE_NS: u64 = 2_000_000_000 + RACY_NS;
+pub(super) const RACY_COARSE_NS: u64 = 2_000_000_000 + RACY_NS;
 /// A file from a device whose clock is ahead is dated in the future, and a write at that very time would not change its date.
 const CLOCK_SKEW_NS: i64 = 15 * SECOND;
 /// A second in nanoseconds.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use p2p_sync_core::rel_path::RelPath;
 
-use super::{Inode, Kind};
+use super::{Habits, Inode, Kind, Normalization};
 
 /// The folder's own inode.
 pub(super) const ROOT: u64 = 1;
@@ -130,23 +130,25 @@ impl Files {
     }
 
     /// Returns the name of a path: the directory above it and what it is called there.
-    pub(super) fn name_of(&self, path: &RelPath, minds_case: bool) -> Option<Name> {
+    pub(super) fn name_of(&self, path: &RelPath, habits: &Habits) -> Option<Name> {
         let mut parts: Vec<&[u8]> = path.components().collect();
         let last = parts.pop()?;
         let mut dir = ROOT;
         for part in parts {
-            let inode = self.named(&self.spelled((dir, part.to_vec()), minds_case))?;
+            let inode = self.named(&self.spelled((dir, part.to_vec()), habits))?;
             dir = inode.is_dir().then_some(inode.ino)?;
         }
-        Some(self.spelled((dir, last.to_vec()), minds_case))
+        Some(self.spelled((dir, last.to_vec()), habits))
     }
 
-    /// Returns a name as the directory has it, where upper and lower case may not count.
-    pub(super) fn spelled(&self, name: Name, minds_case: bool) -> Name {
-        if minds_case || self.names.contains_key(&name) {
+    /// Returns a name as the directory has it, or would store it.
+    pub(super) fn spelled(&self, (dir, name): Name, habits: &Habits) -> Name {
+        let name = (dir, habits.stored(&name));
+        let is_exact = habits.minds_case && habits.normalization != Normalization::Preserving;
+        if is_exact || self.names.contains_key(&name) {
             return name;
         }
-        let is_it = |(other, _): &(&Name, u64)| other.1.eq_ignore_ascii_case(&name.1);
+        let is_it = |(other, _): &(&Name, u64)| habits.is_same_name(&other.1, &name.1);
         let other = self.children(name.0).find(is_it).map(|(other, _)| other.clone());
         other.unwrap_or(name)
     }

@@ -1,5 +1,7 @@
 //! Simulated differences between other file systems and native Linux ones.
 
+use super::{Normalization, Restriction};
+
 /// See the module.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Habits {
@@ -11,6 +13,10 @@ pub struct Habits {
     pub notes_changes: bool,
     /// Whether names that differ in upper and lower case only are two.
     pub minds_case: bool,
+    /// How it treats Unicode normalization forms.
+    pub normalization: Normalization,
+    /// Which names it refuses or alters.
+    pub restriction: Restriction,
     /// Whether names can be exchanged, or taken only if they are free, in one act.
     pub renames_with_care: bool,
     /// Whether a second name is the same file.
@@ -23,6 +29,8 @@ pub struct Habits {
 
 const EXT4: u32 = 0xef53;
 const FAT: u32 = 0x4d44;
+const EXFAT: u32 = 0x2011_bab0;
+const SMB: u32 = 0xfe53_4d42;
 const FUSE: u32 = 0x6573_5546;
 const SECOND: i64 = 1_000_000_000;
 
@@ -34,6 +42,8 @@ impl Default for Habits {
             keeps_modes: true,
             notes_changes: true,
             minds_case: true,
+            normalization: Normalization::None,
+            restriction: Restriction::None,
             renames_with_care: true,
             has_names: true,
             has_links: true,
@@ -43,8 +53,10 @@ impl Default for Habits {
 }
 
 impl Habits {
-    /// All kinds, with their names in plans.
+    /// The kinds that random plans draw from, by their names in plans.
     pub const ALL: [&'static str; 5] = ["linux", "seconds", "casefold", "fat", "sshfs"];
+    /// The kinds with rules for names, for scripted tests.
+    pub const NAMING: [&'static str; 4] = ["apfs", "hfs", "exfat", "smb"];
 
     /// Returns a kind by its name.
     #[must_use]
@@ -70,6 +82,28 @@ impl Habits {
                 has_names: false,
                 has_links: false,
                 kind: FAT,
+                ..linux
+            },
+            // The case-sensitive variants, so that only normalization makes aliases.
+            "apfs" => Self {
+                normalization: Normalization::Preserving,
+                ..linux
+            },
+            "hfs" => Self {
+                normalization: Normalization::Decomposing,
+                ..linux
+            },
+            "exfat" => Self {
+                restriction: Restriction::OnCreation,
+                kind: EXFAT,
+                ..Self::of("fat")?
+            },
+            "smb" => Self {
+                notes_changes: true,
+                tick_ns: 100,
+                restriction: Restriction::OnLookup,
+                kind: SMB,
+                ..Self::of("fat")?
             },
             "sshfs" => Self {
                 tick_ns: SECOND,
@@ -86,7 +120,11 @@ impl Habits {
     #[must_use]
     pub fn name(&self) -> &'static str {
         let is_it = |name: &&str| Self::of(name).as_ref() == Some(self);
-        Self::ALL.into_iter().find(is_it).unwrap_or("linux")
+        Self::ALL
+            .into_iter()
+            .chain(Self::NAMING)
+            .find(is_it)
+            .unwrap_or("linux")
     }
 
     /// Returns a time as it is kept.

@@ -13,7 +13,7 @@ use rustix::fs::{AtFlags, Mode, OFlags, RenameFlags};
 use rustix::io::Errno;
 
 use super::files::{Name, Op, ROOT};
-use super::{Disk, Inode, Kind, OWN, State};
+use super::{Disk, Inode, Kind, OWN, Restriction, State};
 use crate::sim::thread;
 
 /// The device number of every disk.
@@ -28,6 +28,8 @@ pub struct Mount {
     left: AtomicU64,
     /// Where the daemon was about to act last.
     at: Mutex<Option<Name>>,
+    /// The number of directory entries that were listed.
+    listed: AtomicU64,
 }
 
 /// Open files by their numbers.
@@ -54,6 +56,7 @@ impl Mount {
             open: Mutex::default(),
             left: AtomicU64::new(u64::MAX),
             at: Mutex::default(),
+            listed: AtomicU64::new(0),
         })
     }
 
@@ -83,6 +86,11 @@ impl Mount {
     pub fn at(&self) -> Option<RelPath> {
         let at = self.at.lock().unwrap_or_else(PoisonError::into_inner);
         self.disk.state().files.path_of(at.as_ref()?)
+    }
+
+    /// Returns the number of directory entries listed since the last call.
+    pub fn take_listed(&self) -> u64 {
+        self.listed.swap(0, Ordering::Relaxed)
     }
 
     fn add(&self, ino: u64, appends: bool) -> u64 {
@@ -142,7 +150,10 @@ impl Mount {
         if !inode.is_dir() {
             return Err(Errno::NOTDIR);
         }
-        let name = state.files.spelled((dir, name.to_vec()), state.habits.minds_case);
+        let name = state.files.spelled((dir, name.to_vec()), &state.habits);
+        if state.habits.restriction == Restriction::OnLookup {
+            state.habits.check_name(&name.1)?;
+        }
         let found = state.files.named(&name).cloned();
         if found.is_none() && inode.links == 0 {
             // Nothing can be made in a directory that is gone.
@@ -182,6 +193,7 @@ impl FileSystem for Mount {
             }
             Some(inode) => inode.ino,
             None if flags.contains(OFlags::CREATE) => {
+                state.habits.check_name(&name.1)?;
                 let now = state.tick();
                 let inode = state.new_inode(Kind::File(Vec::new()), 0o600, now);
                 let ino = inode.ino;
@@ -221,7 +233,9 @@ impl FileSystem for Mount {
     fn names(&self, dir: u64) -> Result<Vec<Vec<u8>>> {
         let state = self.call()?;
         let children = state.files.children(self.file(dir)?.ino);
-        Ok(children.map(|(name, _)| name.1.clone()).collect())
+        let names: Vec<_> = children.map(|(name, _)| name.1.clone()).collect();
+        self.listed.fetch_add(names.len() as u64, Ordering::Relaxed);
+        Ok(names)
     }
 
     fn read(&self, file: u64, at: u64, buffer: &mut [u8]) -> Result<usize> {
@@ -294,6 +308,7 @@ impl FileSystem for Mount {
         if found.is_some() {
             return Err(Errno::EXIST);
         }
+        state.habits.check_name(&name.1)?;
         let now = state.tick();
         let inode = state.new_inode(Kind::Dir, mode.as_raw_mode(), now);
         state.apply(Op::Make(name, inode));
@@ -309,6 +324,7 @@ impl FileSystem for Mount {
         if found.is_some() {
             return Err(Errno::EXIST);
         }
+        state.habits.check_name(&name.1)?;
         let now = state.tick();
         let inode = state.new_inode(Kind::Link(target.to_vec()), 0, now);
         state.apply(Op::Make(name, inode));
@@ -331,13 +347,14 @@ impl FileSystem for Mount {
             self.pause(to.0, to.1)?;
         }
         let mut state = self.call()?;
-        let new = to.1.to_vec();
+        let new = state.habits.stored(to.1);
         let (from, moved) = self.look(&state, from.0, from.1)?;
         let (mut to, there) = self.look(&state, to.0, to.1)?;
         if !flags.is_empty() && !state.habits.renames_with_care {
             return Err(Errno::INVAL);
         }
         let moved = moved.ok_or(Errno::NOENT)?;
+        state.habits.check_name(&new)?;
         if moved.is_dir() && state.files.is_within(to.0, moved.ino) {
             return Err(Errno::INVAL);
         }
@@ -380,6 +397,7 @@ impl FileSystem for Mount {
         if !state.habits.has_names || found.is_dir() {
             return Err(Errno::PERM);
         }
+        state.habits.check_name(&to.1)?;
         state.apply(Op::AddName(to, found.ino));
         Ok(())
     }

@@ -6,6 +6,7 @@ use p2p_sync_core::lock::Resource;
 use p2p_sync_core::rel_path::RelPath;
 
 use super::{Event, World};
+use crate::sim::disk::Habits;
 
 /// Between two looks at one device.
 const LOOK_EVERY_MS: u64 = 3 * 60_000;
@@ -15,7 +16,9 @@ const LOOKS: u64 = 6;
 impl World {
     /// After the healing each user looks now and then, one after the other: two who do the same at a time make new trouble.
     pub(super) fn expect_respelling(&mut self) {
-        if self.devices.iter().all(|each| each.disk.habits().minds_case) {
+        // On the disks of scripted tests, the script resolves collisions.
+        let collides = |habits: Habits| !habits.minds_case && Habits::ALL.contains(&habits.name());
+        if !self.devices.iter().any(|each| collides(each.disk.habits())) {
             return;
         }
         let count = self.devices.len() as u64;

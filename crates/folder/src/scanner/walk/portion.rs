@@ -41,11 +41,14 @@ impl Walk<'_> {
         let one_by_one = synced.is_one_by_one().then_some(disk);
         let (in_use, checksums) = (&self.scanner.in_use, &self.scanner.checksums);
         let mut hashed = hash_all(root, &to_hash, in_use, checksums, self.stop, one_by_one).into_iter();
+        // From here on, spellings come from listings that are newer than everything read for this part.
+        let listed_since = root.volume().ignores_case.then(|| self.scanner.now());
+        root.forget_listings();
         let mut changes = Vec::with_capacity(part.len());
         for found in part {
             match found {
                 Found::Ready(change) if change.after.is_some() => changes.push(change),
-                Found::Ready(change) => changes.extend(self.verify_deletion(change)),
+                Found::Ready(change) => changes.extend(self.verify_deletion(change, listed_since)),
                 Found::Hash(path, installed) => {
                     let hashed = hashed.next().unwrap_or(Hashed::Unstable);
                     if one_by_one.is_some() && matches!(hashed, Hashed::Stable(..)) {
@@ -63,6 +66,9 @@ impl Walk<'_> {
         }
         if self.stopped() {
             return Ok(());
+        }
+        if listed_since.is_some() {
+            changes.retain(|change| self.verify_spelling(change));
         }
         for (path, why) in disk.make_durable(root, &mut changes, &synced) {
             self.not_durable(path, why.as_deref());
@@ -82,8 +88,21 @@ impl Walk<'_> {
         self.report.retry.push(path);
     }
 
-    fn verify_deletion(&mut self, mut change: LocalChange) -> Option<LocalChange> {
-        change.seen_at = self.scanner.now();
+    /// Returns `false` if what was read may belong to an entry with another spelling.
+    fn verify_spelling(&mut self, change: &LocalChange) -> bool {
+        let is_exact = change.after.is_none() || matches!(self.scanner.root.lstat(&change.path), Ok(Some(_)));
+        if !is_exact {
+            self.report.retry.push(change.path.clone());
+        }
+        is_exact
+    }
+
+    fn verify_deletion(
+        &mut self,
+        mut change: LocalChange,
+        listed_since: Option<BootInstant>,
+    ) -> Option<LocalChange> {
+        change.seen_at = listed_since.unwrap_or_else(|| self.scanner.now());
         match self.scanner.root.lstat(&change.path) {
             Ok(None) => return Some(change),
             Ok(Some(_)) => self.report.retry.push(change.path),
