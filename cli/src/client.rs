@@ -69,10 +69,11 @@ impl Environment {
             runtime_directory: None,
             xdg_runtime_dir: dir("XDG_RUNTIME_DIR"),
             temp_dir: dir("TMPDIR").unwrap_or_else(|| PathBuf::from("/tmp")),
-            uid: rustix::process::geteuid().as_raw(),
+            uid: p2p_sync_platform::users::user_id(),
         };
         // A directory that was deleted, perhaps by another device, still tells which folder is meant.
-        let current_dir = std::env::current_dir().or_else(|_| std::fs::read_link("/proc/self/cwd"));
+        let current_dir =
+            std::env::current_dir().or_else(|_| p2p_sync_platform::process::deleted_current_dir());
         let current_dir = current_dir.unwrap_or_else(|_| PathBuf::from("/"));
         Self {
             runtime,

@@ -5,8 +5,7 @@
 //! breaks between words, and never inside a word, quotes, a path or a suggested command: those overflow
 //! instead, so that they can be copied.
 
-use std::os::fd::AsFd;
-
+use p2p_sync_platform::ext::AsFd;
 use textwrap::core::display_width;
 
 /// The width that tables aim for, and that of a terminal that reports none.
@@ -18,7 +17,7 @@ const PROGRAMS: [&str; 5] = ["syncctl", "p2p_sync_daemon", "sudo", "systemctl", 
 
 /// Returns the width of a terminal; `None` for a file or pipe.
 pub(crate) fn terminal_width(output: impl AsFd) -> Option<usize> {
-    Some(match rustix::termios::tcgetwinsize(output).ok()?.ws_col {
+    Some(match p2p_sync_platform::terminal::size(output)?.0 {
         0 => WIDTH,
         columns => usize::from(columns).max(40),
     })

@@ -20,13 +20,13 @@ mod tests;
 
 use std::ffi::OsString;
 use std::io::{BufRead, IsTerminal as _, Write};
-use std::os::fd::{AsFd as _, BorrowedFd};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::error::ErrorKind;
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _};
+use p2p_sync_platform::ext::{AsFd as _, BorrowedFd};
 use tokio::time::Instant;
 
 use crate::args::{

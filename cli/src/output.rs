@@ -2,12 +2,12 @@
 
 use std::fmt::Write as _;
 use std::io::{self, Write};
-use std::os::fd::BorrowedFd;
 use std::time::Duration;
 
+use p2p_sync_platform::ext::BorrowedFd;
+use p2p_sync_platform::terminal::is_reader_gone;
 pub(crate) use p2p_sync_proto::words::{counted, escape, number, short, size, span};
 use p2p_sync_proto::words::{escape_line, is_unprintable};
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde::{Serialize, Serializer};
 
 use crate::exit::{Exit, Failure};
@@ -79,11 +79,7 @@ impl Output<'_> {
     /// Returns whether the reader has closed the pipe, without writing: `watch | head -1` must end though nothing
     /// more happens.
     pub(crate) fn reader_gone(&self) -> bool {
-        let Some(pipe) = &self.pipe else {
-            return false;
-        };
-        let mut fds = [PollFd::new(pipe, PollFlags::empty())];
-        poll(&mut fds, Some(&Timespec::default())).is_ok() && fds[0].revents().contains(PollFlags::ERR)
+        self.pipe.as_ref().is_some_and(is_reader_gone)
     }
 
     /// Returns the next message of a stream; fails with [`Stop::ReaderGone`] once the output has no reader.

@@ -39,12 +39,12 @@ mod tests;
 
 use std::fs::{File, OpenOptions, Permissions};
 use std::io;
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use p2p_sync_core::engine::{BatchNo, Recovered};
 use p2p_sync_core::ids::DeviceId;
+use p2p_sync_platform::ext::{OpenOptionsExt, PermissionsExt};
 use rusqlite::Connection;
 
 use lock::LockFile;

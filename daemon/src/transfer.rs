@@ -32,7 +32,6 @@ mod wire;
 mod tests;
 
 use std::fmt;
-use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -42,6 +41,7 @@ use p2p_sync_core::content::Manifest;
 use p2p_sync_core::ids::{ContentHash, DeviceId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Installed;
+use p2p_sync_platform::ext::FileExt;
 
 pub(crate) use fetcher::reader::{ChunkId, ChunkReader};
 pub use fetcher::{FetchEvent, FetchHandle, FetchTiming, Fetcher};

@@ -26,18 +26,16 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Instant, SystemTime};
 
-use notify::{Config, Event, EventKindMask, INotifyWatcher, RecursiveMode, Watcher};
+use notify::Event;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::time::BootInstant;
+use p2p_sync_platform::watch::{DirWatcher, Mark};
 use tokio::sync::Notify;
 
-use self::catching_up::{CatchingUp, Mark};
+use self::catching_up::CatchingUp;
 use self::coalesce::Coalescer;
 pub(crate) use self::coalesce::GONE_DELAY;
 use self::recent::Recent;
-
-/// What the kernel is to report. Without opens: each would wake a thread, and a backup or a search would overflow its queue.
-const REPORTED: EventKindMask = EventKindMask::CORE.union(EventKindMask::ACCESS_CLOSE);
 
 /// Something that may have changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -56,7 +54,7 @@ pub struct FileWatcher {
     root: PathBuf,
     shared: Arc<Shared>,
     /// `None` while the kernel gives none.
-    inotify: Arc<Mutex<Option<INotifyWatcher>>>,
+    watcher: Arc<Mutex<Option<DirWatcher>>>,
     mark: Arc<Option<Mark>>,
 }
 
@@ -122,7 +120,7 @@ impl FileWatcher {
         let watcher = Self {
             root: root.to_owned(),
             shared: Arc::clone(&shared),
-            inotify: Arc::default(),
+            watcher: Arc::default(),
             mark: Arc::new(Mark::new()),
         };
         watcher.connect();
@@ -137,25 +135,22 @@ impl FileWatcher {
 
     /// Asks the kernel for an inotify instance if there is none.
     fn connect(&self) {
-        let mut inotify = self.inotify.lock().unwrap_or_else(PoisonError::into_inner);
-        if inotify.is_some() {
+        let mut watcher = self.watcher.lock().unwrap_or_else(PoisonError::into_inner);
+        if watcher.is_some() {
             return;
         }
         let (into, base) = (Arc::clone(&self.shared), self.root.clone());
         let handler = move |event: notify::Result<Event>| into.take(event, &base);
-        let config = Config::default()
-            .with_follow_symlinks(false)
-            .with_event_kinds(REPORTED);
-        let mut made = INotifyWatcher::new(handler, config);
+        let mut made = DirWatcher::new(handler);
         let mark = self.mark.as_ref().as_ref().map(|mark| &mark.path);
         let mark = mark.filter(|path| {
             let made = made.as_mut();
-            made.is_ok_and(|inotify| inotify.watch(path, RecursiveMode::NonRecursive).is_ok())
+            made.is_ok_and(|watcher| watcher.watch(path).is_ok())
         });
         let mut state = self.shared.lock();
         state.mark = mark.cloned();
         state.missing = made.as_ref().err().map(ToString::to_string);
-        *inotify = made.ok();
+        *watcher = made.ok();
     }
 
     /// Asks for [`Hint::CaughtUp`]. Returns whether there will be one: nothing is hinted at where nothing is watched.

@@ -1,7 +1,6 @@
 //! Expands `~` where no shell has done so, as in `--sync-dir=~/Sync` or `path = "~/Sync"` in a configuration file.
 
 use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Component, Path, PathBuf};
 
 /// What people write for their home directory.
@@ -29,7 +28,7 @@ pub fn expand(path: &Path, home: Option<&Path>, current_dir: &Path) -> Result<Pa
             home.join(rest)
         });
     }
-    if first.as_bytes().starts_with(b"~") && current_dir.join(first).symlink_metadata().is_err() {
+    if first.as_encoded_bytes().starts_with(b"~") && current_dir.join(first).symlink_metadata().is_err() {
         let (shown, first) = (path.display(), first.display());
         return Err(format!(
             "{shown}: ~USER is not supported; use the full path, or ./{first} for a file with that name"

@@ -49,8 +49,7 @@ impl RuntimeEnv {
 /// and sockets.
 #[must_use]
 pub fn folder_hash(real_path: &Path) -> String {
-    use std::os::unix::ffi::OsStrExt as _;
-    let digest = Sha256::digest(real_path.as_os_str().as_bytes());
+    let digest = Sha256::digest(real_path.as_os_str().as_encoded_bytes());
     data_encoding::HEXLOWER.encode(&digest[..8])
 }
 

@@ -9,9 +9,10 @@ use serde_json::Value;
 use crate::source::{self, none};
 
 /// The crates of the project and which of them each may depend on.
-const CRATE_ARROWS: [(&str, &[&str]); 9] = [
+const CRATE_ARROWS: [(&str, &[&str]); 10] = [
     ("p2p_sync_core", &["p2p_sync_texts"]),
-    ("p2p_sync_folder", &["p2p_sync_core"]),
+    ("p2p_sync_folder", &["p2p_sync_core", "p2p_sync_platform"]),
+    ("p2p_sync_platform", &[]),
     ("p2p_sync_manual", &[]),
     ("p2p_sync_texts", &[]),
     ("p2p_sync_proto", &[]),
@@ -23,6 +24,7 @@ const CRATE_ARROWS: [(&str, &[&str]); 9] = [
             "p2p_sync_folder",
             "p2p_sync_item_messages",
             "p2p_sync_manual",
+            "p2p_sync_platform",
             "p2p_sync_proto",
             "p2p_sync_texts",
         ],
@@ -33,6 +35,7 @@ const CRATE_ARROWS: [(&str, &[&str]); 9] = [
             "p2p_sync_core",
             "p2p_sync_item_messages",
             "p2p_sync_manual",
+            "p2p_sync_platform",
             "p2p_sync_proto",
             "p2p_sync_texts",
         ],
@@ -45,6 +48,7 @@ const CRATE_ARROWS: [(&str, &[&str]); 9] = [
             "p2p_sync_folder",
             "p2p_sync_item_messages",
             "p2p_sync_manual",
+            "p2p_sync_platform",
             "p2p_sync_proto",
             "p2p_sync_texts",
             "syncctl",

@@ -4,6 +4,7 @@
 mod engine;
 mod layering;
 mod manifests;
+mod platform;
 mod sizes;
 mod source;
 mod text;

@@ -5,11 +5,10 @@
 
 use std::ffi::OsString;
 use std::io;
-use std::os::unix::ffi::OsStringExt as _;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use p2p_sync_platform::ext::{MetadataExt as _, OsStringExt as _};
 use p2p_sync_proto::socket_path::{COMMON_NAME, failure_name, folder_socket_name, real_path};
 use p2p_sync_proto::v1;
 use tokio::time::Instant;

@@ -1,10 +1,10 @@
 //! Chooses one of a daemon's folders, and names it in every request.
 
 use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 use std::time::Duration;
 
+use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::{FOLDER_METADATA, reason, v1};
 use tonic::metadata::AsciiMetadataValue;
 use tonic::service::Interceptor;

@@ -1,9 +1,9 @@
 //! `syncctl folder`, and `syncctl join --path`.
 
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 use std::time::Duration;
 
+use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::socket_path::real_path;
 use p2p_sync_proto::v1;
 use serde::Serialize;

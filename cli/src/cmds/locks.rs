@@ -1,9 +1,9 @@
 //! `syncctl lock`, `unlock` and `locks`.
 
 use std::ffi::OsString;
-use std::os::unix::ffi::OsStrExt as _;
 use std::time::{Duration, SystemTime};
 
+use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::v1;
 use serde::Serialize;
 

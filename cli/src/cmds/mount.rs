@@ -7,11 +7,11 @@ mod filesystem;
 mod inodes;
 
 use std::io;
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use fuser::{Config, MountOption};
+use p2p_sync_platform::ext::OsStrExt as _;
 use serde::Serialize;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, oneshot};

@@ -1,10 +1,10 @@
 //! `syncctl open`: opens the web UI.
 
 use std::io;
-use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use p2p_sync_platform::ext::CommandExt as _;
 use p2p_sync_proto::v1::page_service_client::PageServiceClient;
 use p2p_sync_proto::{reason, v1};
 use serde::Serialize;

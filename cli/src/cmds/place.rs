@@ -5,9 +5,9 @@
 //! it).
 
 use std::ffi::{OsStr, OsString};
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Component, Path, PathBuf};
 
+use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::socket_path::real_path;
 
 use crate::Session;

@@ -3,11 +3,10 @@
 use std::ffi::OsString;
 use std::fs::{self, File, FileTimes, OpenOptions, Permissions};
 use std::io::{self, Write};
-use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
+use p2p_sync_platform::ext::{OpenOptionsExt as _, OsStrExt as _, PermissionsExt as _};
 use p2p_sync_proto::v1::read_version_response::Part;
 use p2p_sync_proto::{reason, v1};
 use serde::Serialize;
@@ -290,7 +289,7 @@ impl<'p> Target<'p> {
             }
             v1::VersionKind::Link => {
                 let text = std::ffi::OsStr::from_bytes(&version.target);
-                std::os::unix::fs::symlink(text, path).map(|()| None)
+                p2p_sync_platform::ext::symlink(text, path).map(|()| None)
             }
             v1::VersionKind::Unspecified | v1::VersionKind::Directory | v1::VersionKind::Deleted => {
                 let text = "Cannot use --output: this version is a directory or a deletion";

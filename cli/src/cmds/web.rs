@@ -2,9 +2,9 @@
 
 use std::io::{self, Read as _};
 
+use p2p_sync_platform::terminal::HiddenInput;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::web_service_client::WebServiceClient;
-use rustix::termios::{self, LocalModes, OptionalActions, SpecialCodeIndex, Termios};
 use serde::Serialize;
 
 use crate::args::WebCommand;
@@ -139,7 +139,7 @@ fn read_password(session: &mut Session<'_>) -> Result<String, Failure> {
         reader.read_to_end(&mut bytes).map_err(unreadable)?;
         return decode(&bytes);
     }
-    let _hidden = HiddenInput::start().map_err(unreadable)?;
+    let _hidden = HiddenInput::start(INTERRUPT).map_err(unreadable)?;
     let mut ask = |prompt: &str| {
         // Nothing is left to do if stderr is gone.
         let _ = write!(session.err, "{prompt}").and_then(|()| session.err.flush());
@@ -179,27 +179,6 @@ fn decode(bytes: &[u8]) -> Result<String, Failure> {
         .trim_start_matches('\u{feff}')
         .trim_matches(['\r', '\n'])
         .to_owned())
-}
-
-/// Turns the terminal's echo off until it is dropped. Ctrl-C ends the line instead of the process, which would leave echo off.
-struct HiddenInput(Termios);
-
-impl HiddenInput {
-    fn start() -> io::Result<Self> {
-        let before = termios::tcgetattr(io::stdin())?;
-        let mut hidden = before.clone();
-        hidden.local_modes.remove(LocalModes::ECHO | LocalModes::ISIG);
-        hidden.special_codes[SpecialCodeIndex::VEOL] = INTERRUPT;
-        termios::tcsetattr(io::stdin(), OptionalActions::Now, &hidden)?;
-        Ok(Self(before))
-    }
-}
-
-impl Drop for HiddenInput {
-    fn drop(&mut self) {
-        // It fails only if the terminal is gone.
-        let _ = termios::tcsetattr(io::stdin(), OptionalActions::Now, &self.0);
-    }
 }
 
 #[cfg(test)]

@@ -3,15 +3,13 @@
 use std::time::SystemTime;
 
 use p2p_sync_core::time::{BootInstant, Now};
-use rustix::time::{ClockId, clock_gettime};
+use p2p_sync_platform::clock::since_boot;
 
 /// Returns the current time: the time since boot, which includes suspended time so that deadlines stay valid while a laptop is
 /// closed, and the wall clock.
 #[must_use]
 pub fn now() -> Now {
-    let boot = clock_gettime(ClockId::Boottime);
-    let ms =
-        u64::try_from(boot.tv_sec).unwrap_or(0) * 1000 + u64::try_from(boot.tv_nsec).unwrap_or(0) / 1_000_000;
+    let ms = u64::try_from(since_boot().as_millis()).unwrap_or(u64::MAX);
     Now {
         boot: BootInstant::from_millis(ms),
         wall_ms: wall_ms(SystemTime::now()),

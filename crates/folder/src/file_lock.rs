@@ -3,8 +3,7 @@
 use std::fs::File;
 use std::io;
 
-use rustix::fs::{FlockOperation, flock};
-use rustix::io::Errno;
+use p2p_sync_platform::locks;
 
 /// Holds the lock of a file while it lives. The kernel drops it when the process ends, however that ends.
 #[derive(Debug)]
@@ -16,11 +15,12 @@ impl FileLock {
     /// # Errors
     /// If the file system has no locks.
     pub fn acquire(file: File) -> io::Result<Option<Self>> {
-        match flock(&file, FlockOperation::NonBlockingLockExclusive) {
-            Ok(()) => Ok(Some(Self(file))),
-            Err(Errno::WOULDBLOCK) => Ok(None),
-            Err(errno) => Err(errno.into()),
-        }
+        // A `FileLock` must not be created and dropped, which would unlock.
+        Ok(if locks::try_lock(&file)? {
+            Some(Self(file))
+        } else {
+            None
+        })
     }
 }
 
@@ -28,7 +28,7 @@ impl Drop for FileLock {
     /// Closing the file is not enough: a program that is being started has the descriptor, too, until its first instruction.
     fn drop(&mut self) {
         // Nothing can be done about an error, and the end of the process unlocks as well.
-        let _ = flock(&self.0, FlockOperation::Unlock);
+        let _ = locks::unlock(&self.0);
     }
 }
 

@@ -7,13 +7,13 @@ pub(crate) mod snapshots;
 pub(crate) mod wal;
 
 use std::io;
-use std::os::unix::fs::FileExt as _;
 
 use p2p_sync_core::file_set::Role;
 use p2p_sync_core::file_set::git::GitDir;
 use p2p_sync_core::file_set::sqlite::{MAGIC, Sidecar, is_blank, is_database_size};
 use p2p_sync_core::rel_path::RelPath;
-use rustix::fs::FileType;
+use p2p_sync_platform::ext::FileExt as _;
+use p2p_sync_platform::fs::FileType;
 
 pub use self::snapshots::find_snapshot;
 use crate::vfs::{Handle, Root};

@@ -6,9 +6,10 @@
 use std::collections::BTreeSet;
 use std::fmt;
 use std::io;
-use std::os::fd::AsFd;
 use std::sync::{Arc, PoisonError, RwLock, RwLockWriteGuard};
 use std::task::Waker;
+
+use p2p_sync_platform::ext::AsFd;
 
 /// The maximum of the default reserve: 1% of a large disk would be more than users want to leave unused.
 const DEFAULT_MOST: u64 = 1 << 30;
@@ -98,9 +99,8 @@ impl Reserve {
 /// Returns the total and the free bytes of an open file's file system; `None` if it does not report them, which some indicate by
 /// zero.
 pub fn size_of(on: impl AsFd) -> Option<(u64, u64)> {
-    let stat = rustix::fs::fstatvfs(on).ok()?;
-    let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
-    (stat.f_blocks > 0).then(|| (bytes(stat.f_blocks), bytes(stat.f_bavail)))
+    let space = p2p_sync_platform::fs::space(on).ok()?;
+    (space.total > 0).then_some((space.total, space.available))
 }
 
 /// A reserve that can be changed while it is in use.

@@ -19,7 +19,6 @@ mod whole_dir;
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Read as _};
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -28,6 +27,7 @@ use ignore::gitignore::{Gitignore, GitignoreBuilder, Glob};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::ignore::{FILE_MAX, IgnoreRules, MovedPattern};
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_platform::ext::OsStrExt as _;
 
 use self::built_in::BUILT_IN;
 pub use self::edit::change;

@@ -5,13 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_platform::ext::OsStrExt;
 
 /// The time after which a path in use is recorded for recovery after a crash; most files are read and installed in less.
 const LASTING: Duration = Duration::from_secs(1);

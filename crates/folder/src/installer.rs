@@ -44,7 +44,7 @@ use p2p_sync_core::engine::{InstallJob, InstallOutcome, InstallResult, OwnLogSiz
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Fingerprint;
-use rustix::fs::FileType;
+use p2p_sync_platform::fs::FileType;
 
 pub use self::displaced::Displaced;
 use self::displaced::{Collisions, Watched};
@@ -355,7 +355,7 @@ impl Installer {
         let hex = content.to_hex();
         for name in [format!("{hex}.part"), hex] {
             match self.own.tmp.remove(&name) {
-                Ok(()) | Err(rustix::io::Errno::NOENT) => {}
+                Ok(()) | Err(p2p_sync_platform::Errno::NOENT) => {}
                 Err(error) => {
                     let path = self.root.path().join(".p2p-sync/tmp").join(name);
                     return Err(PathError::of("remove", path)(error).into());

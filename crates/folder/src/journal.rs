@@ -23,13 +23,13 @@ mod stamp;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::io::Read;
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use p2p_sync_core::rel_path::OWN_DIR;
-use rustix::fs::{Mode, OFlags};
-use rustix::io::Errno;
+use p2p_sync_platform::Errno;
+use p2p_sync_platform::ext::OsStrExt;
+use p2p_sync_platform::fs::{Mode, OFlags};
 
 pub use self::activity::{MAX_IN_USE, MAX_IN_USE_BYTES};
 pub use self::own_log::OwnLog;
@@ -131,7 +131,7 @@ impl JournalService {
         let dir = open_own_dir(root, &dir_path)?;
         let lock = lock_folder(&dir, &dir_path, root.path())?;
         let bytes = read_journal(&dir, &dir_path)?;
-        let boot_id = read_boot_id();
+        let boot_id = p2p_sync_platform::clock::boot_id();
         let (found, replay) = replay(bytes.as_deref(), boot_id);
         let stamp = Stamp::after(found.stamps.last(), &dir)?;
         let mut first_tx = [0; 8];
@@ -456,14 +456,6 @@ fn open_journal(dir: &Handle, dir_path: &Path, good_len: u64) -> Result<Handle, 
 
 fn sync_dir(dir: &Handle, path: &Path) -> Result<(), JournalError> {
     Ok(dir.sync_if_it_can().map_err(PathError::of("sync", path))?)
-}
-
-/// Returns the kernel's id of this boot; zeros if it is not available.
-fn read_boot_id() -> [u8; 16] {
-    let text = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
-    let hex: String = text.chars().filter(char::is_ascii_hexdigit).collect();
-    let bytes = data_encoding::HEXLOWER.decode(hex.as_bytes()).unwrap_or_default();
-    bytes.try_into().unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -3,7 +3,6 @@
 //! so that the same code runs on the simulator's disks, which lose power and have unusual properties. This crate does not depend
 //! on the network, the store or an async runtime.
 
-pub mod acl;
 pub mod checksums;
 pub mod clock;
 pub mod file_lock;
@@ -21,6 +20,8 @@ pub mod scrub;
 pub mod vfs;
 pub mod volume;
 pub mod word_file;
+
+pub use p2p_sync_platform::acl;
 
 /// Formats an error and its causes on one line, the outermost first.
 #[must_use]

@@ -2,13 +2,13 @@
 //! access goes through [`crate::vfs`].
 
 use std::io;
-use std::os::fd::{AsFd, OwnedFd};
 use std::path::{Path, PathBuf};
 
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Fingerprint;
-use rustix::fs::{AtFlags, FileType, Stat};
-use rustix::io::Errno;
+use p2p_sync_platform::Errno;
+use p2p_sync_platform::ext::{AsFd, OwnedFd};
+use p2p_sync_platform::fs::{FileType, RawStat as Stat, raw_stat_at, status_of};
 
 use crate::vfs::{Handle, Root, read_stat};
 pub use crate::vfs::{Modes, PathError, ROOT_ID, ROOT_ID_LEN, is_dir_fingerprint};
@@ -55,7 +55,7 @@ impl RootDir {
     /// Returns whether a directory is on the same file system as the folder.
     #[must_use]
     pub fn same_device(&self, stat: &Stat) -> bool {
-        self.root.same_device(&read_stat(stat))
+        self.root.same_device(&read_stat(&status_of(stat)))
     }
 
     /// Opens a directory of the folder; `None` is the folder itself.
@@ -121,7 +121,7 @@ fn owned(file: Handle) -> io::Result<OwnedFd> {
 /// # Errors
 /// As `fstatat`, ENOENT excepted.
 pub fn lstat_at(dir: impl AsFd, name: &[u8]) -> io::Result<Option<Stat>> {
-    match rustix::fs::statat(dir, name, AtFlags::SYMLINK_NOFOLLOW) {
+    match raw_stat_at(dir, name) {
         Ok(stat) => Ok(Some(stat)),
         Err(Errno::NOENT) => Ok(None),
         Err(e) => Err(e.into()),
@@ -131,13 +131,13 @@ pub fn lstat_at(dir: impl AsFd, name: &[u8]) -> io::Result<Option<Stat>> {
 /// Returns whether this is a directory.
 #[must_use]
 pub fn is_dir(stat: &Stat) -> bool {
-    FileType::from_raw_mode(stat.st_mode) == FileType::Directory
+    FileType::from_raw_mode(status_of(stat).mode) == FileType::Directory
 }
 
 /// Returns the fingerprint of a result of `lstat`.
 #[must_use]
 pub fn fingerprint_of(stat: &Stat) -> Fingerprint {
-    read_stat(stat).fingerprint()
+    read_stat(&status_of(stat)).fingerprint()
 }
 
 #[doc(hidden)]

@@ -2,7 +2,6 @@
 
 use std::io;
 use std::num::NonZeroU64;
-use std::os::unix::fs::FileExt as _;
 use std::sync::Arc;
 
 use p2p_sync_core::content::{CHUNK_SIZE, Manifest, ManifestHasher};
@@ -10,8 +9,8 @@ use p2p_sync_core::engine::Observed;
 use p2p_sync_core::engine::scrub::{Check, Timestamps};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Installed, Node};
-use rustix::fs::Advice;
-use rustix::io::Errno;
+use p2p_sync_platform::Errno;
+use p2p_sync_platform::ext::FileExt as _;
 
 use crate::vfs::{Handle, Root};
 
@@ -115,6 +114,6 @@ fn hash(file: &Handle, size: u64, may_go_on: &mut dyn FnMut() -> bool) -> io::Re
 /// Drops clean pages from the page cache, where the file system allows it.
 fn evict(file: &Handle, offset: u64, len: Option<NonZeroU64>) {
     if let Some(fd) = file.kernel() {
-        let _ = rustix::fs::fadvise(fd, offset, len, Advice::DontNeed);
+        let _ = p2p_sync_platform::fs::evict(fd, offset, len);
     }
 }

@@ -10,18 +10,17 @@ pub(crate) mod times;
 
 use std::fs::File;
 use std::io;
-use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant, SystemTime};
 
 use p2p_sync_core::time::Now;
-use rustix::fs::{AtFlags, Dir, Mode, OFlags, RenameFlags, Timespec, Timestamps};
-use rustix::io::Errno;
+use p2p_sync_platform::Errno;
+use p2p_sync_platform::ext::{AsFd, BorrowedFd, OwnedFd};
+use p2p_sync_platform::fs::{self, AtFlags, Mode, OFlags, RenameFlags};
 
 pub(crate) use self::root::{MOUNTED, is_listed, is_locked, lacks_resources, lstat_at};
 pub use self::root::{Modes, PathError, ROOT_ID, ROOT_ID_LEN, Root, is_dir_fingerprint};
-use self::times::SECOND;
 use crate::clock;
 
 /// Flags added to every open: links are not followed, and descriptors are not inherited by other programs.
@@ -213,9 +212,7 @@ impl Handle {
     /// Opens a name in this directory.
     pub(crate) fn open(&self, name: impl AsRef<[u8]>, flags: OFlags) -> Result<Self, Errno> {
         match &self.0 {
-            Inner::Kernel(dir) => {
-                Ok(rustix::fs::openat(dir, name.as_ref(), flags | ALWAYS, OWN_FILE)?.into())
-            }
+            Inner::Kernel(dir) => Ok(fs::open_at(dir, name, flags | ALWAYS, OWN_FILE)?.into()),
             Inner::Other(Opened { disk, file, .. }) => {
                 let opened = disk.open(*file, name.as_ref(), flags | ALWAYS)?;
                 Ok(Self::of(Arc::clone(disk), opened))
@@ -236,10 +233,7 @@ impl Handle {
     /// Opens a file for reading that was opened with `O_PATH` and has this mode, even if its owner has no read permission yet.
     pub(crate) fn open_for_owner(&self, mode: Mode) -> Result<Self, Errno> {
         let pinned = self.kernel().ok_or(Errno::ACCESS)?;
-        let link = format!("/proc/self/fd/{}", pinned.as_raw_fd());
-        rustix::fs::chmod(&link, mode | Mode::RUSR)?;
-        let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
-        Ok(rustix::fs::open(&link, flags, Mode::empty())?.into())
+        Ok(fs::open_for_owner(pinned, mode)?.into())
     }
 
     /// Opens the same file or directory again.
@@ -252,17 +246,14 @@ impl Handle {
 
     pub(crate) fn stat(&self) -> Result<Stat, Errno> {
         match &self.0 {
-            Inner::Kernel(file) => Ok(read_stat(&rustix::fs::fstat(file)?)),
+            Inner::Kernel(file) => Ok(read_stat(&fs::stat(file)?)),
             Inner::Other(Opened { disk, file, .. }) => disk.stat(*file),
         }
     }
 
     pub(crate) fn stat_at(&self, name: &[u8]) -> Result<Stat, Errno> {
         match &self.0 {
-            Inner::Kernel(dir) => {
-                let stat = rustix::fs::statat(dir, name, AtFlags::SYMLINK_NOFOLLOW)?;
-                Ok(read_stat(&stat))
-            }
+            Inner::Kernel(dir) => Ok(read_stat(&fs::stat_at(dir, name)?)),
             Inner::Other(Opened { disk, file, .. }) => disk.stat_at(*file, name),
         }
     }
@@ -276,20 +267,12 @@ impl Handle {
             Inner::Kernel(dir) => dir,
             Inner::Other(Opened { disk, file, .. }) => return Ok(disk.names(*file)?),
         };
-        let mut names = Vec::new();
-        for entry in Dir::read_from(dir)? {
-            let entry = entry?;
-            let name = entry.file_name().to_bytes();
-            if name != b"." && name != b".." {
-                names.push(name.to_vec());
-            }
-        }
-        Ok(names)
+        fs::entries(dir)?.map(|entry| Ok(entry?.name)).collect()
     }
 
     pub(crate) fn truncate(&self, len: u64) -> Result<(), Errno> {
         match &self.0 {
-            Inner::Kernel(file) => rustix::fs::ftruncate(file, len),
+            Inner::Kernel(file) => fs::truncate(file, len),
             Inner::Other(Opened { disk, file, .. }) => disk.truncate(*file, len),
         }
     }
@@ -297,7 +280,7 @@ impl Handle {
     /// Makes the file, or the names in the directory, durable.
     pub(crate) fn sync(&self) -> Result<(), Errno> {
         match &self.0 {
-            Inner::Kernel(file) => rustix::fs::fsync(file),
+            Inner::Kernel(file) => fs::sync(file),
             Inner::Other(Opened { disk, file, .. }) => disk.sync(*file),
         }
     }
@@ -313,7 +296,7 @@ impl Handle {
     /// Makes the contents of the file durable.
     pub(crate) fn sync_data(&self) -> Result<(), Errno> {
         match &self.0 {
-            Inner::Kernel(file) => rustix::fs::fdatasync(file),
+            Inner::Kernel(file) => fs::sync_data(file),
             Inner::Other(Opened { disk, file, .. }) => disk.sync(*file),
         }
     }
@@ -321,28 +304,28 @@ impl Handle {
     /// Makes the whole file system durable.
     pub(crate) fn sync_all(&self) -> Result<(), Errno> {
         match &self.0 {
-            Inner::Kernel(file) => rustix::fs::syncfs(file),
+            Inner::Kernel(file) => fs::sync_file_system(file),
             Inner::Other(Opened { disk, .. }) => disk.sync_all(),
         }
     }
 
     pub(crate) fn make_dir(&self, name: &[u8], mode: Mode) -> Result<(), Errno> {
         match &self.0 {
-            Inner::Kernel(dir) => rustix::fs::mkdirat(dir, name, mode),
+            Inner::Kernel(dir) => fs::make_dir(dir, name, mode),
             Inner::Other(Opened { disk, file, .. }) => disk.make_dir(*file, name, mode),
         }
     }
 
     pub(crate) fn make_link(&self, name: &[u8], target: &[u8]) -> Result<(), Errno> {
         match &self.0 {
-            Inner::Kernel(dir) => rustix::fs::symlinkat(target, dir, name),
+            Inner::Kernel(dir) => fs::make_link(dir, name, target),
             Inner::Other(Opened { disk, file, .. }) => disk.make_link(*file, name, target),
         }
     }
 
     pub(crate) fn read_link(&self, name: &[u8]) -> Result<Vec<u8>, Errno> {
         match &self.0 {
-            Inner::Kernel(dir) => Ok(rustix::fs::readlinkat(dir, name, Vec::new())?.into_bytes()),
+            Inner::Kernel(dir) => fs::read_link(dir, name),
             Inner::Other(Opened { disk, file, .. }) => disk.read_link(*file, name),
         }
     }
@@ -366,10 +349,7 @@ impl Handle {
     ) -> Result<(), Errno> {
         let (name, new) = (name.as_ref(), new.as_ref());
         match (&self.0, &to.0) {
-            (Inner::Kernel(from), Inner::Kernel(to)) if flags.is_empty() => {
-                rustix::fs::renameat(from, name, to, new)
-            }
-            (Inner::Kernel(from), Inner::Kernel(to)) => rustix::fs::renameat_with(from, name, to, new, flags),
+            (Inner::Kernel(from), Inner::Kernel(to)) => fs::rename(from, name, to, new, flags),
             (Inner::Other(Opened { disk, file: from, .. }), Inner::Other(Opened { file: to, .. })) => {
                 disk.rename((*from, name), (*to, new), flags)
             }
@@ -380,9 +360,7 @@ impl Handle {
     /// Creates a hard link to an entry of this directory.
     pub(crate) fn add_name(&self, name: &[u8], to: &Self, new: &[u8]) -> Result<(), Errno> {
         match (&self.0, &to.0) {
-            (Inner::Kernel(from), Inner::Kernel(to)) => {
-                rustix::fs::linkat(from, name, to, new, AtFlags::empty())
-            }
+            (Inner::Kernel(from), Inner::Kernel(to)) => fs::hard_link(from, name, to, new),
             (Inner::Other(Opened { disk, file: from, .. }), Inner::Other(Opened { file: to, .. })) => {
                 disk.add_name((*from, name), (*to, new))
             }
@@ -402,14 +380,14 @@ impl Handle {
 
     fn remove_with(&self, name: &[u8], flags: AtFlags) -> Result<(), Errno> {
         match &self.0 {
-            Inner::Kernel(dir) => rustix::fs::unlinkat(dir, name, flags),
+            Inner::Kernel(dir) => fs::remove(dir, name, flags),
             Inner::Other(Opened { disk, file, .. }) => disk.remove(*file, name, flags),
         }
     }
 
     pub(crate) fn set_mode(&self, mode: Mode) -> Result<(), Errno> {
         match &self.0 {
-            Inner::Kernel(file) => rustix::fs::fchmod(file, mode),
+            Inner::Kernel(file) => fs::set_mode(file, mode),
             Inner::Other(Opened { disk, file, .. }) => disk.set_mode(*file, mode),
         }
     }
@@ -417,7 +395,7 @@ impl Handle {
     /// Sets the modification time in nanoseconds since 1970.
     pub(crate) fn set_time(&self, mtime_ns: i64) -> Result<(), Errno> {
         match &self.0 {
-            Inner::Kernel(file) => rustix::fs::futimens(file, &times(&rustix::fs::fstat(file)?, mtime_ns)),
+            Inner::Kernel(file) => fs::set_time(file, mtime_ns),
             Inner::Other(Opened { disk, file, .. }) => disk.set_time(*file, None, mtime_ns),
         }
     }
@@ -425,10 +403,7 @@ impl Handle {
     /// Sets the modification time of a link in this directory.
     pub(crate) fn set_link_time(&self, name: &[u8], mtime_ns: i64) -> Result<(), Errno> {
         match &self.0 {
-            Inner::Kernel(dir) => {
-                let link = rustix::fs::statat(dir, name, AtFlags::SYMLINK_NOFOLLOW)?;
-                rustix::fs::utimensat(dir, name, &times(&link, mtime_ns), AtFlags::SYMLINK_NOFOLLOW)
-            }
+            Inner::Kernel(dir) => fs::set_link_time(dir, name, mtime_ns),
             Inner::Other(Opened { disk, file, .. }) => disk.set_time(*file, Some(name), mtime_ns),
         }
     }
@@ -436,8 +411,7 @@ impl Handle {
     /// Returns the type number of the file system, as in `statfs`; 0 if it is not available.
     pub(crate) fn kind(&self) -> u32 {
         match &self.0 {
-            // The numbers have 32 bits, whatever the kernel's type for them is.
-            Inner::Kernel(file) => rustix::fs::fstatfs(file).map_or(0, |stat| stat.f_type as u32),
+            Inner::Kernel(file) => fs::kind(file),
             Inner::Other(Opened { disk, .. }) => disk.kind(),
         }
     }
@@ -489,35 +463,15 @@ impl Handle {
     }
 }
 
-#[allow(clippy::useless_conversion, reason = "some machines count names with 32 bits")]
-pub(crate) fn read_stat(stat: &rustix::fs::Stat) -> Stat {
+pub(crate) const fn read_stat(status: &fs::Status) -> Stat {
     Stat {
-        dev: stat.st_dev,
-        ino: stat.st_ino,
-        links: u64::from(stat.st_nlink),
-        mode: stat.st_mode,
-        size: u64::try_from(stat.st_size).unwrap_or(0),
-        mtime_ns: nanos(stat.st_mtime, stat.st_mtime_nsec),
-        ctime_ns: nanos(stat.st_ctime, stat.st_ctime_nsec),
-    }
-}
-
-fn nanos(secs: i64, nanos: impl TryInto<i64>) -> i64 {
-    secs.saturating_mul(1_000_000_000)
-        .saturating_add(nanos.try_into().unwrap_or(0))
-}
-
-/// Returns the times to set so that a file keeps its access time. It is passed explicitly instead of omitted, because FUSE file
-/// systems with libfuse 2 (`exfat-fuse`, `bindfs`) receive either both times or none, and the call succeeds in either case.
-#[allow(clippy::useless_conversion, reason = "some machines have other types")]
-fn times(now: &rustix::fs::Stat, mtime_ns: i64) -> Timestamps {
-    let timespec = |ns: i64| Timespec {
-        tv_sec: ns.div_euclid(SECOND),
-        tv_nsec: ns.rem_euclid(SECOND),
-    };
-    Timestamps {
-        last_access: timespec(nanos(now.st_atime, now.st_atime_nsec)),
-        last_modification: timespec(mtime_ns),
+        dev: status.dev,
+        ino: status.ino,
+        links: status.links,
+        mode: status.mode,
+        size: status.size,
+        mtime_ns: status.mtime_ns,
+        ctime_ns: status.ctime_ns,
     }
 }
 

@@ -4,7 +4,7 @@
 use std::io;
 
 use p2p_sync_core::rel_path::OWN_DIR;
-use rustix::fs::{Mode, OFlags};
+use p2p_sync_platform::fs::{Mode, OFlags};
 
 use crate::vfs::times::SECOND;
 use crate::vfs::{Handle, is_listed, lstat_at};
@@ -18,39 +18,6 @@ const PROBE_ALIASES: [&str; 3] = ["probe\u{37e}", "probe;.", "probe; "];
 const ODD_MODE: u32 = 0o640;
 /// A time that no clock shows, in nanoseconds: in 2001, an odd number of seconds.
 const ODD_TIME: i64 = 1_000_000_001 * SECOND;
-
-/// `statfs` numbers of file systems whose files can be changed without this kernel: on a server, by another machine, or beneath
-/// the mount.
-const SHARED: [u32; 15] = [
-    FUSE,
-    0x6969,      // NFS
-    0xff53_4d42, // CIFS
-    0xfe53_4d42, // SMB 2 and later
-    0x517b,      // SMB
-    0x0102_1997, // 9P
-    0x786f_4256, // VirtualBox
-    0x00c3_6400, // Ceph
-    0x0bd0_0bd0, // Lustre
-    0x5346_414f, // AFS
-    0x6b41_4653, // AFS of the kernel
-    0x7375_7245, // Coda
-    0x0116_1970, // GFS2
-    0x7461_636f, // OCFS2
-    0xbacb_acbc, // VMware
-];
-/// File systems served by user programs, including virtiofs.
-const FUSE: u32 = 0x6573_5546;
-/// `statfs` numbers of file systems whose inode numbers may change after a mount, or when the kernel has evicted a file from its
-/// cache.
-const RENUMBERED: [u32; 7] = [
-    FUSE,
-    0x4d44,      // FAT
-    0x2011_bab0, // exFAT
-    0xff53_4d42, // CIFS
-    0xfe53_4d42, // SMB 2 and later
-    0x517b,      // SMB
-    0x786f_4256, // VirtualBox
-];
 
 /// The properties of a file system.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -96,12 +63,12 @@ impl Volume {
     /// Returns the properties that follow from the type of an open file's file system.
     #[must_use]
     pub fn of_type(file: &Handle) -> Self {
-        let number = file.kind();
+        let traits = p2p_sync_platform::fs::traits(file.kind());
         Self {
-            is_shared: SHARED.contains(&number),
-            syncs_at_once: !SHARED.contains(&number),
-            has_link_times: number != FUSE,
-            keeps_inodes: !RENUMBERED.contains(&number),
+            is_shared: traits.is_shared,
+            syncs_at_once: !traits.is_shared,
+            has_link_times: traits.has_link_times,
+            keeps_inodes: traits.keeps_inodes,
             ..Self::default()
         }
     }

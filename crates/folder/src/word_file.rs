@@ -2,8 +2,9 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
+
+use p2p_sync_platform::ext::OpenOptionsExt;
 
 /// Reads a small file; `None` if it does not exist.
 pub fn read(path: &Path) -> io::Result<Option<String>> {

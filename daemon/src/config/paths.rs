@@ -75,8 +75,8 @@ impl Environment {
         let vars = std::env::vars_os()
             .filter_map(|(k, v)| Some((k.into_string().ok()?, v)))
             .collect();
-        let uid = rustix::process::geteuid().as_raw();
-        let host_name = rustix::system::uname().nodename().to_string_lossy().into_owned();
+        let uid = p2p_sync_platform::users::user_id();
+        let host_name = p2p_sync_platform::process::host_name();
         Ok(Self {
             vars,
             current_dir,

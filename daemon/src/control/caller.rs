@@ -7,12 +7,10 @@
 //! `SO_PEERCRED` gives the peer's user and primary group but no supplementary groups, so membership is looked
 //! up through NSS, which includes directory services such as LDAP.
 
-use std::ffi::CString;
-use std::io;
 use std::task::{Context, Poll};
 
 use futures::future::{Either, Ready, ready};
-use nix::unistd::{Gid, Group, Uid, User, getgrouplist};
+use p2p_sync_platform::users::{group_id, groups_of};
 use p2p_sync_proto::method::Method;
 use tonic::Status;
 use tonic::codegen::http::{Request, Response};
@@ -58,7 +56,7 @@ impl Access {
     #[must_use]
     pub fn current(group: Option<String>, read_only_group: Option<String>) -> Self {
         Self {
-            own_uid: rustix::process::geteuid().as_raw(),
+            own_uid: p2p_sync_platform::users::user_id(),
             group,
             read_only_group,
         }
@@ -96,30 +94,13 @@ impl Access {
     }
 }
 
-/// Returns the number of a group.
-///
-/// # Errors
-/// The group database cannot be read; no such group is `Ok(None)`.
-pub(super) fn group_id(name: &str) -> io::Result<Option<u32>> {
-    Ok(Group::from_name(name)?.map(|group| group.gid.as_raw()))
-}
-
-/// Returns the primary and supplementary groups of a user; none if the user is unknown.
-fn groups_of(uid: u32) -> io::Result<Vec<u32>> {
-    let Some(user) = User::from_uid(Uid::from_raw(uid))? else {
-        return Ok(Vec::new());
-    };
-    let groups = getgrouplist(&CString::new(user.name)?, user.gid)?;
-    Ok(groups.into_iter().map(Gid::as_raw).collect())
-}
-
 /// The user id of a web UI session that `[web] add_folders` restricts. No real user has it.
 pub(super) const RESTRICTED_SESSION: u32 = u32::MAX;
 
 /// Refuses callers other than root and the daemon's user. A member of the socket's group must not be able to share that user's
 /// other files.
 pub(crate) fn require_own_user<T>(request: &tonic::Request<T>, action: &str) -> Result<(), Status> {
-    let is_own = |caller: &Caller| caller.uid == 0 || caller.uid == rustix::process::geteuid().as_raw();
+    let is_own = |caller: &Caller| caller.uid == 0 || caller.uid == p2p_sync_platform::users::user_id();
     if request.extensions().get::<Caller>().is_some_and(is_own) {
         return Ok(());
     }
@@ -210,6 +191,7 @@ where
 
 #[cfg(test)]
 mod tests {
+    use nix::unistd::{Gid, Group, User};
     use tonic_types::StatusExt as _;
 
     use super::*;

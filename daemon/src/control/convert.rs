@@ -10,8 +10,9 @@ mod status;
 mod tests;
 mod why;
 
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
+
+use p2p_sync_platform::ext::OsStrExt as _;
 
 pub(super) use p2p_sync_item_messages::{
     path_policy, person_to_proto, policy_to_proto, role_to_proto, scopes_to_proto, time, what,

@@ -1,13 +1,13 @@
 //! RPCs for ignore rules.
 
 use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 use std::sync::Arc;
 
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::ignore_rules::{self, GROUP_FILE, IGNORE_FILE, Pattern, Place, Rules};
+use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::v1::ignore_service_server::IgnoreService;
 use p2p_sync_proto::{reason, v1};
 use tonic::{Request, Response, Status};

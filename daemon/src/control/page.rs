@@ -6,7 +6,7 @@
 //!
 //! Any local user can connect to loopback, and browsers send the cookies of 127.0.0.1 to every port, so
 //! neither the login URL nor the cookie is sufficient there. Such a session is bound to one local user, and the
-//! kernel identifies the owner of each connection (`page/owner.rs`). `page/guard.rs` and `page/origin.rs` protect against other
+//! kernel identifies the owner of each connection (`page/server.rs`). `page/guard.rs` and `page/origin.rs` protect against other
 //! sites in the same browser.
 
 mod access;
@@ -42,7 +42,6 @@ mod offers;
 mod origin;
 mod overriding;
 mod overview;
-mod owner;
 mod parts;
 mod password;
 mod query;

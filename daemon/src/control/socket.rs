@@ -9,19 +9,16 @@
 
 use std::fs::{self, DirBuilder, File, Metadata};
 use std::io;
-use std::os::fd::OwnedFd;
-use std::os::unix::fs::{DirBuilderExt as _, FileTypeExt as _, MetadataExt as _, PermissionsExt as _};
-use std::os::unix::net::UnixListener;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-use listenfd::ListenFd;
-use p2p_sync_folder::acl;
+use p2p_sync_platform::ext::{DirBuilderExt as _, FileTypeExt as _, MetadataExt as _, PermissionsExt as _};
+use p2p_sync_platform::net::{self, LocalListener};
+use p2p_sync_platform::users::group_id;
+use p2p_sync_platform::{acl, locks};
 use p2p_sync_proto::socket_path;
-use rustix::fs::{FlockOperation, Mode};
-use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 
-use super::caller::{Access, group_id};
+use super::caller::Access;
 use crate::config::paths::SocketPlace;
 
 /// The name that the socket unit gives its descriptor (`FileDescriptorName=`).
@@ -82,18 +79,11 @@ pub enum SocketError {
 /// A listening socket, and the files that are removed with it.
 #[derive(Debug)]
 pub struct ControlSocket {
-    listener: UnixListener,
+    listener: LocalListener,
     path: PathBuf,
     files: Vec<(PathBuf, u64)>,
     /// Where it was bound; `None` if systemd passed it.
     place: Option<SocketPlace>,
-}
-
-/// Takes ownership of the listener that systemd passed under the name `control`.
-fn take_passed_listener() -> io::Result<Option<UnixListener>> {
-    // `listenfd` ignores the names, and removes the variables that `sd_notify` reads.
-    let index = sd_notify::listen_fds_with_names()?.position(|(_, name)| name == ACTIVATION_NAME);
-    index.map_or(Ok(None), |index| ListenFd::from_env().take_unix_listener(index))
 }
 
 impl ControlSocket {
@@ -103,15 +93,15 @@ impl ControlSocket {
     /// [`SocketError::Activation`].
     pub fn from_systemd() -> Result<Option<Self>, SocketError> {
         // The descriptor can be taken only once, but every run of the folder asks for it.
-        static PASSED: OnceLock<io::Result<Option<UnixListener>>> = OnceLock::new();
-        let socket = match PASSED.get_or_init(take_passed_listener) {
+        static PASSED: OnceLock<io::Result<Option<LocalListener>>> = OnceLock::new();
+        let socket = match PASSED.get_or_init(|| net::take_passed_listener(ACTIVATION_NAME)) {
             Ok(passed) => passed.as_ref().map(Self::duplicate).transpose(),
             Err(error) => Err(io::Error::new(error.kind(), error.to_string())),
         };
         socket.map_err(SocketError::Activation)
     }
 
-    fn duplicate(passed: &UnixListener) -> io::Result<Self> {
+    fn duplicate(passed: &LocalListener) -> io::Result<Self> {
         let listener = passed.try_clone()?;
         let path = listener
             .local_addr()?
@@ -252,7 +242,7 @@ impl ControlSocket {
     }
 
     /// Returns the listener, ready for tokio.
-    pub(super) fn listener(&self) -> io::Result<UnixListener> {
+    pub(super) fn listener(&self) -> io::Result<LocalListener> {
         self.listener.try_clone()
     }
 
@@ -263,16 +253,16 @@ impl ControlSocket {
             });
         }
         remove_dead(path)?;
-        let fd = listen(path, if group.is_some() { 0o660 } else { 0o600 })
+        let listener = net::listen_locally(path, if group.is_some() { 0o660 } else { 0o600 }, BACKLOG)
             .map_err(|e| io_error("listen on", path, e))?;
         let socket = Self {
-            listener: UnixListener::from(fd),
+            listener,
             path: path.to_owned(),
             files: vec![(path.to_owned(), stat(path)?.ino())],
             place: None,
         };
         if let Some(gid) = group {
-            std::os::unix::fs::chown(path, None, Some(gid))
+            p2p_sync_platform::ext::chown(path, None, Some(gid))
                 .map_err(|e| io_error("change the group of", path, e))?;
             set_mode(path, 0o660)?;
         }
@@ -317,7 +307,7 @@ fn make_dir(dir: &Path, group: Option<u32>, mode: u32) -> Result<(), SocketError
         Err(e) => return Err(io_error("make", dir, e)),
     }
     if let Some(gid) = group {
-        std::os::unix::fs::chown(dir, None, Some(gid))
+        p2p_sync_platform::ext::chown(dir, None, Some(gid))
             .map_err(|e| io_error("change the group of", dir, e))?;
     }
     Ok(())
@@ -327,7 +317,7 @@ fn make_dir(dir: &Path, group: Option<u32>, mode: u32) -> Result<(), SocketError
 /// first.
 fn secure_own_dir(dir: &Path, group: Option<u32>) -> Result<(), SocketError> {
     let meta = stat(dir)?;
-    if !meta.is_dir() || meta.uid() != rustix::process::geteuid().as_raw() {
+    if !meta.is_dir() || meta.uid() != p2p_sync_platform::users::user_id() {
         return Err(SocketError::ForeignDirectory { path: dir.to_owned() });
     }
     let allowed = if group.is_some() { 0o755 } else { 0o700 };
@@ -339,7 +329,7 @@ fn secure_own_dir(dir: &Path, group: Option<u32>) -> Result<(), SocketError> {
 
 fn lock(dir: &Path) -> Result<File, SocketError> {
     let file = File::open(dir).map_err(|e| io_error("open", dir, e))?;
-    rustix::fs::flock(&file, FlockOperation::LockExclusive).map_err(|e| io_error("lock", dir, e.into()))?;
+    locks::lock(&file).map_err(|e| io_error("lock", dir, e.into()))?;
     Ok(file)
 }
 
@@ -355,41 +345,12 @@ fn remove_dead(path: &Path) -> Result<(), SocketError> {
             path: path.to_owned(),
         });
     }
-    if answers(path).map_err(|e| io_error("probe", path, e))? {
+    if net::has_listener(path).map_err(|e| io_error("probe", path, e))? {
         return Err(SocketError::InUse {
             path: path.to_owned(),
         });
     }
     fs::remove_file(path).map_err(|e| io_error("remove", path, e))
-}
-
-/// Returns whether a socket has a listener; does not wait, even if its queue is full.
-fn answers(path: &Path) -> io::Result<bool> {
-    let fd = unix_socket()?;
-    match rustix::net::connect(&fd, &SocketAddrUnix::new(path)?) {
-        Ok(()) => Ok(true),
-        Err(rustix::io::Errno::AGAIN) => Ok(true),
-        Err(rustix::io::Errno::CONNREFUSED | rustix::io::Errno::NOENT) => Ok(false),
-        Err(other) => Err(other.into()),
-    }
-}
-
-fn listen(path: &Path, mode: u32) -> io::Result<OwnedFd> {
-    let fd = unix_socket()?;
-    rustix::fs::fchmod(&fd, Mode::from_raw_mode(mode))?;
-    rustix::net::bind(&fd, &SocketAddrUnix::new(path)?)?;
-    rustix::net::listen(&fd, BACKLOG)?;
-    Ok(fd)
-}
-
-fn unix_socket() -> io::Result<OwnedFd> {
-    let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
-    Ok(rustix::net::socket_with(
-        AddressFamily::UNIX,
-        SocketType::STREAM,
-        flags,
-        None,
-    )?)
 }
 
 fn stat(path: &Path) -> Result<Metadata, SocketError> {
@@ -445,7 +406,7 @@ mod tests {
     fn a_dead_socket_is_replaced_and_a_living_one_is_not() {
         let temp = tempfile::tempdir().unwrap();
         let place = SocketPlace::Named(temp.path().join("s"));
-        drop(UnixListener::bind(temp.path().join("s")).unwrap());
+        drop(LocalListener::bind(temp.path().join("s")).unwrap());
         let living = ControlSocket::bind(&place, &alone()).unwrap();
         assert!(matches!(
             ControlSocket::bind(&place, &alone()),
@@ -509,7 +470,7 @@ mod tests {
             return;
         };
         let temp = tempfile::tempdir().unwrap();
-        let passed = UnixListener::bind(temp.path().join("s")).unwrap();
+        let passed = LocalListener::bind(temp.path().join("s")).unwrap();
         set_mode(&temp.path().join("s"), 0o600).unwrap();
         let socket = ControlSocket::duplicate(&passed).unwrap();
         let access = Access::current(None, Some("nogroup".to_owned()));
@@ -518,7 +479,7 @@ mod tests {
             Ok(()) => assert!(socket.admits("nogroup") && acl::names(socket.path(), group)),
             // The temporary directory lies on a file system without this feature.
             Err(SocketError::Io { source, .. })
-                if source.raw_os_error() == Some(rustix::io::Errno::OPNOTSUPP.raw_os_error()) => {}
+                if source.raw_os_error() == Some(p2p_sync_platform::Errno::OPNOTSUPP.raw_os_error()) => {}
             Err(e) => panic!("{e}"),
         }
     }
@@ -527,7 +488,7 @@ mod tests {
     fn a_passed_descriptor_becomes_a_listener() {
         let temp = tempfile::tempdir().unwrap();
         let path = temp.path().join("s");
-        let passed = UnixListener::bind(&path).unwrap();
+        let passed = LocalListener::bind(&path).unwrap();
         let socket = ControlSocket::duplicate(&passed).unwrap();
         drop(passed);
         assert_eq!(socket.path(), path);

@@ -201,7 +201,7 @@ pub(crate) fn make_folder_dir(path: &Path) -> Result<(), DaemonError> {
 }
 
 fn make_dir(path: &Path, mode: u32) -> Result<(), DaemonError> {
-    use std::os::unix::fs::DirBuilderExt;
+    use p2p_sync_platform::ext::DirBuilderExt;
     std::fs::DirBuilder::new()
         .recursive(true)
         .mode(mode)

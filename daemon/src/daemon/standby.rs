@@ -3,12 +3,12 @@
 use std::error::Error;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use rustix::fs::Advice;
+use p2p_sync_platform::ext::OpenOptionsExt as _;
+use p2p_sync_platform::fs::{evict, space_at};
 use tokio::sync::{broadcast, mpsc, watch};
 
 use super::{DaemonError, Options, STORE, socket};
@@ -73,8 +73,8 @@ fn probe(dir: &Path, bytes: usize) -> io::Result<()> {
     let path = dir.join("write-test");
     let _absent = fs::remove_file(&path);
     // The test must not take the last free blocks from other programs.
-    let disk = rustix::fs::statvfs(dir)?;
-    if disk.f_blocks > 0 && disk.f_bfree.saturating_mul(disk.f_frsize) < 2 * bytes as u64 {
+    let disk = space_at(dir)?;
+    if disk.total > 0 && disk.free < 2 * bytes as u64 {
         return Err(ErrorKind::StorageFull.into());
     }
     let mut file = File::options()
@@ -94,6 +94,6 @@ pub(crate) fn drop_cached_logs(options: &Options) {
         options.folder.join(".p2p-sync/journal"),
     ];
     for file in logs.iter().flat_map(File::open) {
-        let _unsupported = rustix::fs::fadvise(&file, 0, None, Advice::DontNeed);
+        let _unsupported = evict(&file, 0, None);
     }
 }

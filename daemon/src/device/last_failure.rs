@@ -2,9 +2,9 @@
 
 use std::fs::{self, File};
 use std::io::Write as _;
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
+use p2p_sync_platform::ext::{MetadataExt as _, OpenOptionsExt as _};
 use p2p_sync_proto::socket_path::failure_name;
 
 use crate::config::paths::Environment;

@@ -5,7 +5,6 @@
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use data_encoding::HEXLOWER;
@@ -13,6 +12,7 @@ use p2p_sync_core::engine::FolderMode;
 use p2p_sync_core::ids::GroupId;
 use p2p_sync_folder::file_lock::FileLock;
 use p2p_sync_folder::word_file;
+use p2p_sync_platform::ext::OpenOptionsExt as _;
 use serde::{Deserialize, Serialize};
 
 use crate::daemon::{DaemonError, make_private_dir};

@@ -1,7 +1,6 @@
 //! `FolderService`.
 
 use std::ffi::OsString;
-use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 
@@ -9,6 +8,7 @@ use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::FolderMode;
 use p2p_sync_core::ticket::Ticket;
 use p2p_sync_folder::error_chain;
+use p2p_sync_platform::ext::{OsStrExt as _, OsStringExt as _};
 use p2p_sync_proto::v1::folder_service_server::FolderService;
 use p2p_sync_proto::{reason, v1};
 use tonic::{Code, Request, Response, Status};

@@ -15,25 +15,12 @@ pub(super) fn check_visible(folder: &Path) -> Result<(), DaemonError> {
     if !is_main && systemd::sandboxed_unit().is_none() {
         return Ok(());
     }
-    let mounts = std::fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
-    private_mount(&mounts, folder).map_or(Ok(()), |dir| {
+    p2p_sync_platform::mounts::private_dir_above(folder).map_or(Ok(()), |dir| {
         Err(DaemonError::PrivateTmp {
             folder: folder.to_owned(),
-            dir: dir.to_owned(),
+            dir,
         })
     })
-}
-
-/// Returns the directory above a path that systemd's `PrivateTmp` has replaced, according to a `mountinfo` table.
-fn private_mount<'m>(mounts: &'m str, path: &Path) -> Option<&'m str> {
-    let mounts = mounts.lines().filter_map(|line| {
-        let mut fields = line.split(' ').skip(3);
-        fields.next().zip(fields.next())
-    });
-    let (source, point) = mounts
-        .filter(|(_, point)| path.starts_with(point))
-        .max_by_key(|(_, point)| point.len())?;
-    source.contains("/systemd-private-").then_some(point)
 }
 
 /// Returns how to make a path writable for the service, on further lines; empty if the daemon is not sandboxed.
@@ -77,16 +64,6 @@ fn remedy_for(unit: &str, path: &Path, error: ErrorKind) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_private_tmp_is_recognized_unless_a_shared_directory_is_mounted_in_it() {
-        let mounts = "1 0 8:1 / / ro - ext4 /dev/a rw\n\
-                      2 1 8:1 /var/tmp/systemd-private-1f-p2p-sync.service-x/tmp /var/tmp rw - ext4 /dev/a rw\n\
-                      3 2 8:1 /var/tmp/shared /var/tmp/shared rw - ext4 /dev/a rw\n";
-        let found = ["/var/tmp/a", "/var/tmp/shared/a", "/var/tmp2", "/srv/a"];
-        let found = found.map(|path| private_mount(mounts, Path::new(path)));
-        assert_eq!(found, [Some("/var/tmp"), None, None, None]);
-    }
 
     #[test]
     fn each_remedy_is_one_command() {

@@ -2,23 +2,21 @@
 //!
 //! libp2p sets `SO_REUSEPORT` on its listeners. Two daemons of one user would both get the port, and the kernel would
 //! deal incoming connections out between them at random. So a port counts as free only if a plain socket can bind it
-//! *and* this process holds its name in the abstract socket namespace, which closes the gap between the two binds.
+//! *and* this process holds a claim on it, which closes the gap between the two binds.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::os::linux::net::SocketAddrExt;
-use std::os::unix::net::{SocketAddr as UnixAddr, UnixListener};
 
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
-use rustix::net::{AddressFamily, SocketType, sockopt};
+use p2p_sync_platform::net;
 
 use super::address::ip_of;
 
 /// The claim on a port of this network namespace; given up when dropped.
 #[derive(Debug)]
 pub(super) struct PortClaim {
-    _name: Option<UnixListener>,
+    _claim: Option<net::PortClaim>,
 }
 
 /// Claims the port of a listen address, if it names one.
@@ -27,29 +25,11 @@ pub(super) struct PortClaim {
 /// [`io::ErrorKind::AddrInUse`] if another process has it; any other error of binding.
 pub(super) fn claim(address: &Multiaddr) -> io::Result<PortClaim> {
     let Some(socket) = socket_of(address).filter(|socket| socket.port() != 0) else {
-        return Ok(PortClaim { _name: None });
+        return Ok(PortClaim { _claim: None });
     };
-    let name = format!("p2p-sync/listen/{socket}");
-    let name = UnixListener::bind_addr(&UnixAddr::from_abstract_name(name)?)?;
-    probe(socket)?;
-    Ok(PortClaim { _name: Some(name) })
-}
-
-/// Binds a plain socket for a moment. IPv6 addresses are taken for IPv6 alone, as libp2p does, so that the wildcards of
-/// both families can have one port.
-fn probe(address: SocketAddr) -> io::Result<()> {
-    let family = if address.is_ipv6() {
-        AddressFamily::INET6
-    } else {
-        AddressFamily::INET
-    };
-    let socket = rustix::net::socket(family, SocketType::STREAM, None)?;
-    if address.is_ipv6() {
-        sockopt::set_ipv6_v6only(&socket, true)?;
-    }
-    sockopt::set_socket_reuseaddr(&socket, true)?;
-    rustix::net::bind(&socket, &address)?;
-    Ok(rustix::net::listen(&socket, 1)?)
+    Ok(PortClaim {
+        _claim: Some(net::PortClaim::new(socket)?),
+    })
 }
 
 /// Returns the address with another port; 0 is any free one.

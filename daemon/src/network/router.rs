@@ -6,7 +6,6 @@
 
 mod announcements;
 mod messages;
-mod route;
 mod upnp;
 
 use std::collections::BTreeSet;
@@ -61,7 +60,12 @@ pub(super) struct Router {
 impl Router {
     /// Needs a running tokio runtime. The router is asked when it is known where this device listens.
     pub(super) fn start(key: NonceKey) -> Self {
-        let find = || Some(SocketAddrV4::new(route::default_router()?, ROUTER_PORT));
+        let find = || {
+            Some(SocketAddrV4::new(
+                p2p_sync_platform::net::default_router()?,
+                ROUTER_PORT,
+            ))
+        };
         Self::start_with(key, find, upnp::SSDP, Announcements::listen())
     }
 

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use futures::{AsyncRead, AsyncWrite};
 use libp2p::tcp::tokio::TcpStream;
-use rustix::event::{PollFd, PollFlags, Timespec};
+use p2p_sync_platform::net;
 use socket2::SockRef;
 use tokio::io::Interest;
 use tokio::runtime::{self, Handle};
@@ -52,7 +52,7 @@ impl ShortQueue {
         let portion = self.pace.portion(Instant::now());
         if std::mem::replace(&mut self.portion, portion) != portion {
             let limit = u32::try_from(QUEUED * portion).unwrap_or(u32::MAX);
-            if let Err(error) = SockRef::from(&self.socket.0).set_tcp_notsent_lowat(limit) {
+            if let Err(error) = net::limit_unsent(&self.socket.0, limit) {
                 tracing::debug!(%error, "Cannot limit the queue of a socket");
             }
         }
@@ -61,13 +61,12 @@ impl ShortQueue {
     /// Waits until the kernel asks for more. Unasked, it would take up to 64 KiB beyond its limit to fill its last buffer.
     fn poll_room(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let socket = &self.socket.0;
-        let ask = || match rustix::event::poll(
-            &mut [PollFd::new(socket, PollFlags::OUT)],
-            Some(&Timespec::default()),
-        ) {
-            Ok(0) => Err(io::ErrorKind::WouldBlock.into()),
-            // If something is wrong with the socket, the write says so.
-            Ok(_) | Err(_) => Ok(()),
+        let ask = || {
+            if net::is_writable(socket) {
+                Ok(())
+            } else {
+                Err(io::ErrorKind::WouldBlock.into())
+            }
         };
         loop {
             ready!(socket.poll_write_ready(cx))?;

@@ -81,7 +81,7 @@ fn upgraded(transport: Boxed<Raw>, upgrader: Upgrader) -> Boxed<Connection> {
 
 fn raw_tcp(socket: TcpStream) -> Raw {
     let options = socket.set_nodelay(true);
-    if let Err(error) = options.and(SockRef::from(&socket).set_tcp_user_timeout(Some(UNACKNOWLEDGED))) {
+    if let Err(error) = options.and(p2p_sync_platform::net::set_user_timeout(&socket, UNACKNOWLEDGED)) {
         tracing::debug!(%error, "Cannot set a socket's options");
     }
     Raw {

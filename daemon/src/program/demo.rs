@@ -348,7 +348,7 @@ fn copy_tree(from: &Path, to: &Path) -> Result<(), DemoError> {
             copy_tree(&source, &target)?;
         } else if kind.is_symlink() {
             let text = std::fs::read_link(&source).map_err(failed(&source))?;
-            std::os::unix::fs::symlink(text, &target).map_err(failed(&target))?;
+            p2p_sync_platform::ext::symlink(text, &target).map_err(failed(&target))?;
         } else if kind.is_file() {
             std::fs::copy(&source, &target).map_err(failed(&source))?;
         }

@@ -1,11 +1,11 @@
 //! `p2p_sync_daemon relay`: forwards connections between devices that cannot reach each other.
 
 use std::io;
-use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
+use p2p_sync_platform::ext::DirBuilderExt;
 use socket2::{Domain, Socket, Type};
 
 use crate::config::listen_on;
@@ -105,7 +105,7 @@ mod tests {
 
     #[test]
     fn a_relay_without_ipv6_listens_on_ipv4() {
-        let addresses = default_addresses(|_| Err(rustix::io::Errno::AFNOSUPPORT.into()));
+        let addresses = default_addresses(|_| Err(p2p_sync_platform::Errno::AFNOSUPPORT.into()));
         assert_eq!(
             addresses,
             ["/ip4/0.0.0.0/tcp/22011".parse::<Multiaddr>().unwrap()]

@@ -4,13 +4,12 @@ use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::{OpenOptionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use clap::{CommandFactory as _, Parser};
 use p2p_sync_folder::installer::{Kept, KeptFile};
+use p2p_sync_platform::ext::{OpenOptionsExt as _, OsStrExt as _, symlink};
 use p2p_sync_proto::words::{counted, escape, size};
 
 use crate::config::Cli;

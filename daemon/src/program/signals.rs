@@ -1,8 +1,9 @@
 //! The signals that the daemon handles, registered before it starts, so that none is missed.
 
-use std::fs::{self, File};
 use std::io;
 
+use p2p_sync_platform::process::{FILE_TOO_LARGE_SIGNAL, is_hangup_ignored};
+use p2p_sync_platform::terminal::has_terminal;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::Reloader;
@@ -27,7 +28,7 @@ impl Signals {
             terminate: signal(SignalKind::terminate())?,
             interrupt: signal(SignalKind::interrupt())?,
             hangup: hangup.transpose()?,
-            _file_too_large: signal(SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw()))?,
+            _file_too_large: signal(SignalKind::from_raw(FILE_TOO_LARGE_SIGNAL))?,
             on_terminal: has_terminal(),
         })
     }
@@ -70,16 +71,4 @@ impl Signals {
             _ = hangup => true,
         }
     }
-}
-
-fn has_terminal() -> bool {
-    File::open("/dev/tty").is_ok()
-}
-
-fn is_hangup_ignored() -> bool {
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    let ignored = ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    // The lowest bit is signal 1.
-    ignored.is_some_and(|mask| mask & 1 == 1)
 }

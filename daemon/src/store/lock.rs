@@ -5,10 +5,10 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{Read, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use p2p_sync_folder::file_lock::FileLock;
+use p2p_sync_platform::ext::OpenOptionsExt;
 use tokio::sync::watch;
 
 use super::StoreError;

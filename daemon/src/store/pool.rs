@@ -1,9 +1,9 @@
 //! Read connections that several views share. A connection takes about 100 KiB, and most views are seldom used.
 
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
+use p2p_sync_platform::ext::MetadataExt as _;
 use rusqlite::{Connection, ffi};
 
 use super::StoreError;

@@ -3,12 +3,12 @@
 //! The new database is built under another name, so a crash or a full disk leaves the damaged one for the next attempt.
 
 use std::io;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use p2p_sync_core::engine::{Backup, Write};
 use p2p_sync_core::ledger::{LogState, SignedEvent};
+use p2p_sync_platform::ext::MetadataExt as _;
 use rusqlite::{Connection, OpenFlags, Row};
 
 use super::apply::{apply, put_manifest, settle};

@@ -4,12 +4,12 @@
 //! with the same identity, which every peer detects.
 
 use std::io::{self, Read};
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use p2p_sync_folder::vfs::Handle;
 use p2p_sync_folder::volume::Volume;
 use p2p_sync_folder::word_file;
+use p2p_sync_platform::ext::PermissionsExt;
 
 /// Name of the file in the state directory.
 pub const FILE: &str = "identity.key";

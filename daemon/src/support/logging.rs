@@ -7,7 +7,6 @@
 mod renamed;
 
 use std::io::{self, IsTerminal as _, Write};
-use std::os::fd::AsFd;
 
 use tracing::level_filters::LevelFilter;
 use tracing::{Level, Metadata};
@@ -108,10 +107,10 @@ pub fn print_error(text: &str) {
 /// has the variable, too, so it names the very file.
 fn is_journal() -> bool {
     let named = std::env::var("JOURNAL_STREAM").ok();
-    let stat = rustix::fs::fstat(io::stderr().as_fd());
+    let stat = p2p_sync_platform::fs::stat(io::stderr());
     named
         .zip(stat.ok())
-        .is_some_and(|(named, stat)| named == format!("{}:{}", stat.st_dev, stat.st_ino))
+        .is_some_and(|(named, stat)| named == format!("{}:{}", stat.dev, stat.ino))
 }
 
 /// Returns whether the standard error is for escape codes: <https://no-color.org>.

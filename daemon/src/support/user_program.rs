@@ -7,16 +7,13 @@ mod untrusted;
 
 use std::ffi::{OsStr, OsString};
 use std::io::{self, Write as _};
-use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use rustix::fs::Mode;
-use rustix::io::retry_on_intr;
-use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, umask, waitid};
-use rustix::thread::UnshareFlags;
+use p2p_sync_platform::ext::CommandExt as _;
+use p2p_sync_platform::process::{kill_group, set_umask, unshare_umask, wait_for_exit};
 use tokio::sync::oneshot;
 
 pub(crate) use self::command_line::{Code, code_in, is_shell};
@@ -25,11 +22,11 @@ pub(crate) use self::untrusted::executed_files;
 /// The folders that this process has synced.
 static FOLDERS: Mutex<Vec<PathBuf>> = Mutex::new(Vec::new());
 /// The umask with which the daemon was started.
-static UMASK: OnceLock<Mode> = OnceLock::new();
+static UMASK: OnceLock<u32> = OnceLock::new();
 
 /// Clears the daemon's umask, which the programs of its user still get.
 pub fn clear_umask() {
-    let _already = UMASK.set(umask(Mode::empty()));
+    let _already = UMASK.set(set_umask(0));
 }
 
 /// Names a synced folder by its real path. From then on no hook is run from it.
@@ -43,23 +40,18 @@ pub fn distrust(folder: &Path) {
 /// Gives a command the original umask. Other threads go on creating directories in the folder, so this thread gets a umask of its
 /// own; where a system call filter forbids that, a shell sets it.
 fn restore_umask(command: Command) -> Command {
-    #[expect(
-        deprecated,
-        reason = "what it does to open files is unsafe, which this does not ask for"
-    )]
-    let unshare = rustix::thread::unshare;
     let Some(mode) = UMASK.get() else { return command };
-    if unshare(UnshareFlags::FS).is_err() {
+    if unshare_umask().is_err() {
         return with_umask(&command, *mode);
     }
-    umask(*mode);
+    set_umask(*mode);
     command
 }
 
 /// Wraps a command in a shell that sets the umask and passes the arguments on unchanged.
-fn with_umask(command: &Command, mode: Mode) -> Command {
+fn with_umask(command: &Command, mode: u32) -> Command {
     let mut shell = Command::new("/bin/sh");
-    let script = format!("umask {:03o} && exec \"$@\"", mode.bits());
+    let script = format!("umask {mode:03o} && exec \"$@\"");
     shell
         .args(["-c", &script, "sh"])
         .arg(command.get_program())
@@ -91,7 +83,7 @@ fn remove_service_variables(command: &mut Command) {
 enum State {
     #[default]
     Starting,
-    Runs(Pid),
+    Runs(u32),
     /// Its number can go to another now; or it must not be started any more.
     Over,
 }
@@ -173,15 +165,14 @@ fn run_to_end(
             return Err(io::ErrorKind::Interrupted.into());
         }
         let child = command.spawn()?;
-        *state = State::Runs(Pid::from_child(&child));
+        *state = State::Runs(child.id());
         child
     };
     if let Some(mut stdin) = child.stdin.take() {
         // A program that does not read all is no failure.
         let _unread = stdin.write_all(input);
     }
-    let exit = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
-    let _seen = retry_on_intr(|| waitid(WaitId::Pid(Pid::from_child(&child)), exit));
+    let _seen = wait_for_exit(&child);
     *locked(process) = State::Over;
     child.wait()
 }
@@ -204,7 +195,7 @@ impl Drop for Bound {
     fn drop(&mut self) {
         let mut state = locked(&self.0.process);
         if let State::Runs(leader) = *state {
-            let _gone = kill_process_group(leader, Signal::KILL);
+            let _gone = kill_group(leader);
         }
         *state = State::Over;
     }
@@ -298,7 +289,7 @@ mod tests {
     fn the_umask_can_be_set_without_unshare() {
         let mut command = shell("echo $(umask) $(pwd) \"$A\" \"$0\"");
         command.arg("$(one)  word").env("A", "a").current_dir("/");
-        let output = with_umask(&command, Mode::from_raw_mode(0o027)).output().unwrap();
+        let output = with_umask(&command, 0o027).output().unwrap();
         assert_eq!(output.stdout, b"0027 / a $(one)  word\n");
     }
 }

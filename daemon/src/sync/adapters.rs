@@ -1,7 +1,6 @@
 //! Adapters between independent services: the store for transfer and the scanner, the network for transfer,
 //! and the watcher for the scanner.
 
-use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -15,6 +14,7 @@ use p2p_sync_core::tree::{Fingerprint, Installed};
 use p2p_sync_folder::file_set::find_snapshot;
 use p2p_sync_folder::installer::{Believed, Kept};
 use p2p_sync_folder::scanner::{DirWatch, InstalledIndex};
+use p2p_sync_platform::ext::FileExt;
 use tokio::sync::watch;
 
 use crate::network::{self, Ends, Fused, StreamOpener};

@@ -3,9 +3,6 @@
 
 use std::fs::File;
 use std::io::{self, Read, Write};
-use std::os::fd::OwnedFd;
-use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,7 +12,9 @@ use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::{OWN_DIR, RelPath};
 use p2p_sync_folder::free_space::{Reserve, SharedReserve};
 use p2p_sync_folder::root_dir::RootDir;
-use rustix::fs::{AtFlags, Mode, OFlags};
+use p2p_sync_platform::Errno;
+use p2p_sync_platform::ext::{FileExt, OsStrExt, OwnedFd};
+use p2p_sync_platform::fs::{self, AtFlags, Mode, OFlags, RenameFlags};
 
 use super::OpenFolderError;
 
@@ -120,8 +119,8 @@ impl Folder {
         let tmp_path = root_path.join(std::ffi::OsStr::from_bytes(OWN_DIR)).join("tmp");
         let tmp_name = [OWN_DIR, b"/tmp"].concat();
         for dir in [OWN_DIR, &tmp_name] {
-            match rustix::fs::mkdirat(root.fd(), dir, Mode::RWXU) {
-                Ok(()) | Err(rustix::io::Errno::EXIST) => {}
+            match fs::make_dir(root.fd(), dir, Mode::RWXU) {
+                Ok(()) | Err(Errno::EXIST) => {}
                 Err(errno) => return Err(fail(&tmp_path)(errno.into())),
             }
         }
@@ -152,7 +151,7 @@ impl Folder {
     /// Opens a temporary file for reading and writing and returns it with its size.
     pub(super) fn open_temp(&self, content: &ContentHash, kind: TempKind) -> io::Result<(File, u64)> {
         let flags = OFlags::RDWR | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-        let fd = rustix::fs::openat(&self.tmp, temp_name(content, kind), flags, Mode::empty())?;
+        let fd = fs::open_at(&self.tmp, temp_name(content, kind), flags, Mode::empty())?;
         regular(File::from(fd))
     }
 
@@ -160,7 +159,7 @@ impl Folder {
     pub(super) fn create_temp(&self, content: &ContentHash, kind: TempKind) -> io::Result<File> {
         let flags = OFlags::RDWR | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let mode = Mode::RUSR | Mode::WUSR;
-        Ok(File::from(rustix::fs::openat(
+        Ok(File::from(fs::open_at(
             &self.tmp,
             temp_name(content, kind),
             flags,
@@ -170,8 +169,8 @@ impl Folder {
 
     /// Takes a temporary file away; it may be missing.
     pub(super) fn remove_temp(&self, content: &ContentHash, kind: TempKind) -> Result<(), DiskError> {
-        match rustix::fs::unlinkat(&self.tmp, temp_name(content, kind), AtFlags::empty()) {
-            Ok(()) | Err(rustix::io::Errno::NOENT) => Ok(()),
+        match fs::remove(&self.tmp, temp_name(content, kind), AtFlags::empty()) {
+            Ok(()) | Err(Errno::NOENT) => Ok(()),
             Err(errno) => Err(self.error("remove", content, kind, errno.into())),
         }
     }
@@ -182,7 +181,7 @@ impl Folder {
             temp_name(content, TempKind::Part),
             temp_name(content, TempKind::Complete),
         );
-        rustix::fs::renameat(&self.tmp, from, &self.tmp, to)
+        fs::rename(&self.tmp, from, &self.tmp, to, RenameFlags::empty())
             .map_err(|errno| self.error("rename", content, TempKind::Part, errno.into()))
     }
 

@@ -1,10 +1,10 @@
 //! A source of a content's bytes on this device: a file, or an old version that is stored as chunks.
 
 use std::fs::File;
-use std::os::unix::fs::FileExt;
 use std::{fmt, io};
 
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_platform::ext::FileExt;
 
 use super::ContentIndex;
 use super::disk::Folder;
@@ -41,7 +41,7 @@ impl LocalCopy {
 
     /// Makes `target` share this copy's blocks; returns whether that was possible.
     pub(super) fn reflink_to(&self, target: &File) -> bool {
-        matches!(self, Self::File(file) if rustix::fs::ioctl_ficlone(target, file).is_ok())
+        matches!(self, Self::File(file) if p2p_sync_platform::fs::clone_file(target, file).is_ok())
     }
 }
 

@@ -3,12 +3,12 @@
 use std::fs::File;
 use std::io;
 use std::num::NonZeroU64;
-use std::os::unix::fs::FileExt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use p2p_sync_core::content::{CHUNK_SIZE, Manifest, hash_chunk};
-use rustix::fs::{Advice, FallocateFlags, SeekFrom};
+use p2p_sync_platform::ext::FileExt;
+use p2p_sync_platform::fs::{evict, next_data, punch_hole};
 
 use super::ContentIndex;
 use super::disk::{CHUNK, DiskError, Folder, Promise, TempKind, chunks_of, is_zero, read_chunk, zeros};
@@ -331,8 +331,7 @@ impl Part {
         if self.fresh {
             return Ok(());
         }
-        let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
-        if rustix::fs::fallocate(&self.file, flags, offset, bytes.len() as u64).is_ok() {
+        if punch_hole(&self.file, offset, bytes.len() as u64).is_ok() {
             return Ok(());
         }
         self.file
@@ -345,7 +344,7 @@ impl Part {
     fn write_behind(&self, index: u64) {
         if (index + 1).is_multiple_of(WRITE_BEHIND) {
             let (from, len) = ((index + 1 - WRITE_BEHIND) * CHUNK_SIZE, WRITE_BEHIND * CHUNK_SIZE);
-            let _ = rustix::fs::fadvise(&self.file, from, NonZeroU64::new(len), Advice::DontNeed);
+            let _ = evict(&self.file, from, NonZeroU64::new(len));
         }
     }
 
@@ -360,9 +359,9 @@ fn written(file: &File, size: u64, chunks: usize) -> Bitmap {
     let mut found = Bitmap::new(chunks);
     let mut at = 0;
     while at < size {
-        let data = match rustix::fs::seek(file, SeekFrom::Data(at)) {
+        let data = match next_data(file, at) {
             Ok(data) => data,
-            Err(rustix::io::Errno::NXIO) => break,
+            Err(p2p_sync_platform::Errno::NXIO) => break,
             Err(_) => at,
         };
         let chunk = data / CHUNK_SIZE;

@@ -2,13 +2,13 @@
 //! an earlier run. Runs on blocking threads.
 
 use std::io;
-use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use p2p_sync_core::content::{CHUNK_SIZE, Manifest, ManifestHasher};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_platform::ext::FileExt;
 
 use super::ContentIndex;
 use super::disk::{CHUNK, DiskError, Folder, TempKind};

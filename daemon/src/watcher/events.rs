@@ -1,12 +1,12 @@
 //! Translates inotify events into hints, on notify's thread.
 
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 use std::time::Instant;
 
 use notify::event::{AccessKind, AccessMode, CreateKind, ModifyKind, RemoveKind, RenameMode};
 use notify::{Event, EventKind};
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_platform::ext::OsStrExt as _;
 
 use super::coalesce::{GONE_DELAY, Kind, RENAME_DELAY};
 use super::{Shared, State};

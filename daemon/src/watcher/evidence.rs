@@ -2,10 +2,10 @@
 //! this to distinguish an edit that preserved the modification time from damage.
 
 use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt as _;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_platform::ext::OsStrExt as _;
 
 use super::FileWatcher;
 use super::recent::Recent;

@@ -1,10 +1,10 @@
 //! Delivers the hints that are due.
 
 use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt as _;
 use std::time::{Duration, Instant, SystemTime};
 
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_platform::ext::OsStrExt as _;
 
 use super::coalesce::Due;
 use super::open_files::Filled;

@@ -5,13 +5,11 @@
 //! in any order for hours: it waits as long as its holes keep being filled.
 
 use std::collections::BTreeMap;
-use std::fs::{File, OpenOptions};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use p2p_sync_core::rel_path::RelPath;
-use rustix::fs::{OFlags, SeekFrom, seek};
+use p2p_sync_platform::fs::{next_data, next_hole, open_unfollowed};
 
 /// Longest wait of a file that is never quiet.
 pub(super) const WAIT_MAX: Duration = Duration::from_secs(300);
@@ -34,19 +32,14 @@ pub(super) struct Filled {
 impl Filled {
     /// Looks at a file; `None`: there are no holes in it, as far as its file system reports.
     pub(super) fn of(path: &Path) -> Option<Self> {
-        let flags = (OFlags::NOFOLLOW | OFlags::NONBLOCK).bits().cast_signed();
-        let file: File = OpenOptions::new()
-            .read(true)
-            .custom_flags(flags)
-            .open(path)
-            .ok()?;
+        let file = open_unfollowed(path).ok()?;
         let size = file.metadata().ok().filter(std::fs::Metadata::is_file)?.len();
         let (mut bytes, mut at) = (0, 0);
         for _ in 0..MAX_PIECES {
-            let Ok(data) = seek(&file, SeekFrom::Data(at)) else {
+            let Ok(data) = next_data(&file, at) else {
                 break;
             };
-            at = seek(&file, SeekFrom::Hole(data)).ok()?;
+            at = next_hole(&file, data).ok()?;
             bytes += at - data;
         }
         (bytes < size).then_some(Self { bytes, size })
@@ -191,7 +184,7 @@ mod tests {
     fn holes_are_seen_and_a_whole_file_has_none() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("film");
-        let file = File::create(&path).unwrap();
+        let file = std::fs::File::create(&path).unwrap();
         file.set_len(PERCENT).unwrap();
         file.write_all_at(&[1; 4096], PERCENT / 2).unwrap();
         let filled = Filled::of(&path);

@@ -8,16 +8,13 @@
 //! hung disk delays no other (I42).
 
 use std::ffi::OsStr;
-use std::fs::File;
-use std::io::{Read as _, Seek as _};
-use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant, SystemTime};
 
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use p2p_sync_platform::ext::{MetadataExt as _, OsStrExt as _};
+use p2p_sync_platform::mounts::{MountTable, Mounts};
 
 use super::Shared;
 use super::coalesce::Kind;
@@ -44,8 +41,8 @@ struct Polled {
 pub(super) fn start(shared: &Arc<Shared>, root: &Path) {
     let mut folders = FOLDERS.lock().unwrap_or_else(PoisonError::into_inner);
     if folders.is_none() {
-        let table = open_table();
-        if let Err(error) = spawn(move || run(table.as_ref())) {
+        let table = MountTable::open();
+        if let Err(error) = spawn(move || run(&table)) {
             tracing::warn!(%error, "Cannot start a thread; only full scans will find unmounts and memory-mapped writes");
             return;
         }
@@ -54,7 +51,7 @@ pub(super) fn start(shared: &Arc<Shared>, root: &Path) {
         shared: Arc::downgrade(shared),
         root: root.to_owned(),
         // Read before the first scan, so that no change falls between the two.
-        mounts: read_table(open_table().as_ref()).map(|table| mounts_below(&table, root)),
+        mounts: MountTable::open().read().map(|table| table.below(root)),
         check: None,
     });
 }
@@ -63,24 +60,19 @@ fn spawn(work: impl FnOnce() + Send + 'static) -> std::io::Result<JoinHandle<()>
     std::thread::Builder::new().name("poll".to_owned()).spawn(work)
 }
 
-fn run(table: Option<&File>) {
+fn run(table: &MountTable) {
     let mut checked = Instant::now();
     loop {
-        let mut fds: Vec<_> = table
-            .iter()
-            .map(|file| PollFd::new(*file, PollFlags::PRI))
-            .collect();
-        let timeout = Timespec::try_from(INTERVAL.saturating_sub(checked.elapsed())).unwrap_or_default();
-        let has_timed_out = poll(&mut fds, Some(&timeout)) == Ok(0);
+        let has_timed_out = !table.wait(INTERVAL.saturating_sub(checked.elapsed()));
         let is_due = checked.elapsed() >= INTERVAL;
         if is_due {
             checked = Instant::now();
         }
         let mut folders = FOLDERS.lock().unwrap_or_else(PoisonError::into_inner);
-        let text = read_table(table);
+        let mounts = table.read();
         folders
             .get_or_insert_default()
-            .retain_mut(|folder| folder.poll(text.as_deref(), is_due));
+            .retain_mut(|folder| folder.poll(mounts.as_ref(), is_due));
         drop(folders);
         if !has_timed_out {
             std::thread::sleep(PAUSE);
@@ -90,11 +82,11 @@ fn run(table: Option<&File>) {
 
 impl Polled {
     /// Returns whether the watcher still exists. Work that gets no thread is repeated by the next call.
-    fn poll(&mut self, table: Option<&[u8]>, is_check_due: bool) -> bool {
+    fn poll(&mut self, table: Option<&Mounts>, is_check_due: bool) -> bool {
         let Some(shared) = self.shared.upgrade() else {
             return false;
         };
-        let current = table.map(|table| mounts_below(table, &self.root));
+        let current = table.map(|table| table.below(&self.root));
         if current.is_some() && current != self.mounts {
             let shared = Arc::clone(&shared);
             let rescan = move || {
@@ -125,34 +117,6 @@ fn is_recent(at: &SystemTime) -> bool {
     at.elapsed().is_ok_and(|age| age < RECENT)
 }
 
-fn open_table() -> Option<File> {
-    File::open("/proc/self/mountinfo").ok()
-}
-
-fn read_table(table: Option<&File>) -> Option<Vec<u8>> {
-    let (mut table, mut text) = (table?, Vec::new());
-    table.rewind().ok()?;
-    table.read_to_end(&mut text).ok()?;
-    Some(text)
-}
-
-/// Returns the mount points below `root` in a `mountinfo` table, escaped as they are there.
-fn mounts_below(table: &[u8], root: &Path) -> Vec<Vec<u8>> {
-    let mut prefix = Vec::new();
-    for byte in root.join("").as_os_str().as_bytes() {
-        match byte {
-            b' ' | b'\t' | b'\n' | b'\\' => prefix.extend(format!("\\{byte:03o}").bytes()),
-            _ => prefix.push(*byte),
-        }
-    }
-    let lines = table.split(|byte| *byte == b'\n');
-    let points = lines.filter_map(|line| line.split(|byte| *byte == b' ').nth(4));
-    points
-        .filter(|point| point.starts_with(&prefix))
-        .map(<[u8]>::to_vec)
-        .collect()
-}
-
 /// Hints at files that changed after their last hint. The scanner itself covers a change in the same clock tick.
 fn check_recent_files(shared: &Shared, root: &Path) {
     let paths = shared.lock().hinted.retain(is_recent);
@@ -181,18 +145,6 @@ mod tests {
     use p2p_sync_core::rel_path::RelPath;
 
     use super::*;
-
-    #[test]
-    fn only_mounts_inside_the_folder_count() {
-        let points = ["/", r"/my\040sync", r"/my\040sync2/a", r"/my\040sync/photos"];
-        let table = points
-            .map(|point| format!("30 1 0:5 / {point} rw - tmpfs none rw\n"))
-            .concat();
-        assert_eq!(
-            mounts_below(table.as_bytes(), Path::new("/my sync")),
-            [points[3].as_bytes()]
-        );
-    }
 
     #[test]
     fn a_recent_file_that_changed_without_an_event_is_hinted_at() {

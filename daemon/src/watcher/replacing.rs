@@ -9,8 +9,6 @@
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs::Permissions;
-use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
@@ -18,6 +16,7 @@ use std::time::Duration;
 use p2p_sync_core::engine::{FoundBy, LocalChange};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::time::BootInstant;
+use p2p_sync_platform::ext::{OsStrExt as _, PermissionsExt as _};
 
 use super::catching_up::PATIENCE;
 use super::{FileWatcher, State};

@@ -1,12 +1,13 @@
 //! Tracks which directories are watched, and which ones the kernel refused.
 
 use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::PoisonError;
 
-use notify::{ErrorKind, RecursiveMode, Watcher as _};
+use notify::ErrorKind;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_platform::ext::OsStrExt as _;
+use p2p_sync_platform::watch::{INSTANCE_LIMIT, WATCH_LIMIT};
 
 use super::{FileWatcher, State, Watch};
 
@@ -34,14 +35,14 @@ impl FileWatcher {
         );
         // `unwatch` waits for notify's thread, which takes this lock for each event.
         drop(state);
-        if let Some(inotify) = self
-            .inotify
+        if let Some(watcher) = self
+            .watcher
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .as_mut()
         {
             for dir in unused {
-                let _already_gone = inotify.unwatch(&self.root.join(dir));
+                let _already_gone = watcher.unwatch(&self.root.join(dir));
             }
         }
     }
@@ -58,16 +59,16 @@ impl FileWatcher {
             self.root.join(dir)
         };
         let result = {
-            let mut inotify = self.inotify.lock().unwrap_or_else(PoisonError::into_inner);
-            let Some(inotify) = inotify.as_mut() else {
+            let mut watcher = self.watcher.lock().unwrap_or_else(PoisonError::into_inner);
+            let Some(watcher) = watcher.as_mut() else {
                 self.shared.lock().watched.remove(dir);
                 return false;
             };
             for old in stale {
                 // An old name left in notify's tables would end the watch of the new one when it goes.
-                let _ = inotify.unwatch(&self.root.join(old));
+                let _ = watcher.unwatch(&self.root.join(old));
             }
-            inotify.watch(&path, RecursiveMode::NonRecursive)
+            watcher.watch(&path)
         };
         let mut state = self.shared.lock();
         let Err(error) = result else {
@@ -99,7 +100,7 @@ impl FileWatcher {
         if let Some(why) = &state.missing {
             return Some(format!(
                 "Cannot watch the folder ({why}), so it is scanned periodically; raise \
-                 fs.inotify.max_user_instances or the daemon's open file limit"
+                 {INSTANCE_LIMIT} or the daemon's open file limit"
             ));
         }
         if state.refused.is_empty() {
@@ -108,7 +109,7 @@ impl FileWatcher {
         let needed = state.watched.len() + state.refused.len();
         Some(format!(
             "Only {} of {needed} directories are watched and the rest are scanned periodically; raise \
-             fs.inotify.max_user_watches by at least {}",
+             {WATCH_LIMIT} by at least {}",
             state.watched.len(),
             state.refused.len(),
         ))

@@ -1,9 +1,9 @@
 //! `syncctl conflict keep`.
 
 use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
+use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::conflict::own_file;
 use p2p_sync_proto::v1::settle_conflict_request::File;
 use p2p_sync_proto::{reason, v1};

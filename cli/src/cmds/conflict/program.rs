@@ -1,14 +1,13 @@
 //! Runs an external merge tool for `conflict merge --with`.
 
 use std::ffi::{OsStr, OsString};
-use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{fs, io};
 
 use crate::exit::{Exit, Failure};
 use crate::output::escape;
+use p2p_sync_platform::ext::{OsStrExt as _, PermissionsExt as _};
 use p2p_sync_texts::Merged;
 
 /// What a program is given.

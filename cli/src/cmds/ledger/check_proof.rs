@@ -3,13 +3,13 @@
 use std::fmt::Write as _;
 use std::fs::File;
 use std::io::{self, Read as _};
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
 use p2p_sync_core::ids::{DeviceId, GroupId};
 use p2p_sync_core::ledger::proof::{self, MAX_PROOF, Member, ProofError, Statement};
 use p2p_sync_core::ledger::{Item, Person, Put};
 use p2p_sync_item_messages as item;
+use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::event_item::What;
 use serde::Serialize;

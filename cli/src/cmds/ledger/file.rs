@@ -2,8 +2,9 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
+
+use p2p_sync_platform::ext::OsStrExt as _;
 
 use crate::exit::{Exit, Failure};
 use crate::output::escape;

@@ -1,10 +1,10 @@
 //! `syncctl ledger prove`.
 
 use std::ffi::OsString;
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 use std::time::Duration;
 
+use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::v1::prove_item_request::Target;
 use p2p_sync_proto::{reason, v1};
 use serde::Serialize;

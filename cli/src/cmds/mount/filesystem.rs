@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 use std::ffi::OsStr;
 use std::ops::Range;
-use std::os::unix::ffi::OsStrExt as _;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
@@ -12,6 +11,7 @@ use fuser::{
     Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo, LockOwner, OpenFlags,
     ReplyAttr, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, Request,
 };
+use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::{reason, v1};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
@@ -60,10 +60,7 @@ impl View {
             listings: Mutex::default(),
             next_handle: AtomicU64::new(0),
             warnings,
-            owner: (
-                rustix::process::getuid().as_raw(),
-                rustix::process::getgid().as_raw(),
-            ),
+            owner: p2p_sync_platform::users::real_ids(),
         };
         Self {
             state: Arc::new(state),

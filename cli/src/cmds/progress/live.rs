@@ -2,9 +2,9 @@
 
 use std::convert::Infallible;
 use std::io::Write as _;
-use std::os::fd::AsFd;
 use std::time::Duration;
 
+use p2p_sync_platform::ext::AsFd;
 use p2p_sync_proto::v1;
 
 use super::follow;
@@ -21,8 +21,8 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// Returns columns and rows of a terminal.
 fn dimensions(terminal: impl AsFd) -> (usize, usize) {
-    match rustix::termios::tcgetwinsize(terminal) {
-        Ok(size) if size.ws_col > 0 && size.ws_row > 0 => (size.ws_col.into(), size.ws_row.into()),
+    match p2p_sync_platform::terminal::size(terminal) {
+        Some((columns @ 1.., rows @ 1..)) => (columns.into(), rows.into()),
         _ => SIZE,
     }
 }

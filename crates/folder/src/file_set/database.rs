@@ -6,13 +6,13 @@
 //! be unchanged during the read, at a time when no transaction is half written.
 
 use std::io;
-use std::os::unix::fs::FileExt as _;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use p2p_sync_core::content::{CHUNK_SIZE, Manifest, ManifestHasher};
 use p2p_sync_core::file_set::sqlite::Sidecar;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Fingerprint;
+use p2p_sync_platform::ext::FileExt as _;
 
 use super::locks::{Lock, Range};
 use super::wal::Wal;

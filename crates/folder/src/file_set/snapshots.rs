@@ -13,8 +13,8 @@ use p2p_sync_core::file_set::sqlite::Sidecar;
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::{OWN_DIR, RelPath};
 use p2p_sync_core::tree::Fingerprint;
-use rustix::fs::{Mode, OFlags};
-use rustix::io::Errno;
+use p2p_sync_platform::Errno;
+use p2p_sync_platform::fs::{Mode, OFlags};
 
 use super::database::{Database, Reading};
 use super::wal::Wal;

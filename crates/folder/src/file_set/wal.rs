@@ -5,10 +5,10 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::os::unix::fs::FileExt as _;
 
 use p2p_sync_core::file_set::sqlite::Sidecar;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_platform::ext::FileExt as _;
 
 use super::open_sidecar;
 use crate::vfs::{Handle, Root};

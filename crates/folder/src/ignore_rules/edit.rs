@@ -2,8 +2,9 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
+
+use p2p_sync_platform::ext::OpenOptionsExt as _;
 
 use super::{GROUP_FILE, IGNORE_FILE, read_bounded, saved_text};
 

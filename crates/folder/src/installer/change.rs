@@ -1,70 +1,27 @@
 //! Changes the folder, one intent at a time: check the path, exchange or rename, then check the replaced entry.
 
 mod set_meta;
+mod spot;
 
 use std::io;
-use std::rc::Rc;
 
 use p2p_sync_core::engine::InstallOutcome;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Fingerprint};
-use rustix::fs::{FileType, Mode, RenameFlags};
-use rustix::io::Errno;
+use p2p_sync_platform::Errno;
+use p2p_sync_platform::fs::{FileType, Mode, RenameFlags};
 
 pub(super) use self::set_meta::set_entry_meta;
+pub(super) use self::spot::Spot;
 use super::session::{Missing, Session, writable};
 use super::{Effect, Installer, Step, meta, names, slots};
 use crate::journal::{Intent, IntentAction};
-use crate::vfs::{Handle, MOUNTED, Root, Stat, is_dir_fingerprint, lstat_at};
+use crate::vfs::{MOUNTED, Stat, is_dir_fingerprint, lstat_at};
 
 /// The maximum number of attempts to put an entry back while another program keeps replacing the path.
 const PUT_BACK_TRIES: u32 = 8;
 /// The maximum number of names returned for a directory that cannot be removed because it is not empty.
 const HOLDS_MAX: usize = 64;
-
-/// A path as an open directory and a name in it.
-pub(super) struct Spot<'p> {
-    pub(super) dir: Rc<Handle>,
-    pub(super) path: &'p RelPath,
-}
-
-impl Spot<'_> {
-    pub(super) fn name(&self) -> &[u8] {
-        self.path.file_name()
-    }
-
-    pub(super) fn fingerprint(&self, root: &Root) -> io::Result<Option<Fingerprint>> {
-        Ok(root
-            .look_to_change(&self.dir, self.path)?
-            .map(|s| s.fingerprint()))
-    }
-
-    /// Like `fingerprint`, for a path at which an entry is about to be created.
-    fn room(&self, root: &Root, session: &Session<'_>) -> Result<Option<Fingerprint>, Stop> {
-        let found = root
-            .look_to_change(&self.dir, self.path)
-            .and_then(|found| root.refuse_alias(&self.dir, self.name(), found))
-            .map_err(Stop::io("inspect the path"))?;
-        if found.is_none() {
-            session.check_name(self.path).map_err(Stop::io("use the name"))?;
-        }
-        Ok(found.map(|s| s.fingerprint()))
-    }
-
-    /// Like `fingerprint`, for an entry that was just put at this path, so that its spelling is known.
-    fn placed(&self, root: &Root) -> io::Result<Option<Fingerprint>> {
-        if root.volume().ignores_case {
-            return Ok(lstat_at(&self.dir, self.name())?.map(|s| s.fingerprint()));
-        }
-        self.fingerprint(root)
-    }
-
-    /// Returns whether both paths name the same entry in different spellings.
-    fn is_respelled(&self, to: &Self, root: &Root) -> bool {
-        let ino = |spot: &Self| Some(lstat_at(&spot.dir, spot.name()).ok()??.ino);
-        root.volume().ignores_case && self.path != to.path && ino(self).is_some_and(|it| Some(it) == ino(to))
-    }
-}
 
 /// Why a change ended early.
 enum Stop {

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Fingerprint;
-use rustix::fs::FileType;
-use rustix::io::Errno;
+use p2p_sync_platform::Errno;
+use p2p_sync_platform::fs::FileType;
 
 use super::session::{Missing, Session, writable};
 use super::versions::{Keep, KeepOutcome};

@@ -8,7 +8,7 @@ use p2p_sync_core::file_set::sqlite::{MAGIC, Sidecar, is_database_size};
 use p2p_sync_core::file_set::{IN_USE, Role, WITHHELD};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Fingerprint;
-use rustix::fs::{FileType, OFlags};
+use p2p_sync_platform::fs::{FileType, OFlags};
 
 use super::change::Spot;
 use super::session::{Missing, Session};

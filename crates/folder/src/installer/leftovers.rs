@@ -3,7 +3,7 @@
 //! These files are ignored, so no other device knows of them, and they would otherwise block the deletion forever.
 
 use p2p_sync_core::rel_path::RelPath;
-use rustix::fs::FileType;
+use p2p_sync_platform::fs::FileType;
 
 use super::Installer;
 use super::change::Spot;

@@ -14,7 +14,7 @@ use p2p_sync_core::engine::{InstallAction, InstallJob};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Fingerprint, Installed, Node};
-use rustix::fs::FileType;
+use p2p_sync_platform::fs::FileType;
 
 use super::versions::hash;
 use super::{Installer, KeptFile, Purged, meta};

@@ -1,8 +1,8 @@
 //! Modes and times of installed entries.
 
 use p2p_sync_core::tree::{Entry, Fingerprint};
-use rustix::fs::Mode;
-use rustix::io::Errno;
+use p2p_sync_platform::Errno;
+use p2p_sync_platform::fs::Mode;
 
 use crate::acl;
 use crate::vfs::times::SECOND;

@@ -8,8 +8,8 @@ use std::io;
 use std::sync::{Mutex, PoisonError};
 
 use p2p_sync_core::rel_path::OWN_DIR;
-use rustix::fs::OFlags;
-use rustix::io::Errno;
+use p2p_sync_platform::Errno;
+use p2p_sync_platform::fs::OFlags;
 
 use super::slots::make_dir;
 use crate::vfs::Root;

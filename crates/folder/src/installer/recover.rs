@@ -14,7 +14,7 @@
 
 use p2p_sync_core::engine::{InstallOutcome, RecoveredInstall};
 use p2p_sync_core::tree::Fingerprint;
-use rustix::io::Errno;
+use p2p_sync_platform::Errno;
 
 use super::change::{Spot, set_entry_meta};
 use super::session::{Missing, Session};

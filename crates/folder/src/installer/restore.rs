@@ -13,8 +13,8 @@ use p2p_sync_core::engine::{InstallAction, InstallJob, InstallOutcome};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Fingerprint};
-use rustix::fs::OFlags;
-use rustix::io::Errno;
+use p2p_sync_platform::Errno;
+use p2p_sync_platform::fs::OFlags;
 
 use super::{GROUP_MAX, InstallBatch, InstallToken, Installer, InstallerError, meta};
 use crate::journal::IntentAction;

@@ -6,8 +6,8 @@ use std::rc::Rc;
 
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Fingerprint;
-use rustix::fs::Mode;
-use rustix::io::Errno;
+use p2p_sync_platform::Errno;
+use p2p_sync_platform::fs::Mode;
 
 use super::names::NameTrials;
 use super::{Installer, meta, slots};

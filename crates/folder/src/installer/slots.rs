@@ -2,13 +2,13 @@
 //! `conflicts` (conflict copies that cannot be placed beside their path).
 
 use std::io::{self, Seek as _, Write as _};
-use std::os::unix::ffi::OsStrExt;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use p2p_sync_core::rel_path::OWN_DIR;
-use rustix::fs::{Mode, OFlags, RenameFlags, SeekFrom};
-use rustix::io::Errno;
+use p2p_sync_platform::Errno;
+use p2p_sync_platform::ext::{BorrowedFd, OsStrExt};
+use p2p_sync_platform::fs::{Mode, OFlags, RenameFlags, clone_file, next_data, next_hole};
 
 use super::versions::{Kept, versions_path};
 use crate::vfs::{Handle, PathError, ROOT_ID, ROOT_ID_LEN, Root, lstat_at};
@@ -138,7 +138,7 @@ pub(super) fn copy(
     let from = tmp.open_file(from)?;
     let to = create(tmp, to)?;
     let shared = to.kernel().zip(from.kernel());
-    if shared.is_none_or(|(to, from)| rustix::fs::ioctl_ficlone(to, from).is_err()) {
+    if shared.is_none_or(|(to, from)| clone_file(to, from).is_err()) {
         room()?;
         copy_data(&from, &to)?;
     }
@@ -151,7 +151,7 @@ fn copy_data(mut from: &Handle, mut to: &Handle) -> io::Result<()> {
     let size = from.stat()?.size;
     let mut at = 0;
     while at < size {
-        let start = match seek(from, SeekFrom::Data(at)) {
+        let start = match kernel(from).and_then(|file| next_data(file, at)) {
             Ok(start) => start,
             // Only a hole is left.
             Err(Errno::NXIO) => break,
@@ -159,7 +159,9 @@ fn copy_data(mut from: &Handle, mut to: &Handle) -> io::Result<()> {
             Err(Errno::INVAL | Errno::NOTSUP) => at,
             Err(e) => return Err(e.into()),
         };
-        at = seek(from, SeekFrom::Hole(start)).unwrap_or(size);
+        at = kernel(from)
+            .and_then(|file| next_hole(file, start))
+            .unwrap_or(size);
         from.seek(io::SeekFrom::Start(start))?;
         to.seek(io::SeekFrom::Start(start))?;
         io::copy(&mut io::Read::take(from, at - start), &mut to)?;
@@ -167,9 +169,9 @@ fn copy_data(mut from: &Handle, mut to: &Handle) -> io::Result<()> {
     Ok(to.truncate(size)?)
 }
 
-/// Finds data and holes, which only the kernel can report.
-fn seek(file: &Handle, to: SeekFrom) -> Result<u64, Errno> {
-    rustix::fs::seek(file.kernel().ok_or(Errno::NOTSUP)?, to)
+/// Returns the descriptor for finding data and holes, which only the kernel can report.
+fn kernel(file: &Handle) -> Result<BorrowedFd<'_>, Errno> {
+    file.kernel().ok_or(Errno::NOTSUP)
 }
 
 /// Creates an empty file in `tmp`.

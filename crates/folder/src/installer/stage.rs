@@ -6,8 +6,8 @@ use p2p_sync_core::engine::{InstallAction, InstallJob, InstallOutcome, InstallRe
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Fingerprint, Node};
-use rustix::fs::{FileType, Mode, OFlags};
-use rustix::io::Errno;
+use p2p_sync_platform::Errno;
+use p2p_sync_platform::fs::{FileType, Mode, OFlags};
 
 use super::session::{sync, sync_many};
 use super::{Installer, Step, meta, slots};

@@ -34,7 +34,6 @@ mod unindexed;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -42,8 +41,9 @@ use std::time::SystemTime;
 
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::{OWN_DIR, RelPath};
-use rustix::fs::{FileType, OFlags};
-use rustix::io::Errno;
+use p2p_sync_platform::Errno;
+use p2p_sync_platform::ext::OsStrExt;
+use p2p_sync_platform::fs::{FileType, OFlags};
 
 use self::index::{Record, Records};
 use self::inventory::Item;

@@ -12,8 +12,9 @@
 
 use std::collections::{BTreeSet, HashSet};
 use std::ffi::OsString;
-use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Component, PathBuf};
+
+use p2p_sync_platform::ext::{OsStrExt, OsStringExt};
 
 use super::record::Record;
 use super::{JournalError, JournalService, State, Sync};
@@ -152,7 +153,7 @@ mod tests {
     fn a_set_costs_no_fsync() {
         let dir = tempfile::tempdir().unwrap();
         let journal = JournalService::new(dir.path()).unwrap();
-        journal.fail_next("sync", rustix::io::Errno::IO);
+        journal.fail_next("sync", p2p_sync_platform::Errno::IO);
         journal.log_activity(&set(&["a"])).unwrap();
         journal.log_activity(&set(&[])).unwrap();
         assert_eq!(journal.failure(), None);
@@ -163,13 +164,13 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let journal = JournalService::new(dir.path()).unwrap();
         for _ in 0..2 {
-            journal.fail_next("write", rustix::io::Errno::NOSPC);
+            journal.fail_next("write", p2p_sync_platform::Errno::NOSPC);
             assert!(journal.log_activity(&set(&["a"])).is_err());
         }
         journal.log_activity(&set(&["a"])).unwrap();
         drop(journal);
         let journal = JournalService::new(dir.path()).unwrap();
-        journal.fail_next("write", rustix::io::Errno::NOSPC);
+        journal.fail_next("write", p2p_sync_platform::Errno::NOSPC);
         assert!(journal.end_recovery().is_err());
         assert_eq!(journal.check_for_recovery().unwrap(), set(&["a"]));
     }

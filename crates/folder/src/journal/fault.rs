@@ -8,8 +8,8 @@
 use std::io::{self, Write};
 use std::sync::PoisonError;
 
-use rustix::fs::OFlags;
-use rustix::io::Errno;
+use p2p_sync_platform::Errno;
+use p2p_sync_platform::fs::OFlags;
 
 use super::{JOURNAL, JOURNAL_NEW, JournalError, JournalService, State, Sync};
 use crate::vfs::{Handle, PathError};

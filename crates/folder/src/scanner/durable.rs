@@ -21,7 +21,7 @@ use std::sync::Mutex;
 use p2p_sync_core::engine::LocalChange;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
-use rustix::io::Errno;
+use p2p_sync_platform::Errno;
 
 use crate::vfs::times::{RACY_NS, now_ns};
 use crate::vfs::{Handle, Root};

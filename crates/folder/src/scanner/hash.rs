@@ -10,7 +10,7 @@ use std::sync::{Mutex, PoisonError};
 use p2p_sync_core::content::{Manifest, ManifestHasher, chunk_count};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Fingerprint;
-use rustix::fs::FileType;
+use p2p_sync_platform::fs::FileType;
 
 use self::large::{MIN_CHUNKS, hash_large};
 use super::durable::Disk;
@@ -113,7 +113,7 @@ impl Reader<'_> {
             Err(e) if matches!(e.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
                 Hashed::Unstable
             }
-            Err(e) if rustix::io::Errno::from_io_error(&e) == Some(rustix::io::Errno::LOOP) => {
+            Err(e) if p2p_sync_platform::Errno::from_io_error(&e) == Some(p2p_sync_platform::Errno::LOOP) => {
                 Hashed::Unstable
             }
             Err(e) => Hashed::Failed(e),

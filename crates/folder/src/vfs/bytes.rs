@@ -1,8 +1,9 @@
 //! Reads and writes the bytes of an open file.
 
 use std::io::{self, Read, Seek, SeekFrom, Write};
-use std::os::unix::fs::FileExt;
 use std::sync::atomic::Ordering;
+
+use p2p_sync_platform::ext::FileExt;
 
 use super::{Handle, Inner, Opened};
 
@@ -12,8 +13,7 @@ impl Handle {
         let Some(dir) = self.kernel() else {
             return self.stat_at(name).map_or(0, |stat| stat.size);
         };
-        let stat = rustix::fs::statat(dir, name, rustix::fs::AtFlags::SYMLINK_NOFOLLOW);
-        stat.map_or(0, |stat| (stat.st_blocks as u64).saturating_mul(512))
+        p2p_sync_platform::fs::stat_at(dir, name).map_or(0, |status| status.allocated)
     }
 }
 

@@ -7,15 +7,14 @@
 
 use std::ffi::OsStr;
 use std::io;
-use std::os::fd::{BorrowedFd, OwnedFd};
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use p2p_sync_core::rel_path::{OWN_DIR, RelPath};
 use p2p_sync_core::tree::Fingerprint;
-use rustix::fs::{AtFlags, FileType, Mode, OFlags, ResolveFlags, StatxAttributes, StatxFlags};
-use rustix::io::Errno;
+use p2p_sync_platform::Errno;
+use p2p_sync_platform::ext::OsStrExt;
+use p2p_sync_platform::fs::{self, FileType, OFlags};
 
 use super::listings::{Listings, Need};
 use super::times::RACY_COARSE_NS;
@@ -24,8 +23,6 @@ use crate::volume::Volume;
 
 /// The maximum number of bytes passed to one `openat2`; below its `PATH_MAX` of 4096 with the terminating NUL.
 const PIECE_MAX: usize = 2048;
-/// The maximum number of attempts for an `openat2` that concurrent renames interrupt (EAGAIN).
-const RESOLVE_TRIES: u32 = 64;
 /// `S_IFMT | 0o777`: the part of `st_mode` that is stored in a fingerprint.
 const KIND_AND_BITS: u32 = 0o170_777;
 /// The name of the file that identifies the folder.
@@ -89,8 +86,7 @@ impl Root {
     /// # Errors
     /// [`PathError`] if it is not a directory that can be read.
     pub fn open(path: &Path) -> Result<Self, PathError> {
-        let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
-        let fd = rustix::fs::open(path, flags, Mode::empty()).map_err(PathError::of("open", path))?;
+        let fd = fs::open_dir(path).map_err(PathError::of("open", path))?;
         Self::of(fd.into(), path)
     }
 
@@ -336,7 +332,7 @@ impl Root {
         if self.dir.kernel().is_none() {
             return true;
         }
-        rustix::fs::stat(&self.path).is_ok_and(|s| s.st_dev == self.dev && s.st_ino == self.ino)
+        fs::stat_path(&self.path).is_ok_and(|s| s.dev == self.dev && s.ino == self.ino)
     }
 
     /// Returns whether the folder is in its place, but lacks the daemon's own directory.
@@ -389,25 +385,10 @@ pub(crate) fn lacks_resources(error: &io::Error) -> bool {
 }
 
 fn open_piece(dir: &Handle, piece: &[u8], flags: OFlags) -> io::Result<Handle> {
-    match dir.kernel().map(|fd| open_beneath(fd, piece, flags)) {
+    match dir.kernel().map(|fd| fs::open_beneath(fd, piece, flags)) {
         Some(Err(Errno::NOSYS)) | None => open_by_component(dir, piece, flags),
         Some(opened) => Ok(opened?.into()),
     }
-}
-
-fn open_beneath(dir: BorrowedFd<'_>, piece: &[u8], flags: OFlags) -> Result<OwnedFd, Errno> {
-    let flags = flags | OFlags::CLOEXEC | OFlags::NOFOLLOW;
-    let resolve = ResolveFlags::BENEATH
-        | ResolveFlags::NO_SYMLINKS
-        | ResolveFlags::NO_MAGICLINKS
-        | ResolveFlags::NO_XDEV;
-    for _ in 0..RESOLVE_TRIES {
-        match rustix::fs::openat2(dir, piece, flags, Mode::empty(), resolve) {
-            Err(Errno::AGAIN | Errno::INTR) => {}
-            other => return other,
-        }
-    }
-    Err(Errno::AGAIN)
 }
 
 fn open_by_component(dir: &Handle, piece: &[u8], flags: OFlags) -> io::Result<Handle> {
@@ -453,11 +434,7 @@ pub(crate) fn is_listed(dir: &Handle, name: &[u8]) -> io::Result<bool> {
 
 /// Returns whether a directory is encrypted and its key is missing. The kernel reports this only when a file is created there.
 pub(crate) fn is_locked(dir: &Handle) -> bool {
-    let flags = AtFlags::EMPTY_PATH | AtFlags::STATX_DONT_SYNC;
-    let attributes = dir
-        .kernel()
-        .and_then(|dir| rustix::fs::statx(dir, "", flags, StatxFlags::empty()).ok());
-    attributes.is_some_and(|stat| stat.stx_attributes.contains(StatxAttributes::ENCRYPTED))
+    dir.kernel().is_some_and(fs::is_encrypted)
         && matches!(dir.open(".", OFlags::TMPFILE | OFlags::WRONLY), Err(Errno::NOKEY))
 }
 
@@ -553,7 +530,7 @@ mod tests {
                 None => RelPath::parse(name.to_vec()),
             };
             let Ok(next) = next else { break };
-            at.make_dir(&name, Mode::RWXU).unwrap();
+            at.make_dir(&name, fs::Mode::RWXU).unwrap();
             path = Some(next);
         }
         let path = path.unwrap();

@@ -3,13 +3,12 @@
 //! A state directory is named after the path that its folder had at first. It records the folder's id, its last path, and the
 //! inode and birth time of its directory. A copy of a folder has the same id, and must not take over the original's state.
 
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 use p2p_sync_folder::vfs::{ROOT_ID, Root};
 use p2p_sync_folder::word_file;
+use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::socket_path::folder_hash;
-use rustix::fs::{AtFlags, StatxFlags};
 
 /// The file that identifies the folder's directory.
 const DIRECTORY: &str = "folder-directory";
@@ -28,11 +27,8 @@ pub(crate) fn id_of_state(state_dir: &Path) -> Option<String> {
 
 /// Identifies a directory by its inode and birth time; `None` where the file system has no birth times.
 fn directory_of(folder: &Path) -> Option<String> {
-    let flags = StatxFlags::INO | StatxFlags::BTIME;
-    let stat = rustix::fs::statx(rustix::fs::CWD, folder, AtFlags::empty(), flags).ok()?;
-    let (inode, born) = (stat.stx_ino, stat.stx_btime);
-    let has_birth = StatxFlags::from_bits_retain(stat.stx_mask).contains(StatxFlags::BTIME);
-    has_birth.then(|| format!("{inode} {}.{}", born.tv_sec, born.tv_nsec))
+    let birth = p2p_sync_platform::fs::birth(folder)?;
+    Some(format!("{} {}.{}", birth.ino, birth.secs, birth.nanos))
 }
 
 /// Returns whether the folder is the very directory that the state was last used with.

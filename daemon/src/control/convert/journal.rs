@@ -1,10 +1,10 @@
 //! The crash journal.
 
 use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 use p2p_sync_folder::in_use::Purpose;
+use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::v1;
 
 use super::path_bytes;

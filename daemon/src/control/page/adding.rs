@@ -1,11 +1,11 @@
 //! Adds a directory as a new folder, or joins another device's folder in it, as `syncctl folder add` and `join` do.
 
 use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Component, Path};
 use std::sync::Arc;
 
 use maud::{Markup, html};
+use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::socket_path::real_path;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::control_service_server::ControlService as _;

@@ -1,9 +1,9 @@
 //! The folders that the web UI serves. They are looked up for each request, so changes need no new session.
 
 use std::fmt::Debug;
-use std::os::unix::ffi::OsStrExt as _;
 use std::sync::Arc;
 
+use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::v1::folder_service_server::FolderService;
 use p2p_sync_proto::words::escape;
 use p2p_sync_proto::{reason, v1};

@@ -1,13 +1,13 @@
 //! The layout shared by all views.
 
 use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
 use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderValue, Response};
 use maud::{DOCTYPE, Markup, html};
+use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::socket_path::folder_hash;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::escape;

@@ -94,7 +94,7 @@ pub(super) async fn submit(
     locked(&login.throttle).succeeded(client);
     tracing::info!(%client, "Signed in to the web UI");
     let issuer = if web.add_folders {
-        rustix::process::geteuid().as_raw()
+        p2p_sync_platform::users::user_id()
     } else {
         RESTRICTED_SESSION
     };

@@ -4,7 +4,6 @@
 //! and only its owner can read it.
 
 use std::fs::DirBuilder;
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 use std::{fmt, fs, io};
 
@@ -12,6 +11,7 @@ use argon2::Argon2;
 use argon2::password_hash::phc::PasswordHash;
 use argon2::password_hash::{PasswordHasher as _, PasswordVerifier as _};
 use p2p_sync_folder::word_file;
+use p2p_sync_platform::ext::DirBuilderExt as _;
 
 const FILE: &str = "password";
 const HEADER: &str = "p2p-sync web password 1";

@@ -10,7 +10,7 @@ use axum::body::Body;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use rustix::net::sockopt;
+use p2p_sync_platform::net;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
@@ -19,7 +19,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
 use super::connections::{Connections, SignedIn};
-use super::{Server, WebUi, locked, owner, routes};
+use super::{Server, WebUi, locked, routes};
 
 /// How long a TLS handshake or a request's head may take, and how long a connection may be idle.
 const HEAD_TIME: Duration = Duration::from_secs(30);
@@ -130,17 +130,15 @@ async fn serve(stream: TcpStream, server: Arc<Server>, signed_in: SignedIn) -> i
 
 fn set_options(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    sockopt::set_socket_keepalive(stream, true)?;
-    sockopt::set_tcp_keepidle(stream, HEAD_TIME)?;
-    let stall_ms = u32::try_from(STALL_TIME.as_millis()).unwrap_or(u32::MAX);
-    Ok(sockopt::set_tcp_user_timeout(stream, stall_ms)?)
+    net::set_keepalive(stream, HEAD_TIME)?;
+    net::set_user_timeout(stream, STALL_TIME)
 }
 
 async fn local_user(from: SocketAddr, own: SocketAddr) -> io::Result<Option<u32>> {
     let permit = LOOKUPS.acquire().await.map_err(io::Error::other)?;
     let lookup = move || {
         let _permit = permit;
-        owner::of(from, own)
+        net::socket_owner(from, own)
     };
     tokio::task::spawn_blocking(lookup).await?
 }

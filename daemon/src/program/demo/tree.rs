@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::fs::Metadata;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+
+use p2p_sync_platform::ext::MetadataExt;
 
 use super::DemoError;
 

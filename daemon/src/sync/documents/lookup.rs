@@ -7,8 +7,6 @@ mod libre_office;
 
 use std::ffi::OsStr;
 use std::fs::{self, Metadata};
-use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -17,6 +15,7 @@ use p2p_sync_folder::clock;
 use p2p_sync_folder::file_set::is_locked;
 use p2p_sync_folder::lock_files::{self, lock_files_of};
 use p2p_sync_folder::vfs::Root;
+use p2p_sync_platform::ext::{MetadataExt as _, OsStrExt as _};
 
 use self::libre_office::{is_of_here, is_open_in_one};
 
@@ -56,7 +55,7 @@ pub(super) fn document_of(folder: &Path, lock_file: &RelPath) -> Option<RelPath>
 
 /// Looks whether a program has a document open.
 pub(super) fn look(folder: &Path, document: &RelPath) -> Look {
-    look_as(rustix::process::geteuid().as_raw(), folder, document)
+    look_as(p2p_sync_platform::users::user_id(), folder, document)
 }
 
 fn look_as(user: u32, folder: &Path, document: &RelPath) -> Look {
@@ -104,7 +103,7 @@ mod tests {
         let looks = || look_as(u32::MAX, dir.path(), &RelPath::parse("plan.odt").unwrap());
         let document = File::create(dir.path().join("plan.odt")).unwrap();
         let path = dir.path().join(".~lock.plan.odt#");
-        let here = rustix::system::uname().nodename().to_string_lossy().into_owned();
+        let here = p2p_sync_platform::process::host_name();
         fs::write(&path, format!(",ben,{here},22.12.2026 10:00,file:///home/ben;")).unwrap();
         assert_eq!(looks(), Look::Open);
         File::open(&path)
@@ -129,7 +128,7 @@ mod tests {
         lock_file.set_modified(SystemTime::UNIX_EPOCH).unwrap();
         assert_eq!(looks(), Look::Left);
         // No LibreOffice that runs is older than this one.
-        let here = rustix::system::uname().nodename().to_string_lossy().into_owned();
+        let here = p2p_sync_platform::process::host_name();
         fs::write(&path, format!(",ben,{here},22.12.2026 10:00,file:///home/ben;")).unwrap();
         lock_file.set_modified(SystemTime::UNIX_EPOCH).unwrap();
         assert_eq!(looks(), Look::Left);

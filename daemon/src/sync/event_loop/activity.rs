@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 
 use p2p_sync_core::ids::Dot;
 use p2p_sync_core::lock::Resource;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::in_use::{InUse, Purpose, Using};
+use p2p_sync_platform::ext::OsStrExt;
 
 use super::EventLoop;
 use crate::sync::api::JournalSummary;

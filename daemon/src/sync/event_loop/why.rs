@@ -1,13 +1,13 @@
 //! Completes the engine's explanation of a path: whether it is scanned, and a directory's entries.
 
 use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
 use p2p_sync_core::engine::{Cause, CommandError, Reply};
 use p2p_sync_core::ignore::IgnoreRules;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::vfs::Root;
+use p2p_sync_platform::ext::OsStrExt as _;
 
 use super::EventLoop;
 use super::commands::answer;

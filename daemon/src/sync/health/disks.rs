@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use p2p_sync_folder::free_space::Reserve;
-use rustix::fs::StatVfsMountFlags;
 
 /// The free space that the database needs to reopen after a failure.
 pub(super) const STATE_RESERVE: u64 = 4 << 20;
@@ -36,14 +35,13 @@ impl Disk {
     pub(super) async fn measure(name: &'static str, path: PathBuf, reserve: Reserve) -> Self {
         let dir = path.clone();
         let measuring = tokio::task::spawn_blocking(move || -> io::Result<DiskSpace> {
-            let stat = rustix::fs::statvfs(dir)?;
-            let total = stat.f_blocks.saturating_mul(stat.f_frsize);
+            let space = p2p_sync_platform::fs::space_at(&dir)?;
             Ok(DiskSpace {
-                total,
-                free: stat.f_bavail.saturating_mul(stat.f_frsize),
-                reserved: reserve.of(total),
-                is_read_only: stat.f_flag.contains(StatVfsMountFlags::RDONLY),
-                is_out_of_inodes: stat.f_files > 0 && stat.f_favail == 0,
+                total: space.total,
+                free: space.available,
+                reserved: reserve.of(space.total),
+                is_read_only: space.is_read_only,
+                is_out_of_inodes: space.is_out_of_inodes,
             })
         });
         let space = match tokio::time::timeout(TIMEOUT, measuring).await {

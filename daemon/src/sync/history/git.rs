@@ -10,7 +10,6 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::io;
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -24,6 +23,7 @@ use p2p_sync_core::tree::{Entry, Node};
 use p2p_sync_folder::clock;
 use p2p_sync_folder::ignore_rules::register_git_dir;
 use p2p_sync_folder::installer::{RestoreOutcome, removal};
+use p2p_sync_platform::ext::OsStrExt as _;
 use tokio::sync::oneshot;
 
 use self::objects::ObjectStore;

@@ -7,13 +7,13 @@
 use std::collections::BTreeSet;
 use std::fs::DirBuilder;
 use std::io;
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 use std::{fs, process};
 
 use p2p_sync_core::ids::ContentHash;
+use p2p_sync_platform::ext::DirBuilderExt as _;
 
 /// The largest text that is kept, and merged without being asked.
 pub(super) const MAX_TEXT: u64 = 256 << 10;

@@ -10,8 +10,6 @@ use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs::{self, DirBuilder, File, Permissions};
 use std::io::{self, Read as _};
-use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
 use std::sync::Arc;
@@ -20,6 +18,7 @@ use std::time::{Duration, SystemTime};
 use p2p_sync_core::engine::merging::{MergeDriver, MergeRules};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::ignore_rules::{IgnoreError, Rules};
+use p2p_sync_platform::ext::{DirBuilderExt as _, OsStrExt as _, PermissionsExt as _};
 use p2p_sync_proto::conflict::{MAX_CONTENT, split_name};
 use tempfile::TempDir;
 

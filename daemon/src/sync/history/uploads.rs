@@ -10,7 +10,7 @@ use p2p_sync_core::engine::{InstallAction, InstallJob, StateView as _};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Fingerprint, Installed, Node};
 use p2p_sync_folder::installer::RestoreOutcome;
-use rustix::fs::FileType;
+use p2p_sync_platform::fs::FileType;
 use tokio::sync::oneshot;
 
 use super::conflicts::free_name;

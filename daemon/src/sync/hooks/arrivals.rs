@@ -8,12 +8,12 @@
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use p2p_sync_core::engine::Notification;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_platform::ext::OsStrExt as _;
 use tokio::sync::broadcast;
 use tokio::time::{Instant, sleep_until};
 

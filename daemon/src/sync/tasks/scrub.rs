@@ -63,8 +63,8 @@ impl Drop for Scrubber {
 
 fn run(root: &Root, job: &ScrubJob, stop: &AtomicBool) -> Vec<Check> {
     if job.is_scheduled() {
-        // On Linux the priority belongs to the thread. A sandbox may forbid changing it.
-        let _ = rustix::process::setpriority_process(Some(rustix::thread::gettid()), NICE);
+        // A sandbox may forbid changing the priority.
+        let _ = p2p_sync_platform::process::set_thread_priority(NICE);
     }
     let mut rested_at = Instant::now();
     let mut may_go_on = || {

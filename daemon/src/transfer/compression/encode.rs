@@ -4,7 +4,7 @@ use std::io;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-use rustix::time::{ClockId, clock_gettime};
+use p2p_sync_platform::clock::thread_time;
 use zstd::stream::raw::{self, CParameter, InBuffer, Operation, OutBuffer};
 
 use super::{PLAIN, RESET, WINDOW_LOG, ZSTD};
@@ -129,10 +129,4 @@ impl Encoder {
 fn header(kind: u8, len: usize) -> io::Result<[u8; HEADER_LEN]> {
     let [a, b, c, d] = u32::try_from(len).map_err(io::Error::other)?.to_le_bytes();
     Ok([kind, a, b, c, d])
-}
-
-fn thread_time() -> Duration {
-    clock_gettime(ClockId::ThreadCPUTime)
-        .try_into()
-        .unwrap_or_default()
 }

@@ -2,8 +2,8 @@
 
 use p2p_sync_core::engine::InstallOutcome;
 use p2p_sync_core::tree::{Entry, Fingerprint, Node};
-use rustix::fs::{Mode, OFlags};
-use rustix::io::Errno;
+use p2p_sync_platform::Errno;
+use p2p_sync_platform::fs::{Mode, OFlags};
 
 use super::{CHANGED, Spot, Stop};
 use crate::installer::session::{Missing, Session};

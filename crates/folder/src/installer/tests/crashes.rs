@@ -73,7 +73,7 @@ fn a_mode_that_a_user_gives_a_directory_just_put_over_a_file_is_not_the_installe
 #[test]
 fn an_install_that_the_journal_could_not_note_is_not_taken_for_done_and_deleted_since() {
     let mut rig = Rig::new();
-    rig.wt().journal.fail_next("sync", rustix::io::Errno::IO);
+    rig.wt().journal.fail_next("sync", p2p_sync_platform::Errno::IO);
     let outcome = rig.wt().install(&[rig.put_bytes("f", "new")]).results[0]
         .outcome
         .clone();

@@ -61,7 +61,9 @@ fn a_job_that_the_disk_refuses_stops_no_other_of_its_group() {
 fn no_room_in_the_journal_fails_the_group_and_the_next_try_succeeds() {
     let rig = Rig::new();
     let jobs = [rig.put_bytes("a", "first"), rig.put_bytes("b", "second")];
-    rig.wt().journal.fail_next("write", rustix::io::Errno::NOSPC);
+    rig.wt()
+        .journal
+        .fail_next("write", p2p_sync_platform::Errno::NOSPC);
     let batch = rig.wt().install(&jobs);
     for result in &batch.results {
         let InstallOutcome::Failed(why) = &result.outcome else {

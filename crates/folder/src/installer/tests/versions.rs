@@ -103,7 +103,9 @@ fn a_journal_without_room_has_the_end_of_installs_tried_again() {
         .wt()
         .install(&[rig.put_bytes("p", "new"), rig.put_bytes("q", "q")]);
     let tmp = rig.tmp_names();
-    rig.wt().journal.fail_next("write", rustix::io::Errno::NOSPC);
+    rig.wt()
+        .journal
+        .fail_next("write", p2p_sync_platform::Errno::NOSPC);
     assert!(rig.wt().finish(batch.token).is_err());
     let later = Instant::now() + Duration::from_secs(3);
     rig.wt().finish_late(later).unwrap();

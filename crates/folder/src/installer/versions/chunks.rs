@@ -9,12 +9,12 @@
 //! ```
 
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
-use std::os::unix::fs::FileExt;
 use std::sync::{Mutex, PoisonError};
 
 use p2p_sync_core::delta::Grain;
 use p2p_sync_core::ids::ContentHash;
-use rustix::fs::OFlags;
+use p2p_sync_platform::ext::FileExt;
+use p2p_sync_platform::fs::OFlags;
 
 use super::index::{Record, Records};
 use crate::installer::slots::make_dir;

@@ -6,7 +6,7 @@ use minicbor::decode::Error as CborError;
 use minicbor::{Decoder, Encoder};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
-use rustix::fs::FileType;
+use p2p_sync_platform::fs::FileType;
 
 use super::{Keep, version_name};
 use crate::vfs::Handle;

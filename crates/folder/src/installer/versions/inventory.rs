@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use rustix::io::Errno;
+use p2p_sync_platform::Errno;
 
 use super::chunks::{CHUNKS, ChunkStore, Recipe};
 use super::index::Record;

@@ -5,7 +5,7 @@ use std::io;
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Fingerprint;
-use rustix::fs::FileType;
+use p2p_sync_platform::fs::FileType;
 
 use super::index::Record;
 use super::{Kept, day_number, day_text, millis, place, version_name};
@@ -65,7 +65,7 @@ impl Kept {
         let moved = match tmp.rename(item.slot, dir, &name) {
             Ok(()) => true,
             // The temporary directory was emptied.
-            Err(rustix::io::Errno::NOENT) => false,
+            Err(p2p_sync_platform::Errno::NOENT) => false,
             Err(e) => return Err(e.into()),
         };
         let mut state = self.state();

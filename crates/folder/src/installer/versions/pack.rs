@@ -5,13 +5,13 @@
 
 use std::collections::BTreeSet;
 use std::io::{self, Read as _, Write as _};
-use std::os::unix::fs::FileExt as _;
 
 use p2p_sync_core::delta::Grain;
 use p2p_sync_core::file_set::Role;
 use p2p_sync_core::file_set::git::GitDir;
 use p2p_sync_core::ids::ContentHash;
-use rustix::fs::OFlags;
+use p2p_sync_platform::ext::FileExt as _;
+use p2p_sync_platform::fs::OFlags;
 
 use super::chunks::{CHUNKS, ChunkStore, MAX_CHUNK, MAX_PACKED, Recipe, damaged};
 use super::inventory::{Item, References};

@@ -11,12 +11,10 @@
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::io;
-use std::mem::MaybeUninit;
-use std::os::fd::OwnedFd;
-use std::os::unix::ffi::OsStrExt as _;
 
-use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
-use rustix::fs::{Mode, OFlags};
+use p2p_sync_platform::ext::OsStrExt as _;
+use p2p_sync_platform::fs::{Mode, OFlags, traits};
+use p2p_sync_platform::watch::ReleaseWatch;
 
 use super::inventory::if_present;
 use super::{Kept, day_text, lock};
@@ -24,22 +22,11 @@ use crate::installer::slots::make_dir;
 use crate::vfs::{Handle, lstat_at};
 
 const PROBES: &str = "probes";
-/// File systems whose open files are all known to this kernel: ext4, XFS, Btrfs, ZFS, F2FS, bcachefs, tmpfs and overlayfs.
-const LOCAL: [u32; 8] = [
-    0xef53,
-    0x5846_5342,
-    0x9123_683e,
-    0x2fc1_2fc1,
-    0xf2f5_2010,
-    0xca45_1a4e,
-    0x0102_1994,
-    0x794c_7630,
-];
 
 /// The probes of files that are still open.
 #[derive(Debug, Default)]
 pub(super) struct Probes {
-    inotify: Option<OwnedFd>,
+    watch: Option<ReleaseWatch>,
     /// Names of versions by watch descriptor.
     open: BTreeMap<i32, Vec<u8>>,
 }
@@ -55,7 +42,7 @@ impl Probes {
 
     /// Returns whether a plain version is open; `None` if that cannot be determined.
     pub(super) fn is_open(&mut self, kept: &Kept, day: u32, name: &[u8]) -> Option<bool> {
-        if kept.dir.kernel().is_none() || !LOCAL.contains(&kept.dir.kind()) {
+        if kept.dir.kernel().is_none() || !traits(kept.dir.kind()).tracks_open_files {
             return None;
         }
         if !self.is_known_open(name)
@@ -75,10 +62,10 @@ impl Probes {
         !closed.is_empty()
     }
 
-    /// Closes the inotify instance if it is idle; a user may have only a few.
+    /// Closes the watch if it is idle; a user may have only a few.
     pub(super) fn release(&mut self) {
         if self.open.is_empty() {
-            self.inotify = None;
+            self.watch = None;
         }
     }
 
@@ -93,17 +80,10 @@ impl Probes {
     }
 
     fn read_events(&self) -> Vec<i32> {
-        let mut closed = Vec::new();
-        let mut buffer = [MaybeUninit::uninit(); 1024];
-        if let Some(fd) = &self.inotify {
-            let mut events = inotify::Reader::new(fd, &mut buffer);
-            while let Ok(event) = events.next() {
-                if event.events().contains(ReadFlags::DELETE_SELF) {
-                    closed.push(event.wd());
-                }
-            }
-        }
-        closed
+        self.watch
+            .as_ref()
+            .map(ReleaseWatch::released)
+            .unwrap_or_default()
     }
 
     fn start(&mut self, kept: &Kept, day: &str, name: &[u8]) -> io::Result<()> {
@@ -129,14 +109,11 @@ impl Probes {
 
     /// Moves a file into a new watched directory and links it back.
     fn relink(&mut self, kept: &Kept, marker: &Handle, day: &str, name: &[u8]) -> io::Result<i32> {
-        let fd = self
-            .inotify
-            .take()
-            .map_or_else(|| inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK), Ok)?;
-        let fd = &*self.inotify.insert(fd);
+        let releases = self.watch.take().map_or_else(ReleaseWatch::new, Ok)?;
+        let releases = &*self.watch.insert(releases);
         let (home, dir) = (kept.dir.open_dir(day)?, make_dir(marker, day.as_bytes())?);
         let path = kept.path.join(PROBES).join(OsStr::from_bytes(name)).join(day);
-        let watch = inotify::add_watch(fd, path, WatchFlags::DELETE_SELF)?;
+        let watch = releases.add(&path)?;
         let _relinking = lock(&kept.relinking);
         home.rename(name, &dir, name)?;
         if let Err(error) = dir.add_name(name, &home, name) {

@@ -6,7 +6,7 @@ use std::sync::PoisonError;
 use std::time::{Duration, SystemTime};
 
 use p2p_sync_core::rel_path::RelPath;
-use rustix::fs::OFlags;
+use p2p_sync_platform::fs::OFlags;
 
 use super::pack::MIN_PACKED;
 use super::seen::{self, SeenClock};
@@ -233,7 +233,7 @@ impl Kept {
         let text = day_text(day);
         let dir = self.dir.open_dir(&text)?;
         match dir.remove(INDEX) {
-            Ok(()) | Err(rustix::io::Errno::NOENT) => {}
+            Ok(()) | Err(p2p_sync_platform::Errno::NOENT) => {}
             Err(e) => return Err(e.into()),
         }
         Ok(self.dir.remove_dir(text)?)

@@ -2,12 +2,12 @@
 
 use std::fs::File;
 use std::io::{self, Write};
-use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
-use rustix::io::Errno;
+use p2p_sync_platform::Errno;
+use p2p_sync_platform::ext::FileExt;
 
 use super::chunks::{CHUNKS, ChunkStore, MAX_CHUNK, PackedFile, Recipe, damaged};
 use super::{Kept, KeptFile, day_and_name, day_text, kept_file, lock, recipe_name, versions_path};

@@ -1,10 +1,10 @@
 //! Hashes a large file on several threads, since its transfer cannot start until the hash is known.
 
 use std::io;
-use std::os::unix::fs::FileExt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use p2p_sync_core::content::{CHUNK_SIZE, ChunkHash, Manifest, chunk_count, chunk_len};
+use p2p_sync_platform::ext::FileExt;
 
 use crate::checksums::Checksums;
 use crate::vfs::Handle;

@@ -3,7 +3,7 @@
 use p2p_sync_core::engine::LocalChange;
 use p2p_sync_core::rel_path::{OWN_DIR, RelPath};
 use p2p_sync_core::tree::{Installed, Node};
-use rustix::fs::FileType;
+use p2p_sync_platform::fs::FileType;
 
 use super::super::ScanError;
 use super::super::observe::observe;

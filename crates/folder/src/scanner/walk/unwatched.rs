@@ -8,8 +8,8 @@ use std::ops::RangeInclusive;
 
 use p2p_sync_core::rel_path::OWN_DIR;
 use p2p_sync_core::tree::Fingerprint;
-use rustix::fs::OFlags;
-use rustix::io::Errno;
+use p2p_sync_platform::Errno;
+use p2p_sync_platform::fs::OFlags;
 
 use crate::vfs::Root;
 use crate::vfs::times::{SECOND, now_ns};

@@ -4,7 +4,6 @@ use std::any::Any;
 use std::fs::File;
 use std::io;
 use std::ops::Range;
-use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::sync::Arc;
 
 use axum::body::Body;
@@ -13,6 +12,7 @@ use axum::http::{HeaderValue, Response, StatusCode};
 use futures::stream;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::root_dir::RootDir;
+use p2p_sync_platform::ext::{FileExt as _, MetadataExt as _};
 use p2p_sync_proto::words::escape;
 use tokio::runtime::Handle;
 use tonic::Status;

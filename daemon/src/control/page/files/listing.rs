@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::time::SystemTime;
 
@@ -13,7 +12,8 @@ use axum::http::StatusCode;
 use p2p_sync_core::rel_path::{OWN_DIR, RelPath};
 use p2p_sync_core::tree::{Entry, Node};
 use p2p_sync_folder::root_dir::{RootDir, fingerprint_of, lstat_at};
-use rustix::fs::{Dir, FileType, Stat};
+use p2p_sync_platform::ext::OwnedFd;
+use p2p_sync_platform::fs::{FileType, RawStat as Stat, entries, status_of};
 
 use super::super::Site;
 use super::super::guard::Refusal;
@@ -41,17 +41,21 @@ pub(super) struct Details {
 impl Details {
     pub(super) fn of_stat(stat: &Stat) -> Self {
         let fingerprint = fingerprint_of(stat);
-        let kind = match FileType::from_raw_mode(stat.st_mode) {
+        let status = status_of(stat);
+        let kind = match FileType::from_raw_mode(status.mode) {
             FileType::Directory => Kind::Directory,
             FileType::RegularFile => Kind::File,
             FileType::Symlink => Kind::Link,
-            _ => Kind::Special,
+            FileType::Special => Kind::Special,
         };
         Self {
             kind,
             size: fingerprint.size,
             mtime_ns: match kind {
-                Kind::Directory => i64::saturating_mul(stat.st_mtime, 1_000_000_000),
+                Kind::Directory => status
+                    .mtime_ns
+                    .div_euclid(1_000_000_000)
+                    .saturating_mul(1_000_000_000),
                 _ => fingerprint.mtime_ns,
             },
             is_on_disk: true,
@@ -179,22 +183,22 @@ fn with_disk(dir: &OwnedFd, is_top: bool, known: Vec<Candidate>) -> io::Result<V
     let mut missing: BTreeMap<Vec<u8>, Candidate> =
         known.into_iter().map(|it| (it.name.clone(), it)).collect();
     let mut found = Vec::new();
-    for entry in Dir::read_from(dir)? {
+    for entry in entries(dir)? {
         let entry = entry?;
-        let name = entry.file_name().to_bytes();
-        if matches!(name, [b'.'] | [b'.', b'.']) || (is_top && name == OWN_DIR) {
+        let name = entry.name.as_slice();
+        if is_top && name == OWN_DIR {
             continue;
         }
-        let details = match entry.file_type() {
-            FileType::Unknown => lstat_at(dir, name)?.as_ref().map(Details::of_stat),
-            _ => None,
+        let details = match entry.file_type {
+            None => lstat_at(dir, name)?.as_ref().map(Details::of_stat),
+            Some(_) => None,
         };
         missing.remove(name);
         found.push(Candidate {
             name: name.to_vec(),
             is_dir: match details {
                 Some(details) => details.kind == Kind::Directory,
-                None => matches!(entry.file_type(), FileType::Directory),
+                None => entry.file_type == Some(FileType::Directory),
             },
             details,
         });

@@ -7,12 +7,12 @@ use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use p2p_sync_core::file_set::git::repair::{FileStates, INDEX, Objects, RepairError};
+use p2p_sync_platform::ext::symlink;
 use tempfile::TempDir;
 
 use super::MAX_BYTES;
@@ -42,7 +42,7 @@ impl ObjectStore<'_> {
         if let Some(dir) = self.scratch.get() {
             return Ok(dir.path());
         }
-        let private = std::os::unix::fs::PermissionsExt::from_mode(0o700);
+        let private = p2p_sync_platform::ext::PermissionsExt::from_mode(0o700);
         let dir = tempfile::Builder::new()
             .prefix("p2p-sync-git")
             .permissions(private)

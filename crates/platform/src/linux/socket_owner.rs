@@ -13,7 +13,10 @@ const ESTABLISHED: &str = "01";
 
 /// Returns the user whose program connected from `peer` to `own`; `None` if its end is gone, or lies in another network
 /// namespace. Blocks while it reads.
-pub(super) fn of(peer: SocketAddr, own: SocketAddr) -> io::Result<Option<u32>> {
+///
+/// # Errors
+/// The table cannot be read.
+pub fn socket_owner(peer: SocketAddr, own: SocketAddr) -> io::Result<Option<u32>> {
     // The kernel can skip an entry if the table changes during the read, so a miss is confirmed.
     for list in LISTS.repeat(2) {
         // Without the newer family there is no such list.
@@ -68,9 +71,9 @@ mod tests {
         let client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         let (own, peer) = (listener.local_addr().unwrap(), client.local_addr().unwrap());
         let uid = rustix::process::geteuid().as_raw();
-        assert_eq!(of(peer, own).unwrap(), Some(uid));
+        assert_eq!(socket_owner(peer, own).unwrap(), Some(uid));
         let other = SocketAddr::from(([127, 0, 0, 9], peer.port()));
-        assert_eq!(of(other, own).unwrap(), None);
+        assert_eq!(socket_owner(other, own).unwrap(), None);
     }
 
     #[test]

@@ -8,7 +8,8 @@ const ROUTES: &str = "/proc/self/net/route";
 const THROUGH_ROUTER: u32 = 0x3;
 
 /// Returns the router to which everything goes that has no way of its own.
-pub(super) fn default_router() -> Option<Ipv4Addr> {
+#[must_use]
+pub fn default_router() -> Option<Ipv4Addr> {
     best(&std::fs::read_to_string(ROUTES).ok()?)
 }
 
