@@ -26,6 +26,7 @@ mod incoming;
 mod leftovers;
 mod letting_go;
 mod meta;
+mod names;
 mod recover;
 mod restore;
 mod session;
@@ -43,7 +44,7 @@ use p2p_sync_core::engine::{InstallJob, InstallOutcome, InstallResult, OwnLogSiz
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Fingerprint;
-use rustix::fs::FileType;
+use p2p_sync_platform::fs::FileType;
 
 pub use self::displaced::Displaced;
 use self::displaced::{Collisions, Watched};
@@ -149,6 +150,7 @@ type Hook = Box<dyn FnMut(Step, &RelPath) + Send>;
 pub struct Installer {
     root: Root,
     own: OwnDirs,
+    names: names::NameTrials,
     journal: Arc<JournalService>,
     modes: Modes,
     reserve: SharedReserve,
@@ -201,6 +203,7 @@ impl Installer {
         Ok(Self {
             root,
             own,
+            names: names::NameTrials::default(),
             journal,
             modes,
             reserve: Reserve::Bytes(0).into(),
@@ -352,7 +355,7 @@ impl Installer {
         let hex = content.to_hex();
         for name in [format!("{hex}.part"), hex] {
             match self.own.tmp.remove(&name) {
-                Ok(()) | Err(rustix::io::Errno::NOENT) => {}
+                Ok(()) | Err(p2p_sync_platform::Errno::NOENT) => {}
                 Err(error) => {
                     let path = self.root.path().join(".p2p-sync/tmp").join(name);
                     return Err(PathError::of("remove", path)(error).into());
@@ -385,7 +388,7 @@ impl Installer {
     /// Processes one group; `put` is the journal action of its `Put` jobs.
     fn install_group(&self, jobs: &[InstallJob], put: IntentAction, batch: &mut InstallBatch) {
         let _using = self.use_paths(jobs);
-        let mut session = Session::new(&self.root, self.modes);
+        let mut session = Session::new(self);
         let staged = self.stage_group(jobs, put);
         let mut effects = Vec::with_capacity(jobs.len());
         for (job, staged) in jobs.iter().zip(&staged) {

@@ -1,55 +1,27 @@
 //! Changes the folder, one intent at a time: check the path, exchange or rename, then check the replaced entry.
 
 mod set_meta;
+mod spot;
 
 use std::io;
-use std::rc::Rc;
 
 use p2p_sync_core::engine::InstallOutcome;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Fingerprint};
-use rustix::fs::{FileType, Mode, RenameFlags};
-use rustix::io::Errno;
+use p2p_sync_platform::Errno;
+use p2p_sync_platform::fs::{FileType, Mode, RenameFlags};
 
 pub(super) use self::set_meta::set_entry_meta;
+pub(super) use self::spot::Spot;
 use super::session::{Missing, Session, writable};
-use super::{Effect, Installer, Step, meta, slots};
+use super::{Effect, Installer, Step, meta, names, slots};
 use crate::journal::{Intent, IntentAction};
-use crate::vfs::{Handle, MOUNTED, Root, Stat, is_dir_fingerprint, lstat_at};
+use crate::vfs::{MOUNTED, Stat, is_dir_fingerprint, lstat_at};
 
 /// The maximum number of attempts to put an entry back while another program keeps replacing the path.
 const PUT_BACK_TRIES: u32 = 8;
 /// The maximum number of names returned for a directory that cannot be removed because it is not empty.
 const HOLDS_MAX: usize = 64;
-
-/// A path as an open directory and a name in it.
-pub(super) struct Spot<'p> {
-    pub(super) dir: Rc<Handle>,
-    pub(super) path: &'p RelPath,
-}
-
-impl Spot<'_> {
-    pub(super) fn name(&self) -> &[u8] {
-        self.path.file_name()
-    }
-
-    pub(super) fn fingerprint(&self, root: &Root) -> io::Result<Option<Fingerprint>> {
-        Ok(root.look_in(&self.dir, self.name())?.map(|s| s.fingerprint()))
-    }
-
-    /// Like `fingerprint`, for a path at which an entry is about to be created.
-    fn room(&self, root: &Root) -> io::Result<Option<Fingerprint>> {
-        Ok(root
-            .look_for_room(&self.dir, self.name())?
-            .map(|s| s.fingerprint()))
-    }
-
-    /// Returns whether both paths name the same entry because the file system ignores case.
-    fn is_respelled(&self, to: &Self, root: &Root) -> bool {
-        let ino = |spot: &Self| Some(lstat_at(&spot.dir, spot.name()).ok()??.ino);
-        root.volume().ignores_case && self.path != to.path && ino(self).is_some_and(|it| Some(it) == ino(to))
-    }
-}
 
 /// Why a change ended early.
 enum Stop {
@@ -154,7 +126,7 @@ impl Installer {
             return Err(Stop::Outcome(InstallOutcome::Failed(why.to_owned())));
         }
         let spot = self.spot(&intent.path, session)?;
-        let now = spot.room(&self.root).map_err(Stop::io("inspect the path"))?;
+        let now = spot.room(&self.root, session)?;
         // The daemon's own directory is not scanned for unknown files: a copy that an earlier state left there is kept as a
         // version.
         let left_behind = intent.path.is_own() && now.is_some_and(|now| !is_dir_fingerprint(&now));
@@ -169,12 +141,12 @@ impl Installer {
             }) {
                 Ok(()) => {}
                 Err(Errno::EXIST) => return Err(CHANGED),
-                Err(Errno::NOENT | Errno::INVAL) if self.has_slot(&slot) => {
-                    let why = io::Error::other("the name is not valid on this file system");
+                Err(Errno::NOENT | Errno::INVAL | Errno::ILSEQ) if self.has_slot(&slot) => {
+                    let why = io::Error::other(names::INVALID);
                     return Err(Stop::Io("move the file into place", why));
                 }
                 Err(Errno::NAMETOOLONG) => {
-                    let why = io::Error::other("the name is too long for this file system");
+                    let why = io::Error::other(names::TOO_LONG);
                     return Err(Stop::Io("move the file into place", why));
                 }
                 Err(e) => return Err(Stop::Io("move the file into place", e.into())),
@@ -361,7 +333,7 @@ impl Installer {
     fn fingerprint_after(&self, spot: &Spot<'_>, intent: &Intent) -> Fingerprint {
         let _ = self;
         let staged = intent.staged.unwrap_or_default();
-        match spot.fingerprint(&self.root) {
+        match spot.placed(&self.root) {
             Ok(Some(now)) => meta::as_installed(&staged, now),
             _ => staged,
         }
@@ -370,7 +342,7 @@ impl Installer {
     fn put_dir(&self, intent: &Intent, entry: &Entry, session: &mut Session<'_>) -> Result<Effect, Stop> {
         let mode = meta::dir_mode(self.modes, entry.mode);
         let spot = self.spot(&intent.path, session)?;
-        let now = spot.room(&self.root).map_err(Stop::io("inspect the path"))?;
+        let now = spot.room(&self.root, session)?;
         self.at(Step::Checked, &intent.path);
         match (intent.expect.as_ref(), now) {
             (None, None) => match writable(&spot.dir, || slots::new_dir(&spot.dir, spot.name(), mode)) {
@@ -486,7 +458,12 @@ impl Installer {
         }
         let is_respelled = source.is_respelled(&spot, &self.root);
         let replaced = match is_respelled {
-            true => None,
+            true => {
+                session
+                    .check_name(&intent.path)
+                    .map_err(Stop::io("use the name"))?;
+                None
+            }
             false => match self.clear_way(intent, &spot, session)? {
                 Ok(replaced) => replaced,
                 Err(effect) => return Ok(effect),
@@ -504,7 +481,7 @@ impl Installer {
         self.at(Step::Changed, &intent.path);
         let out = match moved {
             Ok(()) => spot
-                .fingerprint(&self.root)
+                .placed(&self.root)
                 .map_err(Stop::io("inspect the moved file"))?,
             Err(_) => None,
         };
@@ -538,7 +515,7 @@ impl Installer {
         Ok(self.after_no_move(intent, &spot, session, replaced, outcome))
     }
 
-    /// Changes the case of a name where the file system ignores case. The entry is moved aside first, because it occupies its new
+    /// Changes the spelling of a name where the file system ignores it. The entry is moved aside first, because it occupies its new
     /// name.
     fn respell(&self, intent: &Intent, from: &Spot<'_>, to: &Spot<'_>) -> Result<(), Errno> {
         let (tmp, slot) = (&self.own.tmp, intent.tx.slot());
@@ -572,7 +549,7 @@ impl Installer {
         spot: &Spot<'_>,
         session: &mut Session<'_>,
     ) -> Result<Result<Option<Fingerprint>, Effect>, Stop> {
-        let now = spot.room(&self.root).map_err(Stop::io("inspect the path"))?;
+        let now = spot.room(&self.root, session)?;
         if !meta::is_expected(intent.expect.as_ref(), now.as_ref()) {
             return Err(CHANGED);
         }

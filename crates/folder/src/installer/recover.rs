@@ -14,7 +14,7 @@
 
 use p2p_sync_core::engine::{InstallOutcome, RecoveredInstall};
 use p2p_sync_core::tree::Fingerprint;
-use rustix::io::Errno;
+use p2p_sync_platform::Errno;
 
 use super::change::{Spot, set_entry_meta};
 use super::session::{Missing, Session};
@@ -73,7 +73,7 @@ impl Installer {
             return Ok(recovery);
         }
         self.check_root()?;
-        let mut session = Session::new(&self.root, self.modes);
+        let mut session = Session::new(self);
         for intent in self.journal.open_installs() {
             if self.journal.is_open(intent.tx) {
                 beside_users(|| {

@@ -10,7 +10,6 @@ mod unwatched;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::io;
-use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -20,8 +19,9 @@ use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::time::BootInstant;
 use p2p_sync_core::tree::{Fingerprint, Installed, Node};
-use rustix::fs::FileType;
-use rustix::io::Errno;
+use p2p_sync_platform::Errno;
+use p2p_sync_platform::ext::OsStrExt;
+use p2p_sync_platform::fs::FileType;
 
 use self::renumbered::Lookalikes;
 use self::unwatched::Unwatched;
@@ -83,6 +83,7 @@ impl<'a> Walk<'a> {
         stop: &'a AtomicBool,
         emit: &'a mut dyn FnMut(Vec<LocalChange>),
     ) -> Result<Self, ScanError> {
+        scanner.root.forget_listings();
         let walk = Self {
             scanner,
             stop,
@@ -358,7 +359,7 @@ impl<'a> Walk<'a> {
             if path.is_own() || self.scanner.rules.matches(&path, was_dir) {
                 continue;
             }
-            match self.scanner.root.look_in(&fd, path.file_name()) {
+            match self.scanner.root.look_at(&fd, &path) {
                 Ok(None) => self.hold_deletion(path, true),
                 Ok(Some(_)) => self.report.retry.push(path),
                 Err(e) => self.problem(path, &e),

@@ -7,23 +7,22 @@
 
 use std::ffi::OsStr;
 use std::io;
-use std::os::fd::{BorrowedFd, OwnedFd};
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
-use std::time::Instant;
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use p2p_sync_core::rel_path::{OWN_DIR, RelPath};
 use p2p_sync_core::tree::Fingerprint;
-use rustix::fs::{AtFlags, FileType, Mode, OFlags, ResolveFlags, StatxAttributes, StatxFlags};
-use rustix::io::Errno;
+use p2p_sync_platform::Errno;
+use p2p_sync_platform::ext::OsStrExt;
+use p2p_sync_platform::fs::{self, FileType, OFlags};
 
+use super::listings::{Listings, Need};
+use super::times::RACY_COARSE_NS;
 use super::{Handle, Stat};
 use crate::volume::Volume;
 
 /// The maximum number of bytes passed to one `openat2`; below its `PATH_MAX` of 4096 with the terminating NUL.
 const PIECE_MAX: usize = 2048;
-/// The maximum number of attempts for an `openat2` that concurrent renames interrupt (EAGAIN).
-const RESOLVE_TRIES: u32 = 64;
 /// `S_IFMT | 0o777`: the part of `st_mode` that is stored in a fingerprint.
 const KIND_AND_BITS: u32 = 0o170_777;
 /// The name of the file that identifies the folder.
@@ -78,6 +77,7 @@ pub struct Root {
     dev: u64,
     ino: u64,
     volume: Volume,
+    listings: Listings,
 }
 
 impl Root {
@@ -86,8 +86,7 @@ impl Root {
     /// # Errors
     /// [`PathError`] if it is not a directory that can be read.
     pub fn open(path: &Path) -> Result<Self, PathError> {
-        let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
-        let fd = rustix::fs::open(path, flags, Mode::empty()).map_err(PathError::of("open", path))?;
+        let fd = fs::open_dir(path).map_err(PathError::of("open", path))?;
         Self::of(fd.into(), path)
     }
 
@@ -103,6 +102,7 @@ impl Root {
             path: path.to_owned(),
             dev: stat.dev,
             ino: stat.ino,
+            listings: Listings::default(),
         })
     }
 
@@ -187,14 +187,14 @@ impl Root {
     /// Any error that prevents this proof (EACCES, EIO, ...).
     pub fn lstat(&self, path: &RelPath) -> io::Result<Option<Stat>> {
         let mut failure = match self.open_parent(path) {
-            Ok(dir) => return self.look_in(&dir, path.file_name()),
+            Ok(dir) => return self.look_at(&dir, path),
             Err(e) if is_broken_path(&e) => e,
             Err(e) => return Err(e),
         };
         for above in path.ancestors() {
             match self.open_parent(&above) {
                 Ok(dir) => {
-                    return match self.look_in(&dir, above.file_name())? {
+                    return match self.look_at(&dir, &above)? {
                         Some(stat) if stat.is_dir() => Err(failure),
                         Some(_) | None => Ok(None),
                     };
@@ -212,24 +212,76 @@ impl Root {
     /// Any error that prevents this proof: ENOKEY in an encrypted directory whose key is missing, since the kernel finds none of
     /// its names.
     pub fn look_in(&self, dir: &Handle, name: &[u8]) -> io::Result<Option<Stat>> {
-        match lstat_at(dir, name)? {
-            None if is_locked(dir) => Err(Errno::NOKEY.into()),
-            Some(_) if self.volume.ignores_case && !is_listed(dir, name)? => Ok(None),
-            found => Ok(found),
-        }
+        self.look(dir, name, |_| is_listed(dir, name))
     }
 
     /// Like [`look_in`](Self::look_in), for a name at which an entry is about to be created.
     ///
     /// # Errors
-    /// The same, and if there is an entry whose name differs only in case.
+    /// The same, and if the name refers to an entry that is spelled differently.
     pub fn look_for_room(&self, dir: &Handle, name: &[u8]) -> io::Result<Option<Stat>> {
-        let found = self.look_in(dir, name)?;
-        if found.is_none() && self.volume.ignores_case && lstat_at(dir, name)?.is_some() {
-            let why = "another name differs only in case, and this file system is case-insensitive";
+        self.refuse_alias(dir, name, self.look_in(dir, name)?)
+    }
+
+    /// Like [`look_in`](Self::look_in) for a path and its open parent, but may take the spelling from a recent listing.
+    pub(crate) fn look_at(&self, parent: &Handle, path: &RelPath) -> io::Result<Option<Stat>> {
+        self.look(parent, path.file_name(), |_| {
+            self.listings.is_listed(parent, path, Need::Recent)
+        })
+    }
+
+    /// Like [`look_at`](Self::look_at), for an entry that is about to be changed. A recent listing counts only if the entry's
+    /// change time shows that it was not renamed since.
+    pub(crate) fn look_to_change(&self, parent: &Handle, path: &RelPath) -> io::Result<Option<Stat>> {
+        self.look(parent, path.file_name(), |stat| {
+            let need = match u64::try_from(stat.ctime_ns) {
+                Ok(ctime) if self.volume.notes_changes => {
+                    Need::After(UNIX_EPOCH + Duration::from_nanos(ctime + RACY_COARSE_NS))
+                }
+                _ => Need::Fresh,
+            };
+            self.listings.is_listed(parent, path, need)
+        })
+    }
+
+    /// Passes on the result of a lookup, but fails if the name is absent only in this spelling.
+    pub(crate) fn refuse_alias(
+        &self,
+        dir: &Handle,
+        name: &[u8],
+        found: Option<Stat>,
+    ) -> io::Result<Option<Stat>> {
+        if found.is_none() && self.volume.ignores_case && find(dir, name)?.is_some() {
+            let why = "another name differs only in case, Unicode normalization or trailing dots and spaces, \
+                       which this file system ignores";
             return Err(io::Error::new(io::ErrorKind::AlreadyExists, why));
         }
         Ok(found)
+    }
+
+    fn look(
+        &self,
+        dir: &Handle,
+        name: &[u8],
+        is_exact: impl FnOnce(&Stat) -> io::Result<bool>,
+    ) -> io::Result<Option<Stat>> {
+        match find(dir, name)? {
+            None if is_locked(dir) => Err(Errno::NOKEY.into()),
+            Some(stat) if self.volume.ignores_case && !is_exact(&stat)? => Ok(None),
+            found => Ok(found),
+        }
+    }
+
+    /// Makes later lookups independent of all earlier listings.
+    pub(crate) fn forget_listings(&self) {
+        self.listings.clear();
+    }
+
+    /// Makes later lookups of a path and below it independent of earlier listings.
+    pub(crate) fn forget_spelling(&self, path: &RelPath) {
+        if self.volume.ignores_case {
+            self.listings.forget(path);
+        }
     }
 
     /// Reads the root id.
@@ -280,7 +332,7 @@ impl Root {
         if self.dir.kernel().is_none() {
             return true;
         }
-        rustix::fs::stat(&self.path).is_ok_and(|s| s.st_dev == self.dev && s.st_ino == self.ino)
+        fs::stat_path(&self.path).is_ok_and(|s| s.dev == self.dev && s.ino == self.ino)
     }
 
     /// Returns whether the folder is in its place, but lacks the daemon's own directory.
@@ -292,13 +344,16 @@ impl Root {
     /// Fails with ENOENT if a component of the path is missing, or listed only in a different spelling.
     fn check_spelling(&self, path: &RelPath) -> io::Result<()> {
         let mut dir = self.dir.again()?;
-        let mut names = path.components().peekable();
-        while let Some(name) = names.next() {
-            if !is_listed(&dir, name)? {
+        let mut steps: Vec<RelPath> = std::iter::once(path.clone()).chain(path.ancestors()).collect();
+        while let Some(step) = steps.pop() {
+            // A missing name needs no listing.
+            if find(&dir, step.file_name())?.is_none()
+                || !self.listings.is_listed(&dir, &step, Need::Recent)?
+            {
                 return Err(Errno::NOENT.into());
             }
-            if names.peek().is_some() {
-                dir = dir.open_dir(name)?;
+            if !steps.is_empty() {
+                dir = dir.open_dir(step.file_name())?;
             }
         }
         Ok(())
@@ -330,25 +385,10 @@ pub(crate) fn lacks_resources(error: &io::Error) -> bool {
 }
 
 fn open_piece(dir: &Handle, piece: &[u8], flags: OFlags) -> io::Result<Handle> {
-    match dir.kernel().map(|fd| open_beneath(fd, piece, flags)) {
+    match dir.kernel().map(|fd| fs::open_beneath(fd, piece, flags)) {
         Some(Err(Errno::NOSYS)) | None => open_by_component(dir, piece, flags),
         Some(opened) => Ok(opened?.into()),
     }
-}
-
-fn open_beneath(dir: BorrowedFd<'_>, piece: &[u8], flags: OFlags) -> Result<OwnedFd, Errno> {
-    let flags = flags | OFlags::CLOEXEC | OFlags::NOFOLLOW;
-    let resolve = ResolveFlags::BENEATH
-        | ResolveFlags::NO_SYMLINKS
-        | ResolveFlags::NO_MAGICLINKS
-        | ResolveFlags::NO_XDEV;
-    for _ in 0..RESOLVE_TRIES {
-        match rustix::fs::openat2(dir, piece, flags, Mode::empty(), resolve) {
-            Err(Errno::AGAIN | Errno::INTR) => {}
-            other => return other,
-        }
-    }
-    Err(Errno::AGAIN)
 }
 
 fn open_by_component(dir: &Handle, piece: &[u8], flags: OFlags) -> io::Result<Handle> {
@@ -377,6 +417,16 @@ pub(crate) fn lstat_at(dir: &Handle, name: &[u8]) -> io::Result<Option<Stat>> {
     }
 }
 
+/// Like [`lstat_at`], but a name that the file system rejects as invalid is absent, unless the directory lists it.
+fn find(dir: &Handle, name: &[u8]) -> io::Result<Option<Stat>> {
+    match dir.stat_at(name) {
+        Ok(stat) => Ok(Some(stat)),
+        Err(Errno::NOENT) => Ok(None),
+        Err(Errno::INVAL | Errno::ILSEQ) if !is_listed(dir, name)? => Ok(None),
+        Err(e) => Err(e.into()),
+    }
+}
+
 /// Returns whether a directory lists a name in exactly this spelling.
 pub(crate) fn is_listed(dir: &Handle, name: &[u8]) -> io::Result<bool> {
     Ok(dir.names()?.iter().any(|listed| listed == name))
@@ -384,11 +434,7 @@ pub(crate) fn is_listed(dir: &Handle, name: &[u8]) -> io::Result<bool> {
 
 /// Returns whether a directory is encrypted and its key is missing. The kernel reports this only when a file is created there.
 pub(crate) fn is_locked(dir: &Handle) -> bool {
-    let flags = AtFlags::EMPTY_PATH | AtFlags::STATX_DONT_SYNC;
-    let attributes = dir
-        .kernel()
-        .and_then(|dir| rustix::fs::statx(dir, "", flags, StatxFlags::empty()).ok());
-    attributes.is_some_and(|stat| stat.stx_attributes.contains(StatxAttributes::ENCRYPTED))
+    dir.kernel().is_some_and(fs::is_encrypted)
         && matches!(dir.open(".", OFlags::TMPFILE | OFlags::WRONLY), Err(Errno::NOKEY))
 }
 
@@ -429,10 +475,13 @@ impl Stat {
     }
 }
 
-/// Returns whether an error means that a component of the path is absent or not a directory.
+/// Returns whether an error means that a component of the path is absent, not a directory, or not a valid name.
 fn is_broken_path(e: &io::Error) -> bool {
     let errno = Errno::from_io_error(e);
-    matches!(errno, Some(Errno::NOENT | Errno::NOTDIR | Errno::LOOP))
+    matches!(
+        errno,
+        Some(Errno::NOENT | Errno::NOTDIR | Errno::LOOP | Errno::INVAL | Errno::ILSEQ)
+    )
 }
 
 #[cfg(test)]
@@ -481,7 +530,7 @@ mod tests {
                 None => RelPath::parse(name.to_vec()),
             };
             let Ok(next) = next else { break };
-            at.make_dir(&name, Mode::RWXU).unwrap();
+            at.make_dir(&name, fs::Mode::RWXU).unwrap();
             path = Some(next);
         }
         let path = path.unwrap();
