@@ -13,7 +13,7 @@ use crate::engine::replica::dir_moves::DirMoves;
 use crate::fold::{Version, WriteOrder};
 use crate::ids::Dot;
 use crate::ledger::annotation::merge_note::same_item;
-use crate::ledger::{Item, VerifiedEvent};
+use crate::ledger::{Item, Put, VerifiedEvent};
 use crate::rel_path::RelPath;
 use crate::tree::Node;
 
@@ -193,7 +193,7 @@ fn derives_from_base(view: &dyn StateView, path: &RelPath, version: &Version) ->
     let event = read_event(view, version.dot)?;
     // The base was moved away; this is another file.
     if event.dir_moves().iter().any(|moved| path.is_below(&moved.from))
-        || was_put_elsewhere(view, path, version.dot, &nodes)
+        || was_put_elsewhere(view, path, version, &nodes)
     {
         return Some(false);
     }
@@ -211,25 +211,30 @@ fn derives_from_base(view: &dyn StateView, path: &RelPath, version: &Version) ->
     }
 }
 
-/// Returns whether the author of a write put the content that it replaces at another path, in the same event or an adjacent
-/// one. A move is not recorded as such if its old path is in use again at once. An editor's backup, `NAME~`, does not count.
+/// Returns whether the author of a write moved the file that it replaces to another path, in the same event or an adjacent one.
+/// If the old path is in use again at once, the move has no deletion, and its Put may not name that path. An editor's backup,
+/// `NAME~`, does not count.
 fn was_put_elsewhere(
     view: &dyn StateView,
     path: &RelPath,
-    write: Dot,
+    write: &Version,
     replaced: &BTreeSet<Option<&Node>>,
 ) -> bool {
-    let events = (write.seq.saturating_sub(1)..=write.seq + 1)
-        .filter_map(|seq| read_event(view, Dot { seq, ..write }));
-    let written = view.version(path, write).map(|version| version.hlc.wall_ms());
-    let mut items = events
-        .filter(|event| written.is_some_and(|at| at.abs_diff(event.header.hlc.wall_ms()) <= ADJACENT_MS))
-        .flat_map(|event| event.body.items);
-    items.any(|item| {
-        matches!(item, Item::Put(put) if put.path != *path
-            && put.path.as_bytes().strip_suffix(b"~") != Some(path.as_bytes())
-            && put.moved_from.as_ref().is_none_or(|from| from == path)
-            && replaced.contains(&Some(&put.entry.node)))
+    let seqs = write.dot.seq.saturating_sub(1)..=write.dot.seq + 1;
+    let mut events = seqs.filter_map(|seq| read_event(view, Dot { seq, ..write.dot }));
+    events.any(|event| {
+        let is_from_here = |put: &Put| match &put.moved_from {
+            Some(from) => from == path,
+            None => put.base.is_empty() && event.header.seq >= write.dot.seq,
+        };
+        let is_moved = |put: &Put| {
+            put.path != *path
+                && put.path.as_bytes().strip_suffix(b"~") != Some(path.as_bytes())
+                && replaced.contains(&Some(&put.entry.node))
+                && is_from_here(put)
+        };
+        write.hlc.wall_ms().abs_diff(event.header.hlc.wall_ms()) <= ADJACENT_MS
+            && (event.body.items.iter()).any(|item| matches!(item, Item::Put(put) if is_moved(put)))
     })
 }
 
