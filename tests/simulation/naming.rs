@@ -224,3 +224,21 @@ fn a_local_file_is_published_once_under_its_stored_name() {
             .stuck(&[]);
     }
 }
+
+#[test]
+fn a_directory_whose_name_changes_only_in_case_is_renamed() {
+    let files = "0 write photos/x 1 & 0 write photos/s/y 2";
+    let tree = [
+        ("Photos", "/"),
+        ("Photos/s", "/"),
+        ("Photos/s/y", "2"),
+        ("Photos/x", "1"),
+    ];
+    for disk in ["exfat", "smb", "apfs"] {
+        let mut pair = Pair::new(disk);
+        // Without the restarts that `Pair::play` adds.
+        pair.play(files).world.play("0 mv photos Photos; rest").unwrap();
+        pair.has(1, &tree).stuck(&[]);
+        pair.play("").has(0, &tree).has(1, &tree).stuck(&[]);
+    }
+}

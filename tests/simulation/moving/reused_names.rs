@@ -103,7 +103,13 @@ fn an_edit_follows_its_file_and_spares_a_copy_at_the_old_path() {
         converges(&format!("1 stop; 2 write a/x 3; {moves}; 1 start"), tree);
         converges(&format!("{moves}; rest; 2 write a/x 3"), "a/x=3 b/s/y=2 b/x=1");
         let deleted = format!("2 offline; {moves}; 1 rm a/x; 2 write a/x 3; 2 online");
-        converges(&deleted, "a/ b/s/y=2 b/x=3");
+        each_timing(|group| {
+            // Under the mover's lease, the edit is a conflict.
+            let tree = group.play(&deleted).tree(0);
+            let either = ["a/ b/s/y=2 b/x=3", "a/ b/s/y=2 b/x=1 b/x~=3"];
+            assert!(either.contains(&tree.as_str()), "{tree}");
+            group.all_have(&tree);
+        });
     }
 }
 

@@ -464,9 +464,9 @@ impl Work {
     /// could delete the moved file, not knowing of the others, before they have copied it.
     fn in_want_of(&self, content: &ContentHash, from: &RelPath) -> Option<RelPath> {
         let mut takers = self.paths_lacking(content).filter(|path| *path != from);
-        let taker = takers
-            .next()
-            .filter(|path| !path.is_below(from) && !self.is_busy(path))?;
+        let taker = takers.next().filter(|path| {
+            !path.is_below(from) && !self.is_busy(path) && !self.blocks_own_move(from, path)
+        })?;
         takers.next().is_none().then(|| taker.clone())
     }
 
@@ -474,6 +474,17 @@ impl Work {
     fn is_stuck(&self, path: &RelPath) -> bool {
         let state = self.needs.get(path);
         state.is_some_and(|state| state.attempts >= STUCK_AFTER)
+    }
+
+    /// Returns whether a move is stuck between two directories whose names differ only in case. Where the file system ignores
+    /// case, the new one cannot be created until the old one is empty, so the file is removed and fetched again instead.
+    fn blocks_own_move(&self, from: &RelPath, to: &RelPath) -> bool {
+        let folded = |path: &RelPath| String::from_utf8_lossy(path.as_bytes()).to_lowercase();
+        let is_respelled = |old: RelPath| {
+            to.ancestors()
+                .any(|new| new != old && folded(&new) == folded(&old))
+        };
+        self.is_stuck(to) && from.ancestors().any(is_respelled)
     }
 
     /// Returns whether another path lacks the content of the file at `from`, with no other copy available yet. Stuck paths do not
@@ -528,11 +539,12 @@ impl Work {
         self.needs.get(path).map(|state| state.need)
     }
 
-    /// Takes a path that is to be removed and has this content, as the source of a move.
-    pub(in crate::engine) fn move_source(&mut self, content: &ContentHash) -> Option<RelPath> {
+    /// Takes a path that is to be removed and has this content, as the source of a move to `to`.
+    pub(in crate::engine) fn move_source(&mut self, content: &ContentHash, to: &RelPath) -> Option<RelPath> {
         let candidates = self.removable.get(content)?;
         let path = candidates
             .iter()
+            .filter(|path| !self.blocks_own_move(path, to))
             .find(|path| self.ready_removes.contains(*path) || self.deferred_removes.contains(*path))?
             .clone();
         self.deferred_removes.remove(&path);

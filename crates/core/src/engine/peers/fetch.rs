@@ -167,7 +167,7 @@ impl Peers {
         if have.is_none()
             && !in_the_way
             && !folder.is_being_renamed(&content)
-            && let Some(from) = folder.work.move_source(&content)
+            && let Some(from) = folder.work.move_source(&content, &path)
         {
             folder.work.enqueue(Queued {
                 path,
