@@ -28,7 +28,7 @@ const FORMAT: u64 = 1;
 const MAX_MOVED: usize = 1000;
 /// How long the watcher may take to report a vanished directory under its new name. File systems reuse inode numbers, so this is
 /// short. A directory that the watcher missed is recognized by a full scan at any later time.
-const REAPPEARS_WITHIN: Duration = Duration::from_secs(2);
+const REAPPEARS_WITHIN: Duration = Duration::from_secs(10);
 /// The same if another directory took its place: the scanner reads all of that one first.
 const SWAPPED_WITHIN: Duration = Duration::from_secs(60);
 
