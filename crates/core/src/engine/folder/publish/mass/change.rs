@@ -1,5 +1,7 @@
 //! One deletion or rewrite, and its inverse.
 
+use std::collections::BTreeMap;
+
 use super::burst::elapsed_ms;
 use crate::engine::context::Store;
 use crate::fold::Version;
@@ -107,10 +109,6 @@ impl Change {
         if writes().any(|version| version.hlc > self.hlc && is_before(version)) {
             return Effect::Reverted;
         }
-        let replaces_before = |version: &Version| {
-            let mut base = version.base.iter().filter_map(|dot| versions.get(dot));
-            version.hlc > self.before_hlc && base.any(is_before)
-        };
         // A concurrent deletion or move does not remove a rewritten file.
         let is_rewritten = state
             .heads
@@ -118,8 +116,7 @@ impl Change {
             .any(|head| self.led_to(head) && head.entry.is_some());
         let is_rival = |version: &Version| {
             (version.entry.is_some() || !is_rewritten)
-                && version.dot.device != self.first.device
-                && replaces_before(version)
+                && self.is_rival(version, &versions)
                 && !is_mass(version.dot)
         };
         if is_head && !writes().any(is_rival) {
@@ -132,16 +129,18 @@ impl Change {
     /// Returns whether another device has edited the entry that this change replaced.
     pub(super) fn has_rival_edit(&self, path: &RelPath, store: Store<'_>) -> bool {
         let versions = store.versions_of(path);
-        let is_before = |version: &Version| version.node() == Some(&self.before.node);
         versions.values().any(|version| {
-            let mut base = version.base.iter().filter_map(|dot| versions.get(dot));
-            version.dot.device != self.first.device
-                && version.hlc > self.before_hlc
-                && version.entry.is_some()
-                && !version.standing.fenced
-                && !is_before(version)
-                && base.any(is_before)
+            let is_edit = version.node().is_some_and(|node| *node != self.before.node);
+            is_edit && !version.standing.fenced && self.is_rival(version, &versions)
         })
+    }
+
+    /// Returns whether another device's version replaces the same entry as this change.
+    fn is_rival(&self, version: &Version, versions: &BTreeMap<Dot, Version>) -> bool {
+        let mut base = version.base.iter().filter_map(|dot| versions.get(dot));
+        version.dot.device != self.first.device
+            && version.hlc > self.before_hlc
+            && base.any(|base| base.node() == Some(&self.before.node))
     }
 
     /// Returns whether the replaced entry is still authorized. The removal of its author may have undone it since.
