@@ -74,7 +74,8 @@ fn is_edit_that_follows(put: &Put, items: &[Item], moment: &Moment<'_>, seen: &N
     let Some(from) = &put.moved_from else { return false };
     let is_other_end = |item: &Item| match item {
         Item::Del { path, moved_to, .. } => path == from && moved_to.as_ref() == Some(&put.path),
-        Item::Discard { path, .. } => path == from,
+        // A file that the edit had displaced is put back.
+        Item::Discard { path, .. } | Item::Put(Put { path, .. }) => path == from,
         _ => false,
     };
     let there = moment.device.store.durable().versions_of(from);
@@ -94,7 +95,8 @@ fn is_former_version(put: &Put, moment: &Moment<'_>) -> bool {
         .iter()
         .rev()
         .filter_map(|key| tables.events.get(key)?.event.read_stored().ok());
-    for event in events {
+    // Concurrent moves arrive in any order, so one pass may miss a name.
+    for event in events.clone().chain(events) {
         let dirs = event.dir_moves().into_iter().map(|moved| (moved.from, moved.to));
         let files = event.body.items.into_iter().filter_map(|item| match item {
             Item::Put(put) => Some((put.moved_from?, put.path)),
