@@ -98,6 +98,9 @@ impl Folder {
         if self.rests() || cx.view.path_state(path).as_ref() != Some(state) {
             return Err(MergeError::Busy);
         }
+        if self.awaits_carry(path, state, &merge.replica, cx.store()) {
+            return Err(MergeError::Busy);
+        }
         // A write that ignored a user's lock never becomes the file by itself.
         let ignored_lock = !state.fenced.is_empty()
             && (cx.view.was_locked_by_hand(path) || !merge.locks.above(path).is_empty());

@@ -8,7 +8,7 @@ use crate::engine::merge::draft::Draft;
 use crate::engine::replica::Replica;
 use crate::file_set::Role;
 use crate::file_set::git::GitDir;
-use crate::fold::Version;
+use crate::fold::{PathState, Version};
 use crate::ledger::{Item, Put, PutFlags};
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
@@ -92,6 +92,26 @@ impl Folder {
                 && files.any(|version| self.route(&path, version, replica, store).is_some())
         };
         self.local.dir_moves.covers(dir) && store.live_within(dir).into_iter().any(has_one)
+    }
+
+    /// Returns whether a version of a moved file is still at its old path. It may replace one of the versions that came first.
+    pub(in crate::engine::folder) fn awaits_carry(
+        &self,
+        path: &RelPath,
+        state: &PathState,
+        replica: &Replica,
+        store: Store<'_>,
+    ) -> bool {
+        let source = |version: &Version| match store.item_at(version.dot)? {
+            Item::Put(put) => put.moved_from.filter(|from| from != path),
+            _ => None,
+        };
+        state.standing().filter_map(source).any(|from| {
+            let old = store.path_state(&from).unwrap_or_default();
+            let files = old.standing().filter(|version| version.entry.is_some());
+            let mut routes = files.filter_map(|version| self.route(&from, version, replica, store));
+            routes.any(|route| route.to == *path)
+        })
     }
 
     /// Checks again whether a version at a path is to be carried; `is_settled` is true if the path needs nothing else.
