@@ -190,3 +190,11 @@ fn a_late_edit_follows_a_file_whose_name_is_in_use_again() {
         "a/s/y=2 a/x=4 a/z=3",
     );
 }
+
+#[test]
+fn an_edit_stays_with_a_file_that_was_moved_back_into_a_new_directory() {
+    converges(
+        "1 offline; 1 write a/x 3; 0 mv a b; 0 mkdir a; 0 mv b/x a/x; 1 online",
+        "a/x=1 a/x~=3 b/s/y=2",
+    );
+}

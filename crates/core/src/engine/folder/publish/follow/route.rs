@@ -140,6 +140,19 @@ pub(in crate::engine) struct Route {
     pub(super) displaced: Option<Version>,
 }
 
+impl Route {
+    const fn new(to: RelPath, base: Vec<Dot>, moved: At) -> Self {
+        Self {
+            to,
+            base,
+            earlier: Vec::new(),
+            moved,
+            is_late: false,
+            displaced: None,
+        }
+    }
+}
+
 /// The new end of a file's move.
 #[derive(Debug, Clone)]
 pub(in crate::engine) struct Target {
@@ -200,14 +213,11 @@ impl Folder {
                 // In the event of the move, it is a new file in a directory that an install created again, and follows as one.
                 base.retain(|dot| (dot.device, dot.seq) != (version.dot.device, version.dot.seq));
                 Some(Route {
-                    to,
-                    base,
-                    earlier: Vec::new(),
-                    moved: moved.at,
                     is_late: moved.is_late(version.dot, replica),
-                    displaced: None,
+                    ..Route::new(to, base, moved.at)
                 })
-            })?;
+            })
+            .filter(|route| route.to != *path)?;
         route.displaced = history.displaced(path, version, &lineage, route.moved, replica, store);
         // Unless the mover put that file into a new directory, it is the same file again, and the edit belongs to it.
         // A file that was put back has the displaced one in its lineage and is not late, so it is never carried in turn.
@@ -255,7 +265,11 @@ impl Folder {
         let mut target = self.target_of(end, path, history, store)?;
         for _ in 0..MAX_RENAMES {
             let there = self.history(&target.path, store);
-            if target.path == *path || there.have_both(&editors, target.put) {
+            if target.path == *path {
+                // The file was moved back, even if its directory was not.
+                return Some(Route::new(target.path, Vec::new(), (end.dot, end.hlc)));
+            }
+            if there.have_both(&editors, target.put) {
                 return None;
             }
             // After a directory move, a file at the old path is another one.
@@ -267,14 +281,8 @@ impl Folder {
             let state = store.path_state(&target.path).unwrap_or_default();
             if let Some(node) = state.winner().and_then(Version::node).filter(|_| next.is_none()) {
                 let base = history.has_node(lineage, &target.node).then_some(target.put);
-                return (!node.is_dir()).then(|| Route {
-                    to: target.path,
-                    base: base.into_iter().collect(),
-                    earlier: Vec::new(),
-                    moved: (end.dot, end.hlc),
-                    is_late: false,
-                    displaced: None,
-                });
+                let route = Route::new(target.path, base.into_iter().collect(), (end.dot, end.hlc));
+                return (!node.is_dir()).then_some(route);
             }
             let next = next.or_else(|| there.last_end(replica, |end| end.entry.is_none()))?;
             target = self.target_of(next, &target.path, &there, store)?;
