@@ -314,9 +314,10 @@ impl Peers {
             } else if merge.replica.may_write(&from) {
                 folder.pair_up(&from, &rename, &merge.replica, cx.store());
             }
-            folder.work.let_go_within([&from, &to]);
+            folder.work.let_go_within(&from);
+            folder.work.let_go_within(&to);
         }
-        let parked = std::mem::take(&mut folder.local.renames.parked);
+        let parked = folder.local.renames.take_released();
         folder.local.queue.extend(parked);
     }
 

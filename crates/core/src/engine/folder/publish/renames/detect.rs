@@ -13,6 +13,7 @@ use crate::engine::context::{Context, Store};
 use crate::engine::folder::{Folder, Phase};
 use crate::engine::io::{InstallJob, Output};
 use crate::engine::merge::Merge;
+use crate::engine::replica::Replica;
 use crate::rel_path::RelPath;
 use crate::tree::{Fingerprint, Node};
 
@@ -33,7 +34,7 @@ impl Folder {
         if reported.iter().any(|path| self.is_replaced_dir(path, cx.store())) {
             self.local.delay(cx.now.boot.after(OTHER_END));
         }
-        let files = self.moved_files(&reported, cx.store());
+        let files = self.moved_files(&reported, &merge.replica, cx.store());
         let mut dirs = self.moved_dirs(&reported, cx.store());
         dirs.extend(self.moved_old_dirs(&reported, cx.store()));
         let witnesses = files
@@ -47,8 +48,9 @@ impl Folder {
             }
         }
         if !files.is_empty() {
-            self.open_obstructed(files, merge, cx);
+            self.open_obstructed(&files, merge, cx);
         }
+        self.note_departures(&reported, &files, cx.now.boot, cx.store());
         if self.local.renames.is_empty() {
             return;
         }
@@ -68,15 +70,12 @@ impl Folder {
 
     /// Remembers the directories in which installs are about to start.
     pub(in crate::engine) fn note_install_dirs(&mut self, jobs: &[InstallJob], store: Store<'_>) {
-        let known = &mut self.local.renames.old_dirs;
-        if known.len() >= MAX_DIRS {
-            known.clear();
-        }
         let dirs: BTreeSet<RelPath> = jobs.iter().filter_map(|job| job.path.parent()).collect();
-        known.extend(dirs.into_iter().filter_map(|dir| {
+        let inodes = dirs.into_iter().filter_map(|dir| {
             let row = store.installed(&dir).filter(|row| row.entry.node.is_dir())?;
             Some((row.fingerprint.ino, dir))
-        }));
+        });
+        remember(&mut self.local.renames.old_dirs, inodes);
     }
 
     /// Checks a new directory with this inode again, if one was reported: an install has found its old path empty.
@@ -126,7 +125,12 @@ impl Folder {
     }
 
     /// Returns the old and new paths of the reported files that were moved.
-    fn moved_files(&self, reported: &[RelPath], store: Store<'_>) -> Vec<(RelPath, RelPath)> {
+    fn moved_files(
+        &self,
+        reported: &[RelPath],
+        replica: &Replica,
+        store: Store<'_>,
+    ) -> Vec<(RelPath, RelPath)> {
         let local = &self.local;
         let gone = reported.iter().filter(|path| local.seen_at(path).is_none());
         let gone: BTreeMap<u64, &RelPath> = gone
@@ -153,9 +157,12 @@ impl Folder {
             let (from, row) = known.or_else(|| local.vanished.file(to, after).cloned())?;
             let is_same =
                 row.entry.node == after.entry.node && row.fingerprint.mtime_ns == after.fingerprint.mtime_ns;
-            (is_same && row.copy_of.is_none()).then(|| (from, to.clone()))
+            is_same.then(|| (row.copy_of.is_some(), (from, to.clone())))
         };
-        reported.iter().filter_map(pair).collect()
+        // A conflict copy that is moved to a path is a resolution or a new file, and waits for no lock.
+        let pairs = reported.iter().filter_map(pair);
+        let pairs = pairs.filter(|(is_copy, (_, to))| !is_copy || !replica.may_write(to));
+        pairs.map(|(_, ends)| ends).collect()
     }
 
     /// Returns the reported directories that left their paths, each with the new directory that has its inode and entries.
@@ -172,20 +179,16 @@ impl Folder {
                 .filter(|row| row.entry.node.is_dir())
                 .map(|row| row.fingerprint.ino);
             if is != was {
-                let new_dirs = &mut self.local.renames.new_dirs;
-                if new_dirs.len() >= MAX_DIRS {
-                    new_dirs.clear();
-                }
-                new_dirs.extend(is.map(|ino| (ino, path.clone())));
+                remember(
+                    &mut self.local.renames.new_dirs,
+                    is.map(|ino| (ino, path.clone())),
+                );
                 left.extend(was.map(|ino| (path, ino)));
             }
         }
         // The entries at the new path may be reported later.
-        let known = &mut self.local.renames.old_dirs;
-        if known.len() >= MAX_DIRS {
-            known.clear();
-        }
-        known.extend(left.iter().map(|(path, ino)| (*ino, (*path).clone())));
+        let inodes = left.iter().map(|(path, ino)| (*ino, (*path).clone()));
+        remember(&mut self.local.renames.old_dirs, inodes);
         let moved = left.into_iter().filter_map(|(from, ino)| {
             let to = self.local.renames.new_dirs.get(&ino)?;
             self.has_entries_of(from, to, reported, store)
@@ -194,8 +197,8 @@ impl Folder {
         moved.collect()
     }
 
-    /// Returns whether a directory has an unchanged file of another one, under any name, or all of its names. Empty directories match only if
-    /// they were reported together.
+    /// Returns whether a directory has an unchanged file of another one, under any name, or all of its names. Empty
+    /// directories match only if they were reported together.
     fn has_entries_of(&self, from: &RelPath, to: &RelPath, reported: &[RelPath], store: Store<'_>) -> bool {
         let paths = store.saved_below(from).take(SAMPLE);
         let paths = paths.chain(store.installed_below(Some(from)));
@@ -248,14 +251,16 @@ impl Folder {
     }
 
     /// Opens the renames of single files that cannot be published at once. The others are paired by `moves`.
-    fn open_obstructed(&mut self, files: Vec<(RelPath, RelPath)>, merge: &Merge, cx: &mut Context<'_>) {
+    fn open_obstructed(&mut self, files: &[(RelPath, RelPath)], merge: &Merge, cx: &mut Context<'_>) {
         let locks = merge.locks_of_others(cx.store());
         for (from, to) in files {
             let renames = &self.local.renames;
-            let is_part = renames.covers(&from) && renames.covers(&to);
-            let has_left = self.local.seen_at(&from).is_none() && cx.store().installed(&from).is_some();
-            if !is_part && has_left && self.obstacle(&from, &to, &locks, merge, cx.store()).is_some() {
-                self.open_rename(from, to, None, cx);
+            let is_part = [from, to]
+                .iter()
+                .all(|end| renames.covering(end).next().is_some());
+            let has_left = self.local.seen_at(from).is_none() && cx.store().installed(from).is_some();
+            if !is_part && has_left && self.obstacle(from, to, &locks, merge, cx.store()).is_some() {
+                self.open_rename(from.clone(), to.clone(), None, cx);
             }
         }
     }
@@ -278,6 +283,7 @@ impl Folder {
         let local = &mut self.local;
         if dir.is_some() {
             local.renames.old_dirs.retain(|_, old| !old.is_within(&from));
+            local.renames.departed.found(&from);
         }
         if local.report(&from).is_none() && !local.guard.is_scanning() {
             cx.emit_now(Output::Rescan(vec![from.clone()]));
@@ -315,8 +321,17 @@ impl Folder {
             self.local.renames.drop_reports([from, &to]);
             // Other renames may have been held for this one.
             self.local.renames.checked_at = 0;
-            self.work.let_go_within([from, &to]);
+            self.work.let_go_within(from);
+            self.work.let_go_within(&to);
             cx.emit_now(Output::Rescan(vec![to, from.clone()]));
         }
     }
+}
+
+/// Adds directories to a bounded map by inode.
+fn remember(known: &mut BTreeMap<u64, RelPath>, dirs: impl IntoIterator<Item = (u64, RelPath)>) {
+    if known.len() >= MAX_DIRS {
+        known.clear();
+    }
+    known.extend(dirs);
 }
