@@ -77,7 +77,7 @@ impl Folder {
         let differing = self.work.all_needed();
         differing
             .filter(|path| !merge.may_install(path, store))
-            .map(|path| (path.clone(), self.override_outcome(path, merge, store)))
+            .map(|path| (path.clone(), self.override_outcome(&path, merge, store)))
             .collect()
     }
 

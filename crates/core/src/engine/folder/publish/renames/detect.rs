@@ -271,7 +271,10 @@ impl Folder {
             .covering(&from)
             .any(|(old, rename)| from.rebased(old, &rename.to).as_ref() == Some(&to));
         let is_nested = to.is_within(&from) || from.is_below(&to);
-        if is_known || is_nested || from.is_own() || to.is_own() {
+        // If two directories have left one path, each would displace the other's rename forever.
+        let is_second =
+            (renames.open.get(&from).and_then(|first| first.dir.zip(dir))).is_some_and(|(a, b)| a != b);
+        if is_known || is_nested || is_second || from.is_own() || to.is_own() {
             return;
         }
         for replaced in [Some(from.clone()), renames.sources.get(&to).cloned()]
