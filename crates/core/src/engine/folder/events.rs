@@ -103,7 +103,7 @@ impl Folder {
         let waiting = resources
             .iter()
             .flat_map(|resource| self.work.all_needed_in(resource));
-        let waiting: Vec<RelPath> = waiting.cloned().collect();
+        let waiting: Vec<RelPath> = waiting.collect();
         for path in waiting {
             self.update_need(&path, merge, cx);
         }

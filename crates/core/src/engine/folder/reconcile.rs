@@ -3,6 +3,7 @@
 //! A path with a need is in exactly one stage. The wanted entry is looked up again at each step, so a need never acts on an
 //! outdated one. One group of installs is in progress at a time; fetching goes on meanwhile.
 
+mod backlog;
 mod by_content;
 mod dates;
 pub(in crate::engine) mod explain;
@@ -11,6 +12,7 @@ pub(in crate::engine) mod fetching;
 mod file_sets;
 mod install;
 mod overtaken;
+mod packed;
 mod prefetch;
 mod progress;
 pub(in crate::engine) mod ready;
@@ -25,6 +27,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
+use self::backlog::Backlog;
 use self::by_content::ByContent;
 use self::fetching::Fetching;
 use self::file_sets::Ordering;
@@ -91,7 +94,7 @@ pub(in crate::engine) enum Stage {
     Parked,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct NeedState {
     need: Need,
     stage: Stage,
@@ -122,8 +125,9 @@ pub(in crate::engine) struct Installing {
 /// The paths that need something, and the fetches and installs for them.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Work {
-    /// Boxed, because paths arrive in order, which leaves the map's nodes half empty.
+    /// The paths outside the backlog. Boxed, because paths arrive in order, which leaves the map's nodes half empty.
     needs: BTreeMap<RelPath, Box<NeedState>>,
+    backlog: Backlog,
     bytes: u64,
     pub(in crate::engine) ready_puts: ReadyPuts,
     ready_removes: BTreeSet<RelPath>,
@@ -188,17 +192,12 @@ impl Work {
     }
 
     pub(in crate::engine) fn is_empty(&self) -> bool {
-        self.needs.is_empty()
-    }
-
-    /// Returns the paths that need something.
-    pub(super) fn all_needed(&self) -> impl Iterator<Item = &RelPath> {
-        self.needs.keys()
+        self.needs.is_empty() && self.backlog.len() == 0
     }
 
     /// Returns whether a path needs anything.
     pub(in crate::engine) fn needs(&self, path: &RelPath) -> bool {
-        self.needs.contains_key(path)
+        self.state(path).is_some()
     }
 
     pub(in crate::engine) const fn bytes(&self) -> u64 {
@@ -259,6 +258,7 @@ impl Work {
     pub(super) fn set(&mut self, path: &RelPath, need: Option<Need>) -> bool {
         self.moved_on = true;
         self.release_copies_of(path);
+        self.unpack(path);
         let old = self.needs.get(path).map(|state| (state.need, state.stage));
         if old.map(|(was, _)| was) != need {
             self.lingering.remove(path);
@@ -294,6 +294,9 @@ impl Work {
             self.needs.remove(path);
             self.reasons.remove(path);
             self.unused.extend(self.overtaken.forget(path));
+            if self.is_empty() {
+                self.backlog = Backlog::default();
+            }
             return old.is_some();
         };
         self.bytes += bytes_of(need);
@@ -316,32 +319,29 @@ impl Work {
             } => self.wanted.insert(&content, path),
             Need::Remove { content: None } | Need::Put { content: None, .. } => {}
         }
-        let state = self.needs.entry(path.clone()).or_insert_with(|| {
-            Box::new(NeedState {
-                need,
-                stage: Stage::Ready,
-                attempts: 0,
-                unsourced: 0,
-                is_urgent: false,
-            })
-        });
+        let state = self
+            .needs
+            .entry(path.clone())
+            .or_insert_with(|| Box::new(NeedState::new(need)));
         // A report about the same entry as before changes nothing for a path that was given up.
         let is_given_up = old.is_some_and(|(was, _)| was == need) && self.given_up.contains(path);
         state.need = need;
         if matches!(state.stage, Stage::Ready | Stage::Parked) && !is_given_up {
             self.make_ready(path);
+            self.pack(path);
         }
         old.is_some()
     }
 
     pub(in crate::engine) fn make_ready(&mut self, path: &RelPath) {
-        let Some(state) = self.needs.get_mut(path) else {
+        let Some(state) = self.state_mut(path) else {
             return;
         };
         state.stage = Stage::Ready;
+        let need = state.need;
         self.unsourced.remove(path);
         self.given_up.remove(path);
-        match state.need {
+        match need {
             Need::Put { bytes, content } => {
                 let class = self.ready_class(path, bytes, content);
                 self.ready_puts.insert(class, path.clone());
@@ -354,7 +354,7 @@ impl Work {
     }
 
     pub(in crate::engine) fn set_stage(&mut self, path: &RelPath, stage: Stage) {
-        if let Some(state) = self.needs.get_mut(path) {
+        if let Some(state) = self.state_mut(path) {
             state.stage = stage;
         }
     }
@@ -365,12 +365,12 @@ impl Work {
     }
 
     pub(in crate::engine) fn stage(&self, path: &RelPath) -> Option<Stage> {
-        self.needs.get(path).map(|state| state.stage)
+        self.state(path).map(|state| state.stage)
     }
 
     /// Schedules a retry of a path, with a longer delay each time.
     pub(in crate::engine) fn park(&mut self, path: &RelPath, reason: Option<String>, now: Now) {
-        let Some(state) = self.needs.get_mut(path) else {
+        let Some(state) = self.state_mut(path) else {
             return;
         };
         state.stage = Stage::Parked;
@@ -394,7 +394,7 @@ impl Work {
 
     /// Suspends a path until something changes.
     fn give_up_for_now(&mut self, path: &RelPath, reason: &'static str) {
-        if let Some(state) = self.needs.get_mut(path) {
+        if let Some(state) = self.state_mut(path) {
             state.attempts = state.attempts.max(STUCK_AFTER);
             self.reasons.insert(path.clone(), reason.into());
             self.given_up.insert(path.clone());
@@ -536,7 +536,7 @@ impl Work {
     }
 
     fn need(&self, path: &RelPath) -> Option<Need> {
-        self.needs.get(path).map(|state| state.need)
+        self.state(path).map(|state| state.need)
     }
 
     /// Takes a path that is to be removed and has this content, as the source of a move to `to`.

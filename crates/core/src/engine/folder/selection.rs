@@ -283,7 +283,7 @@ impl Folder {
             .work
             .all_needed()
             .filter(|path| self.selection.excludes(path));
-        for path in needed.cloned().collect::<Vec<_>>() {
+        for path in needed.collect::<Vec<_>>() {
             self.update_need(&path, merge, cx);
         }
     }

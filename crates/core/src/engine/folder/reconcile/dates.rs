@@ -2,7 +2,6 @@
 
 use super::Work;
 use crate::engine::context::Context;
-use crate::engine::context::path_map::below;
 use crate::engine::folder::Folder;
 use crate::engine::merge::Merge;
 use crate::engine::replica::versions::Want;
@@ -10,9 +9,10 @@ use crate::rel_path::RelPath;
 use crate::tree::Installed;
 
 impl Work {
-    /// Returns whether anything below a path needs something.
+    /// Returns whether anything below a path needs something. A directory that waits to become empty may do so forever.
     pub(in crate::engine) fn needs_below(&self, path: &RelPath) -> bool {
-        below(&self.needs, path).next().is_some()
+        self.states_below(path)
+            .any(|(path, _)| !self.lingering.contains(&path))
     }
 }
 

@@ -73,7 +73,7 @@ impl Work {
     /// request.
     pub(super) fn has_no_source(&mut self, path: &RelPath, forked: bool, now: Now) {
         self.set_stage(path, Stage::Parked);
-        let Some(state) = self.needs.get_mut(path) else {
+        let Some(state) = self.state_mut(path) else {
             return;
         };
         let wait = if forked {
@@ -120,7 +120,7 @@ impl Work {
 
     /// Returns why a path is not in sync yet; `None` if nothing is to be done there.
     pub(in crate::engine::folder) fn cause(&self, path: &RelPath, now: BootInstant) -> Option<Cause> {
-        let state = self.needs.get(path)?;
+        let state = self.state(path)?;
         let size = match state.need {
             Need::Put { bytes, .. } => bytes,
             Need::Remove { .. } => 0,

@@ -6,7 +6,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Need, Work};
-use crate::engine::context::path_map::below;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
 use crate::engine::io::Output;
@@ -78,10 +77,8 @@ impl Work {
         if self.lacks_content(first) && first.file_name() != b"objects" {
             return Some(first.clone());
         }
-        let mut paths = below(&self.needs, first).map(|(path, _)| path);
-        paths
-            .find(|path| self.lacks_content(path) && store.installed(path).is_none())
-            .cloned()
+        let mut paths = self.states_below(first).map(|(path, _)| path);
+        paths.find(|path| self.lacks_content(path) && store.installed(path).is_none())
     }
 }
 

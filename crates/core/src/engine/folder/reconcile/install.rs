@@ -102,6 +102,9 @@ impl Folder {
         let endangered = displaced
             .filter(|have| have.entry.node.size() > 0)
             .and_then(|have| have.entry.node.content());
+        if let Some(content) = endangered.filter(|content| !self.work.removable.contains_key(content)) {
+            self.work.unpack_takers(&content);
+        }
         // A content in the temporary directory is safe; moving a file there instead would drop its temporary file, which other
         // jobs of this group need. And a path that gets another file is never left empty if its current content can be copied: a
         // program that opened the path in that moment would create an empty file.
@@ -321,7 +324,9 @@ impl Folder {
                 let may_not_discard =
                     path.is_own() && origin.is_some_and(|origin| !merge.replica.may_write(origin));
                 blocked = may_not_discard || self.holds_refused(&holds);
-                self.work.note_not_empty(&path, blocked);
+                if self.work.note_not_empty(&path, blocked) {
+                    self.look_at_dates_above(&path, merge, cx);
+                }
                 rescan.insert(path.clone());
                 Some(Some(self.why_not_empty(&holds)))
             }

@@ -72,6 +72,7 @@ impl Work {
         if self.release(content).is_none() {
             return;
         }
+        self.unpack_takers(&content);
         if self.is_wanted(&content) {
             self.unused.remove(&content);
             self.failed.insert(content);

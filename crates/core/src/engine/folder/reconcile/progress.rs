@@ -20,7 +20,7 @@ impl Work {
         (self.outstanding(), self.bytes, self.parts.values().sum())
     }
 
-    /// Returns the paths that lack a content.
+    /// Returns the paths that lack a content, except those in the backlog.
     pub(in crate::engine) fn paths_lacking(
         &self,
         content: &ContentHash,

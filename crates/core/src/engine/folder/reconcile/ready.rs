@@ -70,6 +70,10 @@ impl ReadyPuts {
         self.queues.iter().all(|queue| queue.paths.is_empty())
     }
 
+    pub(super) fn len(&self, class: Class) -> usize {
+        self.queues[class as usize].paths.len()
+    }
+
     pub(in crate::engine) fn contains(&self, class: Class, path: &RelPath) -> bool {
         self.queues[class as usize].paths.contains(path)
     }
@@ -150,6 +154,7 @@ impl Work {
 
     /// Lets the puts of a content bypass their windows, because a file that is to be removed can be moved there.
     pub(super) fn note_move_source(&mut self, content: &ContentHash) {
+        self.unpack_takers(content);
         for path in self.paths_lacking(content).cloned().collect::<Vec<_>>() {
             if self.ready_puts.remove(&path) {
                 self.ready_puts.insert(Class::Local, path);

@@ -17,6 +17,7 @@ impl Work {
         }
         let room = MAX_RECENT.saturating_sub(self.fetching.count(Class::Recent));
         for path in recent.into_iter().take(room) {
+            self.unpack(&path);
             if self.ready_puts.take(Class::Small, &path) {
                 self.ready_puts.insert(Class::Recent, path);
             }
@@ -25,6 +26,7 @@ impl Work {
 
     /// Takes the next put of a class, if there is room for it.
     pub(in crate::engine) fn next_put(&mut self, class: Class, may_fetch: bool) -> Option<RelPath> {
+        self.unpack_next();
         let size = self.bytes_needed(self.ready_puts.peek(class)?);
         let has_room = match class {
             Class::Local => self.queue.len() < MAX_QUEUED,

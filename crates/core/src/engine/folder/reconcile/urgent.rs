@@ -2,7 +2,6 @@
 
 use super::ready::Class;
 use super::{Need, Stage, Work, bytes_of};
-use crate::engine::context::path_map::below;
 use crate::rel_path::RelPath;
 
 /// The work that remains at and below a path.
@@ -24,7 +23,7 @@ impl Work {
 
     /// Marks the need of a path as urgent. If it had no source, the members are asked again.
     pub(in crate::engine) fn prioritize(&mut self, path: &RelPath) {
-        let Some(state) = self.needs.get_mut(path).filter(|state| !state.is_urgent) else {
+        let Some(state) = self.state_mut(path).filter(|state| !state.is_urgent) else {
             return;
         };
         state.is_urgent = true;
@@ -48,26 +47,23 @@ impl Work {
 
     /// Like [`Work::prioritize`], for a path and everything below it.
     pub(in crate::engine) fn prioritize_below(&mut self, path: &RelPath) {
-        let lower = below(&self.needs, path).filter(|(_, state)| !state.is_urgent);
-        let lower: Vec<RelPath> = lower.map(|(path, _)| path.clone()).collect();
+        let lower = self.states_below(path).filter(|(_, state)| !state.is_urgent);
+        let lower: Vec<RelPath> = lower.map(|(path, _)| path).collect();
         self.prioritize(path);
         lower.iter().for_each(|path| self.prioritize(path));
     }
 
     pub(in crate::engine) fn remaining(&self, path: &RelPath) -> Remaining {
-        let needs = self
-            .needs
-            .get_key_value(path)
-            .into_iter()
-            .chain(below(&self.needs, path));
+        let at = self.state(path).map(|state| (path.clone(), state));
+        let needs = at.into_iter().chain(self.states_below(path));
         let (mut remaining, mut all_stuck) = (Remaining::default(), true);
         for (path, state) in needs.filter(|(_, state)| matches!(state.need, Need::Put { .. })) {
             remaining.files += 1;
             remaining.bytes = remaining.bytes.saturating_add(bytes_of(state.need));
-            let reason = self.reasons.get(path).filter(|_| state.stage == Stage::Parked);
+            let reason = self.reasons.get(&path).filter(|_| state.stage == Stage::Parked);
             all_stuck &= reason.is_some();
             if remaining.stuck.is_none() {
-                remaining.stuck = reason.map(|reason| (path.clone(), reason.to_string()));
+                remaining.stuck = reason.map(|reason| (path, reason.to_string()));
             }
         }
         remaining.stuck.take_if(|_| !all_stuck);

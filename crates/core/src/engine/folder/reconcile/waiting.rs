@@ -20,18 +20,19 @@ const MAX_WAITING: usize = 4096;
 impl Work {
     /// Returns a path that a resource covers and that needs something.
     pub(in crate::engine::folder) fn needed_in(&self, resource: &Resource) -> Option<RelPath> {
-        self.all_needed_in(resource).next().cloned()
+        self.all_needed_in(resource).next()
     }
 
     /// Returns all such paths.
     pub(in crate::engine) fn all_needed_in<'w>(
         &'w self,
         resource: &'w Resource,
-    ) -> impl Iterator<Item = &'w RelPath> {
+    ) -> impl Iterator<Item = RelPath> {
         let path = resource.path();
-        let lower = below(&self.needs, path).filter(|_| resource.is_subtree());
-        let at = self.needs(path).then_some(path);
-        at.into_iter().chain(lower.map(|(path, _)| path))
+        let lower = resource.is_subtree().then(|| self.states_below(path));
+        let at = self.needs(path).then(|| path.clone());
+        at.into_iter()
+            .chain(lower.into_iter().flatten().map(|(path, _)| path))
     }
 
     /// Queues the waiting paths again if anything has changed.
