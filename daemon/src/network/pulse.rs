@@ -16,10 +16,10 @@ use tokio::time::Instant;
 /// Stream bytes within [`Timing::busy`] that count as a transfer. A short, completed exchange needs no probe.
 const TRANSFER: usize = 4 << 10;
 /// The idle interval grows with the number of connections, up to [`MAX_IDLE`], to keep a device's total traffic low.
-const IDLE_PER_CONNECTION: Duration = Duration::from_secs(3);
-const MIN_IDLE: Duration = Duration::from_secs(30);
-/// Well below the four minutes after which the strictest common NATs forget a TCP connection.
-const MAX_IDLE: Duration = Duration::from_secs(150);
+const IDLE_PER_CONNECTION: Duration = Duration::from_secs(4);
+const MIN_IDLE: Duration = Duration::from_secs(60);
+/// Below the four minutes after which the strictest common NATs forget a TCP connection.
+const MAX_IDLE: Duration = Duration::from_secs(200);
 /// The listener waits this much longer, so that normally only the dialer probes.
 const LISTENER_DELAY: Duration = Duration::from_secs(5);
 
@@ -199,8 +199,8 @@ mod tests {
     #[test]
     fn an_idle_connection_is_probed_rarely_and_dies_when_a_probe_is_unanswered() {
         let (probes, death) = run(u32::MAX, |_, _, _| {});
-        assert_eq!((probes.len(), death), (23, None));
-        assert_eq!(run(160, |_, _, _| {}), (vec![150, 300], Some(313)));
+        assert_eq!((probes.len(), death), (17, None));
+        assert_eq!(run(210, |_, _, _| {}), (vec![200, 400], Some(413)));
     }
 
     #[test]
@@ -264,7 +264,7 @@ mod tests {
     #[test]
     fn the_idle_interval_grows_with_the_number_of_connections() {
         let seconds = [1, 20, 49, usize::MAX].map(|count| idle_interval(count, true).as_secs());
-        assert_eq!(seconds, [30, 60, 147, 150]);
+        assert_eq!(seconds, [60, 80, 196, 200]);
         assert!(idle_interval(1, false) > idle_interval(1, true));
     }
 }

@@ -85,7 +85,7 @@ impl WebAccess {
     pub(crate) async fn start(&self, web: Web, folders: Arc<dyn FolderSource>) {
         self.0.state.lock().await.folders = Some(Folders::Device(folders));
         self.configure(web).await;
-        tokio::spawn(retry(Arc::downgrade(&self.0)));
+        tokio::spawn(retry(Arc::downgrade(&self.0), self.problem()));
     }
 
     /// Applies reloaded settings. If they are unchanged, sessions continue and only the certificate is read again.
@@ -132,8 +132,8 @@ impl WebAccess {
     }
 }
 
-async fn retry(shared: Weak<Shared>) {
-    loop {
+async fn retry(shared: Weak<Shared>, mut problem: watch::Receiver<Option<String>>) {
+    while problem.wait_for(Option::is_some).await.is_ok() {
         tokio::time::sleep(RETRY).await;
         let Some(shared) = shared.upgrade() else { return };
         if shared.problem.borrow().is_some() {

@@ -24,7 +24,7 @@ const REFUSALS: u32 = 5;
 /// While all members have confirmed the current heads, only one in this many comparisons is made.
 const IDLE_ROUNDS: u32 = 10;
 /// The number of comparisons that a small group makes before it starts to skip them. They cost little there.
-const FIRST_ROUNDS: u32 = 30;
+const FIRST_ROUNDS: u32 = 5;
 /// The delay before a peer that sent nothing usable gets another request.
 pub(in crate::engine) const PENALTY: Duration = Duration::from_secs(60);
 
