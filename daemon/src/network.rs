@@ -79,6 +79,7 @@ pub use forwarded::{Around, Duplex};
 pub use forwarder::{ForwardError, forward};
 pub(crate) use fused::Fused;
 pub(crate) use host::{Attachment, Host, HostConfig, HostTask};
+pub(crate) use identity::unchecked_peer_of;
 pub use identity::{IdentityError, device_of, peer_of};
 pub(crate) use offers::{Offer, Received as ReceivedOffer};
 pub(crate) use port::with_port;

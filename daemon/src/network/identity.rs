@@ -18,6 +18,13 @@ pub fn peer_of(device: &DeviceId) -> Result<PeerId, IdentityError> {
     Ok(PublicKey::from(key).to_peer_id())
 }
 
+/// Like [`peer_of`], without checking the key, which costs ten microseconds. For lookups among known peers.
+pub(crate) fn unchecked_peer_of(device: &DeviceId) -> Option<PeerId> {
+    /// An identity multihash of 36 bytes, then the protobuf fields "Ed25519" and "32 bytes of key".
+    const PREFIX: [u8; 6] = [0, 36, 0x08, 1, 0x12, 32];
+    PeerId::from_bytes(&[&PREFIX[..], device.as_bytes()].concat()).ok()
+}
+
 /// Returns the device with this PeerId.
 ///
 /// # Errors
@@ -48,6 +55,7 @@ mod tests {
         let peer = keypair.public().to_peer_id();
         let device = device_of(&peer).unwrap();
         assert_eq!(peer_of(&device), Ok(peer));
+        assert_eq!(unchecked_peer_of(&device), Some(peer));
     }
 
     #[test]

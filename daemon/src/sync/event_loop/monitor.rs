@@ -13,7 +13,7 @@ use tokio::task::JoinHandle;
 use tracing::warn;
 
 use super::EventLoop;
-use crate::network::{DialLog, RelayState, host_port, peer_of};
+use crate::network::{DialLog, RelayState, host_port, unchecked_peer_of};
 use crate::sync::api::Warning;
 use crate::sync::health::{self, DeviceHealth, Health, LogSizes, Presence, Report, Sighting};
 
@@ -104,7 +104,7 @@ impl Monitor {
         let devices = members.into_iter().map(|member| {
             self.presence.observe(member, &self.logs, wall, now);
             let device = &member.device;
-            let peer = peer_of(device).ok();
+            let peer = unchecked_peer_of(device);
             let health = DeviceHealth {
                 last_seen: self.presence.last_seen(device),
                 last_error: peer.and_then(|peer| self.dials.failure(peer, member.is_connected)),
