@@ -238,7 +238,12 @@ fn in_turns(
         }
     }
     if options.with_syncthing {
-        rows.extend(measure(syncthing::start(below)?, work, scale, tree)?);
+        match measure(syncthing::start(below)?, work, scale, tree) {
+            Ok(measured) => rows.extend(measured),
+            // It can need more than `PATIENCE` for a tree, which must not cost the other rows.
+            #[expect(clippy::print_stderr, reason = "the benchmark's own warning")]
+            Err(error) => eprintln!("bench: no result for {work:?}: {error:#}"),
+        }
     }
     Ok(rows)
 }
