@@ -297,7 +297,8 @@ impl Folder {
         let to = &rename.to;
         let is_dir_move = rename.dir.is_some() && self.dir_inode(from, store) != rename.dir;
         if is_dir_move && self.dir_inode(from, store).is_some() {
-            let events = uninstalled_events(from, replica, store);
+            let is_remade = self.local.followers.remade.contains_key(from);
+            let events = uninstalled_events(from, is_remade, replica, store);
             self.local.followers.uninstalled.insert(from.clone(), events);
         }
         let old_paths = within(&self.local.renames.parked, from);
