@@ -195,6 +195,22 @@ fn a_late_edit_follows_a_file_whose_name_is_in_use_again() {
 fn an_edit_stays_with_a_file_that_was_moved_back_into_a_new_directory() {
     converges(
         "1 offline; 1 write a/x 3; 0 mv a b; 0 mkdir a; 0 mv b/x a/x; 1 online",
-        "a/x=1 a/x~=3 b/s/y=2",
+        "a/x=3 b/s/y=2",
     );
+}
+
+#[test]
+fn a_rename_that_is_taken_back_does_not_beat_an_earlier_edit() {
+    for moves in ["0 mv a b; 0 mv b a", "0 mv a/x z; 0 mv z a/x"] {
+        let apart = format!("1 offline; 1 write a/x 3; {moves}");
+        converges(&format!("{apart}; 1 online"), "a/s/y=2 a/x=3");
+        converges(
+            &format!("{apart}; 0 stop; 1 online; rest; 0 start"),
+            "a/s/y=2 a/x=3",
+        );
+        converges(
+            &format!("{apart}; 0 write a/x 4; 1 online"),
+            "a/s/y=2 a/x=4 a/x~=3",
+        );
+    }
 }

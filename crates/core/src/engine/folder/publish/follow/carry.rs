@@ -259,6 +259,17 @@ impl Carry {
         let (is_dir, is_taken) = (entry.node.is_dir(), store.is_live(&to));
         let carried = state.heads_with(Some(&entry.node));
         draft.written.extend([path.clone(), to.clone()]);
+        if to == path {
+            base.extend(carried);
+            base.sort();
+            return draft.add(Item::Put(Put {
+                path,
+                entry,
+                base,
+                flags: PutFlags::default(),
+                moved_from: Some(to),
+            }));
+        }
         if !(is_dir && is_taken) {
             // An import never wins against another version.
             let import = self.has_lost && (is_taken || !is_winner);

@@ -216,8 +216,17 @@ impl Folder {
                     is_late: moved.is_late(version.dot, replica),
                     ..Route::new(to, base, moved.at)
                 })
-            })
-            .filter(|route| route.to != *path)?;
+            })?;
+        if route.to == *path {
+            // The file is back. If it has beaten an edit of its own content, that edit is published again.
+            let state = store.path_state(path)?;
+            let is_beaten = state.winner().is_some_and(|winner| route.base == [winner.dot])
+                && state.copies().iter().any(|copy| copy.dot == version.dot);
+            let was_winner = !version.import
+                && state.head(version.dot).is_some()
+                && !replica.is_before((version.dot, version.hlc), route.moved, store);
+            return (is_beaten && was_winner).then_some(route);
+        }
         route.displaced = history.displaced(path, version, &lineage, route.moved, replica, store);
         // Unless the mover put that file into a new directory, it is the same file again, and the edit belongs to it.
         // A file that was put back has the displaced one in its lineage and is not late, so it is never carried in turn.
@@ -265,9 +274,10 @@ impl Folder {
         let mut target = self.target_of(end, path, history, store)?;
         for _ in 0..MAX_RENAMES {
             let there = self.history(&target.path, store);
+            let base = Vec::from_iter(history.has_node(lineage, &target.node).then_some(target.put));
             if target.path == *path {
                 // The file was moved back, even if its directory was not.
-                return Some(Route::new(target.path, Vec::new(), (end.dot, end.hlc)));
+                return Some(Route::new(target.path, base, (end.dot, end.hlc)));
             }
             if there.have_both(&editors, target.put) {
                 return None;
@@ -280,8 +290,7 @@ impl Folder {
             let next = there.last_end(replica, has_left);
             let state = store.path_state(&target.path).unwrap_or_default();
             if let Some(node) = state.winner().and_then(Version::node).filter(|_| next.is_none()) {
-                let base = history.has_node(lineage, &target.node).then_some(target.put);
-                let route = Route::new(target.path, base.into_iter().collect(), (end.dot, end.hlc));
+                let route = Route::new(target.path, base, (end.dot, end.hlc));
                 return (!node.is_dir()).then_some(route);
             }
             let next = next.or_else(|| there.last_end(replica, |end| end.entry.is_none()))?;
