@@ -81,6 +81,41 @@ fn small_changes_and_requested_files_overtake_a_large_transfer() -> Result<()> {
 }
 
 #[test]
+fn requested_files_get_the_whole_link_during_a_backlog_and_delay_no_new_save() -> Result<()> {
+    let group = Group::of(2)?;
+    let (anna, ben) = (&group[0], &group[1]);
+    anna.ctl_ok(["limit", "--up", "50kB/s"])?;
+    let outside = anna.folder().with_file_name("staged");
+    for (dir, first) in [("a", 0), ("b", 1_000)] {
+        fs::create_dir_all(outside.join(dir))?;
+        for number in 0..400 {
+            fill_file(&outside.join(format!("{dir}/{number:03}")), 8_000, first + number)?;
+        }
+    }
+    fs::rename(outside, anna.path("tree"))?;
+    let count = |dir: &str| fs::read_dir(ben.path("tree").join(dir)).map_or(0, Iterator::count);
+    until(ben, "the backlog to start", |ben| {
+        Ok(count("a") > 0 && ben.ctl(["fetch", "tree/b/399", "--no-wait"])?.code == Some(0))
+    })?;
+
+    // This file is already requested, behind a hundred others.
+    ben.ctl_ok(["fetch", "tree/a/120"])?;
+    ensure!(count("a") < 100, "It kept its place");
+
+    ben.ctl_ok(["fetch", "tree/b", "--no-wait"])?;
+    until(ben, "the directory to start", |_| Ok(count("b") > 5))?;
+    let (others, requested) = (count("a"), count("b"));
+    anna.write("note", "new")?;
+    until(ben, "the note", |ben| Ok(ben.path("note").exists()))?;
+    ensure!(count("b") < requested + 100, "The note waited for the directory");
+    until(ben, "more of the directory", |_| Ok(count("b") > requested + 20))?;
+    ensure!(count("a") < others + 10, "The backlog shared the link");
+    anna.ctl_ok(["limit", "--up", "none"])?;
+    settle_as_left(&group, 0)?;
+    Ok(())
+}
+
+#[test]
 fn pausing_either_side_stops_the_traffic_and_the_download_continues_from_there() -> Result<()> {
     const FILM: u64 = 32 * MIB;
     let group = Group::of(2)?;

@@ -159,6 +159,17 @@ fn a_backlog_of_small_files_delays_neither_a_large_file_nor_a_new_save() {
     link.urgent();
     link.change(&[("z-film", Some((1, FILM))), ("z-note", Some((2, NOTE)))]);
     assert!(link.is_fetching(1) && link.is_fetching(2));
+    assert_eq!(link.0.devices[1].engine.poll_fetch_changes().recent, [content(2)]);
+}
+
+#[test]
+fn a_requested_file_does_not_wait_for_the_turn_of_its_superseded_version() {
+    let mut link = Link::new();
+    link.change(&[("note", Some((1, NOTE)))]);
+    link.change(&[("note", Some((2, NOTE)))]);
+    link.fetch_first("note");
+    assert_eq!(link.urgent(), [content(1)]);
+    link.deliver(1);
     assert_eq!(link.urgent(), [content(2)]);
 }
 

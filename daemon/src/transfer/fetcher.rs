@@ -157,6 +157,11 @@ impl FetchHandle {
         self.send(Command::Prioritize(contents));
     }
 
+    /// Fetches these small contents, which were requested before, on a stream of their own.
+    pub(crate) fn hasten(&self, contents: Vec<ContentHash>) {
+        self.send(Command::Hasten(contents));
+    }
+
     /// Forgets all jobs without answering them; parts stay for later.
     pub fn cancel_all(&self) {
         self.send(Command::CancelAll);
@@ -176,6 +181,7 @@ enum Command {
     PeerCame(DeviceId),
     Cancel(Vec<ContentHash>),
     Prioritize(Vec<ContentHash>),
+    Hasten(Vec<ContentHash>),
     CancelAll,
 }
 
@@ -374,6 +380,7 @@ impl Fetcher {
             Command::Probe(probe) => drop(tokio::spawn(probe.run(Arc::clone(&self.shared)))),
             Command::Cancel(contents) => self.cancel(&contents),
             Command::Prioritize(contents) => self.prioritize(&contents),
+            Command::Hasten(contents) => self.hasten(&contents),
             Command::CancelAll => self.cancel_all(),
         }
     }

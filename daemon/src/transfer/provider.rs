@@ -40,7 +40,7 @@ const SLOW_WRITE: Duration = Duration::from_millis(20);
 /// Requests taken off one stream before they are answered, what a fetcher asks at most at once; after that the stream
 /// is not read, so the peer waits.
 const MAX_QUEUED: usize = 1024 + 16;
-/// Streams of one device: three lanes, its delta transfers and polls, and some that died unnoticed. A further one ends the oldest.
+/// Streams of one device: four lanes, its delta transfers and polls, and some that died unnoticed. A further one ends the oldest.
 const MAX_STREAMS: usize = 24;
 /// How long the other side may take to say who it is, and to take some bytes of an answer.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(10);

@@ -36,6 +36,9 @@ impl EventLoop {
                 self.fetch_for_task(content, size);
             }
         }
+        if !changes.recent.is_empty() {
+            self.services.fetcher.hasten(changes.recent);
+        }
         if !changes.urgent.is_empty() {
             self.services.fetcher.prioritize(changes.urgent);
         }

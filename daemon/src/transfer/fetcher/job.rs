@@ -54,6 +54,8 @@ pub(super) struct Job {
     pub(super) owes_answer: bool,
     /// Whether somebody is waiting for it.
     pub(super) is_urgent: bool,
+    /// Whether it is a small file that was just saved.
+    pub(super) is_recent: bool,
     /// Tells a delta transfer not to wait for its turn, because the job is urgent or cancelled.
     pub(super) skip_queue: Arc<Notify>,
 }
@@ -94,6 +96,7 @@ impl Job {
             again: None,
             owes_answer: false,
             is_urgent: false,
+            is_recent: false,
             skip_queue: Arc::default(),
         };
         job.keep_sources(|_| true);

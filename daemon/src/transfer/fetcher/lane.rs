@@ -14,6 +14,8 @@ use super::store::Ask;
 const SMALL: u64 = 128 << 10;
 /// Unanswered requests on one stream; a provider queues this many.
 const MAX_REQUESTS: usize = 1024;
+/// With more small contents than this in progress, the engine names new saves as recent.
+const BACKLOG: usize = 32;
 /// A stream's window grows by the bytes that it received in this time, so a new request waits about this long at most.
 const HORIZON: Duration = Duration::from_secs(1);
 
@@ -22,17 +24,21 @@ const HORIZON: Duration = Duration::from_secs(1);
 pub(super) enum Lane {
     /// Manifests, and urgent contents of one chunk.
     Express,
+    /// Small files that were saved during a backlog.
+    Recent,
     Small,
     /// Chunks, and the other contents of one chunk.
     Bulk,
 }
 
 impl Lane {
-    pub(super) const ALL: [Self; 3] = [Self::Express, Self::Small, Self::Bulk];
+    pub(super) const ALL: [Self; 4] = [Self::Express, Self::Recent, Self::Small, Self::Bulk];
 
     /// Returns the lane for a content of one chunk.
     pub(super) const fn of_whole(job: &Job) -> Self {
-        if job.is_urgent {
+        if job.is_recent {
+            Self::Recent
+        } else if job.is_urgent {
             Self::Express
         } else if job.size <= SMALL {
             Self::Small
@@ -44,7 +50,7 @@ impl Lane {
     /// Returns the smallest and largest window in bytes. 16 MiB keep a link of 1 Gbit/s and 100 ms busy.
     const fn window(self) -> (u64, u64) {
         match self {
-            Self::Express | Self::Small => (1 << 20, 4 << 20),
+            Self::Express | Self::Recent | Self::Small => (1 << 20, 4 << 20),
             Self::Bulk => (2 << 20, 16 << 20),
         }
     }
@@ -73,6 +79,10 @@ impl LaneState {
 
     pub(super) fn load(&self) -> usize {
         self.queue.len() + self.requests
+    }
+
+    pub(super) fn has_backlog(&self) -> bool {
+        self.load() > BACKLOG
     }
 
     pub(super) fn has_room(&mut self, lane: Lane, now: Instant) -> bool {

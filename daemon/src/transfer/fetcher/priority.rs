@@ -6,7 +6,6 @@
 use std::collections::{HashSet, VecDeque};
 use std::sync::atomic::Ordering;
 
-use p2p_sync_core::content::CHUNK_SIZE;
 use p2p_sync_core::engine::FetchFailure;
 use p2p_sync_core::ids::{ContentHash, DeviceId};
 
@@ -20,6 +19,8 @@ const SLOTS: usize = 8;
 const MEDIUM: u64 = 16 << 20;
 /// Unwanted bytes on a stream that are cheaper to receive than a reset is: about a second at the lowest bandwidth limit.
 const TOLERATED: u64 = 64 << 10;
+/// Urgent contents up to this many bytes share the link with other downloads, which saves their reset.
+const SHARED: u64 = 128 << 10;
 
 /// The kinds of multi-chunk contents that do not wait for each other's slots.
 #[derive(Debug, Clone, Copy)]
@@ -55,36 +56,61 @@ impl Fetcher {
         self.waiting.remove(at)
     }
 
-    /// Returns whether a member is a source of an urgent multi-chunk content.
-    pub(super) fn is_reserved(&self, device: &DeviceId) -> bool {
-        let mut jobs = self.large.iter().filter_map(|content| self.jobs.get(content));
-        jobs.any(|job| job.is_urgent && job.sources.contains(device))
+    /// Makes a member's other downloads yield while it has much urgent content to send.
+    pub(super) fn reserve(&mut self, device: DeviceId) {
+        let Some(peer) = self.peers.get_mut(&device) else {
+            return;
+        };
+        let is_urgent = |content: &ContentHash| self.jobs.get(content).is_some_and(|job| job.is_urgent);
+        let mut large = self.large.iter().filter_map(|content| self.jobs.get(content));
+        peer.is_reserved = large.any(|job| job.is_urgent && job.sources.contains(&device))
+            || peer.lane(Lane::Express).bytes_asked(is_urgent).0 > SHARED;
+        for kind in [Lane::Small, Lane::Bulk] {
+            let yields = peer.is_reserved && (kind == Lane::Bulk || peer.lane(kind).has_backlog());
+            let lane = peer.lane(kind);
+            if yields && lane.bytes_asked(|content| !is_urgent(content)).0 > TOLERATED {
+                lane.close();
+            }
+        }
     }
 
     pub(super) fn prioritize(&mut self, contents: &[ContentHash]) {
-        let (mut promoted, mut sources) = (HashSet::new(), HashSet::new());
+        let mut promoted = HashSet::new();
         for content in contents {
             if let Some(job) = self.jobs.get_mut(content).filter(|job| !job.is_urgent) {
                 job.is_urgent = true;
                 job.skip_queue.notify_one();
                 promoted.insert(*content);
-                if job.size > CHUNK_SIZE {
-                    sources.extend(job.sources.iter().copied());
+            }
+        }
+        self.change_lane(&promoted, Lane::Express);
+        for peer in self.peers.values_mut() {
+            for lane in [Lane::Small, Lane::Bulk] {
+                let lane = peer.lane(lane);
+                let (asked, all) = lane.bytes_asked(|content| promoted.contains(content));
+                if asked > 0 && all - asked > TOLERATED {
+                    lane.close();
                 }
             }
         }
-        for content in extract(&mut self.to_prepare, &promoted).into_iter().rev() {
+    }
+
+    pub(super) fn hasten(&mut self, contents: &[ContentHash]) {
+        for content in contents {
+            self.jobs.entry(*content).and_modify(|job| job.is_recent = true);
+        }
+        self.change_lane(&contents.iter().copied().collect(), Lane::Recent);
+    }
+
+    /// Moves contents that are not requested yet ahead of the others.
+    fn change_lane(&mut self, contents: &HashSet<ContentHash>, to: Lane) {
+        for content in extract(&mut self.to_prepare, contents).into_iter().rev() {
             self.to_prepare.push_front(content);
         }
-        for (device, peer) in &mut self.peers {
+        for peer in self.peers.values_mut() {
             for lane in [Lane::Small, Lane::Bulk] {
-                let moved = extract(&mut peer.lane(lane).queue, &promoted);
-                peer.lane(Lane::Express).queue.extend(moved);
-            }
-            let bulk = peer.lane(Lane::Bulk);
-            let is_ordinary = |content: &_| self.jobs.get(content).is_none_or(|job| !job.is_urgent);
-            if sources.contains(device) && bulk.bytes_asked(is_ordinary).0 > TOLERATED {
-                bulk.close();
+                let moved = extract(&mut peer.lane(lane).queue, contents);
+                peer.lane(to).queue.extend(moved);
             }
         }
     }

@@ -38,6 +38,8 @@ pub(super) struct Peer {
     gone: bool,
     /// Whether a chunk's turn is next.
     chunk_next: bool,
+    /// Whether it has so much urgent content to send that other downloads yield.
+    pub(super) is_reserved: bool,
 }
 
 impl Peer {
@@ -86,6 +88,9 @@ impl Fetcher {
         for takes_over in [false, true] {
             for (_, device) in &devices {
                 for lane in Lane::ALL {
+                    if lane == Lane::Small {
+                        self.reserve(*device);
+                    }
                     while let Some(ask) = self.next_ask(*device, lane, takes_over) {
                         self.send(*device, ask);
                     }
@@ -105,8 +110,8 @@ impl Fetcher {
         retries.chain(looks).filter(|at| *at > pumped_at).min()
     }
 
-    /// Returns the next request on a lane. Whole contents and chunks take turns on the bulk lane, unless the member has an
-    /// urgent large content, which gets that lane to itself.
+    /// Returns the next request on a lane. Whole contents and chunks take turns on the bulk lane, unless the member is
+    /// reserved for urgent ones.
     fn next_ask(&mut self, device: DeviceId, lane: Lane, takes_over: bool) -> Option<Ask> {
         if self.bytes_in_flight[lane as usize] >= MAX_BYTES_IN_FLIGHT
             || !self
@@ -116,11 +121,12 @@ impl Fetcher {
         {
             return None;
         }
-        if lane != Lane::Bulk {
-            return self.next_small(device, lane, takes_over);
-        }
-        if self.is_reserved(&device) {
-            return self.next_chunk(device, true);
+        let peer = self.peer(device);
+        match lane {
+            Lane::Small if peer.is_reserved && (takes_over || peer.lane(lane).has_backlog()) => return None,
+            Lane::Bulk if peer.is_reserved => return self.next_chunk(device, true),
+            Lane::Bulk => {}
+            _ => return self.next_small(device, lane, takes_over),
         }
         let ask = if self.peer(device).chunk_next {
             self.next_chunk(device, false)

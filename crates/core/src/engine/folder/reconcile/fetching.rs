@@ -22,6 +22,8 @@ pub struct FetchChanges {
     pub cancelled: Vec<(ContentHash, u64)>,
     /// Contents to fetch before all others.
     pub urgent: Vec<ContentHash>,
+    /// Small contents that were just saved. They wait neither for a backlog nor for urgent contents.
+    pub recent: Vec<ContentHash>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -113,8 +115,10 @@ impl Fetching {
         });
         fetch.is_prefetch |= path.is_none();
         fetch.waiters.extend(path);
-        if matches!(class, Class::Urgent | Class::Recent) {
-            self.promote(&content);
+        match class {
+            Class::Urgent => self.promote(&content),
+            Class::Recent => self.changes.recent.push(content),
+            _ => {}
         }
     }
 
@@ -138,6 +142,16 @@ impl Fetching {
             && !std::mem::replace(&mut fetch.is_urgent, true)
         {
             self.changes.urgent.push(*content);
+        }
+    }
+
+    /// Promotes the fetch of a superseded version, if a path waits for that before it can fetch `content`.
+    pub(super) fn promote_outdated(&mut self, path: &RelPath, content: &ContentHash) {
+        let is_awaited = |fetch: &Fetch| fetch.waiters.contains(path);
+        if !self.fetches.get(content).is_some_and(is_awaited)
+            && let Some((&outdated, _)) = self.fetches.iter().find(|(_, fetch)| is_awaited(fetch))
+        {
+            self.promote(&outdated);
         }
     }
 

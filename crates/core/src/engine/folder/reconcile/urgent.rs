@@ -38,7 +38,9 @@ impl Work {
             return;
         };
         self.fetching.promote(&content);
-        if stage == Stage::Parked && self.unsourced.contains(path) {
+        if stage == Stage::Fetching {
+            self.fetching.promote_outdated(path, &content);
+        } else if stage == Stage::Parked && self.unsourced.contains(path) {
             self.make_ready(path);
         } else if stage == Stage::Ready && !self.ready_puts.contains(Class::Local, path) {
             self.ready_puts.insert(Class::Urgent, path.clone());
