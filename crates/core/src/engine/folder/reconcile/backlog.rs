@@ -174,7 +174,7 @@ mod tests {
         while let Some(path) = work.next_put(Class::Small, true) {
             assert!(work.set(&path, None) && taken.insert(path) && work.needs.len() < 100);
         }
-        assert!(work.is_empty() && work.bytes() == 0 && taken.len() == FILES.into());
+        assert!(work.is_empty() && work.bytes() == 0 && taken.len() == usize::from(FILES));
     }
 
     #[test]

@@ -188,7 +188,7 @@ mod tests {
 
         #[test]
         fn it_behaves_like_a_tree_map(steps in prop::collection::vec(("[a!0]{1,2}(/[ab!0]{1,3}){0,2}", 0..40_u8), 0..900)) {
-            let (mut packed, mut model) = (Packed::default(), BTreeMap::new());
+            let (mut packed, mut model) = (Packed::default(), BTreeMap::<RelPath, Content>::new());
             for (path, number) in steps {
                 let path = RelPath::parse(path).unwrap();
                 prop_assert_eq!(packed.get(&path), model.get(&path).copied());
