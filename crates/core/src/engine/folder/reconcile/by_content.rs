@@ -58,6 +58,8 @@ mod tests {
             let content = Some(content);
             work.set(path, Some(Need::Put { bytes: 1, content }));
         }
+        work.unpack_takers(&one);
+        work.unpack_takers(&other);
         assert!(work.paths_lacking(&one).eq([&paths[0], &paths[2]]));
         assert!(work.paths_lacking(&other).eq([&paths[1]]));
         work.set(&paths[1], None);
