@@ -38,7 +38,7 @@ use super::{Folder, Phase};
 use crate::engine::context::Context;
 use crate::engine::context::path_map::{any_below, below};
 use crate::engine::context::times::Times;
-use crate::engine::io::{BatchNo, FoundBy, JoinCounts, LocalChange, Observed};
+use crate::engine::io::{BatchNo, JoinCounts, LocalChange, Observed};
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;
 use crate::engine::replica::dir_moves::DirMoves;
@@ -176,8 +176,7 @@ impl Local {
         let publish = publish.map(|at| (at, "publish local changes"));
         let moved = self.moves.deadline();
         let moved = moved.map(|at| (at, "publish files without what they were moved from"));
-        let renamed = [self.renames.deadline, self.renames.departed.deadline()];
-        let renamed = renamed.into_iter().flatten().map(|at| (at, "publish renames"));
+        let renamed = self.renames.deadline.map(|at| (at, "publish renames"));
         publish.into_iter().chain(moved).chain(renamed).min()
     }
 
@@ -303,9 +302,6 @@ impl Folder {
             let Some(change) = self.guarded(&path, change, found_by, cx.store()) else {
                 continue;
             };
-            if change.after.is_none() && found_by != FoundBy::Scan {
-                self.local.renames.departed.missing.push(path.clone());
-            }
             self.look_below(&path, &change, cx.now.boot, cx);
             let from = self.moved_from(&path, &change, cx.store());
             self.local.add(path, change, from, cx.now.boot);

@@ -29,7 +29,6 @@ impl Peers {
     ) -> bool {
         folder.local.vanished.expire(cx);
         folder.detect_renames(merge, cx);
-        folder.expire_departures(cx.now.boot);
         self.release_renames(merge, folder, cx);
         folder.local.give_up_waiting(cx.now.boot);
         folder.release_behind_installs(cx);

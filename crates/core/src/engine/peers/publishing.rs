@@ -314,10 +314,9 @@ impl Peers {
             } else if merge.replica.may_write(&from) {
                 folder.pair_up(&from, &rename, &merge.replica, cx.store());
             }
-            folder.work.let_go_within(&from);
-            folder.work.let_go_within(&to);
+            folder.work.let_go_within([&from, &to]);
         }
-        let parked = folder.local.renames.take_released();
+        let parked = std::mem::take(&mut folder.local.renames.parked);
         folder.local.queue.extend(parked);
     }
 

@@ -196,7 +196,6 @@ impl Folder {
             .record(event, log, drafted, &merge.replica, cx)
         {
             self.local.followers.has_moved = true;
-            self.end_departures_within(&from, cx.now.boot);
             for path in cx.store().live_within(&from) {
                 // Most of what remains of a large move is in its next events.
                 let is_left_behind = if event.header.author == merge.replica.me {

@@ -194,7 +194,7 @@ impl Folder {
         let local = &mut self.local;
         local.guard.arrived.remove(path);
         local.guard.in_place.remove(path);
-        let seen = local.report(path).is_some_and(|report| report.after.is_none());
+        let seen = local.queue.get(path).is_some_and(|queued| queued.after.is_none());
         let target = local.moves.target(path);
         if target.is_some() || seen || found_by == FoundBy::Watcher {
             if let Some(target) = target {

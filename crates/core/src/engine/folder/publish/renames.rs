@@ -8,14 +8,12 @@
 //! Nothing here is durable: after a crash, the first scan finds the rename again.
 
 mod copies;
-mod departed;
 mod detect;
 pub(in crate::engine) mod obstacle;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use self::departed::Departed;
 use self::obstacle::Obstacle;
 use super::{Change, Local};
 use crate::engine::context::path_map::below;
@@ -44,8 +42,7 @@ pub(in crate::engine) struct Renames {
     open: BTreeMap<RelPath, Rename>,
     /// The old paths of `open`, by new path.
     sources: BTreeMap<RelPath, RelPath>,
-    pub(in crate::engine) departed: Departed,
-    /// The reports at both ends of the open renames, and below the departed directories.
+    /// The reports at both ends of the open renames.
     pub(in crate::engine) parked: BTreeMap<RelPath, Change>,
     /// Paths that were reported since the last detection.
     pub(super) reported: Vec<RelPath>,
@@ -79,12 +76,12 @@ pub(in crate::engine) struct Rename {
 
 impl Renames {
     pub(in crate::engine) fn is_empty(&self) -> bool {
-        self.open.is_empty() && self.departed.is_empty()
+        self.open.is_empty()
     }
 
     /// Returns the open renames that have a path at or below one of their ends, innermost first.
     fn covering(&self, path: &RelPath) -> impl Iterator<Item = (&RelPath, &Rename)> + use<'_> {
-        let first = (!self.open.is_empty()).then(|| path.clone());
+        let first = (!self.is_empty()).then(|| path.clone());
         std::iter::successors(first, RelPath::parent).flat_map(|end| {
             let by_target = self
                 .sources
@@ -94,9 +91,9 @@ impl Renames {
         })
     }
 
-    /// Returns whether a path is, or may be, part of a rename that is not published yet.
+    /// Returns whether a path is part of a rename that is not published yet.
     pub(in crate::engine) fn covers(&self, path: &RelPath) -> bool {
-        self.covering(path).next().is_some() || self.departed.covers(path)
+        self.covering(path).next().is_some()
     }
 
     /// Returns why the rename that a path is part of is held.
@@ -130,12 +127,6 @@ impl Renames {
         let open = self.open.iter().filter(|(_, rename)| rename.held.is_none());
         open.map(|(from, rename)| (from.clone(), rename.clone()))
             .collect()
-    }
-
-    /// Removes and returns the reports of the renames that were just closed.
-    pub(in crate::engine) fn take_released(&mut self) -> BTreeMap<RelPath, Change> {
-        let released = self.parked.extract_if(.., |path, _| !self.departed.covers(path));
-        released.collect()
     }
 
     fn drop_reports(&mut self, ends: [&RelPath; 2]) {
@@ -192,7 +183,7 @@ impl Folder {
         store: Store<'_>,
     ) -> Option<BootInstant> {
         if self.local.renames.parked.len() >= MAX_PARKED || self.is_gathered(from, store) {
-            return self.local.renames.departed.overlaps_until(from);
+            return None;
         }
         // A scan reports deletions last.
         let is_ending = !self.local.guard.is_scanning()
@@ -203,7 +194,6 @@ impl Folder {
                 .last_report_at
                 .after(if is_ending { QUIET } else { QUIET_MAX }),
         )
-        .max(self.local.renames.departed.overlaps_until(from))
     }
 
     /// Drops and rescans the deletions that overlap an install, since they could not be published with the rest of their rename.

@@ -50,9 +50,11 @@ impl Work {
     }
 
     /// Resumes the paths at and below both ends of a rename.
-    pub(in crate::engine) fn let_go_within(&mut self, end: &RelPath) {
-        let inside: Vec<RelPath> = below(&self.needs, end).map(|(path, _)| path.clone()).collect();
-        inside.iter().chain([end]).for_each(|path| self.let_go(path));
+    pub(in crate::engine) fn let_go_within(&mut self, ends: [&RelPath; 2]) {
+        for end in ends {
+            let inside: Vec<RelPath> = below(&self.needs, end).map(|(path, _)| path.clone()).collect();
+            inside.iter().chain([end]).for_each(|path| self.let_go(path));
+        }
     }
 }
 

@@ -50,7 +50,6 @@ impl Folder {
         if !files.is_empty() {
             self.open_obstructed(&files, merge, cx);
         }
-        self.note_departures(&reported, &files, cx.now.boot, cx.store());
         if self.local.renames.is_empty() {
             return;
         }
@@ -255,9 +254,7 @@ impl Folder {
         let locks = merge.locks_of_others(cx.store());
         for (from, to) in files {
             let renames = &self.local.renames;
-            let is_part = [from, to]
-                .iter()
-                .all(|end| renames.covering(end).next().is_some());
+            let is_part = renames.covers(from) && renames.covers(to);
             let has_left = self.local.seen_at(from).is_none() && cx.store().installed(from).is_some();
             if !is_part && has_left && self.obstacle(from, to, &locks, merge, cx.store()).is_some() {
                 self.open_rename(from.clone(), to.clone(), None, cx);
@@ -286,7 +283,6 @@ impl Folder {
         let local = &mut self.local;
         if dir.is_some() {
             local.renames.old_dirs.retain(|_, old| !old.is_within(&from));
-            local.renames.departed.found(&from);
         }
         if local.report(&from).is_none() && !local.guard.is_scanning() {
             cx.emit_now(Output::Rescan(vec![from.clone()]));
@@ -324,8 +320,7 @@ impl Folder {
             self.local.renames.drop_reports([from, &to]);
             // Other renames may have been held for this one.
             self.local.renames.checked_at = 0;
-            self.work.let_go_within(from);
-            self.work.let_go_within(&to);
+            self.work.let_go_within([from, &to]);
             cx.emit_now(Output::Rescan(vec![to, from.clone()]));
         }
     }
