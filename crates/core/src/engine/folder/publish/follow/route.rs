@@ -227,7 +227,19 @@ impl Folder {
                 && !replica.is_before((version.dot, version.hlc), route.moved, store);
             return (is_beaten && was_winner).then_some(route);
         }
-        route.displaced = history.displaced(path, version, &lineage, route.moved, replica, store);
+        // A file that follows the move itself, such as one restored there by an undo, has no claim to the old path. Put back,
+        // it would be carried as an edit of this version, and replace it.
+        let stays = |file: &Version| {
+            let written = Some((file.dot, file.hlc));
+            file.hlc == route.moved.1
+                || self
+                    .local
+                    .dir_moves
+                    .route(path, written, replica, store)
+                    .is_none()
+        };
+        let displaced = history.displaced(path, version, &lineage, route.moved, replica, store);
+        route.displaced = displaced.filter(stays);
         // Unless the mover put that file into a new directory, it is the same file again, and the edit belongs to it.
         // A file that was put back has the displaced one in its lineage and is not late, so it is never carried in turn.
         let is_in_new_dir = |file: &Version| {
