@@ -32,7 +32,9 @@ pub(crate) fn check(world: &World, oracle: &Oracle) -> Result<(), String> {
             || users.unsynced.contains(&content)
             || world.plan.restores()
             || (users.crossed(&content) && !world.plan.has_action("populate"))
-            || is_refused(save, world, oracle)
+            // Undoing a merge saves the same bytes again under another name.
+            || (users.last_saves.outstanding())
+                .any(|same| same.bytes == save.bytes && is_refused(same, world, oracle))
             || is_stranded(save, world, oracle)
             || is_cut_off(&content, world)
             || is_moved_unreported(save, world)
