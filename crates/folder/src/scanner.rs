@@ -8,7 +8,8 @@
 //!
 //! A path is reported as deleted only if the folder is verified to be the right one and the path to be absent; a path that cannot
 //! be examined is a problem, not a deletion. Deletions are verified twice, and reported after the additions of the same scan (up
-//! to `HELD_MAX` of them), so that both ends of a rename are seen together.
+//! to `HELD_MAX` of them), so that both ends of a rename are seen together. An entry that may have been moved is searched
+//! for first (`scanner/walk/search.rs`).
 //!
 //! Files and directories are synced to disk before their changes are reported (`scanner/durable.rs`), so that a power cut cannot
 //! take from this device what it has already published.
@@ -86,6 +87,10 @@ pub trait DirWatch: Send + Sync {
     /// Returns the paths from which entries were just moved; their hints may still be waiting.
     fn moved_away(&self) -> Vec<RelPath> {
         Vec::new()
+    }
+    /// Returns those of some missing paths whose entries may have been moved rather than deleted.
+    fn may_have_moved<'p>(&self, missing: &'p [RelPath]) -> Vec<&'p RelPath> {
+        missing.iter().collect()
     }
 }
 

@@ -172,6 +172,10 @@ impl DirWatch for FileWatcher {
     fn moved_away(&self) -> Vec<RelPath> {
         Self::moved_away(self)
     }
+
+    fn may_have_moved<'p>(&self, missing: &'p [RelPath]) -> Vec<&'p RelPath> {
+        Self::may_have_moved(self, missing)
+    }
 }
 
 /// Opens content streams over the swarm, and puts the limits around them.

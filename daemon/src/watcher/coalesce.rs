@@ -169,6 +169,10 @@ impl Coalescer {
         self.pending.len() + usize::from(self.overflow.is_some())
     }
 
+    pub(super) const fn has_overflowed(&self) -> bool {
+        self.overflow.is_some()
+    }
+
     pub(super) fn is_pending(&self, path: &RelPath) -> bool {
         self.pending.contains_key(path)
     }

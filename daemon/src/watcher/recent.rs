@@ -41,6 +41,10 @@ impl<T> Recent<T> {
         self.new.get(path).or_else(|| self.old.get(path))
     }
 
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&RelPath, &T)> {
+        self.new.iter().chain(&self.old)
+    }
+
     /// Drops the entries that `keep` rejects and returns the remaining paths.
     pub(super) fn retain(&mut self, keep: impl Fn(&T) -> bool) -> Vec<RelPath> {
         self.new.retain(|_, value| keep(value));

@@ -56,7 +56,7 @@ impl FileWatcher {
     }
 
     /// Blocks until all events that the kernel has queued so far are processed.
-    fn drained(&self) -> MutexGuard<'_, State> {
+    pub(super) fn drained(&self) -> MutexGuard<'_, State> {
         let state = self.shared.lock();
         let before = state.drains;
         let touch = |mark: &Path| std::fs::set_permissions(mark, Permissions::from_mode(0o600)).is_ok();

@@ -1,6 +1,8 @@
-//! A rename stays one operation when installs into its directory happen in the same moment.
+//! A rename stays one operation when installs or other renames happen in the same moment.
 
-use super::{Group, each_timing};
+use p2p_sync_core::access::Role;
+
+use super::{Group, converges, each_timing};
 
 impl Group {
     /// Returns the paths of a device's files, without their contents.
@@ -25,4 +27,29 @@ fn a_rename_during_installs_into_the_directory_is_a_move() {
             group.all_have(&tree);
         });
     }
+}
+
+#[test]
+fn two_quick_renames_are_one_move() {
+    // The scanner looks at `b` after it has become `c`.
+    converges(
+        "1 offline; 1 write a/new 3; 0 mv a b & wait 10 & 0 mv-late b c; 1 online",
+        "c/new=3 c/s/y=2 c/x=1",
+    );
+}
+
+#[test]
+fn a_directory_that_is_renamed_just_after_its_parent_takes_new_files_along() {
+    converges(
+        "1 offline; 1 write a/s/new 3; 0 mv a b & wait 10 & 0 mv-late b/s b/t; 1 online",
+        "b/t/new=3 b/t/y=2 b/x=1",
+    );
+}
+
+#[test]
+fn a_forbidden_rename_deletes_nothing_if_its_target_is_reported_last() {
+    each_timing(|group| {
+        group.set_role(1, Role::Editor, &["a"]).play("1 mv-unseen a/s b");
+        group.has(0, "a/s/y=2 a/x=1").has(1, "a/s/y=2 a/x=1 b/y=2");
+    });
 }

@@ -1,10 +1,12 @@
 //! The walk of a single scan, with an explicit stack; `walk/portion.rs` reports what it found.
 
+mod deletions;
 mod file_sets;
 mod hidden_copies;
 mod moved;
 mod portion;
 mod renumbered;
+mod search;
 mod unwatched;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -68,6 +70,7 @@ pub(super) struct Walk<'a> {
     /// Files that only their inode numbers distinguish; filled on first use.
     lookalikes: Option<Lookalikes>,
     sources: moved::Sources,
+    arrivals: search::Arrivals,
     unwatched: Option<Unwatched>,
     /// Whether a file changed without a new time. The next full scan checks again, in case the report is lost.
     has_hidden_write: bool,
@@ -99,6 +102,7 @@ impl<'a> Walk<'a> {
             reads_unchanged: !scanner.root.volume().notes_changes,
             lookalikes: None,
             sources: moved::Sources::default(),
+            arrivals: search::Arrivals::default(),
             unwatched: (found_by == FoundBy::Scan)
                 .then(|| Unwatched::until_now(&scanner.root))
                 .flatten(),
@@ -257,6 +261,7 @@ impl<'a> Walk<'a> {
             self.found.clear();
             return Ok(self.report);
         }
+        self.find_moved()?;
         self.release_held()?;
         self.release_dates()?;
         self.flush()?;
@@ -388,6 +393,9 @@ impl<'a> Walk<'a> {
         self.report.files += 1;
         let fingerprint = stat.fingerprint();
         let changed = installed.as_ref().is_none_or(|i| i.fingerprint != fingerprint);
+        if installed.as_ref().is_none_or(|i| i.fingerprint.ino != stat.ino) {
+            self.arrivals.insert(stat.ino, &path);
+        }
         let was_dir = was_dir(installed.as_ref());
         let period = self
             .unwatched
@@ -481,58 +489,6 @@ impl<'a> Walk<'a> {
         self.found.push(found);
     }
 
-    /// Records an absent path, and everything that the index contains below it.
-    fn hold_deletion(&mut self, path: RelPath, known: bool) {
-        let mut paths = Vec::new();
-        if known {
-            paths.push(path.clone());
-        }
-        self.collect_below(&path, &mut paths);
-        self.held.extend(paths);
-    }
-
-    fn push_deletion(&mut self, path: RelPath) {
-        let change = LocalChange {
-            path,
-            seen_at: self.seen_at,
-            after: None,
-            found_by: self.found_by,
-        };
-        self.push(Found::Ready(change), 0);
-    }
-
-    /// Reports everything below a former directory as deleted, before the entry that replaced the directory is reported.
-    fn push_deletions_below(&mut self, path: &RelPath, was_dir: bool) {
-        if !was_dir {
-            return;
-        }
-        let mut paths = Vec::new();
-        self.collect_below(path, &mut paths);
-        for path in paths {
-            self.push_deletion(path);
-        }
-    }
-
-    fn collect_below(&self, path: &RelPath, paths: &mut Vec<RelPath>) {
-        if self.is_below_ignored(path, true) {
-            return;
-        }
-        let mut dirs = vec![path.clone()];
-        while let Some(dir) = dirs.pop() {
-            for (child, installed) in self.scanner.index.children(Some(&dir)) {
-                let was_dir = installed.is_none_or(|installed| installed.entry.node.is_dir());
-                if self.scanner.rules.matches(&child, was_dir) {
-                    continue;
-                }
-                if was_dir {
-                    dirs.push(child.clone());
-                }
-                paths.push(child);
-            }
-        }
-        paths.sort();
-    }
-
     fn problem(&mut self, path: RelPath, e: &io::Error) {
         self.report.lacks |= lacks_resources(e);
         if e.kind() == io::ErrorKind::CrossesDevices {
@@ -546,16 +502,6 @@ impl<'a> Walk<'a> {
         if self.report.problems.len() < PROBLEMS_MAX {
             self.report.problems.push((path, why.to_owned()));
         }
-    }
-
-    fn release_held(&mut self) -> Result<(), ScanError> {
-        for path in std::mem::take(&mut self.held) {
-            self.push_deletion(path);
-            if self.found.len() >= 2 * PORTION {
-                self.flush()?;
-            }
-        }
-        Ok(())
     }
 
     /// Returns the date of a directory if it should be reported.

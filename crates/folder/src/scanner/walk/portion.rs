@@ -104,8 +104,8 @@ impl Walk<'_> {
     ) -> Option<LocalChange> {
         change.seen_at = listed_since.unwrap_or_else(|| self.scanner.now());
         match self.scanner.root.lstat(&change.path) {
-            Ok(None) => return Some(change),
-            Ok(Some(_)) => self.report.retry.push(change.path),
+            Ok(None) if !self.postpones_deletions() => return Some(change),
+            Ok(_) => self.report.retry.push(change.path),
             Err(e) => self.problem(change.path, &e),
         }
         None
@@ -151,7 +151,10 @@ impl Walk<'_> {
                 });
             }
             Hashed::Refused(why) => self.not_durable(path, Some(&why.to_string())),
-            Hashed::Unstable => self.report.retry.push(path),
+            Hashed::Unstable => {
+                self.note_unstable(&path);
+                self.report.retry.push(path);
+            }
             Hashed::Postponed(why) => {
                 self.name_problem(path.clone(), &why);
                 self.report.retry.push(path);

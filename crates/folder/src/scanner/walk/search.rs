@@ -1,0 +1,131 @@
+//! Searches the folder for missing entries before they are reported as deleted.
+//!
+//! A hint names only one step of a rename. If the entry has moved on by the time it is scanned, or the scan was not caused by
+//! that hint, the old path would be published as deleted long before the new one is known. So the new path is looked up by
+//! inode, and reported first. An entry that the watcher did not see move needs no search.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use p2p_sync_core::engine::FoundBy;
+use p2p_sync_core::rel_path::RelPath;
+
+use super::Walk;
+use crate::scanner::{Below, ScanError};
+use crate::vfs::lstat_at;
+
+/// The longest search. It takes all of this time only for an entry that has left a very large folder.
+const SEARCH_MAX: Duration = Duration::from_secs(5);
+/// How often an entry is searched for that moves again each time it is found.
+const ROUNDS: usize = 3;
+/// The maximum number of arrivals. A scan that finds more does not search.
+const ARRIVED_MAX: usize = 65_536;
+
+/// The entries that a scan found at paths where the index has other inodes, or none.
+#[derive(Debug, Default)]
+pub(super) struct Arrivals {
+    paths: BTreeMap<u64, RelPath>,
+    is_full: bool,
+    /// The new paths of the missing entries.
+    targets: BTreeSet<RelPath>,
+    /// Whether one of those moved on before it was read.
+    has_lost_target: bool,
+}
+
+impl Arrivals {
+    pub(super) fn insert(&mut self, ino: u64, path: &RelPath) {
+        self.is_full |= self.paths.len() >= ARRIVED_MAX;
+        if self.is_full {
+            self.paths.clear();
+        } else {
+            self.paths.insert(ino, path.clone());
+        }
+    }
+}
+
+impl Walk<'_> {
+    /// Scans the new paths of the missing entries that are still in the folder.
+    pub(super) fn find_moved(&mut self) -> Result<(), ScanError> {
+        if self.held.is_empty() || self.arrivals.is_full || !self.scanner.root.volume().keeps_inodes {
+            return Ok(());
+        }
+        let moved = self.scanner.watch.may_have_moved(&self.held);
+        let rows = self.scanner.index.installed_at(&moved).into_iter().flatten();
+        let missing: BTreeSet<u64> = rows
+            .filter(|row| !row.is_set_aside())
+            .map(|row| row.fingerprint.ino)
+            .collect();
+        let mut wanted = missing.clone();
+        for _ in 0..ROUNDS {
+            wanted.retain(|ino| !self.arrivals.paths.contains_key(ino));
+            let found = self.search(wanted);
+            let mut unknown = BTreeMap::new();
+            let starts = found
+                .values()
+                .map(|path| self.scanner.first_unknown(path, &mut unknown));
+            for start in starts.collect::<BTreeSet<_>>() {
+                self.look_at(&start, Below::Changed)?;
+                self.run(Below::Changed)?;
+            }
+            let gone = found.into_iter().filter(|(_, path)| self.scanner.is_gone(path));
+            wanted = gone.map(|(ino, _)| ino).collect();
+        }
+        let targets = missing.iter().filter_map(|ino| self.arrivals.paths.get(ino));
+        self.arrivals.targets = targets.cloned().collect();
+        Ok(())
+    }
+
+    /// Returns the paths of those inodes that are in the folder and not ignored.
+    fn search(&self, mut wanted: BTreeSet<u64>) -> BTreeMap<u64, RelPath> {
+        let (root, mut found) = (&self.scanner.root, BTreeMap::new());
+        let until = root.instant() + SEARCH_MAX;
+        let mut dirs: VecDeque<Option<RelPath>> = VecDeque::from([None]);
+        while !wanted.is_empty()
+            && root.instant() < until
+            && !self.stopped()
+            && let Some(dir) = dirs.pop_front()
+        {
+            // The scans report what cannot be read.
+            let Ok(fd) = root.open_dir(dir.as_ref()) else {
+                continue;
+            };
+            for name in fd.names().unwrap_or_default() {
+                let stat = lstat_at(&fd, &name);
+                let path = match &dir {
+                    Some(dir) => dir.join(&name),
+                    None => RelPath::parse(name),
+                };
+                let (Ok(path), Ok(Some(stat))) = (path, stat) else {
+                    continue;
+                };
+                let is_wanted = wanted.contains(&stat.ino);
+                if !(is_wanted || stat.is_dir())
+                    || path.is_own()
+                    || !root.same_device(&stat)
+                    || self.scanner.rules.matches(&path, stat.is_dir())
+                {
+                    continue;
+                }
+                if wanted.remove(&stat.ino) {
+                    found.insert(stat.ino, path.clone());
+                }
+                if stat.is_dir() {
+                    dirs.push_back(Some(path));
+                }
+            }
+        }
+        found
+    }
+
+    /// Notes a file that could not be read because it changed meanwhile.
+    pub(super) fn note_unstable(&mut self, path: &RelPath) {
+        let arrivals = &mut self.arrivals;
+        arrivals.has_lost_target |= arrivals.targets.contains(path) && self.scanner.is_gone(path);
+    }
+
+    /// Returns whether the deletions must be scanned again, because the new end of a rename is not reported with them. Those of
+    /// a full scan never are: scanned by name, they would pass the mass-delete guard.
+    pub(super) fn postpones_deletions(&self) -> bool {
+        self.arrivals.has_lost_target && self.found_by != FoundBy::Scan
+    }
+}
