@@ -28,7 +28,7 @@ impl Walk<'_> {
     }
 
     fn flush_part(&mut self, part: Vec<Found>) -> Result<(), ScanError> {
-        let hashed_since = self.scanner.now();
+        let (hashed_since, retried) = (self.scanner.now(), self.report.retry.len());
         let to_hash: Vec<_> = part
             .iter()
             .filter_map(|f| match f {
@@ -73,6 +73,7 @@ impl Walk<'_> {
         for (path, why) in disk.make_durable(root, &mut changes, &synced) {
             self.not_durable(path, why.as_deref());
         }
+        self.postpone_deletions(&mut changes, retried);
         // The folder may have been unmounted since a path was found absent.
         self.check_root()?;
         if !changes.is_empty() && !self.stopped() {
@@ -104,8 +105,8 @@ impl Walk<'_> {
     ) -> Option<LocalChange> {
         change.seen_at = listed_since.unwrap_or_else(|| self.scanner.now());
         match self.scanner.root.lstat(&change.path) {
-            Ok(None) if !self.postpones_deletions() => return Some(change),
-            Ok(_) => self.report.retry.push(change.path),
+            Ok(None) => return Some(change),
+            Ok(Some(_)) => self.report.retry.push(change.path),
             Err(e) => self.problem(change.path, &e),
         }
         None
@@ -151,10 +152,7 @@ impl Walk<'_> {
                 });
             }
             Hashed::Refused(why) => self.not_durable(path, Some(&why.to_string())),
-            Hashed::Unstable => {
-                self.note_unstable(&path);
-                self.report.retry.push(path);
-            }
+            Hashed::Unstable => self.report.retry.push(path),
             Hashed::Postponed(why) => {
                 self.name_problem(path.clone(), &why);
                 self.report.retry.push(path);

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use p2p_sync_core::engine::FoundBy;
+use p2p_sync_core::engine::{FoundBy, LocalChange};
 use p2p_sync_core::rel_path::RelPath;
 
 use super::Walk;
@@ -57,7 +57,8 @@ impl Walk<'_> {
             .collect();
         let mut wanted = missing.clone();
         for _ in 0..ROUNDS {
-            wanted.retain(|ino| !self.arrivals.paths.contains_key(ino));
+            let arrived = &self.arrivals.paths;
+            wanted.retain(|ino| arrived.get(ino).is_none_or(|path| self.scanner.is_gone(path)));
             let found = self.search(wanted);
             let mut unknown = BTreeMap::new();
             let starts = found
@@ -117,15 +118,18 @@ impl Walk<'_> {
         found
     }
 
-    /// Notes a file that could not be read because it changed meanwhile.
-    pub(super) fn note_unstable(&mut self, path: &RelPath) {
-        let arrivals = &mut self.arrivals;
-        arrivals.has_lost_target |= arrivals.targets.contains(path) && self.scanner.is_gone(path);
-    }
-
-    /// Returns whether the deletions must be scanned again, because the new end of a rename is not reported with them. Those of
-    /// a full scan never are: scanned by name, they would pass the mass-delete guard.
-    pub(super) fn postpones_deletions(&self) -> bool {
-        self.arrivals.has_lost_target && self.found_by != FoundBy::Scan
+    /// Takes the deletions out of a portion, to be scanned again, if a moved entry has moved on before it could be reported:
+    /// it is among the paths to retry from `retried` on. Those of a full scan stay, since by name they would pass the
+    /// mass-delete guard.
+    pub(super) fn postpone_deletions(&mut self, changes: &mut Vec<LocalChange>, retried: usize) {
+        let (arrivals, retry) = (&mut self.arrivals, &mut self.report.retry);
+        let is_lost = |path: &RelPath| arrivals.targets.contains(path) && self.scanner.is_gone(path);
+        if self.found_by != FoundBy::Scan
+            && (arrivals.has_lost_target || retry[retried..].iter().any(is_lost))
+        {
+            arrivals.has_lost_target = true;
+            let deletions = changes.extract_if(.., |change| change.after.is_none());
+            retry.extend(deletions.map(|change| change.path));
+        }
     }
 }
