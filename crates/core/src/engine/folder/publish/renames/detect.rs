@@ -196,14 +196,14 @@ impl Folder {
         moved.collect()
     }
 
-    /// Returns whether a directory has an unchanged file of another one, under any name, or all of its names. Empty
-    /// directories match only if they were reported together.
+    /// Returns whether a directory has an unchanged file of another one, under any name, or most of the names
+    /// directly in it. Empty directories match only if they were reported together.
     fn has_entries_of(&self, from: &RelPath, to: &RelPath, reported: &[RelPath], store: Store<'_>) -> bool {
         let paths = store.saved_below(from).take(SAMPLE);
         let paths = paths.chain(store.installed_below(Some(from)));
         let rows = paths.filter_map(|path| Some((path.clone(), store.installed(&path)?)));
         let rows = rows.filter(|(_, row)| !row.is_set_aside());
-        let mut has_all = None;
+        let (mut names, mut shared) = (0, 0);
         for (path, row) in rows {
             let there = path.rebased(from, to).and_then(|new| self.current(&new, store));
             let is_unchanged = |(fingerprint, node): &(Fingerprint, Node)| {
@@ -212,7 +212,13 @@ impl Folder {
             if there.as_ref().is_some_and(is_unchanged) || self.is_moved_into(&path, to) {
                 return true;
             }
-            has_all = Some(has_all.unwrap_or(true) && there.is_some());
+            if path.parent().as_ref() == Some(from) {
+                names += 1;
+                shared += usize::from(there.is_some());
+            }
+        }
+        if names > 0 {
+            return shared * 2 > names;
         }
         // The rename may have overtaken the installs of the directory's files.
         let has_wanted = |path: RelPath| {
@@ -220,8 +226,7 @@ impl Folder {
             let state = store.path_state(&path).unwrap_or_default();
             there.is_some_and(|(_, node)| node.size() > 0 && !state.heads_with(Some(&node)).is_empty())
         };
-        has_all
-            .unwrap_or_else(|| reported.contains(to) || store.live_within(from).into_iter().any(has_wanted))
+        reported.contains(to) || store.live_within(from).into_iter().any(has_wanted)
     }
 
     /// Returns whether a recorded entry is known to have been moved to another name below a directory.
