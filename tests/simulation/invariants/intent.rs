@@ -37,7 +37,7 @@ pub(crate) fn check(world: &World, oracle: &Oracle) -> Result<(), String> {
                 .any(|same| same.bytes == save.bytes && is_refused(same, world, oracle))
             || is_stranded(save, world, oracle)
             || is_cut_off(&content, world)
-            || is_moved_unreported(save, world)
+            || is_moved_out_of_sight(save, world)
             || is_withdrawn(&content, world, oracle);
         if !(is_kept && is_exempt) {
             return Err(format!(
@@ -136,9 +136,9 @@ fn is_cut_off(content: &ContentHash, world: &World) -> bool {
     })
 }
 
-/// Returns whether a device was removed after it had published only the old end of a rename, because its watcher missed the new
+/// Returns whether a device was removed after it had published only the old end of a rename, because it ignored the new
 /// one. The save is at the new path on that device.
-fn is_moved_unreported(save: &Save, world: &World) -> bool {
+fn is_moved_out_of_sight(save: &Save, world: &World) -> bool {
     let (tables, members) = (world.devices[0].store.durable(), world.insiders());
     let is_removed = |device: &&Device| members.iter().all(|member| member.id != device.id);
     let has_only_old_end = |device: &Device| {
@@ -154,7 +154,7 @@ fn is_moved_unreported(save: &Save, world: &World) -> bool {
                     && !is_counted(&ContentHash::of(&save.bytes), path, world)
             })
     };
-    world.plan.missed_hints > 0 && world.devices.iter().filter(is_removed).any(has_only_old_end)
+    world.plan.has_action("ignore") && world.devices.iter().filter(is_removed).any(has_only_old_end)
 }
 
 /// Returns whether a user kept a file in an ignored path, and lost the right to publish it before the patterns were dropped.
