@@ -202,8 +202,8 @@ impl Folder {
             self.work.note_replaced(path);
             self.scrub.findings.installed(path, content(&installed));
         }
-        if let Some((old, new)) = old.as_ref().zip(installed.as_ref()) {
-            self.ignoring.note_replaced_row(path, old, new, cx.now.boot);
+        if let Some(old) = &old {
+            self.ignoring.note_replaced_row(path, old, installed.as_ref(), cx);
         }
         cx.pending.set_installed(path, installed);
     }

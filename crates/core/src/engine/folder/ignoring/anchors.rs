@@ -3,8 +3,6 @@
 //!
 //! Other devices learn of the rename from its event. The renaming device cannot wait for that, since the scanner reports
 //! `shop/.env` as a new file first. It recognises the directory by its inode, which is reported before the entries.
-//!
-//! The setting is `[1, [[origin tstr, text tstr], …]]`.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -13,6 +11,7 @@ use std::time::Duration;
 use super::{Ignoring, inferred};
 use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, infallible};
 use crate::engine::context::Context;
+use crate::engine::folder::dir_inodes;
 use crate::engine::io::{FoundBy, LocalChange};
 use crate::ids::ShortId;
 use crate::ignore::{IgnoreRules, MovedPattern};
@@ -21,9 +20,11 @@ use crate::rel_path::RelPath;
 use crate::time::BootInstant;
 use crate::tree::Installed;
 
-/// Setting: the patterns that followed a rename.
+/// Setting: the patterns that followed a rename. CBOR: `[1, [[origin tstr, text tstr], …]]`.
 const MOVED_PATTERNS: &str = "moved_patterns";
 const FORMAT: u64 = 1;
+/// Setting: [`Anchors::inodes`], encoded by [`dir_inodes`].
+const ANCHOR_INODES: &str = "anchor_inodes";
 /// The maximum number of moved patterns, and of renames that wait for the group's rules. The oldest give way.
 const MAX_MOVED: usize = 1000;
 /// How long the watcher may take to report a vanished directory under its new name. File systems reuse inode numbers, so this is
@@ -36,8 +37,9 @@ const SWAPPED_WITHIN: Duration = Duration::from_secs(60);
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Anchors {
     pub(in crate::engine) moved: Vec<MovedPattern>,
-    /// The last reported inode of each directory that a pattern names, for those without an installed row.
-    reported: BTreeMap<RelPath, u64>,
+    /// The directories that patterns name, by their last known inodes. They are stored, because a directory that is ignored,
+    /// excluded or deleted by the group has no row, and can still hold ignored files and be renamed while the daemon is stopped.
+    inodes: BTreeMap<u64, RelPath>,
     /// The inodes that have left such a path, each with the path and the time after which only a full scan's report counts.
     departed: BTreeMap<u64, (RelPath, BootInstant)>,
     /// Renames that arrived before the content of the group's rules.
@@ -49,6 +51,7 @@ impl Anchors {
         let moved = settings.get(MOVED_PATTERNS).and_then(|bytes| decode(bytes).ok());
         Self {
             moved: moved.unwrap_or_default(),
+            inodes: dir_inodes::read(settings, ANCHOR_INODES).unwrap_or_default(),
             ..Self::default()
         }
     }
@@ -58,6 +61,20 @@ impl Anchors {
             MOVED_PATTERNS,
             (!self.moved.is_empty()).then(|| encode(&self.moved)),
         );
+        dir_inodes::write(&self.inodes, ANCHOR_INODES, cx);
+    }
+
+    fn inode(&self, anchor: &RelPath) -> Option<u64> {
+        let mut known = self.inodes.iter();
+        known.find_map(|(ino, dir)| (dir == anchor).then_some(*ino))
+    }
+
+    fn set_inode(&mut self, anchor: &RelPath, ino: Option<u64>, cx: &mut Context<'_>) {
+        if self.inode(anchor) != ino {
+            self.inodes.retain(|_, dir| dir != anchor);
+            self.inodes.extend(ino.map(|ino| (ino, anchor.clone())));
+            dir_inodes::write(&self.inodes, ANCHOR_INODES, cx);
+        }
     }
 
     /// Returns the rules with the moved patterns, and forgets those whose origin is gone.
@@ -67,11 +84,12 @@ impl Anchors {
         cx: &mut Context<'_>,
     ) -> Arc<dyn IgnoreRules> {
         let rules = rules.with_moved(&self.moved).unwrap_or(rules);
-        if self.moved != rules.moved() {
+        let known = self.inodes.len();
+        self.inodes.retain(|_, dir| rules.anchors().contains(dir));
+        if self.moved != rules.moved() || self.inodes.len() != known {
             self.moved = rules.moved().to_vec();
             self.save(cx);
         }
-        self.reported.retain(|dir, _| rules.anchors().contains(dir));
         rules
     }
 }
@@ -176,32 +194,33 @@ impl Ignoring {
                     .departed
                     .insert(ino, (change.path.clone(), cx.now.boot.after(within)));
             }
-            self.anchors.reported.remove(&change.path);
-            self.anchors
-                .reported
-                .extend(is.map(|ino| (change.path.clone(), ino)));
+            self.anchors.set_inode(&change.path, is, cx);
         }
     }
 
-    /// Remembers the inode of an anchor that has a new one. An install may recreate a directory before its rename is reported.
+    /// Remembers the inode of an anchor whose row no longer has it. An install may recreate a directory before its rename is
+    /// reported.
     pub(in crate::engine::folder) fn note_replaced_row(
         &mut self,
         path: &RelPath,
         old: &Installed,
-        new: &Installed,
-        now: BootInstant,
+        new: Option<&Installed>,
+        cx: &mut Context<'_>,
     ) {
-        let ino = old.fingerprint.ino;
-        let has_left = old.entry.node.is_dir()
-            && !old.is_set_aside()
-            && !new.is_set_aside()
-            && ino != new.fingerprint.ino;
-        if has_left && self.rules.anchors().binary_search(path).is_ok() {
-            let departure = (path.clone(), now.after(REAPPEARS_WITHIN));
-            let departed = &mut self.anchors.departed;
-            if departed.get(&ino).is_none_or(|(_, until)| *until < now) {
-                departed.insert(ino, departure);
+        if !old.entry.node.is_dir() || old.is_set_aside() || self.rules.anchors().binary_search(path).is_err()
+        {
+            return;
+        }
+        let (ino, now) = (old.fingerprint.ino, cx.now.boot);
+        let departed = &mut self.anchors.departed;
+        match new.filter(|new| !new.is_set_aside()) {
+            None if !departed.contains_key(&ino) => self.anchors.set_inode(path, Some(ino), cx),
+            Some(new)
+                if new.fingerprint.ino != ino && departed.get(&ino).is_none_or(|(_, until)| *until < now) =>
+            {
+                departed.insert(ino, (path.clone(), now.after(REAPPEARS_WITHIN)));
             }
+            None | Some(_) => {}
         }
     }
 
@@ -211,7 +230,7 @@ impl Ignoring {
             .installed(anchor)
             .filter(|have| have.entry.node.is_dir() && !have.is_set_aside());
         row.map(|have| have.fingerprint.ino)
-            .or_else(|| self.anchors.reported.get(anchor).copied())
+            .or_else(|| self.anchors.inode(anchor))
     }
 }
 

@@ -4,10 +4,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, infallible};
 use crate::engine::context::Context;
+use crate::engine::folder::dir_inodes;
 use crate::engine::io::Observed;
-use crate::ledger::read_path;
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
 use crate::tree::{Installed, Node};
@@ -16,9 +15,8 @@ use crate::tree::{Installed, Node};
 const KEEP: Duration = Duration::from_secs(30);
 /// The maximum number of entries.
 const MAX_VANISHED: usize = 4_096;
-/// Setting: [`Vanished::remade`]. CBOR: `[1, [[inode uint, path bstr] …]]`.
+/// Setting: [`Vanished::remade`], encoded by [`dir_inodes`].
 const REMADE_DIRS: &str = "remade_dirs";
-const FORMAT: u64 = 1;
 /// The maximum number of stored directories.
 const MAX_REMADE: usize = 256;
 
@@ -37,7 +35,7 @@ pub(in crate::engine) struct Vanished {
 impl Vanished {
     /// Restores the stored directories, which the first scan looks for.
     pub(in crate::engine) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Self {
-        let stored = settings.get(REMADE_DIRS).and_then(|bytes| decode(bytes).ok());
+        let stored = dir_inodes::read(settings, REMADE_DIRS);
         Self {
             is_searching: stored.is_some(),
             remade: stored.unwrap_or_default(),
@@ -50,7 +48,7 @@ impl Vanished {
         self.insert(dir, have);
         if !dir.is_own() && self.remade.len() < MAX_REMADE {
             self.remade.insert(have.fingerprint.ino, dir.clone());
-            cx.pending.set_setting(REMADE_DIRS, Some(encode(&self.remade)));
+            dir_inodes::write(&self.remade, REMADE_DIRS, cx);
         }
     }
 
@@ -116,46 +114,5 @@ impl Vanished {
             }
             *self = Self::default();
         }
-    }
-}
-
-fn encode(dirs: &BTreeMap<u64, RelPath>) -> Vec<u8> {
-    encoding::to_vec(|e| {
-        infallible(e.array(2));
-        infallible(e.u64(FORMAT));
-        infallible(e.array(dirs.len() as u64));
-        for (ino, path) in dirs {
-            infallible(e.array(2));
-            infallible(e.u64(*ino));
-            infallible(e.bytes(path.as_bytes()));
-        }
-    })
-}
-
-fn decode(bytes: &[u8]) -> Result<BTreeMap<u64, RelPath>, ShapeError> {
-    let d = &mut Decoder::new(bytes);
-    array_of(d, 2)?;
-    if d.u64()? != FORMAT {
-        return Err(ShapeError::new());
-    }
-    let mut dirs = BTreeMap::new();
-    for _ in 0..array_len(d)? {
-        array_of(d, 2)?;
-        dirs.insert(d.u64()?, read_path(d)?);
-    }
-    Ok(dirs)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_stored_format_is_stable() {
-        let bytes = b"\x82\x01\x81\x82\x07\x43a/b";
-        let dirs = BTreeMap::from([(7, RelPath::parse("a/b").unwrap())]);
-        assert_eq!(encode(&dirs), bytes);
-        assert_eq!(decode(bytes).unwrap(), dirs);
-        assert!(decode(&bytes[..6]).is_err());
     }
 }
