@@ -174,11 +174,16 @@ impl Folder {
         }
         let Some(after) = &change.after else {
             // What went while it was ignored is never published as a deletion, so it needs no guarding.
-            if store.installed(path).is_some_and(|row| row.is_set_aside()) {
+            let row = store.installed(path);
+            if row.as_ref().is_some_and(Installed::is_set_aside) {
                 self.local.guard.release(path);
                 return Some(change);
             }
-            return self.guarded_deletion(path, change, found_by);
+            let change = self.guarded_deletion(path, change, found_by);
+            if let (None, Some(row)) = (&change, row) {
+                self.note_missing(path, &row);
+            }
+            return change;
         };
         self.local.guard.release(path);
         self.note_arrival(path, after, change.seen_at, store);

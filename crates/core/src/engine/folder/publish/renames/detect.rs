@@ -15,7 +15,7 @@ use crate::engine::io::{InstallJob, Output};
 use crate::engine::merge::Merge;
 use crate::engine::replica::Replica;
 use crate::rel_path::RelPath;
-use crate::tree::{Fingerprint, Node};
+use crate::tree::{Fingerprint, Installed, Node};
 
 /// The maximum number of directories that are remembered for one end of a rename until the other is reported.
 const MAX_DIRS: usize = 8_192;
@@ -77,7 +77,16 @@ impl Folder {
         remember(&mut self.local.renames.old_dirs, inodes);
     }
 
-    /// Checks a new directory with this inode again, if one was reported: an install has found its old path empty.
+    /// Notes a missing path whose report waits for the end of the scan. If it is a renamed directory, its new end must wait too.
+    pub(in crate::engine::folder::publish) fn note_missing(&mut self, path: &RelPath, row: &Installed) {
+        if row.entry.node.is_dir() {
+            let ino = row.fingerprint.ino;
+            remember(&mut self.local.renames.old_dirs, [(ino, path.clone())]);
+            self.recheck_new_dir(ino);
+        }
+    }
+
+    /// Checks a new directory with this inode again, if one was reported: its old path was found empty.
     pub(in crate::engine::folder::publish) fn recheck_new_dir(&mut self, ino: u64) {
         let renames = &mut self.local.renames;
         renames.reported.extend(renames.new_dirs.get(&ino).cloned());
@@ -276,7 +285,10 @@ impl Folder {
         // If two directories have left one path, each would displace the other's rename forever.
         let is_second =
             (renames.open.get(&from).and_then(|first| first.dir.zip(dir))).is_some_and(|(a, b)| a != b);
-        if is_known || is_nested || is_second || from.is_own() || to.is_own() {
+        // So would two recorded paths of one directory.
+        let first = renames.sources.get(&to).and_then(|first| renames.open.get(first));
+        let is_taken = dir.is_some() && first.is_some_and(|first| first.dir == dir);
+        if is_known || is_nested || is_second || is_taken || from.is_own() || to.is_own() {
             return;
         }
         for replaced in [Some(from.clone()), renames.sources.get(&to).cloned()]
