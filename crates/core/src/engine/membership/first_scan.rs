@@ -120,6 +120,9 @@ impl Joining {
         if self.must_compare && installed.as_ref().is_some_and(foreign) {
             return;
         }
+        if installed.is_some() && !self.must_compare {
+            folder.recover_made_dirs(&path, merge, cx);
+        }
         folder.record_installed(&path, installed, cx);
         folder.update_need(&path, merge, cx);
     }

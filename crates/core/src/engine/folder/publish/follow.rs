@@ -242,7 +242,9 @@ impl Folder {
                 let is_implied = merge.want(path, store).is_some_and(|want| want.dot.is_none());
                 is_implied
                     && after.entry.node.is_dir()
-                    && row.is_none_or(|row| row.fingerprint.ino != after.fingerprint.ino)
+                    && row.is_none_or(|row| {
+                        row.is_set_aside() || ![0, after.fingerprint.ino].contains(&row.fingerprint.ino)
+                    })
             } else {
                 !self.local.is_waiting(&dir)
                     && if is_joining {

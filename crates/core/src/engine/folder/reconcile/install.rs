@@ -371,6 +371,25 @@ impl Folder {
         self.update_need(dir, merge, cx);
     }
 
+    /// Like `made_dir`, for the unrecorded directories above an install that a crash interrupted. The scan adds their inodes.
+    pub(in crate::engine) fn recover_made_dirs(
+        &mut self,
+        path: &RelPath,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        const S_IFDIR: u32 = 0o040_000;
+        let fingerprint = Fingerprint {
+            mode: S_IFDIR | IMPLIED_DIR.mode,
+            ..Fingerprint::default()
+        };
+        for dir in path.ancestors().filter(|dir| !dir.is_own()) {
+            if cx.store().installed(&dir).is_none() {
+                self.made_dir(&dir, fingerprint, merge, cx);
+            }
+        }
+    }
+
     pub(in crate::engine) fn installed(
         &mut self,
         path: &RelPath,
