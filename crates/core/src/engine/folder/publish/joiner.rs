@@ -1,7 +1,7 @@
 //! Classifies a joining device's files: old copies of the group's files, new files, and files awaiting a decision.
 
 use super::Local;
-use crate::engine::context::Context;
+use crate::engine::context::{Context, Store};
 use crate::engine::folder::{Folder, Phase};
 use crate::engine::io::{JoinCounts, Observed};
 use crate::engine::merge::Merge;
@@ -26,6 +26,14 @@ pub(super) fn read_counts(bytes: &[u8]) -> JoinCounts {
         new: next(),
         differing: 0,
     }
+}
+
+/// Returns whether a recorded file was moved to a path where the group has nothing. It may equal an old version there, but is no
+/// old copy: removed as one, it would be gone from both paths.
+pub(super) fn is_moved_back(path: &RelPath, after: &Observed, merge: &Merge, store: Store<'_>) -> bool {
+    let content = after.entry.node.content();
+    let from = content.and_then(|content| store.view.path_with_file(&content, after.fingerprint.ino));
+    from.is_some_and(|from| from != *path) && merge.want(path, store).is_none()
 }
 
 impl Local {

@@ -1,5 +1,6 @@
 //! Interprets one change on disk, at the moment in which it is published.
 
+use super::joiner::is_moved_back;
 use super::{Change, entry_over};
 use crate::engine::context::Context;
 use crate::engine::folder::{Folder, Phase};
@@ -90,7 +91,8 @@ impl Folder {
             Some(after)
                 if have.is_none()
                     && !change.import
-                    && (joining || self.is_unseen(&path, merge, cx.store())) =>
+                    && (joining || self.is_unseen(&path, merge, cx.store()))
+                    && !is_moved_back(&path, &after, merge, cx.store()) =>
             {
                 self.joiner_entry(path, after, joining, draft, merge, cx);
             }
