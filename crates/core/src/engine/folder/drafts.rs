@@ -50,6 +50,10 @@ impl Folder {
                 rest.push((author, copy));
                 continue;
             }
+            if let Some(path) = copy.row.copy_of.clone().filter(|_| !copy.row.dots.is_empty()) {
+                let drop = std::mem::take(&mut copy.row.dots);
+                draft.add(Item::Discard { path, drop });
+            }
             copy.row.dots = vec![draft.next_dot(log.name)];
             draft.add(Item::Put(Put {
                 moved_from: copy.row.copy_of.replace(copy.origin.clone()),

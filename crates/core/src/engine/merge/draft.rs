@@ -99,7 +99,8 @@ impl Draft {
     /// Adds the discards of versions that are no longer anywhere on disk.
     ///
     /// Versions that a Put of this event is based on are left out: if a conflict copy was moved back to its path, the Put is a
-    /// touch of the copy's version, and would be discarded with it.
+    /// touch of the copy's version, and would be discarded with it. So are those of `moved_copies`: the event that publishes them
+    /// discards them, because a role change may invalidate that event and not this one.
     pub(in crate::engine) fn finish(&mut self) {
         for (path, mut drop) in std::mem::take(&mut self.discards) {
             let put = self.items.iter().find_map(|item| match item {
@@ -107,7 +108,13 @@ impl Draft {
                 _ => None,
             });
             let base = put.unwrap_or_default();
-            drop.retain(|dot| !base.contains(dot) && !self.found.contains(&(path.clone(), *dot)));
+            let is_moved = |dot: &Dot| {
+                let mut rows = self.moved_copies.iter().map(|copy| &copy.row);
+                rows.any(|row| row.copy_of.as_ref() == Some(&path) && row.dots.contains(dot))
+            };
+            drop.retain(|dot| {
+                !base.contains(dot) && !self.found.contains(&(path.clone(), *dot)) && !is_moved(dot)
+            });
             if !drop.is_empty() {
                 self.add(Item::Discard { path, drop });
             }
