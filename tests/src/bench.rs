@@ -28,7 +28,7 @@ use anyhow::{Context, Result, ensure};
 use crate::harness::{
     Binaries, Random, SourceTree, Tree, Usage, Written, fill_file, wait_closely, wait_evenly, wait_until,
 };
-use contender::{Contender, sum};
+use contender::{Contender, Program, sum};
 pub use report::{Report, Row};
 
 /// What to measure.
@@ -123,8 +123,8 @@ pub enum Work {
 /// What is measured if nothing is named.
 const USUAL: [Work; 4] = [Work::Large, Work::Tree, Work::Latency, Work::Changes];
 
-/// A guard; no piece of work comes near it on a sane machine.
-const PATIENCE: Duration = Duration::from_secs(300);
+/// A guard against a program that hangs.
+const PATIENCE: Duration = Duration::from_secs(900);
 
 /// How long after a piece of work its memory is looked at.
 const SETTLING: Duration = Duration::from_secs(4);
@@ -185,20 +185,6 @@ pub fn run(options: &Options) -> Result<Report> {
                 }
                 Work::Folders => folders::rows(&binaries, &below).context("Many folders")?,
                 Work::Web => web::rows(&binaries, &below).context("The web UI")?,
-                Work::Start => tiny::from_the_start(&binaries, &below, scale).context("A full folder")?,
-                Work::Group => {
-                    let measure =
-                        |size: &u16| groups::edit_and_idle(&binaries, &below, usize::from(*size), scale);
-                    let rows: Result<Vec<_>> = options.devices.iter().map(measure).collect();
-                    rows.context("A group")?.concat()
-                }
-                Work::Idle => {
-                    let mut rows = in_turns(*work, scale, options, &binaries, &below)?;
-                    rows.push(groups::idle_alone(&binaries, &below, scale).context("A device alone")?);
-                    rows
-                }
-                Work::History => groups::joins(&binaries, &below, scale).context("A long history")?,
-                Work::SlowLink => slow_link::rows(&binaries, &below).context("A slow link")?,
                 Work::Mount => on_demand::rows(&binaries, &below, scale.large_bytes).context("A mount")?,
                 _ => in_turns(*work, scale, options, &binaries, &below)?,
             });
@@ -215,58 +201,88 @@ fn in_turns(
     binaries: &Binaries,
     below: &Path,
 ) -> Result<Vec<Row>> {
-    let tree = options.tree.as_deref();
-    let mut rows = measure(p2p_sync::start(binaries, below)?, work, scale, tree)?;
-    if options.with_roles {
-        rows.extend(measure(
-            p2p_sync::start_with_roles(binaries, below)?,
-            work,
-            scale,
-            tree,
-        )?);
+    let mut rows = Vec::new();
+    for program in Program::chosen(options) {
+        let found = |size| program.found(binaries, below, size);
+        let measured = match (work, program) {
+            (Work::Start, Program::Ours) => tiny::from_the_start(binaries, below, scale),
+            // Its first device exists only once there is a pair.
+            (Work::Start | Work::Group | Work::History, Program::OursWithRoles) => continue,
+            _ => measure(&found, work, scale, options),
+        };
+        match measured.with_context(|| format!("{work:?} with {program:?}")) {
+            Ok(measured) => rows.extend(measured),
+            // Another program's failure must not cost the rows that are already measured.
+            #[expect(clippy::print_stderr, reason = "the benchmark's own warning")]
+            Err(error) if !matches!(program, Program::Ours | Program::OursWithRoles) => {
+                eprintln!("bench: no result: {error:#}");
+            }
+            Err(error) => return Err(error),
+        }
     }
     if options.with_stream && work == Work::Large {
         rows.push(stream::row(below, scale.large_bytes).context("The bare stream")?);
     }
-    for (is_wanted, variant) in [
-        (options.with_rsync, rsync::Variant::Plain),
-        (options.with_rsync_fsync, rsync::Variant::Fsync),
-        (options.with_rsync_z, rsync::Variant::Compress),
-    ] {
-        if is_wanted {
-            rows.extend(measure(rsync::start(below, variant)?, work, scale, tree)?);
-        }
-    }
-    if options.with_syncthing {
-        match measure(syncthing::start(below)?, work, scale, tree) {
-            Ok(measured) => rows.extend(measured),
-            // It can need more than `PATIENCE` for a tree, which must not cost the other rows.
-            #[expect(clippy::print_stderr, reason = "the benchmark's own warning")]
-            Err(error) => eprintln!("bench: no result for {work:?}: {error:#}"),
-        }
-    }
     Ok(rows)
 }
 
-fn measure(mut contender: impl Contender, work: Work, scale: Scale, tree: Option<&Path>) -> Result<Vec<Row>> {
-    let (name, folders) = (contender.name(), contender.folders());
-    let row = match work {
-        Work::Large => large_file(&mut contender, &folders, scale),
-        Work::Tree => small_files(&mut contender, &folders, scale, tree),
+/// Starts the first device of a group of a given size.
+type Found<'a> = &'a dyn Fn(usize) -> Result<Box<dyn Contender>>;
+
+fn measure(found: Found<'_>, work: Work, scale: Scale, options: &Options) -> Result<Vec<Row>> {
+    match work {
+        Work::Group => {
+            let sizes = options.devices.iter().map(|size| usize::from(*size));
+            let rows = sizes.map(|size| groups::edit_and_idle(&mut *found(size)?, size, scale));
+            Ok(rows.collect::<Result<Vec<_>>>()?.concat())
+        }
+        Work::Idle => groups::idle_small(found, scale),
+        Work::History => [scale.saves / 10, scale.saves]
+            .into_iter()
+            .map(|saves| groups::join_after(&mut *found(2)?, saves))
+            .collect(),
+        Work::Start => Ok(vec![tiny::join(&mut *found(2)?, scale)?]),
+        Work::SlowLink => {
+            let mut rows = Vec::new();
+            for measure in [slow_link::note, slow_link::pause] {
+                let (mut contender, folders) = pair(found)?;
+                if contender.is_continuous() {
+                    rows.push(measure(&mut *contender, &folders)?);
+                }
+            }
+            Ok(rows)
+        }
+        _ => measure_pair(found, work, scale, options.tree.as_deref()),
+    }
+}
+
+/// Starts two connected devices, and returns their folders too.
+fn pair(found: Found<'_>) -> Result<(Box<dyn Contender>, [PathBuf; 2])> {
+    let mut contender = found(2)?;
+    contender.join()?;
+    contender.settle()?;
+    let folders = contender.folders();
+    Ok((contender, [0, 1].map(|number| folders[number].clone())))
+}
+
+fn measure_pair(found: Found<'_>, work: Work, scale: Scale, tree: Option<&Path>) -> Result<Vec<Row>> {
+    let (mut contender, folders) = pair(found)?;
+    let contender = &mut *contender;
+    let mut row = match work {
+        Work::Large => large_file(contender, &folders, scale)?,
+        Work::Tree => small_files(contender, &folders, scale, tree)?,
         Work::SlowTree => {
             let _shaped = shaping::Shaped::to("20mbit")?;
-            small_files(&mut contender, &folders, scale, tree).map(|row| Row {
+            Row {
                 work: "tree, 20 Mbit/s".to_owned(),
-                ..row
-            })
+                ..small_files(contender, &folders, scale, tree)?
+            }
         }
-        Work::Tiny => tiny::moved_in(&mut contender, &folders, scale),
-        Work::Latency if contender.is_continuous() => latency(&mut contender, &folders, scale),
-        Work::Changes => return changes::rows(&mut contender, &folders).context(name),
-        Work::Idle if contender.is_continuous() => groups::idle_pair(&contender, scale),
+        Work::Tiny => tiny::moved_in(contender, &folders, scale)?,
+        Work::Latency if contender.is_continuous() => latency(contender, &folders, scale)?,
+        Work::Changes => return changes::rows(contender, &folders),
         _ => return Ok(Vec::new()),
     };
-    let mut row = row.context(name)?;
     if matches!(work, Work::Tree | Work::Tiny) && contender.is_continuous() {
         pass(SETTLING)?;
         row.rss_after = contender.usages()?.iter().map(|usage| usage.rss_bytes).collect();
@@ -275,7 +291,7 @@ fn measure(mut contender: impl Contender, work: Work, scale: Scale, tree: Option
 }
 
 /// A large file appears by rename in the first folder, until it is whole in the second.
-fn large_file(contender: &mut impl Contender, folders: &[PathBuf; 2], scale: Scale) -> Result<Row> {
+fn large_file(contender: &mut dyn Contender, folders: &[PathBuf; 2], scale: Scale) -> Result<Row> {
     let staged = contender.staging().join("large");
     fill_file(&staged, scale.large_bytes, 1)?;
     let target = folders[1].join("large.bin");
@@ -289,7 +305,7 @@ fn large_file(contender: &mut impl Contender, folders: &[PathBuf; 2], scale: Sca
 
 /// A source tree appears by rename in the first folder, until all its files are in the second.
 fn small_files(
-    contender: &mut impl Contender,
+    contender: &mut dyn Contender,
     folders: &[PathBuf; 2],
     scale: Scale,
     tree: Option<&Path>,
@@ -345,7 +361,7 @@ fn copy_tree(from: &Path, to: &Path, written: &mut Written) -> std::io::Result<(
 
 /// Has a program bring these entries: all give a file its name when it is whole.
 fn bring(
-    contender: &mut impl Contender,
+    contender: &mut dyn Contender,
     what: &str,
     paths: impl IntoIterator<Item = PathBuf>,
     limit: Duration,
@@ -368,7 +384,7 @@ fn wait_for_all(what: &str, paths: impl IntoIterator<Item = PathBuf>, limit: Dur
 }
 
 /// Creates small files one after the other and measures when each is visible on the other side.
-fn latency(contender: &mut impl Contender, folders: &[PathBuf; 2], scale: Scale) -> Result<Row> {
+fn latency(contender: &mut dyn Contender, folders: &[PathBuf; 2], scale: Scale) -> Result<Row> {
     let mut times = Vec::new();
     let mut random = Random::new(3);
     let dirs = folders.each_ref().map(|folder| folder.join("notes"));
@@ -449,14 +465,14 @@ fn traffic() -> Result<u64> {
         .context("The loopback interface does not say how much has passed it")
 }
 
-fn timed<C: Contender>(contender: &mut C, work: impl FnOnce(&mut C) -> Result<()>) -> Result<Timed> {
+fn timed<C: Contender + ?Sized>(contender: &mut C, work: impl FnOnce(&mut C) -> Result<()>) -> Result<Timed> {
     // Whoever syncs would otherwise write what was prepared for it, and what others have left in memory.
     rustix::fs::syncfs(fs::File::open(contender.staging())?).context("Syncing the disk")?;
     Timed::of(contender, |contender| Ok(sum(&contender.usages()?)), work)
 }
 
 impl Timed {
-    fn of<T>(
+    fn of<T: ?Sized>(
         programs: &mut T,
         usage: impl Fn(&T) -> Result<Usage>,
         work: impl FnOnce(&mut T) -> Result<()>,

@@ -46,7 +46,7 @@ const EDITS: [(&str, Edit); 4] = [
 ];
 
 /// Edits a file that both sides have, in several ways, and waits each time until the other side has it, too.
-pub(super) fn rows(contender: &mut impl Contender, folders: &[PathBuf; 2]) -> Result<Vec<Row>> {
+pub(super) fn rows(contender: &mut dyn Contender, folders: &[PathBuf; 2]) -> Result<Vec<Row>> {
     let files = folders.each_ref().map(|folder| folder.join("changing.bin"));
     let staged = contender.staging().join("changing");
     fill_file(&staged, SIZE, 4)?;

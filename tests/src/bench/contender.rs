@@ -1,25 +1,34 @@
 //! The interface of a benchmarked program.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 
-use anyhow::Result;
+use anyhow::{Context, Result, bail};
 
-use crate::harness::Usage;
+use super::{Options, p2p_sync, rsync, syncthing};
+use crate::harness::{Binaries, Usage};
 
-/// A program that brings the first folder's content to the second. Both ends run when it is made and end when it is
-/// dropped.
-pub(crate) trait Contender {
+/// A program that brings the first device's files to the others. Its processes end when it is dropped.
+pub(super) trait Contender {
     /// Its name in the report.
     fn name(&self) -> &'static str;
 
-    /// The two folders.
-    fn folders(&self) -> [PathBuf; 2];
+    /// The folder of each device that has joined.
+    fn folders(&self) -> Vec<PathBuf>;
 
     /// A directory on the folders' file system, from which files are moved in.
     fn staging(&self) -> &Path;
 
-    /// What each end has used so far.
-    fn usages(&self) -> Result<[Usage; 2]>;
+    /// What each device has used so far.
+    fn usages(&self) -> Result<Vec<Usage>>;
+
+    /// Starts the next device and adds it to the group.
+    fn join(&mut self) -> Result<()>;
+
+    /// Waits until all devices are connected to each other and have nothing left to do.
+    fn settle(&self) -> Result<()> {
+        Ok(())
+    }
 
     /// Says whether it notices changes by itself.
     fn is_continuous(&self) -> bool {
@@ -29,6 +38,56 @@ pub(crate) trait Contender {
     /// Brings the changes over, where the program does not do so by itself.
     fn push(&mut self) -> Result<()> {
         Ok(())
+    }
+
+    /// Saves a file on the first device, and has the program record that version before returning.
+    fn record(&self, name: &str, text: &str) -> Result<()> {
+        fs::write(self.folders()[0].join(name), text).context("Saving a file")
+    }
+
+    /// Limits the first device's upload to 1 MB/s.
+    fn limit_upload(&self) -> Result<()> {
+        bail!("it cannot be limited while it runs")
+    }
+
+    /// Pauses the second device.
+    fn pause(&self) -> Result<()> {
+        bail!("it cannot be paused")
+    }
+}
+
+/// A program that can be measured.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Program {
+    Ours,
+    OursWithRoles,
+    Rsync(rsync::Variant),
+    Syncthing,
+}
+
+impl Program {
+    /// Returns the programs that the options name, ours first.
+    pub(super) fn chosen(options: &Options) -> impl Iterator<Item = Self> {
+        [
+            (true, Self::Ours),
+            (options.with_roles, Self::OursWithRoles),
+            (options.with_rsync, Self::Rsync(rsync::Variant::Plain)),
+            (options.with_rsync_fsync, Self::Rsync(rsync::Variant::Fsync)),
+            (options.with_rsync_z, Self::Rsync(rsync::Variant::Compress)),
+            (options.with_syncthing, Self::Syncthing),
+        ]
+        .into_iter()
+        .filter_map(|(is_chosen, program)| is_chosen.then_some(program))
+    }
+
+    /// Starts the first device of a group that will have `size`.
+    pub(super) fn found(self, binaries: &Binaries, below: &Path, size: usize) -> Result<Box<dyn Contender>> {
+        Ok(match self {
+            Self::Ours => Box::new(p2p_sync::start(binaries, below, false)?),
+            Self::OursWithRoles => Box::new(p2p_sync::start(binaries, below, true)?),
+            Self::Rsync(variant) => Box::new(rsync::start(below, variant)?),
+            Self::Syncthing => Box::new(syncthing::start(below, size)?),
+        })
     }
 }
 

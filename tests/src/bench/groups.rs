@@ -1,14 +1,13 @@
 //! Measures what a group costs: one edit, idling, and a join after many saves.
 
 use std::fs;
-use std::path::Path;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 
 use super::contender::{Contender, sum};
-use super::{PATIENCE, Row, Scale, Timed, pass};
-use crate::harness::{Binaries, Device, DeviceOptions, Group, Random, Usage, wait_until};
+use super::{Found, PATIENCE, Row, Scale, Timed, bring, pass, timed};
+use crate::harness::{Random, wait_until};
 
 /// An edit is measured until its automatic lock has ended, which is a further event.
 const EDIT: Duration = Duration::from_secs(50);
@@ -16,86 +15,78 @@ const EDIT: Duration = Duration::from_secs(50);
 const CALMING: Duration = Duration::from_secs(90);
 
 /// Measures the forming of a fully connected group, one 1 KiB edit in it, and then the idle group.
-pub(super) fn edit_and_idle(
-    binaries: &Binaries,
-    below: &Path,
-    size: usize,
-    scale: Scale,
-) -> Result<Vec<Row>> {
-    let mut group = Group::with_options(1, &DeviceOptions::of(binaries, below))?;
-    let usages = |group: &Group| {
-        group
-            .devices
-            .iter()
-            .map(Device::usage)
-            .collect::<Result<Vec<_>>>()
-    };
-    let total = |group: &Group| Ok(sum(&usages(group)?));
-    let formed = Timed::of(&mut group, total, |group| form(group, binaries, below, size))?;
-    save(&group, 1)?;
-    pass(CALMING)?;
-    let edit = Timed::of(&mut group, total, |group| {
-        save(group, 2).and_then(|()| pass(EDIT))
+pub(super) fn edit_and_idle(contender: &mut dyn Contender, size: usize, scale: Scale) -> Result<Vec<Row>> {
+    let (name, is_continuous) = (contender.name(), contender.is_continuous());
+    let formed = timed(contender, |contender| {
+        (1..size).try_for_each(|_| contender.join())?;
+        contender.settle()
     })?;
-    Ok(vec![
-        formed.row("p2p-sync", &format!("form, {size} devices"), 0, 0),
-        edit.row("p2p-sync", &format!("edit, {size} devices"), 1024, 1),
-        idle("p2p-sync", &format!("idle, {size} devices"), scale, || {
-            usages(&group)
-        })?,
-    ])
+    save(contender, 1)?;
+    // rsync compares times by the second.
+    pass(if is_continuous {
+        CALMING
+    } else {
+        Duration::from_secs(1)
+    })?;
+    let edit = timed(contender, |contender| {
+        save(contender, 2)?;
+        if is_continuous { pass(EDIT) } else { Ok(()) }
+    })?;
+    let edit = edit.row(name, &format!("edit, {size} devices"), 1024, 1);
+    if !is_continuous {
+        return Ok(vec![edit]);
+    }
+    let formed = formed.row(name, &format!("form, {size} devices"), 0, 0);
+    Ok(vec![formed, edit, idle(contender, scale)?])
 }
 
-/// Adds devices one by one, and waits until each is connected to every other.
-fn form(group: &mut Group, binaries: &Binaries, below: &Path, size: usize) -> Result<()> {
-    for number in 1..size {
-        let mut device = Device::with_options(&format!("d{number}"), DeviceOptions::of(binaries, below))?;
-        device.start()?;
-        group.add(device)?;
-    }
-    for device in &group.devices {
-        wait_until("all devices to connect", PATIENCE, || {
-            let connected = device.status()?.connected();
-            let is_all = connected + 1 == size as u64;
-            Ok(is_all.then_some(()).ok_or(format!("{connected} are connected")))
-        })?;
-    }
-    Ok(())
-}
-
-/// Saves 1 KiB on the last device, and waits until all have it.
-fn save(group: &Group, seed: u64) -> Result<()> {
+/// Saves 1 KiB, and waits until all devices have it. The author is the device that joined last, unless only the first can send.
+fn save(contender: &mut dyn Contender, seed: u64) -> Result<()> {
     let mut bytes = vec![0; 1024];
     Random::new(seed).fill(&mut bytes);
-    group[group.devices.len() - 1].write("note", &bytes)?;
+    let notes: Vec<_> = contender.folders().iter().map(|dir| dir.join("note")).collect();
+    let author = if contender.is_continuous() {
+        notes.len() - 1
+    } else {
+        0
+    };
+    fs::write(&notes[author], &bytes).context("Saving the note")?;
+    contender.push()?;
     wait_until("the note", PATIENCE, || {
-        let mut devices = group.devices.iter();
-        let lacking = devices.find(|device| !fs::read(device.path("note")).is_ok_and(|read| read == bytes));
-        Ok(lacking.map_or(Ok(()), |device| Err(format!("{} lacks it", device.name))))
+        let lacking = (notes.iter()).find(|note| !fs::read(note).is_ok_and(|read| read == bytes));
+        Ok(lacking.map_or(Ok(()), |note| Err(format!("{} is not current", note.display()))))
     })
 }
 
-pub(super) fn idle_pair(contender: &impl Contender, scale: Scale) -> Result<Row> {
-    pass(CALMING)?;
-    idle(contender.name(), "idle, 2 devices", scale, || {
-        Ok(contender.usages()?.to_vec())
-    })
-}
-
-pub(super) fn idle_alone(binaries: &Binaries, below: &Path, scale: Scale) -> Result<Row> {
-    let group = Group::with_options(1, &DeviceOptions::of(binaries, below))?;
-    pass(CALMING)?;
-    idle("p2p-sync", "idle, alone", scale, || Ok(vec![group[0].usage()?]))
+/// Measures a device alone, and then a pair.
+pub(super) fn idle_small(found: Found<'_>, scale: Scale) -> Result<Vec<Row>> {
+    let mut rows = Vec::new();
+    for size in [1, 2] {
+        let mut contender = found(size)?;
+        if contender.is_continuous() {
+            (1..size).try_for_each(|_| contender.join())?;
+            contender.settle()?;
+            pass(CALMING)?;
+            rows.push(idle(&mut *contender, scale)?);
+        }
+    }
+    Ok(rows)
 }
 
 /// Measures idle devices. Each byte on loopback counts for its sender and for its receiver.
-fn idle(program: &str, work: &str, scale: Scale, usages: impl Fn() -> Result<Vec<Usage>>) -> Result<Row> {
-    let before = usages()?;
-    let timed = Timed::of(&mut (), |()| Ok(sum(&usages()?)), |()| pass(scale.idle))?;
-    let wakeups = sum(&usages()?).wakeups.saturating_sub(sum(&before).wakeups);
+fn idle(contender: &mut dyn Contender, scale: Scale) -> Result<Row> {
+    let before = contender.usages()?;
+    let timed = timed(contender, |_| pass(scale.idle))?;
+    let wakeups = sum(&contender.usages()?)
+        .wakeups
+        .saturating_sub(sum(&before).wakeups);
     let device_seconds = timed.wall.as_secs_f64() * before.len() as f64;
     let mebibytes = 2.0 * timed.traffic_bytes as f64 / f64::from(1 << 20);
-    let mut row = timed.row(program, work, 0, 0);
+    let work = match before.len() {
+        1 => "idle, alone".to_owned(),
+        size => format!("idle, {size} devices"),
+    };
+    let mut row = timed.row(contender.name(), &work, 0, 0);
     row.figures = vec![
         ("mib_per_hour_each", mebibytes * 3600.0 / device_seconds),
         ("wakeups_per_s_each", wakeups as f64 / device_seconds),
@@ -103,27 +94,20 @@ fn idle(program: &str, work: &str, scale: Scale, usages: impl Fn() -> Result<Vec
     Ok(row)
 }
 
-/// Measures the device that joins after a tenth of the saves of one file, and after all of them. Each save has its own lock.
-pub(super) fn joins(binaries: &Binaries, below: &Path, scale: Scale) -> Result<Vec<Row>> {
-    let options = DeviceOptions::of(binaries, below);
-    let group = Group::with_options(1, &options)?;
-    let (founder, mut rows) = (&group[0], Vec::new());
-    for number in 1..=scale.saves {
-        founder.ctl_ok(["lock", "note"])?;
-        founder.write("note", format!("save {number}"))?;
-        founder.ctl_ok(["unlock", "note"])?;
-        if number != scale.saves / 10 && number != scale.saves {
-            continue;
-        }
-        let mut joiner = Device::with_options(&format!("d{number}"), options.clone())?;
-        joiner.start()?;
-        let timed = Timed::of(&mut joiner, Device::usage, |joiner| {
-            joiner.join(&founder.invite()?)?;
-            joiner.wait_in_sync()
-        })?;
-        let mut row = timed.row("p2p-sync", &format!("join, {number} saves"), 0, 1);
-        row.figures = vec![("events", joiner.count_events()? as f64)];
-        rows.push(row);
+/// Measures the device that joins after `saves` saves of one file, from its start until it is in sync.
+pub(super) fn join_after(contender: &mut dyn Contender, saves: usize) -> Result<Row> {
+    for number in 1..=saves {
+        contender.record("note", &format!("save {number}"))?;
     }
-    Ok(rows)
+    let timed = Timed::of(
+        contender,
+        |contender| Ok(sum(&contender.usages()?[1..])),
+        |contender| {
+            contender.join()?;
+            let note = contender.folders()[1].join("note");
+            bring(contender, "the note", [note], PATIENCE)?;
+            contender.settle()
+        },
+    )?;
+    Ok(timed.row(contender.name(), &format!("join, {saves} saves"), 0, 1))
 }

@@ -1,44 +1,43 @@
-//! Two p2p-sync daemons.
+//! A group of p2p-sync daemons.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use tempfile::TempDir;
 
 use super::contender::Contender;
-use crate::harness::{Binaries, DeviceOptions, Group, Usage};
+use super::{PATIENCE, pass};
+use crate::harness::{Binaries, Device, DeviceOptions, Group, Usage, wait_until};
 
 /// How often the role of a device changes that is measured with roles.
 const ROLE_CHANGES: usize = 100;
 /// Where it may write in the end: all that is measured.
 const SCOPES: [&str; 4] = ["large.bin", "notes", "tiny", "tree"];
+/// A file that changed more recently is scanned again, with a growing delay.
+const STABLE: Duration = Duration::from_millis(60);
 
-/// A group of two devices.
-pub(crate) struct P2pSync {
+/// A group of daemons.
+pub(super) struct P2pSync {
     group: Group,
-    name: &'static str,
-    /// Whose folder is the first, and whose the second.
-    order: [usize; 2],
+    options: DeviceOptions,
+    has_roles: bool,
     staging: TempDir,
 }
 
-/// Starts and pairs two daemons.
-pub(crate) fn start(binaries: &Binaries, below: &Path) -> Result<P2pSync> {
+/// Starts the founder. With `has_roles`, the device that joins next becomes the first one: an editor of some paths, after
+/// many other roles.
+pub(super) fn start(binaries: &Binaries, below: &Path, has_roles: bool) -> Result<P2pSync> {
     let options = DeviceOptions::of(binaries, below);
-    let group = Group::with_options(2, &options)?;
-    group.settle()?;
     Ok(P2pSync {
-        group,
-        name: "p2p-sync",
-        order: [0, 1],
+        group: Group::with_options(1, &options)?,
+        options,
+        has_roles,
         staging: TempDir::new_in(below).context("Making a staging directory")?,
     })
 }
 
-/// Starts and pairs two daemons, and lets the second be an editor of some paths after many other roles.
-pub(crate) fn start_with_roles(binaries: &Binaries, below: &Path) -> Result<P2pSync> {
-    let contender = start(binaries, below)?;
-    let (founder, editor) = (&contender.group[0], &contender.group[1]);
+fn change_roles(founder: &Device, editor: &Device) -> Result<()> {
     let id = editor.ctl_json(["device", "id", "--json"])?["id"].clone();
     let id = id.as_str().context("A device has an id")?;
     let scopes = SCOPES.iter().flat_map(|scope| ["--scope", scope]);
@@ -50,31 +49,67 @@ pub(crate) fn start_with_roles(binaries: &Binaries, below: &Path) -> Result<P2pS
         founder.ctl_ok(["member", "role", id, "viewer"])?;
         founder.ctl_ok(limited.iter().copied())?;
     }
-    contender.group.settle()?;
-    Ok(P2pSync {
-        name: "with roles",
-        order: [1, 0],
-        ..contender
-    })
+    Ok(())
 }
 
 impl Contender for P2pSync {
     fn name(&self) -> &'static str {
-        self.name
+        if self.has_roles { "with roles" } else { "p2p-sync" }
     }
 
-    fn folders(&self) -> [PathBuf; 2] {
-        self.order.map(|number| self.group[number].folder())
+    fn folders(&self) -> Vec<PathBuf> {
+        self.group.devices.iter().map(Device::folder).collect()
     }
 
     fn staging(&self) -> &Path {
         self.staging.path()
     }
 
-    fn usages(&self) -> Result<[Usage; 2]> {
-        Ok([
-            self.group[self.order[0]].usage()?,
-            self.group[self.order[1]].usage()?,
-        ])
+    fn usages(&self) -> Result<Vec<Usage>> {
+        self.group.devices.iter().map(Device::usage).collect()
+    }
+
+    fn join(&mut self) -> Result<()> {
+        let number = self.group.devices.len();
+        let mut device = Device::with_options(&format!("d{number}"), self.options.clone())?;
+        device.start()?;
+        device.ctl_ok(["join", &self.group[0].invite()?, "--timeout", "1h"])?;
+        self.group.devices.push(device);
+        if self.has_roles && number == 1 {
+            change_roles(&self.group[0], &self.group[1])?;
+            self.group.settle()?;
+            self.group.devices.swap(0, 1);
+        }
+        Ok(())
+    }
+
+    fn settle(&self) -> Result<()> {
+        let others = self.group.devices.len() as u64 - 1;
+        for device in &self.group.devices {
+            wait_until("all devices to connect", PATIENCE, || {
+                let connected = device.status()?.connected();
+                Ok((connected == others)
+                    .then_some(())
+                    .ok_or(format!("{connected} are connected")))
+            })?;
+            device.ctl_ok(["wait", "--for", "in-sync", "--timeout", "1h"])?;
+        }
+        Ok(())
+    }
+
+    /// Each save has its own lock, as with automatic locks.
+    fn record(&self, name: &str, text: &str) -> Result<()> {
+        self.group[0].ctl_ok(["lock", name])?;
+        self.group[0].write(name, text)?;
+        pass(STABLE)?;
+        self.group[0].ctl_ok(["unlock", name]).map(drop)
+    }
+
+    fn limit_upload(&self) -> Result<()> {
+        self.group[0].ctl_ok(["limit", "--up", "1MB/s"]).map(drop)
+    }
+
+    fn pause(&self) -> Result<()> {
+        self.group[1].ctl_ok(["pause"]).map(drop)
     }
 }

@@ -13,25 +13,27 @@ use super::contender::Contender;
 use crate::harness::{PATIENCE, Usage, free_port, wait_until};
 
 /// The option with which rsync runs.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum Variant {
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Variant {
     Plain,
     Fsync,
     Compress,
 }
 
-/// An rsync daemon that serves the second folder.
-pub(crate) struct Rsync {
+/// An rsync daemon that serves the folders of all devices but the first.
+pub(super) struct Rsync {
     home: TempDir,
     port: u16,
     variant: Variant,
     daemon: Child,
+    /// How many folders the first is pushed to.
+    targets: usize,
     /// What this process's children had used before.
     before: Usage,
 }
 
 /// Starts the daemon.
-pub(crate) fn start(below: &Path, variant: Variant) -> Result<Rsync> {
+pub(super) fn start(below: &Path, variant: Variant) -> Result<Rsync> {
     let home = TempDir::new_in(below).context("Making a directory")?;
     for dir in ["a", "b"] {
         fs::create_dir(home.path().join(dir)).context("Making a directory")?;
@@ -62,6 +64,7 @@ pub(crate) fn start(below: &Path, variant: Variant) -> Result<Rsync> {
         port,
         variant,
         daemon,
+        targets: 0,
         before: Usage::of(std::process::id())?,
     };
     wait_until("rsync to listen", Duration::from_secs(20), || {
@@ -79,15 +82,17 @@ impl Contender for Rsync {
         }
     }
 
-    fn folders(&self) -> [PathBuf; 2] {
-        ["a", "b"].map(|name| self.home.path().join(name))
+    fn folders(&self) -> Vec<PathBuf> {
+        let targets = (0..self.targets).map(|number| format!("b/{number}"));
+        let names = ["a".to_owned()].into_iter().chain(targets);
+        names.map(|name| self.home.path().join(name)).collect()
     }
 
     fn staging(&self) -> &Path {
         self.home.path()
     }
 
-    fn usages(&self) -> Result<[Usage; 2]> {
+    fn usages(&self) -> Result<Vec<Usage>> {
         // The time of a connection's process counts as the daemon's only when that has ended.
         let daemon = self.daemon.id();
         wait_until("rsync's connection to end", PATIENCE, || {
@@ -100,7 +105,12 @@ impl Contender for Rsync {
             cpu_children: here.cpu_children.saturating_sub(self.before.cpu_children),
             ..Usage::default()
         };
-        Ok([clients, Usage::of(daemon)?])
+        Ok(vec![clients, Usage::of(daemon)?])
+    }
+
+    fn join(&mut self) -> Result<()> {
+        self.targets += 1;
+        fs::create_dir(&self.folders()[self.targets]).context("Making a directory")
     }
 
     fn is_continuous(&self) -> bool {
@@ -109,18 +119,20 @@ impl Contender for Rsync {
 
     fn push(&mut self) -> Result<()> {
         let source = format!("{}/", self.home.path().join("a").display());
-        let target = format!("rsync://127.0.0.1:{}/b/", self.port);
         let option = match self.variant {
             Variant::Plain => None,
             Variant::Fsync => Some("--fsync"),
             Variant::Compress => Some("-z"),
         };
-        let status = Command::new("rsync")
-            .args(option)
-            .args(["-a", &source, &target])
-            .status()
-            .context("Running rsync")?;
-        ensure!(status.success(), "rsync ended with {status}");
+        for number in 0..self.targets {
+            let target = format!("rsync://127.0.0.1:{}/b/{number}/", self.port);
+            let status = Command::new("rsync")
+                .args(option)
+                .args(["-a", &source, &target])
+                .status()
+                .context("Running rsync")?;
+            ensure!(status.success(), "rsync ended with {status}");
+        }
         Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! Two instances of Syncthing that know only each other: no discovery, no relays, the shortest watcher delay it allows.
+//! Instances of Syncthing that know only each other: no discovery, no relays, the shortest watcher delay it allows.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -11,16 +11,17 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use tempfile::TempDir;
 
+use super::PATIENCE;
 use super::contender::Contender;
 use crate::harness::{Usage, free_port, wait_until};
 
 /// The key for the local HTTP interface.
 const API_KEY: &str = "bench";
-/// How long starting and connecting may take.
-const START_MOST: Duration = Duration::from_secs(120);
+/// How long indexing a million files may take.
+const SETTLING_MOST: Duration = Duration::from_secs(3_600);
 
-/// Two running instances.
-pub(crate) struct Syncthing {
+/// The instances of a group, which are all configured at once and started one by one.
+pub(super) struct Syncthing {
     home: TempDir,
     ends: Vec<End>,
 }
@@ -34,37 +35,16 @@ struct End {
     process: Option<Child>,
 }
 
-/// Makes and starts both.
-pub(crate) fn start(below: &Path) -> Result<Syncthing> {
+/// Configures `size` instances and starts the first.
+pub(super) fn start(below: &Path, size: usize) -> Result<Syncthing> {
     let home = TempDir::new_in(below).context("Making a directory")?;
+    let ends = (0..size).map(|number| End::new(&home.path().join(number.to_string())));
     let mut syncthing = Syncthing {
-        ends: Vec::new(),
+        ends: ends.collect::<Result<_>>()?,
         home,
     };
-    for name in ["a", "b"] {
-        syncthing.ends.push(End::new(&syncthing.home.path().join(name))?);
-    }
-    for number in 0..2 {
-        let config = syncthing.config(number);
-        let end = &mut syncthing.ends[number];
-        fs::write(end.config_dir.join("config.xml"), config).context("Writing Syncthing's configuration")?;
-        end.start()?;
-    }
-    wait_until("Syncthing to connect", START_MOST, || {
-        for end in &syncthing.ends {
-            let connected = end.api("system/connections").is_ok_and(|answer| {
-                let peers = answer["connections"].as_object();
-                peers.is_some_and(|peers| peers.values().any(|peer| peer["connected"] == true))
-            });
-            let idle = end
-                .api("db/status?folder=f")
-                .is_ok_and(|answer| answer["state"] == "idle");
-            if !(connected && idle) {
-                return Ok(Err(format!("{} is not ready", end.folder.display())));
-            }
-        }
-        Ok(Ok(()))
-    })?;
+    syncthing.join()?;
+    syncthing.settle()?;
     Ok(syncthing)
 }
 
@@ -73,21 +53,69 @@ impl Contender for Syncthing {
         "Syncthing"
     }
 
-    fn folders(&self) -> [PathBuf; 2] {
-        [0, 1].map(|number| self.ends[number].folder.clone())
+    fn folders(&self) -> Vec<PathBuf> {
+        self.running().map(|end| end.folder.clone()).collect()
     }
 
     fn staging(&self) -> &Path {
         self.home.path()
     }
 
-    fn usages(&self) -> Result<[Usage; 2]> {
-        let of = |end: &End| Usage::of(end.process.as_ref().context("Syncthing does not run")?.id());
-        Ok([of(&self.ends[0])?, of(&self.ends[1])?])
+    fn usages(&self) -> Result<Vec<Usage>> {
+        let processes = self.ends.iter().flat_map(|end| &end.process);
+        processes.map(|process| Usage::of(process.id())).collect()
+    }
+
+    fn join(&mut self) -> Result<()> {
+        let number = self.running().count();
+        let config = self.config(number);
+        let end = &mut self.ends[number];
+        fs::write(end.config_dir.join("config.xml"), config).context("Writing Syncthing's configuration")?;
+        end.start()
+    }
+
+    fn settle(&self) -> Result<()> {
+        let others = self.running().count() - 1;
+        for end in self.running() {
+            wait_until("Syncthing to connect", PATIENCE, || {
+                let answer = end.get("system/connections").unwrap_or_default();
+                let peers = answer["connections"].as_object().into_iter().flatten();
+                let connected = peers.filter(|(_, peer)| peer["connected"] == true).count();
+                Ok((connected == others)
+                    .then_some(())
+                    .ok_or(format!("{connected} are connected")))
+            })?;
+            wait_until("Syncthing to be idle", SETTLING_MOST, || {
+                let status = end.get("db/status?folder=f").unwrap_or_default();
+                let is_idle = status["state"] == "idle" && status["needTotalItems"] == 0;
+                Ok(is_idle.then_some(()).ok_or(status.to_string()))
+            })?;
+        }
+        Ok(())
+    }
+
+    fn record(&self, name: &str, text: &str) -> Result<()> {
+        let first = &self.ends[0];
+        fs::write(first.folder.join(name), text).context("Saving a file")?;
+        (first.request("POST", &format!("db/scan?folder=f&sub={name}"), "")).map(drop)
+    }
+
+    fn limit_upload(&self) -> Result<()> {
+        // The unit is KiB/s.
+        let limit = r#"{"maxSendKbps": 977, "limitBandwidthInLan": true}"#;
+        self.ends[0].request("PATCH", "config/options", limit).map(drop)
+    }
+
+    fn pause(&self) -> Result<()> {
+        (self.ends[1].request("PATCH", "config/folders/f", r#"{"paused": true}"#)).map(drop)
     }
 }
 
 impl Syncthing {
+    fn running(&self) -> impl Iterator<Item = &End> {
+        self.ends.iter().filter(|end| end.process.is_some())
+    }
+
     fn config(&self, number: usize) -> String {
         let end = &self.ends[number];
         let mut devices = String::new();
@@ -185,26 +213,33 @@ impl End {
         Ok(())
     }
 
+    fn get(&self, path: &str) -> Result<Value> {
+        serde_json::from_str(&self.request("GET", path, "")?).context("Reading Syncthing's answer")
+    }
+
     /// Asks the local HTTP interface; HTTP/1.0, so that the answer ends with the connection.
-    fn api(&self, path: &str) -> Result<Value> {
+    fn request(&self, method: &str, path: &str, body: &str) -> Result<String> {
         let mut stream =
             TcpStream::connect(("127.0.0.1", self.api_port)).context("Connecting to Syncthing")?;
         stream
-            .set_read_timeout(Some(Duration::from_secs(5)))
+            .set_read_timeout(Some(PATIENCE))
             .context("Setting a limit")?;
         write!(
             stream,
-            "GET /rest/{path} HTTP/1.0\r\nHost: 127.0.0.1\r\nX-API-Key: {API_KEY}\r\n\r\n"
+            "{method} /rest/{path} HTTP/1.0\r\nHost: 127.0.0.1\r\nX-API-Key: {API_KEY}\r\n\
+             Content-Length: {}\r\n\r\n{body}",
+            body.len()
         )
         .context("Asking Syncthing")?;
         let mut answer = String::new();
         stream
             .read_to_string(&mut answer)
             .context("Reading Syncthing's answer")?;
-        let (_, body) = answer
+        let (head, body) = answer
             .split_once("\r\n\r\n")
             .context("Syncthing's answer has no body")?;
-        serde_json::from_str(body).context("Reading Syncthing's answer")
+        ensure!(head.starts_with("HTTP/1.0 200"), "Syncthing answered {answer}");
+        Ok(body.to_owned())
     }
 }
 

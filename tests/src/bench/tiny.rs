@@ -35,7 +35,7 @@ fn write(top: &Path, scale: Scale) -> Result<u64> {
 }
 
 /// The files appear by rename in the first folder, until all are in the second.
-pub(super) fn moved_in(contender: &mut impl Contender, folders: &[PathBuf; 2], scale: Scale) -> Result<Row> {
+pub(super) fn moved_in(contender: &mut dyn Contender, folders: &[PathBuf; 2], scale: Scale) -> Result<Row> {
     let staged = contender.staging().join("tiny");
     let bytes = write(&staged, scale)?;
     let timed = timed(contender, |contender| {
@@ -51,6 +51,22 @@ pub(super) fn moved_in(contender: &mut impl Contender, folders: &[PathBuf; 2], s
         Ok(verify(folders).map_err(|error| error.to_string()))
     })?;
     Ok(timed.row(contender.name(), "tiny files", bytes, scale.tiny_dirs * IN_DIR))
+}
+
+/// Measures a device that joins one that has the files. `from_the_start` has the same row for p2p-sync.
+pub(super) fn join(contender: &mut dyn Contender, scale: Scale) -> Result<Row> {
+    let staged = contender.staging().join("tiny");
+    let bytes = write(&staged, scale)?;
+    fs::rename(&staged, contender.folders()[0].join("tiny")).context("Moving the tiny files in")?;
+    // The watcher needs a moment to start the scan that `settle` waits for.
+    pass(SETTLING)?;
+    contender.settle()?;
+    let timed = timed(contender, |contender| {
+        contender.join()?;
+        let top = contender.folders()[1].join("tiny");
+        bring(contender, "the tiny files", paths(&top, scale), PATIENCE)
+    })?;
+    Ok(timed.row(contender.name(), "another joins", bytes, scale.tiny_dirs * IN_DIR))
 }
 
 /// A daemon starts in a folder that has the files, another one joins, both start again, and one file is edited.
