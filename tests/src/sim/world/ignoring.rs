@@ -110,9 +110,14 @@ impl World {
                 return Err(format!("ignored: {path} was published"));
             }
             let here = &self.devices[device];
+            let moved = here
+                .engine
+                .as_ref()
+                .map_or(&[][..], |engine| engine.moved_patterns());
+            let rules = here.rules.following(moved).map_err(|error| error.to_string())?;
             for (path, inode) in here.disk.tree().iter() {
                 if let Kind::File(bytes) = &inode.kind
-                    && here.rules.is_ignored(path, false)
+                    && rules.is_ignored(path, false)
                 {
                     self.ignored_at_end
                         .insert((device, path.clone(), ContentHash::of(bytes)));
