@@ -177,7 +177,11 @@ impl Folder {
     fn moved_dirs(&mut self, reported: &[RelPath], store: Store<'_>) -> BTreeSet<(RelPath, RelPath)> {
         let mut left = Vec::new();
         for path in reported {
-            let after = self.local.seen_at(path);
+            // A path that is only checked again has no report, and has not left.
+            let Some(change) = self.local.report(path) else {
+                continue;
+            };
+            let after = change.after();
             if after.is_some_and(|after| !after.entry.node.is_dir()) {
                 continue;
             }
