@@ -53,3 +53,11 @@ fn a_forbidden_rename_deletes_nothing_if_its_target_is_reported_last() {
         group.has(0, "a/s/y=2 a/x=1").has(1, "a/s/y=2 a/x=1 b/y=2");
     });
 }
+
+#[test]
+fn a_deletion_follows_a_rename_by_a_device_that_excludes_the_file() {
+    each_timing(|group| {
+        group.play("0 exclude a/s; 1 offline; 1 rm a/s/y; 0 mv a b; 1 online; rest");
+        group.has(0, "b/x=1").has(1, "b/s/ b/x=1");
+    });
+}

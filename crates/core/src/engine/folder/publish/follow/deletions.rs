@@ -2,7 +2,7 @@
 //! rename counts as a deletion.
 //!
 //! Only the deleting device does this, and only before it has installed the moved file: a user who has both may have deleted
-//! a duplicate. Whenever a condition fails, the file stays.
+//! a duplicate. The moving device does it for a file that it moved without having it. Whenever a condition fails, the file stays.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ impl Folder {
     /// Notes a path that has just been deleted, if it was deleted concurrently as well.
     pub(super) fn note_deletion(&mut self, path: &RelPath, state: &PathState) {
         let is_current = matches!(self.phase, Phase::Running | Phase::Scanning { joining: false });
-        if is_current && state.heads_with(None).len() > 1 && !self.mass.is_unanswered(path) {
+        if is_current && state.heads_with(None).len() > 1 {
             self.local.followers.deleted.insert(path.clone());
         }
     }
@@ -58,6 +58,31 @@ impl Folder {
             || matches!(store.item_at(moved.dot)?, Item::Put(put) if put.moved_from.is_some() && put.moved_from != moved_to);
         (is_unchanged && was_moved && !was_restored && !replica.is_own(moved.dot.device))
             .then_some((to, moved.dot))
+    }
+
+    /// Returns the path and version to which this device carried a file that it does not have, if another device deleted the
+    /// file meanwhile. That may have been the last copy, which all devices would then wait for forever.
+    fn carried_in_vain(&self, path: &RelPath, merge: &Merge, store: Store<'_>) -> Option<(RelPath, Dot)> {
+        let state = store.path_state(path)?;
+        let mut deletions = (state.heads.iter()).filter_map(|head| match store.item_at(head.dot)? {
+            Item::Del { moved_to, .. } => Some((head, moved_to)),
+            _ => None,
+        });
+        let is_own = |version: &Version| merge.replica.is_own(version.dot.device);
+        let (own, to) =
+            (deletions.clone()).find_map(|(head, to)| Some((head, to.filter(|_| is_own(head))?)))?;
+        let there = store.path_state(&to)?;
+        let [carried] = there.heads.as_slice() else {
+            return None;
+        };
+        let node = carried.node()?;
+        let is_in_vain = (carried.dot.device, carried.dot.seq) == (own.dot.device, own.dot.seq)
+            && (self.selection.excludes(&to) || self.is_ignored(&to, None, None))
+            && store.installed(&to).is_none()
+            && deletions.any(|(head, to)| {
+                !is_own(head) && to.is_none() && self.has_replaced(path, head, node, store)
+            });
+        (is_in_vain && merge.replica.may_write(&to) && merge.is_free(&to, store)).then_some((to, carried.dot))
     }
 
     /// Deletes the version that this device carried away from a path, if the user removed the file there before it was moved on
@@ -142,6 +167,7 @@ impl Folder {
             {
                 revived.insert(to, dot);
             }
+            revived.extend(self.carried_in_vain(path, merge, store));
         }
         revived
     }

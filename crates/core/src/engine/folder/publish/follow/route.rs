@@ -177,6 +177,18 @@ impl Folder {
         }
     }
 
+    /// Returns whether a version replaces one with this node, directly or through later saves of that file.
+    pub(super) fn has_replaced(
+        &self,
+        path: &RelPath,
+        version: &Version,
+        node: &Node,
+        store: Store<'_>,
+    ) -> bool {
+        let history = self.history(path, store);
+        history.has_node(&history.replaced_by(version), node)
+    }
+
     /// Returns where a live version of a path belongs; `None` if it stays.
     pub(super) fn route(
         &self,
