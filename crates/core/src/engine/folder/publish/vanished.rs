@@ -92,6 +92,10 @@ impl Vanished {
         recent.or_else(|| self.remade.get(&ino))
     }
 
+    pub(super) fn was_remade(&self, dir: &RelPath) -> bool {
+        self.remade.values().any(|remade| remade == dir)
+    }
+
     /// Keeps the entries until the end of a full scan; returns whether one must be requested.
     pub(super) const fn start_search(&mut self) -> bool {
         self.expires = None;

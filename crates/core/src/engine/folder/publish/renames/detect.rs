@@ -231,7 +231,8 @@ impl Folder {
             }
         }
         if names > 0 {
-            return shared * 2 > names;
+            // A directory that an install created again has entries that the moved one never had.
+            return shared * 2 > names || (shared > 0 && self.local.vanished.was_remade(from));
         }
         // The rename may have overtaken the installs of the directory's files.
         let has_wanted = |path: RelPath| {
