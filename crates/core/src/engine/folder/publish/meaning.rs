@@ -78,11 +78,10 @@ impl Folder {
             draft.adopted.push(path);
             return;
         }
-        if let Some(have) = have
-            .as_ref()
-            .filter(|_| change.after.is_none() || change.is_dir())
-        {
-            self.delete_carried(&path, have, draft, merge, cx.store());
+        let file = change.after.as_ref().filter(|_| !change.is_dir());
+        let is_replaced = |have: &&Installed| file.is_none_or(|file| file.entry.node != have.entry.node);
+        if let Some(have) = have.as_ref().filter(is_replaced) {
+            self.withdraw_carried(&path, (have, file.is_some()), draft, merge, cx.store());
         }
         match change.after {
             Some(after) if path.is_own() => {

@@ -85,12 +85,12 @@ impl Folder {
         (is_in_vain && merge.replica.may_write(&to) && merge.is_free(&to, store)).then_some((to, carried.dot))
     }
 
-    /// Deletes the version that this device carried away from a path, if the user removed the file there before it was moved on
-    /// disk. No device may have its bytes any more.
-    pub(in crate::engine::folder::publish) fn delete_carried(
+    /// Withdraws the version that this device carried away from a path, if the user removed or edited the file there before it
+    /// was moved on disk. No device may have its bytes any more. An edit that meets no other version replaces it when it is carried.
+    pub(in crate::engine::folder::publish) fn withdraw_carried(
         &self,
         path: &RelPath,
-        have: &Installed,
+        (have, is_edit): (&Installed, bool),
         draft: &mut Draft,
         merge: &Merge,
         store: Store<'_>,
@@ -126,13 +126,15 @@ impl Folder {
                     .chain([&to])
                     .any(has_arrived)
                 && self.may_repeat_deletion(path, &to, merge, store)
-                && draft.written.insert(to.clone())
             {
-                draft.add(Item::Del {
-                    path: to,
-                    base,
-                    moved_to: None,
-                });
+                let has_rival =
+                    || (there.heads.iter()).any(|head| head.entry.is_some() && !base.contains(&head.dot));
+                if !is_edit && draft.written.insert(to.clone()) {
+                    let (path, moved_to) = (to, None);
+                    draft.add(Item::Del { path, base, moved_to });
+                } else if is_edit && has_rival() {
+                    draft.add(Item::Discard { path: to, drop: base });
+                }
             }
         }
     }
