@@ -38,7 +38,7 @@ pub(crate) fn check(world: &World, oracle: &Oracle) -> Result<(), String> {
             || is_stranded(save, world, oracle)
             || is_cut_off(&content, world)
             || is_moved_out_of_sight(save, world)
-            || is_withdrawn(&content, world, oracle);
+            || is_withdrawn(save, world, oracle);
         if !(is_kept && is_exempt) {
             return Err(format!(
                 "the save {} [{:?} at {:?} on device {}]",
@@ -158,10 +158,11 @@ fn is_moved_out_of_sight(save: &Save, world: &World) -> bool {
 }
 
 /// Returns whether a user kept a file in an ignored path, and lost the right to publish it before the patterns were dropped.
-fn is_withdrawn(content: &ContentHash, world: &World, oracle: &Oracle) -> bool {
+fn is_withdrawn(save: &Save, world: &World, oracle: &Oracle) -> bool {
     let members = world.insiders();
-    world.ignored_at_end.iter().any(|(device, path, ignored)| {
+    world.ignored_at_end.iter().any(|(device, path, bytes)| {
         let member = members.iter().find(|member| member.index == *device);
-        ignored == content && member.is_none_or(|member| !oracle.rights.writable(&member.id).covers(path))
+        save.is_contained_in(bytes)
+            && member.is_none_or(|member| !oracle.rights.writable(&member.id).covers(path))
     })
 }

@@ -184,7 +184,7 @@ pub struct World {
     /// The names of the files that must stay on their device.
     secrets: Vec<Vec<u8>>,
     /// The files that each device ignored when all patterns were dropped.
-    pub ignored_at_end: BTreeSet<(usize, RelPath, ContentHash)>,
+    pub ignored_at_end: BTreeSet<(usize, RelPath, Vec<u8>)>,
     next_command: u64,
     tickets: BTreeMap<usize, String>,
     invite_asked: BTreeMap<CommandId, usize>,

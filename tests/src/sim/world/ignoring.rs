@@ -4,7 +4,6 @@
 
 use std::sync::Arc;
 
-use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 
@@ -119,8 +118,7 @@ impl World {
                 if let Kind::File(bytes) = &inode.kind
                     && rules.is_ignored(path, false)
                 {
-                    self.ignored_at_end
-                        .insert((device, path.clone(), ContentHash::of(bytes)));
+                    self.ignored_at_end.insert((device, path.clone(), bytes.clone()));
                 }
             }
             self.edit_patterns(device, Vec::clear)?;
