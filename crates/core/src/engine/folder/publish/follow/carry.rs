@@ -10,6 +10,7 @@ use crate::file_set::Role;
 use crate::file_set::git::GitDir;
 use crate::fold::{PathState, Version};
 use crate::ledger::{Item, Put, PutFlags};
+use crate::lock::Token;
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
 
@@ -53,7 +54,9 @@ impl Folder {
                 other.is_some_and(|other| other.to == route.to) || !self.local.dir_moves.covers(path)
             };
             let is_beaten = Some(version) != winner && winner.is_none_or(is_rival);
-            let has_lost = is_beaten || version.import || (was_seen && route.base.is_empty());
+            // A save under a lock beats the mover's, even if that was published later because the lock held the move back.
+            let is_outdated = was_seen && route.base.is_empty() && version.standing.token == Token::default();
+            let has_lost = is_beaten || version.import || is_outdated;
             let is_shared = self.is_in_new_repository(path, replica, store);
             let is_done = is_shared && store.is_live(&route.to);
             (is_mine && !is_done && !would_hide && replica.may_write(&route.to)).then(|| Carry {
