@@ -1,6 +1,8 @@
 //! A rename stays one operation when installs or other renames happen in the same moment.
 
 use p2p_sync_core::access::Role;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_tests::sim::disk::Kind;
 
 use super::{Group, converges, each_timing};
 
@@ -59,5 +61,35 @@ fn a_deletion_follows_a_rename_by_a_device_that_excludes_the_file() {
     each_timing(|group| {
         group.play("0 exclude a/s; 1 offline; 1 rm a/s/y; 0 mv a b; 1 online; rest");
         group.has(0, "b/x=1").has(1, "b/s/ b/x=1");
+    });
+}
+
+#[test]
+fn an_edit_follows_a_file_that_leaves_a_renamed_directory() {
+    for moves in ["0 mv a/x x & 0 mv a b", "0 stop; 0 mv a/x x; 0 mv a b; 0 start"] {
+        converges(
+            &format!("1 offline; 1 write a/x 3; {moves}; 1 online; rest"),
+            "b/s/y=2 x=3",
+        );
+    }
+}
+
+#[test]
+fn an_edit_follows_a_file_that_enters_a_renamed_directory() {
+    converges(
+        "1 offline; 1 write a/x 3; 0 mv a/s t & 0 mv a/x t/x; 1 online; rest",
+        "a/ t/x=3 t/y=2",
+    );
+}
+
+#[test]
+fn a_save_under_a_lock_beats_the_edit_in_a_rename_that_the_lock_held() {
+    each_timing(|group| {
+        group.play("1 lock a/x; 0 mv a b; 0 write b/x 3; 1 write a/x 4; 1 unlock a/x; rest");
+        for device in &group.0.devices {
+            let path = RelPath::parse("b/x").expect("a valid path");
+            let file = device.disk.lstat(&path).expect("the file");
+            assert_eq!(file.kind, Kind::File(b"4".to_vec()));
+        }
     });
 }

@@ -316,8 +316,7 @@ impl Peers {
             }
             folder.work.let_go_within([&from, &to]);
         }
-        let parked = std::mem::take(&mut folder.local.renames.parked);
-        folder.local.queue.extend(parked);
+        folder.local.unpark(now);
     }
 
     /// Asks connected devices to end their leases at the ends of renames; returns whether to wait for that.

@@ -1,4 +1,5 @@
-//! Queued changes that cannot be published yet: they wait for a lock, or for a program to finish a file.
+//! Queued changes that cannot be published yet: they wait for a lock, for a directory rename that holds their other end, or for
+//! a program to finish a file.
 //!
 //! A move waits as a whole. If its target went first and then lost its authority, the deletion of its source would remove the
 //! files everywhere.
@@ -23,14 +24,15 @@ impl Local {
                 waiting.insert(path);
             }
         }
-        let parts = &self.renames.parts;
+        let (parts, parked) = (&self.renames.parts, &self.renames.parked);
         let dirs: BTreeSet<_> = waiting.iter().filter_map(|path| parts.get(*path)).collect();
         // In separate events, the moves of a swap would read as a move and its reversal.
         let ends: BTreeSet<_> = dirs.iter().flat_map(|moved| [&moved.from, &moved.to]).collect();
         move |path, change| {
-            let other_end = || self.moves.target(path).or_else(|| self.moves.source(path));
+            let other_end = || self.moves.other_end(path);
             lacks_lock(path, change.is_dir())
                 || self.is_unfinished(path, change.is_dir())
+                || (!parked.is_empty() && other_end().is_some_and(|other| parked.contains_key(other)))
                 || (!waiting.is_empty() && other_end().is_some_and(|other| waiting.contains(other)))
                 || (!ends.is_empty()
                     && parts
@@ -55,7 +57,7 @@ impl Folder {
     /// Removes the changes that wait from the queue, and returns them.
     pub(super) fn take_blocked(&mut self) -> BTreeMap<RelPath, Change> {
         let leasing = &self.leasing;
-        if leasing.is_idle() && self.local.unfinished.is_empty() {
+        if leasing.is_idle() && self.local.unfinished.is_empty() && self.local.renames.parked.is_empty() {
             return BTreeMap::new();
         }
         let paths: Vec<RelPath> = {

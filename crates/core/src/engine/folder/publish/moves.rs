@@ -62,6 +62,10 @@ impl Moves {
         self.from_of.get(to)
     }
 
+    pub(super) fn other_end(&self, path: &RelPath) -> Option<&RelPath> {
+        self.target(path).or_else(|| self.source(path))
+    }
+
     /// Pairs two paths, whatever they were paired with before.
     pub(super) fn relink(&mut self, from: RelPath, to: RelPath) {
         self.unlink(&from);
@@ -148,10 +152,30 @@ impl Local {
         places.into_iter().find_map(|reports| reports.get(path))
     }
 
-    /// Takes the report of a path out of the queue, or from the files that wait for their other end.
+    /// Takes the report of a path out of the queue, or from the files that wait for their other end, for an open rename. A file
+    /// that was moved into or out of that directory stays paired, so that its other end waits too.
     pub(super) fn take_report(&mut self, path: &RelPath) -> Option<Change> {
-        self.moves.unlink(path);
+        if self
+            .moves
+            .other_end(path)
+            .is_some_and(|other| self.renames.covers(other))
+        {
+            self.moves.unlink(path);
+        }
         self.queue.remove(path).or(self.moves.waiting.remove(path))
+    }
+
+    /// Queues the reports of the open renames. A file that was moved in from elsewhere waits for its old path as usual.
+    pub(in crate::engine) fn unpark(&mut self, now: BootInstant) {
+        let lacks_source =
+            |path: &&RelPath| (self.moves.source(path)).is_some_and(|from| self.report(from).is_none());
+        let early: Vec<RelPath> = self.renames.parked.keys().filter(lacks_source).cloned().collect();
+        for path in early {
+            self.renames.parts.remove(&path);
+            self.moves.waiting.extend(self.renames.parked.remove_entry(&path));
+            (self.moves.waiting_since, self.moves.last_report_at) = (now, now);
+        }
+        self.queue.extend(std::mem::take(&mut self.renames.parked));
     }
 
     /// Withdraws a waiting change because the path is now empty.
