@@ -3,6 +3,7 @@
 use std::ffi::OsStr;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
@@ -19,6 +20,9 @@ use crate::sync::api::{ControlCommand, ControlError};
 
 /// Paths that one call may ask about.
 const MAX_PATHS: usize = 1000;
+/// The longest wait for new patterns. A scanner that takes longer is hashing, and reads them before it examines another directory.
+const APPLY_WAIT: Duration = Duration::from_secs(5);
+const APPLY_POLL: Duration = Duration::from_millis(5);
 
 #[tonic::async_trait]
 impl IgnoreService for Rpcs {
@@ -64,6 +68,7 @@ impl IgnoreService for Rpcs {
         }
         let folder = self.backend.status.borrow().folder.clone();
         let path = folder.join(if of_group { GROUP_FILE } else { IGNORE_FILE });
+        let added = add.clone();
         let change = move || ignore_rules::change(&folder, of_group, &add, &remove);
         let changed = tokio::task::spawn_blocking(change).await;
         let changed = changed.map_err(|error| cannot_run(&error.to_string()))?;
@@ -71,12 +76,33 @@ impl IgnoreService for Rpcs {
         if changed {
             let path = None;
             self.ask(|reply| ControlCommand::Rescan { path, reply }).await?;
+            self.wait_for_patterns(&added).await?;
         }
         Ok(Response::new(v1::ChangeIgnorePatternsResponse { changed }))
     }
 }
 
 impl Rpcs {
+    /// Waits until the engine has these patterns. A scan that began with the old rules could otherwise publish a file that the
+    /// caller creates next.
+    async fn wait_for_patterns(&self, added: &[String]) -> Result<(), Status> {
+        let deadline = Instant::now() + APPLY_WAIT;
+        while Instant::now() < deadline {
+            let rules = self.rules().await?;
+            let applies = |text: &String| {
+                rules
+                    .patterns()
+                    .iter()
+                    .any(|known| known.text.trim_end() == text.trim_end())
+            };
+            if added.iter().all(applies) {
+                return Ok(());
+            }
+            tokio::time::sleep(APPLY_POLL).await;
+        }
+        Ok(())
+    }
+
     async fn rules(&self) -> Result<Arc<Rules>, Status> {
         self.ask(|reply| ControlCommand::IgnoreRules { reply }).await
     }

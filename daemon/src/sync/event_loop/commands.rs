@@ -173,7 +173,11 @@ impl EventLoop {
             ControlCommand::ResolveJoin { choice, reply } => {
                 (Command::ResolveJoin { choice }, Waiting::Done(reply))
             }
-            ControlCommand::Rescan { path, reply } => (Command::Rescan { path }, Waiting::Done(reply)),
+            ControlCommand::Rescan { path, reply } => {
+                // The engine may defer the scan, but new patterns must apply before the next hint is scanned.
+                self.reload_rules();
+                (Command::Rescan { path }, Waiting::Done(reply))
+            }
             ControlCommand::Why { path, reply } => (Command::Why { path }, Waiting::Why(reply)),
             ControlCommand::SetPaused { paused, reply } => {
                 (Command::SetPaused { paused }, Waiting::Done(reply))
