@@ -243,3 +243,41 @@ fn a_viewers_own_file_is_reported_as_local_only() -> Result<()> {
     fs::remove_dir_all(viewer.path("docs"))?;
     viewer.ctl_ok(["wait", "--for", "others"]).map(drop)
 }
+
+/// On ext4 the new directory usually gets the inode of the deleted one.
+#[test]
+fn a_new_directory_does_not_inherit_the_rules_of_a_deleted_one() -> Result<()> {
+    let mut group = Group::of(2)?;
+    for (old, new, is_stopped) in [("site", "shop", false), ("blog", "wiki", true)] {
+        group[0].ctl_ok(["ignore", "add", "--group", &format!("/{old}/.env")])?;
+        group[0].write(format!("{old}/index.html"), old)?;
+        settle_as_left(&group, 0)?;
+        if is_stopped {
+            group[0].stop()?;
+        }
+        fs::remove_dir_all(group[0].path(old))?;
+        for name in ["index.html", ".env"] {
+            group[0].write(format!("{new}/{name}"), new)?;
+        }
+        if is_stopped {
+            group[0].start()?;
+        }
+        settle_as_left(&group, 0)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_pattern_applies_when_the_command_returns() -> Result<()> {
+    let group = Group::of(2)?;
+    for round in 0..5 {
+        for pattern in [format!("*.a{round}"), format!("*.k{round}")] {
+            group[0].ctl_ok(["ignore", "add", "--group", &pattern])?;
+        }
+        let secret = format!("x.k{round}");
+        group[0].write(&secret, "secret")?;
+        flush(&group[0], &group[1], &format!("marker{round}"))?;
+        ensure_unpublished(&group[0], &secret)?;
+    }
+    Ok(())
+}

@@ -153,6 +153,7 @@ pub struct Scanner {
     snapshots: Mutex<Snapshots>,
     /// Recently reported files with their fingerprints at that time; the index may not contain them yet.
     reported: BTreeMap<RelPath, Fingerprint>,
+    reports_births: bool,
 }
 
 impl std::fmt::Debug for Scanner {
@@ -202,6 +203,7 @@ impl Scanner {
             checksums: Checksums::default(),
             snapshots: Mutex::default(),
             reported: BTreeMap::new(),
+            reports_births: false,
         })
     }
 
@@ -222,6 +224,16 @@ impl Scanner {
     pub fn with_volume(self, volume: Volume) -> Self {
         let root = self.root.with_volume(volume);
         Self { root, ..self }
+    }
+
+    /// Reports the creation time of each new directory in [`Fingerprint::ctime_ns`], if the file system has one. The engine
+    /// uses it to tell a reused inode from a renamed directory, and does not store it.
+    #[must_use]
+    pub fn with_birth_times(self) -> Self {
+        Self {
+            reports_births: true,
+            ..self
+        }
     }
 
     /// Sets how much disk space snapshots of databases must leave free.
@@ -382,6 +394,12 @@ impl Scanner {
 
     fn now(&self) -> BootInstant {
         self.root.dir().now().boot
+    }
+
+    fn birth_ns(&self, path: &RelPath) -> Option<i64> {
+        let is_usable = self.reports_births && self.root.volume().notes_changes;
+        let dir = is_usable.then(|| self.root.open_parent(path).ok())??;
+        p2p_sync_platform::fs::birth_ns_at(dir.kernel()?, path.file_name())
     }
 
     /// Returns which modes are synced, and what the file system preserves.

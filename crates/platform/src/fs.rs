@@ -5,8 +5,8 @@
 
 pub use crate::sys::attributes::copy_attributes;
 pub use crate::sys::fs::{
-    AtFlags, Mode, OFlags, RawStat, RenameFlags, birth, clone_file, entries, evict, hard_link, is_encrypted,
-    make_dir, make_link, next_data, next_hole, open_at, open_beneath, open_dir, open_for_owner,
+    AtFlags, Mode, OFlags, RawStat, RenameFlags, birth, birth_ns_at, clone_file, entries, evict, hard_link,
+    is_encrypted, make_dir, make_link, next_data, next_hole, open_at, open_beneath, open_dir, open_for_owner,
     open_unfollowed, punch_hole, raw_stat_at, read_link, remove, rename, set_link_time, set_mode, set_time,
     stat, stat_at, stat_path, status_of, sync, sync_data, sync_file_system, truncate,
 };

@@ -1,6 +1,7 @@
 //! The folder on this device: local changes to publish, contents to fetch, versions to install, and ignored paths.
 
 pub(super) mod answers;
+mod births;
 mod dir_inodes;
 pub(super) mod drafts;
 pub(super) mod events;

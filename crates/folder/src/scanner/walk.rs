@@ -393,7 +393,8 @@ impl<'a> Walk<'a> {
         self.report.files += 1;
         let fingerprint = stat.fingerprint();
         let changed = installed.as_ref().is_none_or(|i| i.fingerprint != fingerprint);
-        if installed.as_ref().is_none_or(|i| i.fingerprint.ino != stat.ino) {
+        let is_arrival = installed.as_ref().is_none_or(|i| i.fingerprint.ino != stat.ino);
+        if is_arrival {
             self.arrivals.insert(stat.ino, &path);
         }
         let was_dir = was_dir(installed.as_ref());
@@ -409,7 +410,11 @@ impl<'a> Walk<'a> {
                 }
                 let date = self.date_of(stat, installed.as_ref());
                 if changed || date.is_some() {
-                    let after = observe(Node::Dir, fingerprint, installed.as_ref(), self.scanner.habits());
+                    let mut after =
+                        observe(Node::Dir, fingerprint, installed.as_ref(), self.scanner.habits());
+                    if is_arrival {
+                        after.fingerprint.ctime_ns = self.scanner.birth_ns(&path).unwrap_or_default();
+                    }
                     let mut change = LocalChange {
                         path: path.clone(),
                         seen_at: self.seen_at,

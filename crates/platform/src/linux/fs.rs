@@ -117,6 +117,13 @@ pub fn birth(path: &Path) -> Option<Birth> {
     })
 }
 
+/// Returns the creation time of a name in nanoseconds since 1970; `None` where the file system has no creation times.
+pub fn birth_ns_at(dir: impl AsFd, name: &[u8]) -> Option<i64> {
+    let stat = rustix::fs::statx(dir, name, AtFlags::SYMLINK_NOFOLLOW, StatxFlags::BTIME).ok()?;
+    let has_birth = StatxFlags::from_bits_retain(stat.stx_mask).contains(StatxFlags::BTIME);
+    has_birth.then(|| nanos(stat.stx_btime.tv_sec, stat.stx_btime.tv_nsec))
+}
+
 /// Returns whether the file system encrypts an open file or directory.
 pub fn is_encrypted(file: impl AsFd) -> bool {
     let flags = AtFlags::EMPTY_PATH | AtFlags::STATX_DONT_SYNC;

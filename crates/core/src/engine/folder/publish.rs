@@ -34,6 +34,7 @@ use self::joiner::read_counts;
 use self::moves::Moves;
 use self::renames::Renames;
 use self::vanished::Vanished;
+use super::births::Births;
 use super::{Folder, Phase};
 use crate::engine::context::Context;
 use crate::engine::context::path_map::{any_below, below};
@@ -60,6 +61,7 @@ pub(in crate::engine) struct Local {
     pub(in crate::engine) renames: Renames,
     pub(super) dir_moves: DirMoves,
     pub(in crate::engine) vanished: Vanished,
+    births: Births,
     dates: Dates,
     /// Files of unknown origin, until the scan is over or the user has chosen.
     pub(in crate::engine) held: BTreeMap<RelPath, Observed>,
@@ -270,12 +272,14 @@ pub(in crate::engine) fn entry_over(have: &Installed, after: &Observed) -> Entry
 
 impl Folder {
     /// Handles changes that the scanner found.
-    pub(super) fn local_changes(&mut self, changes: Vec<LocalChange>, cx: &mut Context<'_>) {
+    pub(super) fn local_changes(&mut self, mut changes: Vec<LocalChange>, cx: &mut Context<'_>) {
         if !self.takes_changes() || self.defer_scan() {
             // The scan that follows finds them again.
             return;
         }
-        self.ignoring.find_renamed_anchors(&changes, cx);
+        self.local.births.take_from(&mut changes);
+        self.ignoring
+            .find_renamed_anchors(&changes, &self.local.births, cx);
         for change in changes {
             if self.local.check_local_only(&change) {
                 self.work.retry_given_up();

@@ -11,6 +11,7 @@ use std::time::Duration;
 use super::{Ignoring, inferred};
 use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, infallible};
 use crate::engine::context::Context;
+use crate::engine::folder::births::{Births, last_change_ns};
 use crate::engine::folder::dir_inodes;
 use crate::engine::io::{FoundBy, LocalChange};
 use crate::ids::ShortId;
@@ -40,10 +41,31 @@ pub(in crate::engine) struct Anchors {
     /// The directories that patterns name, by their last known inodes. They are stored, because a directory that is ignored,
     /// excluded or deleted by the group has no row, and can still hold ignored files and be renamed while the daemon is stopped.
     inodes: BTreeMap<u64, RelPath>,
-    /// The inodes that have left such a path, each with the path and the time after which only a full scan's report counts.
-    departed: BTreeMap<u64, (RelPath, BootInstant)>,
+    /// The inodes that have left such a path.
+    departed: BTreeMap<u64, Departure>,
     /// Renames that arrived before the content of the group's rules.
     pub(super) early: VecDeque<(RelPath, RelPath)>,
+}
+
+/// A directory that has left a path which a pattern names.
+#[derive(Debug)]
+struct Departure {
+    anchor: RelPath,
+    /// The time after which only a full scan's report counts.
+    until: BootInstant,
+    /// A time before which it was created, in nanoseconds since 1970.
+    existed_ns: i64,
+}
+
+impl Departure {
+    fn new(anchor: &RelPath, within: Duration, cx: &Context<'_>) -> Self {
+        let now_ns = || i64::try_from(cx.now.wall_ms.saturating_mul(1_000_000)).unwrap_or(i64::MAX);
+        Self {
+            anchor: anchor.clone(),
+            until: cx.now.boot.after(within),
+            existed_ns: last_change_ns(anchor, cx.store()).unwrap_or_else(now_ns),
+        }
+    }
 }
 
 impl Anchors {
@@ -147,6 +169,7 @@ impl Ignoring {
     pub(in crate::engine::folder) fn find_renamed_anchors(
         &mut self,
         changes: &[LocalChange],
+        births: &Births,
         cx: &mut Context<'_>,
     ) {
         let rules = Arc::clone(&self.rules);
@@ -158,26 +181,33 @@ impl Ignoring {
             .filter_map(|change| Some((dir_inode(change)?, &change.path)));
         let dirs: BTreeMap<u64, &RelPath> = dirs.collect();
         for anchor in rules.anchors().iter().filter(|_| !dirs.is_empty()) {
-            let found = self.inode_of(anchor, cx).and_then(|ino| dirs.get(&ino));
-            if let Some(to) = found.filter(|to| **to != anchor) {
-                self.follow_rename(anchor, to, cx);
+            let found = self.inode_of(anchor, cx).and_then(|ino| dirs.get_key_value(&ino));
+            if let Some((ino, to)) = found.filter(|(_, to)| **to != anchor) {
+                if !births.rules_out(*ino, anchor, cx.store()) {
+                    self.follow_rename(anchor, to, cx);
+                }
             }
         }
         for (from, to) in inferred::renames_of_removed(changes, cx.store()) {
             self.follow_rename(&from, &to, cx);
         }
         for change in changes {
-            let departure = dir_inode(change).and_then(|ino| self.anchors.departed.remove(&ino));
+            let departure = dir_inode(change).and_then(|ino| {
+                let departure = self.anchors.departed.remove(&ino);
+                departure.filter(|departure| !births.is_after(ino, departure.existed_ns))
+            });
             let was_missed =
                 || change.found_by == FoundBy::Scan && cx.store().installed(&change.path).is_none();
-            if let Some((anchor, _)) = departure.filter(|(_, until)| cx.now.boot <= *until || was_missed()) {
-                self.follow_rename(&anchor, &change.path, cx);
+            if let Some(departure) =
+                departure.filter(|departure| cx.now.boot <= departure.until || was_missed())
+            {
+                self.follow_rename(&departure.anchor, &change.path, cx);
             }
         }
         if self.anchors.departed.len() >= MAX_MOVED {
             self.anchors
                 .departed
-                .retain(|_, (_, until)| cx.now.boot <= *until);
+                .retain(|_, departure| cx.now.boot <= departure.until);
         }
         for change in changes {
             if self.rules.anchors().binary_search(&change.path).is_err() {
@@ -192,7 +222,7 @@ impl Ignoring {
                 };
                 self.anchors
                     .departed
-                    .insert(ino, (change.path.clone(), cx.now.boot.after(within)));
+                    .insert(ino, Departure::new(&change.path, within, cx));
             }
             self.anchors.set_inode(&change.path, is, cx);
         }
@@ -216,9 +246,10 @@ impl Ignoring {
         match new.filter(|new| !new.is_set_aside()) {
             None if !departed.contains_key(&ino) => self.anchors.set_inode(path, Some(ino), cx),
             Some(new)
-                if new.fingerprint.ino != ino && departed.get(&ino).is_none_or(|(_, until)| *until < now) =>
+                if new.fingerprint.ino != ino
+                    && departed.get(&ino).is_none_or(|departure| departure.until < now) =>
             {
-                departed.insert(ino, (path.clone(), now.after(REAPPEARS_WITHIN)));
+                departed.insert(ino, Departure::new(path, REAPPEARS_WITHIN, cx));
             }
             None | Some(_) => {}
         }

@@ -230,6 +230,10 @@ impl Folder {
                 shared += usize::from(there.is_some());
             }
         }
+        let is_newer = |ino| self.local.births.rules_out(ino, from, store);
+        if self.dir_inode(to, store).is_some_and(is_newer) {
+            return false;
+        }
         if names > 0 {
             // A directory that an install created again has entries that the moved one never had.
             return shared * 2 > names || (shared > 0 && self.local.vanished.was_remade(from));

@@ -1,0 +1,57 @@
+//! Tells a renamed directory from a new one that got the inode of a deleted one, which ext4 hands out again at once.
+//!
+//! The scanner reports the creation time of a new directory as its `ctime_ns`. Creating a file or moving it into a directory sets
+//! the file's change time, so a directory that is younger than all recorded files of another one never held them.
+
+use std::collections::BTreeMap;
+
+use crate::engine::context::Store;
+use crate::engine::io::LocalChange;
+use crate::rel_path::RelPath;
+
+/// The maximum number of directories that are remembered.
+const MAX_DIRS: usize = 8_192;
+/// The number of recorded entries that are compared with a creation time.
+const SAMPLE: usize = 256;
+/// Recorded change times can be slightly too early, to force a file to be read again.
+const MARGIN_NS: i64 = 1_000_000;
+
+/// The creation times of recently reported directories, by inode.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct Births(BTreeMap<u64, i64>);
+
+impl Births {
+    /// Takes the creation times out of the scanner's reports.
+    pub(super) fn take_from(&mut self, changes: &mut [LocalChange]) {
+        if self.0.len() >= MAX_DIRS {
+            self.0.clear();
+        }
+        for after in changes.iter_mut().flat_map(|change| &mut change.after) {
+            if after.entry.node.is_dir() && after.fingerprint.ctime_ns != 0 {
+                let born = std::mem::take(&mut after.fingerprint.ctime_ns);
+                self.0.insert(after.fingerprint.ino, born);
+            }
+        }
+    }
+
+    /// Returns whether the directory with this inode is known to have been created after a time.
+    pub(super) fn is_after(&self, ino: u64, time_ns: i64) -> bool {
+        self.0
+            .get(&ino)
+            .is_some_and(|born| *born > time_ns.saturating_add(MARGIN_NS))
+    }
+
+    /// Returns whether the directory with this inode is known not to be the one recorded at `dir`.
+    pub(super) fn rules_out(&self, ino: u64, dir: &RelPath, store: Store<'_>) -> bool {
+        self.0.contains_key(&ino) && last_change_ns(dir, store).is_some_and(|time| self.is_after(ino, time))
+    }
+}
+
+/// Returns a time at which the recorded directory existed: the newest change time of the files directly in it.
+pub(super) fn last_change_ns(dir: &RelPath, store: Store<'_>) -> Option<i64> {
+    let paths = store.saved_below(dir).take(SAMPLE);
+    let paths = paths.chain(store.installed_below(Some(dir)));
+    let children = paths.filter(|path| path.parent().as_ref() == Some(dir));
+    let times = children.filter_map(|path| Some(store.installed(&path)?.fingerprint.ctime_ns));
+    times.max().filter(|time| *time != 0)
+}
