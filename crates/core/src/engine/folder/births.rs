@@ -41,9 +41,10 @@ impl Births {
             .is_some_and(|born| *born > time_ns.saturating_add(MARGIN_NS))
     }
 
-    /// Returns whether the directory with this inode is known not to be the one recorded at `dir`.
-    pub(super) fn rules_out(&self, ino: u64, dir: &RelPath, store: Store<'_>) -> bool {
-        self.0.contains_key(&ino) && last_change_ns(dir, store).is_some_and(|time| self.is_after(ino, time))
+    /// Returns whether a directory that has the inode of the one recorded at `dir` is that directory; `None` if unknown.
+    pub(super) fn is_same(&self, ino: u64, dir: &RelPath, store: Store<'_>) -> Option<bool> {
+        self.0.get(&ino)?;
+        Some(!self.is_after(ino, last_change_ns(dir, store)?))
     }
 }
 

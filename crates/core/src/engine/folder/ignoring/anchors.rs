@@ -183,7 +183,7 @@ impl Ignoring {
         for anchor in rules.anchors().iter().filter(|_| !dirs.is_empty()) {
             let found = self.inode_of(anchor, cx).and_then(|ino| dirs.get_key_value(&ino));
             if let Some((ino, to)) = found.filter(|(_, to)| **to != anchor) {
-                if !births.rules_out(*ino, anchor, cx.store()) {
+                if births.is_same(*ino, anchor, cx.store()) != Some(false) {
                     self.follow_rename(anchor, to, cx);
                 }
             }

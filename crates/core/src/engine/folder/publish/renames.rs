@@ -11,7 +11,7 @@ mod copies;
 mod detect;
 pub(in crate::engine) mod obstacle;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use self::obstacle::Obstacle;
@@ -143,6 +143,21 @@ fn within<V>(map: &BTreeMap<RelPath, V>, dir: &RelPath) -> Vec<RelPath> {
 }
 
 impl Local {
+    /// Detects the queued renames again whose new path was just reported missing: the directory has moved on while its first
+    /// rename waited for a lease.
+    fn recall_overtaken(&mut self) {
+        let Renames { reported, parts, .. } = &mut self.renames;
+        let is_gone = |path: &RelPath| self.queue.get(path).is_some_and(|change| change.after.is_none());
+        let overtaken = reported.iter().filter_map(|path| {
+            let moved = parts.get(path)?;
+            (moved.to == *path && is_gone(path) && is_gone(&moved.from)).then(|| moved.clone())
+        });
+        for moved in overtaken.collect::<BTreeSet<_>>() {
+            parts.retain(|_, part| *part != moved);
+            reported.extend(within(&self.queue, &moved.from));
+        }
+    }
+
     /// Sets the report of a path aside, or drops it if its rename is held.
     fn park(&mut self, path: &RelPath, now: BootInstant) {
         let Some(change) = self.take_report(path) else {

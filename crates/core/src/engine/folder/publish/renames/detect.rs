@@ -1,6 +1,7 @@
 //! Detects renames in the scanner's reports.
 //!
-//! A renamed directory keeps its inode. File systems reuse the inodes of deleted directories, so its entries must match too.
+//! A renamed directory keeps its inode. File systems reuse the inodes of deleted directories, so its birth time or
+//! its entries must match too.
 //!
 //! An install hides the old end of a rename: its files are busy, and it creates a missing directory again. So the directories of
 //! recent installs are recognized by their new end alone.
@@ -27,6 +28,7 @@ const OTHER_END: Duration = Duration::from_millis(400);
 impl Folder {
     /// Looks for renames in the new reports, and sets aside the reports that belong to one.
     pub(in crate::engine) fn detect_renames(&mut self, merge: &Merge, cx: &mut Context<'_>) {
+        self.local.recall_overtaken();
         let reported = std::mem::take(&mut self.local.renames.reported);
         if reported.is_empty() || self.phase == (Phase::Scanning { joining: true }) {
             return;
@@ -230,9 +232,12 @@ impl Folder {
                 shared += usize::from(there.is_some());
             }
         }
-        let is_newer = |ino| self.local.births.rules_out(ino, from, store);
-        if self.dir_inode(to, store).is_some_and(is_newer) {
-            return false;
+        let ino = self.dir_inode(to, store);
+        match ino.and_then(|ino| self.local.births.is_same(ino, from, store)) {
+            Some(false) => return false,
+            // Otherwise the files that it was compared with are those of a later directory.
+            Some(true) if store.installed(from).map(|row| row.fingerprint.ino) == ino => return true,
+            _ => {}
         }
         if names > 0 {
             // A directory that an install created again has entries that the moved one never had.
