@@ -250,14 +250,14 @@ fn a_new_directory_does_not_inherit_the_rules_of_a_deleted_one() -> Result<()> {
     let mut group = Group::of(2)?;
     for (old, new, is_stopped) in [("site", "shop", false), ("blog", "wiki", true)] {
         group[0].ctl_ok(["ignore", "add", "--group", &format!("/{old}/.env")])?;
-        group[0].write(format!("{old}/index.html"), old)?;
+        group[0].write(&format!("{old}/index.html"), old)?;
         settle_as_left(&group, 0)?;
         if is_stopped {
             group[0].stop()?;
         }
         fs::remove_dir_all(group[0].path(old))?;
         for name in ["index.html", ".env"] {
-            group[0].write(format!("{new}/{name}"), new)?;
+            group[0].write(&format!("{new}/{name}"), new)?;
         }
         if is_stopped {
             group[0].start()?;

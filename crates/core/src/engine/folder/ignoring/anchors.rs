@@ -182,10 +182,10 @@ impl Ignoring {
         let dirs: BTreeMap<u64, &RelPath> = dirs.collect();
         for anchor in rules.anchors().iter().filter(|_| !dirs.is_empty()) {
             let found = self.inode_of(anchor, cx).and_then(|ino| dirs.get_key_value(&ino));
-            if let Some((ino, to)) = found.filter(|(_, to)| **to != anchor) {
-                if births.is_same(*ino, anchor, cx.store()) != Some(false) {
-                    self.follow_rename(anchor, to, cx);
-                }
+            if let Some((ino, to)) = found.filter(|(_, to)| **to != anchor)
+                && births.is_same(*ino, anchor, cx.store()) != Some(false)
+            {
+                self.follow_rename(anchor, to, cx);
             }
         }
         for (from, to) in inferred::renames_of_removed(changes, cx.store()) {
