@@ -432,6 +432,12 @@ impl Hand<'_> {
             self.users
                 .last_saves
                 .renamed(self.device, old.clone(), path, bytes);
+            if let Some(save) = self.users.saves.get(&(self.device, old.clone())).copied() {
+                self.users
+                    .saves
+                    .entry((self.device, path.clone()))
+                    .or_insert(save);
+            }
             let (content, old, new) = (ContentHash::of(bytes), shown_name(&old), shown_name(path));
             let renames = &mut self.users.renames;
             // Over a name in between it was renamed all the same.
