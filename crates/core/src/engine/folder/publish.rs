@@ -362,6 +362,12 @@ impl Folder {
                 }
             }
         }
+        // A file that was moved over another one may wait for a lease; it must still be published as moved.
+        for (from, row) in &draft.moved_rows {
+            if draft.moved.get(from).is_some_and(|to| blocked.contains_key(to)) {
+                self.local.vanished.insert(from, row);
+            }
+        }
         for (path, change) in blocked {
             self.local.queue.entry(path).or_insert(change);
         }

@@ -112,6 +112,10 @@ impl Burst {
         for (dot, path, item) in items(event, log) {
             let Item::Put(put) = item else { continue };
             let is_new = self.add_write(put, event);
+            // A merge contains other devices' work, so it is no temporary file if it is moved over another one.
+            if let Some(written) = self.written.get_mut(path).filter(|_| merges.contains(&dot.item)) {
+                written.is_new = false;
+            }
             moves.extend(put.moved_from.as_ref().map(|from| (from, &put.entry.node)));
             if let Some(source) = sources.get(path).filter(|_| put.base.is_empty()) {
                 self.add_moved_rewrite((dot, put), *source, store);
