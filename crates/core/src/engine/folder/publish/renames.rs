@@ -14,7 +14,7 @@ pub(in crate::engine) mod obstacle;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use self::obstacle::Obstacle;
+use self::obstacle::{Obstacle, waits_for};
 use super::{Change, Local};
 use crate::engine::context::path_map::below;
 use crate::engine::context::{Context, Store};
@@ -117,6 +117,17 @@ impl Renames {
         }
     }
 
+    fn insert(&mut self, from: RelPath, to: RelPath, dir: Option<u64>) -> &mut Rename {
+        self.sources.insert(to.clone(), from.clone());
+        let rename = Rename {
+            to,
+            dir,
+            cursor: None,
+            held: None,
+        };
+        self.open.entry(from).insert_entry(rename).into_mut()
+    }
+
     pub(in crate::engine) fn remove(&mut self, from: &RelPath) -> Option<Rename> {
         let rename = self.open.remove(from)?;
         self.sources.remove(&rename.to);
@@ -155,6 +166,21 @@ impl Local {
         for moved in overtaken.collect::<BTreeSet<_>>() {
             parts.retain(|_, part| *part != moved);
             reported.extend(within(&self.queue, &moved.from));
+        }
+    }
+
+    /// Holds an open rename, and the moves of files into its directory: their old paths would otherwise be published as deleted.
+    fn hold(&mut self, from: &RelPath, to: &RelPath, reason: String) {
+        for path in within(&self.renames.parked, to) {
+            let source = self.moves.source(&path);
+            if let Some(source) = source.filter(|source| !self.renames.covers(source)).cloned() {
+                self.renames.insert(source.clone(), path, None).held = Some(waits_for(&source, from));
+                self.take_report(&source);
+            }
+        }
+        self.renames.drop_reports([from, to]);
+        if let Some(rename) = self.renames.open.get_mut(from) {
+            (rename.held, rename.cursor) = (Some(reason), None);
         }
     }
 
@@ -268,10 +294,7 @@ impl Folder {
                 let Some(Obstacle::Held(reason)) = self.obstacle(from, to, &locks, merge, store) else {
                     return true;
                 };
-                self.local.renames.drop_reports([from, to]);
-                if let Some(rename) = self.local.renames.open.get_mut(from) {
-                    (rename.held, rename.cursor) = (Some(reason), None);
-                }
+                self.local.hold(from, to, reason);
                 false
             });
             if renames.len() == before {

@@ -318,14 +318,7 @@ impl Folder {
         if local.report(&from).is_none() && !local.guard.is_scanning() {
             cx.emit_now(Output::Rescan(vec![from.clone()]));
         }
-        let rename = Rename {
-            to: to.clone(),
-            dir,
-            cursor: None,
-            held: None,
-        };
-        local.renames.open.insert(from.clone(), rename);
-        local.renames.sources.insert(to.clone(), from.clone());
+        local.renames.insert(from.clone(), to.clone(), dir);
         local.renames.last_report_at = cx.now.boot;
         for end in [&from, &to] {
             for path in [within(&local.queue, end), within(local.moves.waiting(), end)].concat() {

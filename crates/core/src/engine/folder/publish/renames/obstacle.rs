@@ -28,6 +28,15 @@ pub(in crate::engine) fn locked<'g>(lock: &'g Grant, from: &RelPath, to: &RelPat
     })
 }
 
+fn not_synced(from: &RelPath, why: &str) -> String {
+    format!("the move from {from} is not synced: {why}")
+}
+
+/// Returns the reason to report for a move that overlaps a held one.
+pub(super) fn waits_for(from: &RelPath, held: &RelPath) -> String {
+    not_synced(from, &format!("it waits for the move of {held}"))
+}
+
 impl Folder {
     /// Returns what prevents a rename; `locks` are those of other devices.
     pub(super) fn obstacle(
@@ -45,11 +54,7 @@ impl Folder {
         if !merge.replica.may_write(to) {
             return Some(Obstacle::Role);
         }
-        let held = |why: String| {
-            Some(Obstacle::Held(format!(
-                "the move from {from} is not synced: {why}"
-            )))
-        };
+        let held = |why: String| Some(Obstacle::Held(not_synced(from, &why)));
         let in_the_way = locks
             .iter()
             .filter_map(|lock| Some((lock, locked(lock, from, to)?)));
@@ -73,7 +78,7 @@ impl Folder {
             rename.held.is_some() && *old != from && (overlaps(old) || overlaps(&rename.to))
         });
         match other {
-            Some((old, _)) => held(format!("it waits for the move of {old}")),
+            Some((old, _)) => Some(Obstacle::Held(waits_for(from, old))),
             None => in_the_way.map(|_| Obstacle::Lease),
         }
     }
