@@ -93,3 +93,25 @@ fn a_save_under_a_lock_beats_the_edit_in_a_rename_that_the_lock_held() {
         }
     });
 }
+
+#[test]
+fn a_file_that_enters_a_held_directory_is_not_deleted_elsewhere() {
+    for moves in [
+        "0 mv a/s t; 0 mv a/x t/x; 0 stop; 0 start",
+        "0 stop; 0 mv a/s t; 0 mv a/x t/x; 0 start",
+        "0 mv a/s t & 0 mv a/x t/x",
+    ] {
+        each_timing(|group| {
+            group.play("1 lock a/s/y").play(moves).has(1, "a/s/y=2 a/x=1");
+            group.play("1 unlock a/s/y").all_have("a/ t/x=1 t/y=2");
+        });
+    }
+}
+
+#[test]
+fn a_rename_is_recognized_if_a_file_in_the_directory_is_reported_missing_first() {
+    converges(
+        "1 offline; 1 write a/s/new 3; 0 mv a/s/y a/s/z & 0 mv-quiet a/s t; 1 online",
+        "a/x=1 t/new=3 t/z=2",
+    );
+}

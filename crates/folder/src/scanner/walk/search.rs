@@ -49,12 +49,51 @@ impl Walk<'_> {
         if self.held.is_empty() || self.arrivals.is_full || !self.scanner.root.volume().keeps_inodes {
             return Ok(());
         }
-        let moved = self.scanner.watch.may_have_moved(&self.held);
-        let rows = self.scanner.index.installed_at(&moved).into_iter().flatten();
-        let missing: BTreeSet<u64> = rows
-            .filter(|row| !row.is_set_aside())
-            .map(|row| row.fingerprint.ino)
-            .collect();
+        self.hold_moved_parents()?;
+        let missing = self.moved_inodes(&self.held).into_keys().collect();
+        self.scan_new_paths(&missing)?;
+        let targets = missing.iter().filter_map(|ino| self.arrivals.paths.get(ino));
+        self.arrivals.targets = targets.cloned().collect();
+        Ok(())
+    }
+
+    /// Adds the renamed directories above missing entries to the deletions, so that no part of a rename is reported alone.
+    fn hold_moved_parents(&mut self) -> Result<(), ScanError> {
+        let held: BTreeSet<&RelPath> = self.held.iter().collect();
+        let parents: BTreeSet<RelPath> = held.iter().filter_map(|path| path.parent()).collect();
+        let is_missing = |dir: &RelPath| !held.contains(dir) && self.scanner.is_gone(dir);
+        let missing = parents
+            .into_iter()
+            .flat_map(|dir| std::iter::successors(Some(dir), RelPath::parent).take_while(is_missing));
+        let missing: Vec<RelPath> = missing.collect();
+        if missing.is_empty() {
+            return Ok(());
+        }
+        let dirs = self.moved_inodes(&missing);
+        self.scan_new_paths(&dirs.keys().copied().collect())?;
+        for (ino, dir) in dirs {
+            if self.arrivals.paths.contains_key(&ino) {
+                self.hold_deletion(dir, true);
+            }
+        }
+        self.held.sort();
+        self.held.dedup();
+        Ok(())
+    }
+
+    /// Returns those of some missing paths whose entries may have been moved, by their recorded inodes.
+    fn moved_inodes(&self, missing: &[RelPath]) -> BTreeMap<u64, RelPath> {
+        let moved = self.scanner.watch.may_have_moved(missing);
+        let rows = self.scanner.index.installed_at(&moved).into_iter().zip(moved);
+        rows.filter_map(|(row, path)| {
+            let row = row.filter(|row| !row.is_set_aside())?;
+            Some((row.fingerprint.ino, path.clone()))
+        })
+        .collect()
+    }
+
+    /// Scans the paths at which these inodes are now.
+    fn scan_new_paths(&mut self, missing: &BTreeSet<u64>) -> Result<(), ScanError> {
         let mut wanted = missing.clone();
         for _ in 0..ROUNDS {
             let arrived = &self.arrivals.paths;
@@ -71,8 +110,6 @@ impl Walk<'_> {
             let gone = found.into_iter().filter(|(_, path)| self.scanner.is_gone(path));
             wanted = gone.map(|(ino, _)| ino).collect();
         }
-        let targets = missing.iter().filter_map(|ino| self.arrivals.paths.get(ino));
-        self.arrivals.targets = targets.cloned().collect();
         Ok(())
     }
 
