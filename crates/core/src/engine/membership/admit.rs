@@ -96,7 +96,13 @@ impl Joining {
             return;
         };
         if merge.replica.is_member(&from) {
-            cx.respond(id, Response::Accepted { events: Vec::new() });
+            // A removed device's ledger is out of date. Its word would make another removed device a member again.
+            let response = if self.is_removed(merge) {
+                Response::Refused(RefuseReason::Busy)
+            } else {
+                Response::Accepted { events: Vec::new() }
+            };
+            cx.respond(id, response);
             return;
         }
         let lets_in = |known| read_chain(group.id, known, events).is_some_and(|shown| shown.is_member(&from));
