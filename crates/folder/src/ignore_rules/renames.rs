@@ -134,6 +134,12 @@ impl Rules {
                 continue;
             };
             let earlier = self.moved.iter().find(|moved| moved.text == pattern.text);
+            // After `mv a t; mkdir a; mv t a/old`, the same rename would rewrite its own result again and again.
+            let is_result =
+                || anchor_of(&pattern.text).is_some_and(|anchor| anchor == *to || anchor.is_below(to));
+            if earlier.is_some() && to.is_below(from) && is_result() {
+                continue;
+            }
             let origin = earlier.map_or(&pattern.text, |moved| &moved.origin);
             for text in anchored.after_rename(from, to) {
                 let moved = MovedPattern::new(origin.clone(), text);
@@ -208,6 +214,17 @@ mod tests {
     fn unaffected_patterns_do_not_move() {
         let rules = rules(&[".env", "**/x", "/*/y", "/site/", "/other/z"]);
         assert_eq!(rules.after_rename(&path("site"), &path("shop")), []);
+    }
+
+    #[test]
+    fn a_move_below_the_old_path_adds_one_pattern() {
+        let before = rules(&["/a/x"]);
+        let after = before
+            .following(&before.after_rename(&path("a"), &path("a/old")))
+            .unwrap();
+        assert!(after.is_ignored(&path("a/old/x"), false));
+        assert_eq!(after.after_rename(&path("a"), &path("a/old")), []);
+        assert_eq!(after.after_rename(&path("a/old"), &path("a/old/old")).len(), 1);
     }
 
     #[test]
