@@ -328,6 +328,31 @@ fn a_rename_does_not_publish_an_ignored_file() {
 }
 
 #[test]
+fn a_pattern_follows_a_directory_that_leaves_an_ignored_one() {
+    for (first, moves) in [
+        ("junk/site", &["junk/site shop"][..]),
+        ("junk/site", &["junk/site junk/x", "junk/x shop"]),
+        ("site", &["site junk/site", "junk/site shop"]),
+    ] {
+        each_timing(|rig| {
+            let rules = device::rules(&["/junk/", &format!("/{first}/.env")]);
+            rig.0.ignore(LAPTOP, rules).unwrap();
+            rig.write(LAPTOP, &format!("{first}/.env=secret"));
+            rig.write(LAPTOP, &format!("{first}/page=p"));
+            for (from, to) in moves.iter().filter_map(|step| step.split_once(' ')) {
+                rig.rest();
+                rig.rename(LAPTOP, from, to);
+                rig.restart(LAPTOP);
+            }
+            rig.expect(
+                &[&ALL[..], &["shop/page=p"]].concat(),
+                &[&ALL[..], &["shop/.env=secret", "shop/page=p"]].concat(),
+            );
+        });
+    }
+}
+
+#[test]
 fn a_joiner_waits_for_the_group_rules_and_keeps_its_own_until_they_are_stored() {
     let mut plan = Plan::quiet(2);
     plan.devices[LAPTOP].join_ms = Some(30_000);

@@ -154,6 +154,7 @@ pub struct Scanner {
     /// Recently reported files with their fingerprints at that time; the index may not contain them yet.
     reported: BTreeMap<RelPath, Fingerprint>,
     reports_births: bool,
+    reports_ignored_anchors: bool,
 }
 
 impl std::fmt::Debug for Scanner {
@@ -204,6 +205,7 @@ impl Scanner {
             snapshots: Mutex::default(),
             reported: BTreeMap::new(),
             reports_births: false,
+            reports_ignored_anchors: false,
         })
     }
 
@@ -232,6 +234,16 @@ impl Scanner {
     pub fn with_birth_times(self) -> Self {
         Self {
             reports_births: true,
+            ..self
+        }
+    }
+
+    /// Makes full scans report the ignored directories in which patterns are anchored. The engine needs their inodes to
+    /// recognize them when they are moved out.
+    #[must_use]
+    pub fn with_ignored_anchors(self) -> Self {
+        Self {
+            reports_ignored_anchors: true,
             ..self
         }
     }
@@ -296,6 +308,9 @@ impl Scanner {
     ) -> Result<FullScan<'a>, ScanError> {
         let mut walk = Walk::new(self, FoundBy::Scan, stop, emit)?;
         self.watch.scan_begins();
+        if self.reports_ignored_anchors {
+            walk.ignored_anchors();
+        }
         walk.enter(None);
         Ok(FullScan(walk))
     }

@@ -254,6 +254,25 @@ impl<'a> Walk<'a> {
         }
     }
 
+    /// Reports the ignored directories in which patterns are anchored.
+    pub(super) fn ignored_anchors(&mut self) {
+        let scanner = self.scanner;
+        for path in scanner.rules.anchors() {
+            if self.is_below_ignored(path, true)
+                && let Ok(Some(stat)) = scanner.root.lstat(path)
+                && stat.is_dir()
+            {
+                let change = LocalChange {
+                    path: path.clone(),
+                    seen_at: self.seen_at,
+                    after: Some(observe(Node::Dir, stat.fingerprint(), None, scanner.habits())),
+                    found_by: self.found_by,
+                };
+                self.push(Found::Ready(change), 0);
+            }
+        }
+    }
+
     /// Reports the remaining changes, deletions last.
     pub(super) fn finish(mut self) -> Result<ScanReport, ScanError> {
         if self.stopped() {

@@ -34,17 +34,15 @@ impl Births {
         }
     }
 
-    /// Returns whether the directory with this inode is known to have been created after a time.
-    pub(super) fn is_after(&self, ino: u64, time_ns: i64) -> bool {
-        self.0
-            .get(&ino)
-            .is_some_and(|born| *born > time_ns.saturating_add(MARGIN_NS))
+    /// Returns whether the directory with this inode already existed at a time; `None` if unknown.
+    pub(super) fn existed_at(&self, ino: u64, time_ns: i64) -> Option<bool> {
+        Some(*self.0.get(&ino)? <= time_ns.saturating_add(MARGIN_NS))
     }
 
     /// Returns whether a directory that has the inode of the one recorded at `dir` is that directory; `None` if unknown.
     pub(super) fn is_same(&self, ino: u64, dir: &RelPath, store: Store<'_>) -> Option<bool> {
         self.0.get(&ino)?;
-        Some(!self.is_after(ino, last_change_ns(dir, store)?))
+        self.existed_at(ino, last_change_ns(dir, store)?)
     }
 }
 

@@ -13,6 +13,7 @@
 //! beginning.
 
 mod anchors;
+mod departures;
 mod group_rules;
 mod inferred;
 

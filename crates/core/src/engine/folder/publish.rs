@@ -279,7 +279,7 @@ impl Folder {
         }
         self.local.births.take_from(&mut changes);
         self.ignoring
-            .find_renamed_anchors(&changes, &self.local.births, cx);
+            .find_renamed_anchors(&mut changes, &self.local.births, cx);
         for change in changes {
             if self.local.check_local_only(&change) {
                 self.work.retry_given_up();

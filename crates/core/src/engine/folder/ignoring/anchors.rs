@@ -6,19 +6,18 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use std::time::Duration;
 
+use super::departures::{Departures, REAPPEARS_WITHIN, SWAPPED_WITHIN};
 use super::{Ignoring, inferred};
 use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, infallible};
 use crate::engine::context::Context;
-use crate::engine::folder::births::{Births, last_change_ns};
+use crate::engine::folder::births::Births;
 use crate::engine::folder::dir_inodes;
-use crate::engine::io::{FoundBy, LocalChange};
+use crate::engine::io::LocalChange;
 use crate::ids::ShortId;
 use crate::ignore::{IgnoreRules, MovedPattern};
 use crate::ledger::{DirMove, VerifiedEvent};
 use crate::rel_path::RelPath;
-use crate::time::BootInstant;
 use crate::tree::Installed;
 
 /// Setting: the patterns that followed a rename. CBOR: `[1, [[origin tstr, text tstr], …]]`.
@@ -28,11 +27,6 @@ const FORMAT: u64 = 1;
 const ANCHOR_INODES: &str = "anchor_inodes";
 /// The maximum number of moved patterns, and of renames that wait for the group's rules. The oldest give way.
 const MAX_MOVED: usize = 1000;
-/// How long the watcher may take to report a vanished directory under its new name. File systems reuse inode numbers, so this is
-/// short. A directory that the watcher missed is recognized by a full scan at any later time.
-const REAPPEARS_WITHIN: Duration = Duration::from_secs(10);
-/// The same if another directory took its place: the scanner reads all of that one first.
-const SWAPPED_WITHIN: Duration = Duration::from_secs(60);
 
 /// The state of anchored patterns.
 #[derive(Debug, Default)]
@@ -41,31 +35,9 @@ pub(in crate::engine) struct Anchors {
     /// The directories that patterns name, by their last known inodes. They are stored, because a directory that is ignored,
     /// excluded or deleted by the group has no row, and can still hold ignored files and be renamed while the daemon is stopped.
     inodes: BTreeMap<u64, RelPath>,
-    /// The inodes that have left such a path.
-    departed: BTreeMap<u64, Departure>,
+    departed: Departures,
     /// Renames that arrived before the content of the group's rules.
     pub(super) early: VecDeque<(RelPath, RelPath)>,
-}
-
-/// A directory that has left a path which a pattern names.
-#[derive(Debug)]
-struct Departure {
-    anchor: RelPath,
-    /// The time after which only a full scan's report counts.
-    until: BootInstant,
-    /// A time before which it was created, in nanoseconds since 1970.
-    existed_ns: i64,
-}
-
-impl Departure {
-    fn new(anchor: &RelPath, within: Duration, cx: &Context<'_>) -> Self {
-        let now_ns = || i64::try_from(cx.now.wall_ms.saturating_mul(1_000_000)).unwrap_or(i64::MAX);
-        Self {
-            anchor: anchor.clone(),
-            until: cx.now.boot.after(within),
-            existed_ns: last_change_ns(anchor, cx.store()).unwrap_or_else(now_ns),
-        }
-    }
 }
 
 impl Anchors {
@@ -74,7 +46,8 @@ impl Anchors {
         Self {
             moved: moved.unwrap_or_default(),
             inodes: dir_inodes::read(settings, ANCHOR_INODES).unwrap_or_default(),
-            ..Self::default()
+            departed: Departures::recover(settings),
+            early: VecDeque::new(),
         }
     }
 
@@ -84,6 +57,7 @@ impl Anchors {
             (!self.moved.is_empty()).then(|| encode(&self.moved)),
         );
         dir_inodes::write(&self.inodes, ANCHOR_INODES, cx);
+        self.departed.save(cx);
     }
 
     fn inode(&self, anchor: &RelPath) -> Option<u64> {
@@ -166,9 +140,10 @@ impl Ignoring {
     }
 
     /// Finds renames of the directories that patterns name among the scanner's reports, before any of these is published.
+    /// Removes the reports of ignored directories, which serve only this purpose.
     pub(in crate::engine::folder) fn find_renamed_anchors(
         &mut self,
-        changes: &[LocalChange],
+        changes: &mut Vec<LocalChange>,
         births: &Births,
         cx: &mut Context<'_>,
     ) {
@@ -191,25 +166,14 @@ impl Ignoring {
         for (from, to) in inferred::renames_of_removed(changes, cx.store()) {
             self.follow_rename(&from, &to, cx);
         }
-        for change in changes {
-            let departure = dir_inode(change).and_then(|ino| {
-                let departure = self.anchors.departed.remove(&ino);
-                departure.filter(|departure| !births.is_after(ino, departure.existed_ns))
-            });
-            let was_missed =
-                || change.found_by == FoundBy::Scan && cx.store().installed(&change.path).is_none();
-            if let Some(departure) =
-                departure.filter(|departure| cx.now.boot <= departure.until || was_missed())
-            {
-                self.follow_rename(&departure.anchor, &change.path, cx);
+        for change in changes.iter() {
+            let from =
+                dir_inode(change).and_then(|ino| self.anchors.departed.arrive(ino, change, births, cx));
+            if let Some(from) = from {
+                self.follow_rename(&from, &change.path, cx);
             }
         }
-        if self.anchors.departed.len() >= MAX_MOVED {
-            self.anchors
-                .departed
-                .retain(|_, departure| cx.now.boot <= departure.until);
-        }
-        for change in changes {
+        for change in changes.iter() {
             if self.rules.anchors().binary_search(&change.path).is_err() {
                 continue;
             }
@@ -220,12 +184,16 @@ impl Ignoring {
                 } else {
                     REAPPEARS_WITHIN
                 };
-                self.anchors
-                    .departed
-                    .insert(ino, Departure::new(&change.path, within, cx));
+                self.anchors.departed.insert(ino, &change.path, within, cx);
             }
             self.anchors.set_inode(&change.path, is, cx);
         }
+        let is_ignored_anchor = |change: &LocalChange| {
+            dir_inode(change).is_some()
+                && rules.anchors().binary_search(&change.path).is_ok()
+                && rules.is_ignored(&change.path, true)
+        };
+        changes.retain(|change| !is_ignored_anchor(change));
     }
 
     /// Remembers the inode of an anchor whose row no longer has it. An install may recreate a directory before its rename is
@@ -244,12 +212,9 @@ impl Ignoring {
         let (ino, now) = (old.fingerprint.ino, cx.now.boot);
         let departed = &mut self.anchors.departed;
         match new.filter(|new| !new.is_set_aside()) {
-            None if !departed.contains_key(&ino) => self.anchors.set_inode(path, Some(ino), cx),
-            Some(new)
-                if new.fingerprint.ino != ino
-                    && departed.get(&ino).is_none_or(|departure| departure.until < now) =>
-            {
-                departed.insert(ino, Departure::new(path, REAPPEARS_WITHIN, cx));
+            None if !departed.contains(ino) => self.anchors.set_inode(path, Some(ino), cx),
+            Some(new) if new.fingerprint.ino != ino && !departed.is_recent(ino, now) => {
+                departed.insert(ino, path, REAPPEARS_WITHIN, cx);
             }
             None | Some(_) => {}
         }
