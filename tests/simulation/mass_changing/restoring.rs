@@ -1,9 +1,11 @@
 //! A restore is the inverse of exactly the mass change, whoever answers and whenever.
 
 use p2p_sync_core::engine::{
-    Command, CommandId, FetchFailure, Input, InstallOutcome, RestoreFailure, RestoreOutcome, RestoreReport,
+    Command, CommandId, FetchFailure, FoundBy, Input, InstallOutcome, RestoreFailure, RestoreOutcome,
+    RestoreReport,
 };
 use p2p_sync_core::ledger::{EventKind, Item};
+use p2p_sync_core::tree::Node;
 
 use super::{Found, LONG_MS, answer, asked, files, gone, group, path, there};
 use crate::test_group::{File, TestGroup};
@@ -120,6 +122,50 @@ fn small_directories_deleted_in_the_same_operation_come_back() {
     assert_eq!(counts(&peers), [184; 3]);
     answer(&mut peers, 0, true);
     assert_everywhere(&peers, &deleted);
+}
+
+#[test]
+fn deletions_before_a_pause_stay_deleted_unless_files_were_written_with_them() {
+    for (written, count) in [(Vec::new(), 150), (files("encrypted", 30, 3), 180)] {
+        let photos = files("photos", 150, 1);
+        let mut peers = group(&[files("old", 30, 2), photos.clone()].concat());
+        change(&mut peers, &[written, gone("old", 30)].concat());
+        peers.pass(15_000);
+        change(&mut peers, &gone("photos", 150));
+        assert_eq!(counts(&peers), [count; 3]);
+        answer(&mut peers, 1, true);
+        assert_everywhere(&peers, &photos);
+        assert_eq!(there(&peers, 0, "old/") as u64, count - 150);
+    }
+}
+
+#[test]
+fn the_log_of_a_database_that_was_not_deleted_is_not_restored() {
+    let mut peers = group(
+        &[
+            files("photos", 150, 1),
+            one("db-wal", 1),
+            one("travel-journal", 2),
+        ]
+        .concat(),
+    );
+    let mut database = File {
+        ino: 7_000,
+        content: 3,
+    }
+    .observed();
+    if let Node::File { size, .. } = &mut database.entry.node {
+        *size = 4_096;
+    }
+    peers.found(0, vec![(path("db"), Some(database))], FoundBy::Watcher);
+    peers.pass(60_000);
+    let logs = vec![(path("db-wal"), None), (path("travel-journal"), None)];
+    change(&mut peers, &[logs, gone("photos", 150)].concat());
+    answer(&mut peers, 1, true);
+    assert_everywhere(
+        &peers,
+        &[vec![(path("db-wal"), None)], one("travel-journal", 2)].concat(),
+    );
 }
 
 #[test]

@@ -366,7 +366,8 @@ impl Burst {
             return false;
         }
         let copied = self.find_copies();
-        self.selected = select(&self.changes, &copied, limit, store);
+        let writes = self.written.values().map(|written| written.hlc).collect();
+        self.selected = select(&self.changes, &copied, &writes, limit, store);
         let selected = || self.selected.iter().filter_map(|path| self.changes.get(path));
         self.last_selected = selected().map(|change| (change.hlc, change.first.seq)).max();
         self.lost = selected()

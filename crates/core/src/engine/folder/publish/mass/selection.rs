@@ -7,12 +7,15 @@ use super::change::{Change, Kind};
 use super::generated::Generated;
 use crate::engine::context::Store;
 use crate::engine::context::path_map::first_below;
+use crate::file_set::sqlite::{Sidecar, is_database_size};
 use crate::fold::Version;
 use crate::rel_path::RelPath;
 use crate::time::Hlc;
 
 /// A change at most this long before or after a bulk operation may be part of it.
 const ADJACENT_MS: u64 = 2_000;
+/// Deletions that are further apart than this are separate operations.
+const PAUSE_MS: u64 = 10_000;
 
 /// A directory; `None` is the top of the folder.
 type Dir = Option<RelPath>;
@@ -26,10 +29,12 @@ struct Swept<'c> {
     untouched: usize,
 }
 
-/// Returns the paths of the changes that form a mass change. `copied` are paths whose former content exists elsewhere.
+/// Returns the paths of the changes that form a mass change. `copied` are paths whose former content exists elsewhere, and
+/// `writes` are the times at which files were written.
 pub(super) fn select(
     changes: &BTreeMap<RelPath, Change>,
     copied: &BTreeSet<RelPath>,
+    writes: &BTreeSet<Hlc>,
     limit: usize,
     store: Store<'_>,
 ) -> BTreeSet<RelPath> {
@@ -62,6 +67,9 @@ pub(super) fn select(
             .filter(|(_, change)| events.contains(&change.hlc))
             .map(|(path, _)| (*path).clone()),
     );
+    for (path, _) in earlier_deletions(deletions().copied().collect(), writes, limit) {
+        selected.remove(path);
+    }
     // A deleted directory comes back whole, with its generated files and empty subdirectories.
     let is_deleted = |path: &RelPath| {
         changes
@@ -83,7 +91,42 @@ pub(super) fn select(
         );
         selected.extend(deleted_dirs);
     }
+    // Older releases publish SQLite's logs. Restored without its database, a log would be applied to a later state.
+    let is_stale_log = |path: &&RelPath| {
+        Sidecar::by_name(path).is_some_and(|(_, database)| {
+            let mut versions = store.versions_of(&database).into_values();
+            !selected.contains(&database)
+                && versions.any(|version| version.node().is_some_and(|node| is_database_size(node.size())))
+        })
+    };
+    let stale: BTreeSet<RelPath> = selected.iter().filter(is_stale_log).cloned().collect();
+    selected.retain(|path| !stale.contains(path));
     selected
+}
+
+/// Returns the few deletions that a pause separates from a later mass deletion. There are none if files were written along
+/// with them: a program that encrypts files to new names pauses at each large one.
+fn earlier_deletions<'c>(
+    mut deletions: Vec<Changed<'c>>,
+    writes: &BTreeSet<Hlc>,
+    limit: usize,
+) -> Vec<Changed<'c>> {
+    deletions.sort_by_key(|(_, change)| change.hlc);
+    let runs = deletions.chunk_by(|(_, a), (_, b)| elapsed_ms(a.hlc, b.hlc) <= PAUSE_MS);
+    let earlier = runs.take_while(|run| run.len() <= limit).flatten();
+    let mut earlier: Vec<Changed<'c>> = earlier.copied().collect();
+    let is_all = earlier.len() == deletions.len();
+    if is_all || earlier.len() > limit || earlier.iter().any(|(_, change)| is_near(writes, change.hlc)) {
+        earlier.clear();
+    }
+    earlier
+}
+
+/// Returns whether one of these times is adjacent to another.
+fn is_near(times: &BTreeSet<Hlc>, hlc: Hlc) -> bool {
+    let before = times.range(..=hlc).next_back().map(|time| elapsed_ms(*time, hlc));
+    let after = times.range(hlc..).next().map(|time| elapsed_ms(hlc, *time));
+    before.into_iter().chain(after).any(|gap| gap <= ADJACENT_MS)
 }
 
 /// Returns the swept directories, children before parents; none unless one of them has more changes than the limit.
@@ -172,17 +215,7 @@ fn select_kind<'c>(
         }
     }
     let times: BTreeSet<Hlc> = selected.values().map(|change| change.hlc).collect();
-    let is_adjacent = |(_, change): &Changed<'_>| {
-        let before = times
-            .range(..=change.hlc)
-            .next_back()
-            .map(|time| elapsed_ms(*time, change.hlc));
-        let after = times
-            .range(change.hlc..)
-            .next()
-            .map(|time| elapsed_ms(change.hlc, *time));
-        before.into_iter().chain(after).any(|gap| gap <= ADJACENT_MS)
-    };
+    let is_adjacent = |(_, change): &Changed<'_>| is_near(&times, change.hlc);
     for swept in swept {
         let mut changes = remaining(swept, &selected);
         changes.retain(is_adjacent);
