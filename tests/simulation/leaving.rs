@@ -97,6 +97,25 @@ fn who_left_may_join_again_with_a_ticket() {
 }
 
 #[test]
+fn a_device_that_joins_again_brings_back_no_resolved_conflict() {
+    let mut peers = left();
+    peers.report(0, &[(path("a"), file(2))]);
+    peers.pass(10_000);
+    let (resolved, edited) = (
+        path("a (conflict ben, 1 Jan 10.00)"),
+        path("a (conflict ben, 2 Jan 10.00)"),
+    );
+    let ticket = peers.invite(0, Role::Editor);
+    peers.devices[1].next_scan = vec![(resolved, file(1)), (edited.clone(), file(3))];
+    peers.command(1, Command::Join { ticket });
+    peers.pass(20_000);
+    for device in &peers.devices {
+        let paths: Vec<_> = device.store.durable().installed.keys().collect();
+        assert_eq!(paths, [&path("a"), &edited]);
+    }
+}
+
+#[test]
 fn who_leaves_misses_no_events_of_the_old_group() {
     let mut peers = TestGroup::pair();
     let made = peers.devices[1].engine.own_log_size();

@@ -126,6 +126,15 @@ pub fn names_up_to(path: &RelPath, dot: Dot, name: &RelPath) -> Vec<RelPath> {
     names
 }
 
+/// Returns the path whose conflict copy has this name; `None` if it is no such name.
+pub(crate) fn origin_by_name(copy: &RelPath) -> Option<RelPath> {
+    const MARK: &[u8] = b" (conflict ";
+    let name = copy.file_name();
+    let (stem, rest) = name.split_at(name.windows(MARK.len()).rposition(|part| part == MARK)?);
+    let extension = &rest[rest.iter().rposition(|byte| *byte == b')')? + 1..];
+    copy.with_file_name(&[stem, extension].concat()).ok()
+}
+
 /// Returns the part of a copy's name after the version.
 fn suffix_of(dot: Dot, name: &RelPath) -> Option<&str> {
     let name = name.file_name();
@@ -216,6 +225,10 @@ mod tests {
         ];
         for (from, to) in cases {
             assert_eq!(first(&path(from)), path(to));
+        }
+        for (from, to) in &cases[..2] {
+            assert_eq!(origin_by_name(&path(to)), Some(path(from)));
+            assert_eq!(origin_by_name(&path(from)), None);
         }
         let long = path(&"a".repeat(230));
         assert_eq!(first(&long), copy_name(&long, DOT, None));

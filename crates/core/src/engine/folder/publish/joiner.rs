@@ -6,6 +6,7 @@ use crate::engine::folder::{Folder, Phase};
 use crate::engine::io::{JoinCounts, Observed};
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;
+use crate::fold::names::origin_by_name;
 use crate::rel_path::RelPath;
 use crate::tree::Installed;
 
@@ -70,7 +71,14 @@ impl Folder {
             Some(want) => (want.dots.clone(), want.copy_of.clone()),
             None => (cx.store().versions_with(&path, &after.entry.node), None),
         };
-        if same.is_some() || !dots.is_empty() {
+        // A conflict that was resolved or moved while this device was no member.
+        let is_old_conflict_copy = || {
+            let origin = origin_by_name(&path).filter(|_| joining && want.is_none());
+            after.entry.node.size() > 0
+                && origin
+                    .is_some_and(|origin| !cx.store().versions_with(&origin, &after.entry.node).is_empty())
+        };
+        if same.is_some() || !dots.is_empty() || is_old_conflict_copy() {
             if !after.entry.node.is_dir() {
                 let counts = &mut self.local.counts;
                 let count = if same.is_some() {
