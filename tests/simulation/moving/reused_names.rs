@@ -9,7 +9,38 @@ fn follows(setup: &str, moves: &str, work: &str, tree: &str) {
         tree,
     );
     converges(&format!("{setup}; rest; 2 stop; {moves}; {work}; 2 start"), tree);
-    converges(&format!("{setup}; rest; 2 stop; {work}; {moves}; 2 start"), tree);
+    each_timing(|group| {
+        group.play(&format!("{setup}; rest; 2 stop; {work}; {moves}"));
+        // The moves arrive before the first scan has reported anything.
+        group.0.plan.report_delay_max_ms = 4_000;
+        group.play("2 start").all_have(tree);
+    });
+}
+
+#[test]
+fn late_work_follows_although_it_takes_several_events_to_publish() {
+    let backlog: Vec<String> = (0..520).map(|number| format!("2 write 0/{number} 0")).collect();
+    each_timing(|group| {
+        group.play("2 stop; 2 write a/new 3; 1 mv a b; 1 write a/other 4");
+        group.0.plan.commit_max_ms = 500;
+        group.play(&backlog.join(" & ")).play("2 start");
+        let tree = group.tree(0);
+        assert!(
+            tree.ends_with(" a/other=4 b/new=3 b/s/y=2 b/x=1"),
+            "{:?}",
+            tree.split_once(" a/")
+        );
+    });
+}
+
+#[test]
+fn a_new_file_follows_a_subdirectory_whose_parent_is_renamed_back() {
+    follows(
+        "",
+        "0 mv a b; 0 mv b/s b/t & 0 mv b a",
+        "2 write a/s/new 3",
+        "a/t/new=3 a/t/y=2 a/x=1",
+    );
 }
 
 #[test]

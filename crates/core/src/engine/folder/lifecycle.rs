@@ -26,6 +26,7 @@ impl Folder {
         if paused {
             return false;
         }
+        self.local.find_late_changes();
         // Results of the scan were not compared while the folder was paused.
         if self.phase == (Phase::Scanning { joining: true }) {
             self.ask_scan(cx);
@@ -89,6 +90,7 @@ impl Folder {
             self.forget_joiners_dates(&merge.replica, store);
         }
         self.phase = Phase::Running;
+        self.local.find_late_changes();
         joining && self.local.held.len() <= MAX_UNASKED_IMPORTS
     }
 

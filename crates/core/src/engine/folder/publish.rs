@@ -88,6 +88,8 @@ pub(in crate::engine) struct Local {
     /// New files that a program is still writing.
     pub(in crate::engine) unfinished: BTreeSet<RelPath>,
     pub(in crate::engine) followers: Followers,
+    /// Whether the queue has changes in moved directories that were made while the daemon was stopped or paused.
+    has_late_changes: bool,
 }
 
 #[derive(Debug, Clone)]

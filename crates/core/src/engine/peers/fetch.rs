@@ -21,7 +21,7 @@ impl Peers {
         if folder.paused || folder.halted || folder.phase == Phase::Removed {
             folder.work.fetching.cancel_all();
         }
-        if folder.phase != Phase::Running || folder.rests() {
+        if folder.phase != Phase::Running || folder.rests() || folder.waits_for_late_changes() {
             return;
         }
         folder.work.unblock();

@@ -81,6 +81,11 @@ impl Local {
             .or_else(|| self.followers.blocked.get(path))
     }
 
+    /// Notes whether a start or the end of a pause has left changes to publish in directories that were moved.
+    pub(in crate::engine::folder) fn find_late_changes(&mut self) {
+        self.has_late_changes = self.queue.keys().any(|path| self.dir_moves.covers(path));
+    }
+
     /// Returns whether anything was moved since the last call.
     pub(in crate::engine) fn take_has_moved(&mut self) -> bool {
         std::mem::take(&mut self.followers.has_moved)
@@ -88,6 +93,13 @@ impl Local {
 }
 
 impl Folder {
+    /// Returns whether installs wait for late changes to be published. Once a move is applied to the disk, nothing shows that
+    /// these were made before it.
+    pub(in crate::engine) fn waits_for_late_changes(&mut self) -> bool {
+        self.local.has_late_changes = self.local.has_late_changes && self.has_publishable();
+        self.local.has_late_changes
+    }
+
     /// Notes that an install had to create a directory again that was recorded as present: its user removed it, and no scan can
     /// find that any more.
     pub(in crate::engine::folder) fn note_remade(
