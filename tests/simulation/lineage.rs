@@ -74,8 +74,10 @@ fn has_raced(script: &str) -> Vec<bool> {
     let views = world
         .devices
         .iter()
-        .map(|device| device.store.durable() as &dyn StateView);
-    views.map(|view| (&dir, view).raced_with_table(BRANCH)).collect()
+        .map(|device| (device.store.durable() as &dyn StateView, device.id));
+    views
+        .map(|(view, id)| (&dir, view, id).raced_with_table(BRANCH))
+        .collect()
 }
 
 #[test]
@@ -95,7 +97,11 @@ fn a_deleted_rescue_ref_is_remembered_after_a_rename() {
         "0 write r/.git/HEAD 0 & 0 write r/.git/refs/k 1 & 0 write r/.git/refs/x 2; 0 rm r/.git/refs/x; 0 mv r q",
     );
     let dir = GitDir::containing(&path("q/.git/HEAD"), |_| false).unwrap();
-    let history = (&dir, world.devices[1].store.durable() as &dyn StateView);
+    let history = (
+        &dir,
+        world.devices[1].store.durable() as &dyn StateView,
+        world.devices[1].id,
+    );
     assert!(history.existed("refs/x") && !history.existed("refs/y"));
 }
 
@@ -115,7 +121,18 @@ fn a_ref_that_is_published_after_the_table_arrived_has_raced_with_it() {
             world.play(script).unwrap();
         }
         let dir = GitDir::containing(&path("q/.git/HEAD"), |_| false).unwrap();
-        let history = (&dir, world.devices[0].store.durable() as &dyn StateView);
+        let history = (
+            &dir,
+            world.devices[0].store.durable() as &dyn StateView,
+            world.devices[0].id,
+        );
         assert!(history.raced_with_table(BRANCH), "{first}");
     }
+}
+
+#[test]
+fn a_ref_that_comes_back_with_its_repository_has_raced_with_the_table() {
+    let script =
+        format!("0 rm r/.git/{BRANCH}; 1 write r/.git/packed-refs 2; 0 write r/.git/{BRANCH} 1; 1 mv r q");
+    assert_eq!(has_raced(&script), [true; 3]);
 }

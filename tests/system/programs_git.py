@@ -50,6 +50,7 @@ CASES = [
     Case("detached", "git checkout -q --detach; commit", "git checkout -q --detach; commit", 1),
     Case("stash", "stash; stash", "stash", 1, check='[ "$(git stash list | wc -l)" = 3 ]'),
     Case("nested", "git checkout -qb x; commit; git checkout -q main", "git checkout -qb x/y; commit", 1),
+    Case("nested-packed", "git branch x; git gc -q", "git checkout -qb x/y; commit; git gc -q", 1),
     Case("sha256", "commit; git repack -qad --write-midx", "commit; git gc -q", 1, "init --object-format=sha256; commit"),
 ]
 
@@ -130,6 +131,27 @@ def work_on_disconnected_devices_keeps_every_commit(group: Group) -> None:
     work_apart(group, cases)
     for number in range(3):
         group.wait_for_status(number, "refs/heads/main-conflict-")
+
+
+def work_just_before_a_start_keeps_every_commit(group: Group) -> None:
+    cases = both_orders(
+        Case("bare", "push", "push; git gc -q", 1, "init --bare; push; git gc -q"),
+        Case("branch", "git checkout -qb x; commit", "git checkout -qb x; commit; git gc -q", 1),
+    )
+    for case in cases:
+        shell(group, group.paths(case.name)[0], case.setup)
+    group.settle()
+    group.devices[1].stop()
+    for case in cases:
+        shell(group, group.paths(case.name)[0], case.one, "desk")
+    wait_until_published(group.devices[0])
+    # Reading this file first lets the other device's events arrive before the repositories are published.
+    (Path(group.devices[1].folder) / "0-large").write_bytes(bytes(64 << 20))
+    for case in cases:
+        shell(group, group.paths(case.name)[1], case.other, "laptop")
+    group.settle()
+    for case in cases:
+        verify(group, case.name, case.rescued)
 
 
 def a_dropped_commit_is_not_staged_again(group: Group) -> None:
@@ -262,6 +284,7 @@ TESTS = [
     a_commit_under_a_lock_is_rescued,
     a_commit_brings_its_deleted_repository_back,
     a_dropped_commit_is_not_staged_again,
+    work_just_before_a_start_keeps_every_commit,
     a_commit_follows_the_rename_of_its_repository,
     a_clone_at_the_old_path_is_not_mixed_with_the_moved_repository,
     a_move_and_clone_that_are_found_at_the_start_leave_two_sound_repositories,

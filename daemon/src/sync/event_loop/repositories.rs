@@ -187,9 +187,11 @@ impl EventLoop {
             // A repair of a send-only folder would apply what other devices did.
             let may_write = self.engine.mode() != p2p_sync_core::engine::FolderMode::SendOnly
                 && dir.file("HEAD").is_some_and(|head| self.engine.may_write(&head));
+            let me = self.engine.device();
             state.running = Some(spawn_blocking(move || {
                 let result = history.check_repository(
                     &dir,
+                    me,
                     if may_write { check.depth } else { Depth::Report },
                     &locks,
                 );

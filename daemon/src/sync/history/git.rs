@@ -17,7 +17,7 @@ use p2p_sync_core::engine::{InstallAction, InstallJob, StateView};
 use p2p_sync_core::file_set::Role;
 use p2p_sync_core::file_set::git::repair::{INDEX, RepairError, Repository};
 use p2p_sync_core::file_set::git::{GitDir, role_of};
-use p2p_sync_core::ids::ContentHash;
+use p2p_sync_core::ids::{ContentHash, DeviceId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Node};
 use p2p_sync_folder::clock;
@@ -125,6 +125,7 @@ impl History {
     pub(crate) fn check_repository(
         self: &Arc<Self>,
         dir: &GitDir,
+        me: DeviceId,
         depth: Depth,
         locks: &UserLocks,
     ) -> Result<Vec<String>, CheckError> {
@@ -166,6 +167,7 @@ impl History {
             let check = Check {
                 history: self,
                 dir,
+                me,
                 survey: &survey,
                 repository: &repository,
                 store,
@@ -208,6 +210,7 @@ impl History {
 struct Check<'a> {
     history: &'a History,
     dir: &'a GitDir,
+    me: DeviceId,
     survey: &'a Survey,
     repository: &'a Repository,
     store: ObjectStore<'a>,
@@ -236,7 +239,7 @@ impl Check<'_> {
         let writes = self.history.read(|view| {
             Ok(self
                 .repository
-                .repair(&self.store, &(self.dir, view as &dyn StateView)))
+                .repair(&self.store, &(self.dir, view as &dyn StateView, self.me)))
         })??;
         self.apply(&writes, self.survey.copies.iter().map(|(_, row)| row))?;
         objects

@@ -11,7 +11,7 @@ use crate::engine::lineage::{former_versions, original};
 use crate::file_set::git::GitDir;
 use crate::file_set::git::repair::{FileHistory, INDEX, PACKED_REFS};
 use crate::fold::Version;
-use crate::ids::{ContentHash, Dot};
+use crate::ids::{ContentHash, DeviceId, Dot};
 use crate::rel_path::{OWN_DIR, RelPath};
 
 /// The number of events searched for proof that one version knew another. Without proof they count as concurrent, which at worst
@@ -21,16 +21,19 @@ const MAX_SEARCHED: usize = 4096;
 const MAX_CANDIDATES: usize = 16;
 /// A running daemon publishes a write within this time. A longer delay at worst keeps a ref too many.
 const PUBLISH_DELAY_MS: u64 = 10_000;
+/// A received file is installed within this time. A later change time may be that of a new mode, as under a lock.
+const INSTALL_DELAY_MS: u64 = 600_000;
 
-impl FileHistory for (&GitDir, &dyn StateView) {
+/// The history of a git directory as a device knows it.
+impl FileHistory for (&GitDir, &dyn StateView, DeviceId) {
     fn existed(&self, name: &str) -> bool {
-        let (dir, view) = *self;
+        let (dir, view, _) = *self;
         dir.file(name)
             .is_some_and(|path| view.has_history(&path) || !former_versions(view, &path).is_empty())
     }
 
     fn beside_index(&self, index: ContentHash, name: &str) -> Option<ContentHash> {
-        let (dir, view) = *self;
+        let (dir, view, _) = *self;
         let content = |version: &Version| version.node()?.content();
         let path = dir.file(INDEX)?;
         let indexes = view.versions_of(&path);
@@ -71,11 +74,15 @@ impl FileHistory for (&GitDir, &dyn StateView) {
     }
 
     fn raced_with_table(&self, name: &str) -> bool {
-        let (dir, view) = *self;
-        let (Some(loose), Some(table_path)) = (dir.file(name), dir.file(PACKED_REFS)) else {
+        let (dir, view, me) = *self;
+        let (Some(loose_path), Some(table_path)) = (dir.file(name), dir.file(PACKED_REFS)) else {
             return false;
         };
-        let loose = writes(view, &loose);
+        let loose = writes(view, &loose_path);
+        let had_not = |later: &Version, (path, earlier): (&RelPath, &Version)| {
+            !knew_when_writing(view, later, earlier)
+                || (later.dot.device == me.short() && was_installed_after(view, (path, earlier), later))
+        };
         let is_file = |dot: &Dot| {
             loose
                 .iter()
@@ -107,12 +114,21 @@ impl FileHistory for (&GitDir, &dyn StateView) {
                         && !other.base.contains(&version.dot)
                 })
             };
+            // A ref that comes back with its deleted repository is as old as the version that it repeats.
+            let is_restored = |version: &&Version| {
+                let earlier = loose.iter().filter(|other| other.order() < version.order());
+                let last = earlier.clone().rfind(|other| other.entry.is_some());
+                let mut deletions = earlier.rev().take_while(|other| other.entry.is_none());
+                last.is_some_and(|last| last.node() == version.node())
+                    && deletions.any(|deletion| deletion.dot.device != table.dot.device)
+            };
             before
                 .values()
-                .any(|version| !knew_when_writing(view, table, version))
+                .any(|version| had_not(table, (&loose_path, version)))
                 || after
                     .values()
-                    .any(|version| !knew_when_writing(view, version, table))
+                    .any(|version| had_not(version, (&table_path, table)))
+                || after.values().any(is_restored)
                 || before.values().chain(after.values()).any(has_forked)
         })
     }
@@ -142,6 +158,18 @@ fn knew_when_writing(view: &dyn StateView, later: &Version, earlier: &Version) -
     let written_ms = later.entry.as_ref().map_or(0, |entry| entry.mtime_ns / 1_000_000);
     let until_ms = u64::try_from(written_ms).unwrap_or_default() + PUBLISH_DELAY_MS;
     knew_by(view, later, earlier, until_ms)
+}
+
+/// Returns whether another device's version reached this disk only after this device wrote `own`. The ledger cannot show that.
+fn was_installed_after(view: &dyn StateView, (path, other): (&RelPath, &Version), own: &Version) -> bool {
+    let row = view.installed(path).filter(|row| row.dots.contains(&other.dot));
+    row.zip(own.entry.as_ref()).is_some_and(|(row, own_entry)| {
+        let installed_ns = row.fingerprint.ctime_ns;
+        other.dot.device != own.dot.device
+            && installed_ns > own_entry.mtime_ns
+            && u64::try_from(installed_ns / 1_000_000)
+                .is_ok_and(|ms| ms <= own.hlc.wall_ms() + INSTALL_DELAY_MS)
+    })
 }
 
 /// Returns whether an event up to `later` and up to a time shows that its author had received `earlier`.

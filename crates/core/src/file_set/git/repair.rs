@@ -92,6 +92,8 @@ struct Repair<'a> {
     history: &'a dyn FileHistory,
     /// The resulting id of each ref that is not symbolic.
     values: BTreeMap<&'a str, &'a str>,
+    /// Those of them that are files.
+    loose: BTreeSet<&'a str>,
     /// Refs that were fast-forwarded or had a version rescued.
     changed: BTreeSet<&'a str>,
     writes: Vec<(String, Vec<u8>)>,
@@ -111,6 +113,7 @@ impl Repository {
             objects,
             history,
             values: BTreeMap::new(),
+            loose: BTreeSet::new(),
             changed: BTreeSet::new(),
             writes: Vec::new(),
         };
@@ -339,6 +342,7 @@ impl<'a> Repair<'a> {
         let Some(current) = versions.current.as_deref().and_then(object_id) else {
             return self.rescue(name, &losers);
         };
+        self.loose.insert(name);
         let value = self.settle(name, current, &losers)?;
         if value != current {
             self.writes
@@ -367,8 +371,29 @@ impl<'a> Repair<'a> {
             }
             merged.insert(name, ids[0]);
         }
+        self.separate_nested(&mut merged)?;
         if tables.first().is_some_and(|current| *current != merged) {
             self.writes.push((PACKED_REFS.to_owned(), write_table(&merged)));
+        }
+        Ok(())
+    }
+
+    /// Rescues the packed refs that cannot exist beside another ref, as `a` cannot beside `a/b`.
+    fn separate_nested(&mut self, table: &mut BTreeMap<&'a str, &'a str>) -> Result<(), RepairError> {
+        let parents = |name: &'a str| name.match_indices('/').map(move |(at, _)| &name[..at]);
+        for (name, id) in table.clone() {
+            if let Some(loose) = parents(name).find(|parent| self.loose.contains(parent)) {
+                table.remove(name);
+                self.values.remove(name);
+                self.rescue(loose, &[id])?;
+            }
+        }
+        let directories: BTreeSet<&str> = self.values.keys().copied().flat_map(parents).collect();
+        for name in directories {
+            if let Some(id) = table.remove(name) {
+                self.values.remove(name);
+                self.rescue(name, &[id])?;
+            }
         }
         Ok(())
     }

@@ -119,3 +119,20 @@ fn a_malformed_version_is_left_to_the_user() {
         );
     }
 }
+
+#[test]
+fn a_packed_branch_does_not_stay_above_or_below_another() {
+    let (outer, inner) = ("refs/heads/x", "refs/heads/x/y");
+    let packed = |name: &str, commit| (PACKED_REFS, format!("{} {name}\n", id(commit)));
+    for (files, stays, rescued) in [
+        ([packed(outer, 2), packed(inner, 3)], inner, 2),
+        ([packed(outer, 2), (inner, id(3))], inner, 2),
+        ([(outer, id(2)), packed(inner, 3)], outer, 3),
+    ] {
+        let after = repaired(repository(files));
+        let rescue = format!("{outer}-conflict-{}", &id(rescued)[..8]);
+        let names: BTreeSet<&str> = after.refs().map(|(name, _)| name).collect();
+        assert_eq!(names, [stays, &rescue].into());
+        assert_eq!(after.repair(&Tree, &after), Ok(Vec::new()));
+    }
+}
