@@ -68,6 +68,15 @@ fn new_files_with_the_old_names_are_neither_undone_nor_taken_for_the_rewritten_o
 }
 
 #[test]
+fn a_rename_does_not_get_a_held_rewrite_installed() {
+    let mut peers = group_with_dir();
+    peers.witness(0, &files("d", 150, 2));
+    peers.pass(5_000);
+    move_and_reuse(&mut peers, &Vec::new());
+    assert_eq!((there(&peers, 1, "d/"), there(&peers, 1, "e/")), (150, 0));
+}
+
+#[test]
 fn a_confirmation_releases_both_directories() {
     let mut peers = group_with_dir();
     change(&mut peers, &files("d", 150, 2));

@@ -129,13 +129,19 @@ fn deletions_before_a_pause_stay_deleted_unless_files_were_written_with_them() {
     for (written, count) in [(Vec::new(), 150), (files("encrypted", 30, 3), 180)] {
         let photos = files("photos", 150, 1);
         let mut peers = group(&[files("old", 30, 2), photos.clone()].concat());
-        change(&mut peers, &[written, gone("old", 30)].concat());
+        peers.report_dirs_as(0, &[path("old")], 7_000);
+        peers.pass(5_000);
+        change(
+            &mut peers,
+            &[written, gone("old", 30), vec![(path("old"), None)]].concat(),
+        );
         peers.pass(15_000);
         change(&mut peers, &gone("photos", 150));
         assert_eq!(counts(&peers), [count; 3]);
         answer(&mut peers, 1, true);
         assert_everywhere(&peers, &photos);
         assert_eq!(there(&peers, 0, "old/") as u64, count - 150);
+        assert_eq!(peers.devices[0].folder.0.contains_key(&path("old")), count > 150);
     }
 }
 
@@ -286,6 +292,38 @@ fn later_and_offline_edits_remain_the_current_file() {
     reconnect(&mut peers, 2);
     assert_everywhere(&peers, &[offline, later].concat());
     assert_eq!((counts(&peers), there(&peers, 2, "d")), ([0; 3], 152));
+}
+
+#[test]
+fn an_edit_that_lost_to_a_rewrite_becomes_the_file() {
+    let mut peers = group(&files("d", 150, 1));
+    peers.disconnect(0, 2);
+    peers.disconnect(1, 2);
+    let offline = one("d/f00149", 1);
+    peers.witness(2, &offline);
+    peers.pass(5_000);
+    change(&mut peers, &files("d", 150, 2));
+    reconnect(&mut peers, 2);
+    answer(&mut peers, 1, true);
+    assert_everywhere(&peers, &[files("d", 149, 1), offline].concat());
+    assert_eq!(there(&peers, 0, "d"), 150);
+}
+
+#[test]
+fn a_second_pass_is_undone_with_the_first_but_a_later_save_is_kept() {
+    let mut peers = group(&files("d", 150, 1));
+    for content in [2, 3] {
+        change(&mut peers, &files("d", 150, content));
+    }
+    peers.pass(60_000);
+    let saved = one("d/f00149", 1);
+    change(&mut peers, &saved);
+    peers.restart(1);
+    reconnect(&mut peers, 1);
+    assert_eq!(preview(&peers, 1), preview(&peers, 0));
+    answer(&mut peers, 1, true);
+    assert_everywhere(&peers, &[files("d", 149, 1), saved].concat());
+    assert_eq!(there(&peers, 2, "d"), 151);
 }
 
 #[test]

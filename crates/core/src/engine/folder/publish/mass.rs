@@ -206,26 +206,30 @@ impl MassChanges {
         }
     }
 
-    fn effect(&self, change: &Change, path: &RelPath, store: Store<'_>) -> Effect {
-        let is_mass = |dot: Dot| {
-            let other = self
-                .trackers
-                .get(&dot.device)
-                .and_then(|tracker| tracker.change(path));
-            other.is_some_and(|other| other.first == dot)
-        };
-        change.effect(path, is_mass, store)
+    /// Returns whether a version of a path is part of an unanswered mass change.
+    fn is_mass(&self, path: &RelPath, dot: Dot) -> bool {
+        let tracker = self.trackers.get(&dot.device);
+        (tracker.and_then(|tracker| tracker.change(path))).is_some_and(|change| change.first == dot)
     }
 
-    /// Returns a log's pending change of a file or directory.
+    fn effect(&self, change: &Change, path: &RelPath, store: Store<'_>) -> Effect {
+        change.effect(path, |dot| self.is_mass(path, dot), store)
+    }
+
+    /// Returns a log's pending change of a file or directory, with the entry to restore as `before`.
     pub(in crate::engine) fn current(
         &self,
         log: ShortId,
         path: &RelPath,
         store: Store<'_>,
     ) -> Option<Change> {
-        let change = self.trackers.get(&log)?.change(path)?;
-        (self.effect(&change, path, store) == Effect::Current).then_some(change)
+        let change = self.trackers.get(&log)?.change(path);
+        let mut change = change.filter(|change| self.effect(change, path, store) == Effect::Current)?;
+        let state = store.path_state(path).unwrap_or_default();
+        if let Some(edit) = change.beaten_edit(&state, |dot| self.is_mass(path, dot)) {
+            (change.before, change.before_path) = (edit, path.clone());
+        }
+        Some(change)
     }
 
     pub(in crate::engine) fn trackers_of(
@@ -260,6 +264,15 @@ impl MassChanges {
                 .values()
                 .flat_map(Tracker::bursts)
                 .any(|burst| burst.unevaluated.contains(path))
+    }
+
+    /// Returns whether a pending rewrite was moved to a path, while this device still holds the former file at the old one.
+    fn holds_source_of(&self, path: &RelPath, store: Store<'_>) -> bool {
+        let mut moved = (self.trackers.values()).filter_map(|tracker| tracker.relocated.changes.get(path));
+        moved.any(|change| {
+            let held = store.installed(&change.before_path);
+            held.is_some_and(|held| held.entry.node == change.before.node)
+        })
     }
 
     /// Returns whether an unanswered mass change replaced this file's content at some path.
@@ -383,7 +396,11 @@ impl Folder {
         store: Store<'_>,
     ) -> bool {
         let is_guarded = match have {
-            None => self.mass.holds(path) && !self.local.dir_moves.vacated(path, store).is_empty(),
+            None => {
+                self.mass.holds(path)
+                    && (!self.local.dir_moves.vacated(path, store).is_empty()
+                        || self.mass.holds_source_of(path, store))
+            }
             Some(have) if have.copy_of.is_some() => false,
             Some(have) if have.entry.node.is_dir() => below(&self.mass.waiting, path).next().is_some(),
             // A file in a moved directory may be the last copy of one whose change is pending under the new name.

@@ -15,6 +15,8 @@ use crate::tree::Node;
 
 /// The time within which the changes of one device count together.
 pub(super) const WINDOW_MS: u64 = 10 * 60 * 1_000;
+/// After a pause of this length a program is taken to have finished. Until then, even a restored burst continues.
+pub(super) const PAUSE_MS: u64 = 10_000;
 /// Programs rewrite their own files again and again; a user's file is rarely written twice in this time.
 const OWN_WORK_MS: u64 = 24 * 3_600 * 1_000;
 /// Larger bursts are evaluated only when they have grown by an eighth, which keeps the total cost linear.
@@ -137,7 +139,8 @@ impl Burst {
                 moves.push((path, &Node::Dir));
             } else if let Some(change) = self.changes.get_mut(path).filter(|change| change.last == dot) {
                 // A file that is overwritten and then renamed is published either in two steps or as one deletion.
-                (change.kind, change.keep_both) = (Kind::Deletion, false);
+                change.kind = Kind::Deletion;
+                change.set_keep_both(false);
                 self.unevaluated.insert(path.clone());
             }
         }
@@ -250,8 +253,9 @@ impl Burst {
             if is_second_write || is_lossless || change.after.is_none() || self.selected.contains(path) {
                 if let Some(node) = version.node() {
                     change.continue_with(node, version.hlc, moved_here);
+                    self.unevaluated.extend(change.saved_again.map(|_| path.clone()));
                 } else if !is_lossless {
-                    change.keep_both = false;
+                    change.set_keep_both(false);
                 }
                 (change.last, change.after) = (dot, after);
                 return;
@@ -320,6 +324,7 @@ impl Burst {
             written: version.node().cloned(),
             is_routine,
             keep_both,
+            saved_again: None,
             lost_copy: false,
             has_left: false,
         };
@@ -366,6 +371,7 @@ impl Burst {
             return false;
         }
         let copied = self.find_copies();
+        self.find_second_passes(limit);
         let writes = self.written.values().map(|written| written.hlc).collect();
         self.selected = select(&self.changes, &copied, &writes, limit, store);
         let selected = || self.selected.iter().filter_map(|path| self.changes.get(path));
@@ -374,6 +380,19 @@ impl Burst {
             .filter_map(|change| content_of(&change.before))
             .collect();
         had_some || !self.selected.is_empty()
+    }
+
+    /// Tells later saves by a user from another pass of a program over as many files, which is undone with the first.
+    fn find_second_passes(&mut self, limit: usize) {
+        let saved = self.changes.values_mut();
+        let mut saved: Vec<_> = saved
+            .filter_map(|change| Some((change.saved_again?, change)))
+            .collect();
+        saved.sort_by_key(|(hlc, _)| *hlc);
+        for run in saved.chunk_by_mut(|a, b| elapsed_ms(a.0, b.0) <= PAUSE_MS) {
+            let is_pass = run.len() > limit;
+            run.iter_mut().for_each(|(_, change)| change.keep_both = !is_pass);
+        }
     }
 
     /// Returns the changed paths whose former content was written elsewhere, and protects those copies from being undone.
@@ -393,7 +412,7 @@ impl Burst {
         let (sources, targets): (BTreeSet<RelPath>, Vec<&RelPath>) = pairs.unzip();
         for target in targets {
             if let Some(change) = self.changes.get_mut(target) {
-                change.keep_both = true;
+                change.set_keep_both(true);
             }
         }
         sources

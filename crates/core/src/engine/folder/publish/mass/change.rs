@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::burst::elapsed_ms;
 use crate::engine::context::Store;
-use crate::fold::Version;
+use crate::fold::{PathState, Version};
 use crate::ids::{ContentHash, Dot};
 use crate::ledger::{Put, PutFlags};
 use crate::rel_path::RelPath;
@@ -44,6 +44,8 @@ pub(in crate::engine) struct Change {
     pub(super) is_routine: bool,
     /// Whether `last` may be a user's work: a later save, or a file that was moved here.
     pub(super) keep_both: bool,
+    /// The time of the last later save, if nothing else made it `keep_both`.
+    pub(super) saved_again: Option<Hlc>,
     /// Whether a conflict copy of the path was deleted as well.
     pub(super) lost_copy: bool,
     /// Whether its author has moved its directory away since. Later files at the path are unrelated to it.
@@ -64,8 +66,16 @@ pub(super) enum Effect {
 impl Change {
     /// Records that the author replaced the result of this change with `node`.
     pub(super) fn continue_with(&mut self, node: &Node, hlc: Hlc, moved_here: bool) {
-        self.keep_both |= moved_here || !self.is_step(hlc);
+        let is_later = !self.is_step(hlc);
+        let was_moved = moved_here || (self.keep_both && self.saved_again.is_none());
+        self.saved_again = (is_later && !was_moved).then_some(hlc);
+        self.keep_both |= moved_here || is_later;
         self.written = Some(node.clone());
+    }
+
+    /// Sets whether the result may be a user's work, regardless of later saves.
+    pub(super) const fn set_keep_both(&mut self, keep_both: bool) {
+        (self.keep_both, self.saved_again) = (keep_both, None);
     }
 
     /// Returns whether a write at this time is a step of the same operation.
@@ -119,11 +129,26 @@ impl Change {
                 && self.is_rival(version, &versions)
                 && !is_mass(version.dot)
         };
-        if is_head && !writes().any(is_rival) {
+        if is_head && (!writes().any(is_rival) || self.beaten_edit(&state, &is_mass).is_some()) {
             Effect::Current
         } else {
             Effect::Superseded
         }
+    }
+
+    /// Returns another device's edit that has lost a conflict against this rewrite. An undo makes that edit the file.
+    pub(super) fn beaten_edit(&self, state: &PathState, is_mass: impl Fn(Dot) -> bool) -> Option<Entry> {
+        let winner = state.winner().filter(|winner| self.led_to(winner))?;
+        let is_edit = |head: &&Version| {
+            head.dot.device != self.first.device
+                && !head.base.is_empty()
+                && head
+                    .node()
+                    .is_some_and(|node| !node.is_dir() && Some(node) != winner.node())
+                && !is_mass(head.dot)
+        };
+        let edits = state.heads.iter().filter(|_| !self.keep_both).filter(is_edit);
+        edits.max_by_key(|edit| edit.order())?.entry.clone()
     }
 
     /// Returns whether another device has edited the entry that this change replaced.

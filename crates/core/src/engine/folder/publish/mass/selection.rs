@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::burst::elapsed_ms;
+use super::burst::{PAUSE_MS, elapsed_ms};
 use super::change::{Change, Kind};
 use super::generated::Generated;
 use crate::engine::context::Store;
@@ -14,8 +14,6 @@ use crate::time::Hlc;
 
 /// A change at most this long before or after a bulk operation may be part of it.
 const ADJACENT_MS: u64 = 2_000;
-/// Deletions that are further apart than this are separate operations.
-const PAUSE_MS: u64 = 10_000;
 
 /// A directory; `None` is the top of the folder.
 type Dir = Option<RelPath>;
@@ -67,8 +65,12 @@ pub(super) fn select(
             .filter(|(_, change)| events.contains(&change.hlc))
             .map(|(path, _)| (*path).clone()),
     );
-    for (path, _) in earlier_deletions(deletions().copied().collect(), writes, limit) {
-        selected.remove(path);
+    if let Some(last) =
+        end_of_earlier_deletions(deletions().map(|(_, change)| change.hlc).collect(), writes, limit)
+    {
+        let is_earlier =
+            |change: &Change| change.kind == Kind::Deletion && elapsed_ms(last, change.hlc) <= ADJACENT_MS;
+        selected.retain(|path| !changes.get(path).is_some_and(is_earlier));
     }
     // A deleted directory comes back whole, with its generated files and empty subdirectories.
     let is_deleted = |path: &RelPath| {
@@ -104,22 +106,15 @@ pub(super) fn select(
     selected
 }
 
-/// Returns the few deletions that a pause separates from a later mass deletion. There are none if files were written along
-/// with them: a program that encrypts files to new names pauses at each large one.
-fn earlier_deletions<'c>(
-    mut deletions: Vec<Changed<'c>>,
-    writes: &BTreeSet<Hlc>,
-    limit: usize,
-) -> Vec<Changed<'c>> {
-    deletions.sort_by_key(|(_, change)| change.hlc);
-    let runs = deletions.chunk_by(|(_, a), (_, b)| elapsed_ms(a.hlc, b.hlc) <= PAUSE_MS);
-    let earlier = runs.take_while(|run| run.len() <= limit).flatten();
-    let mut earlier: Vec<Changed<'c>> = earlier.copied().collect();
-    let is_all = earlier.len() == deletions.len();
-    if is_all || earlier.len() > limit || earlier.iter().any(|(_, change)| is_near(writes, change.hlc)) {
-        earlier.clear();
-    }
-    earlier
+/// Returns the time of the last of a few deletions that a pause separates from a later mass deletion. They are not separate if
+/// files were written along with them: a program that encrypts files to new names pauses at each large one.
+fn end_of_earlier_deletions(mut times: Vec<Hlc>, writes: &BTreeSet<Hlc>, limit: usize) -> Option<Hlc> {
+    times.sort_unstable();
+    let runs = times.chunk_by(|a, b| elapsed_ms(*a, *b) <= PAUSE_MS);
+    let count: usize = runs.map(<[_]>::len).take_while(|len| *len <= limit).sum();
+    let (earlier, mass) = times.split_at(count);
+    let is_separate = !mass.is_empty() && count <= limit && !earlier.iter().any(|hlc| is_near(writes, *hlc));
+    earlier.last().copied().filter(|_| is_separate)
 }
 
 /// Returns whether one of these times is adjacent to another.

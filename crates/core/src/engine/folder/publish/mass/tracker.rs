@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use super::burst::{Burst, WINDOW_MS, elapsed_ms};
+use super::burst::{Burst, PAUSE_MS, WINDOW_MS, elapsed_ms};
 use super::change::Change;
 use super::relocation::Relocated;
 use crate::engine::context::Store;
@@ -16,8 +16,6 @@ use crate::rel_path::RelPath;
 use crate::time::Hlc;
 
 const FORMAT: u8 = 1;
-/// After a pause of this length a program is taken to have finished. Until then, even a restored burst continues.
-const PAUSE_MS: u64 = 10_000;
 /// The end of a burst that is still open.
 const OPEN: u64 = u64::MAX;
 
