@@ -319,7 +319,7 @@ impl Folder {
             }
             InstallOutcome::ContentMissing => Some(None),
             InstallOutcome::NotEmpty(holds) => {
-                self.move_untracked(&holds, merge, cx.store());
+                self.move_untracked(&holds, merge, cx);
                 let origin = want.as_ref().and_then(|want| want.copy_of.as_ref());
                 let may_not_discard =
                     path.is_own() && origin.is_some_and(|origin| !merge.replica.may_write(origin));
