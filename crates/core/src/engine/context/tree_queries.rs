@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::pending::Store;
+use crate::engine::io::Observed;
 use crate::fold::names::{self, Words, all_copy_names};
 use crate::fold::{PathState, Version};
 use crate::ids::{Dot, EventId};
@@ -125,6 +126,13 @@ impl Store<'_> {
         let next =
             move |after: Option<&RelPath>| self.ask(|view| view.next_installed_below(Some(dir), after));
         std::iter::successors(next(None), move |path| next(Some(path)))
+    }
+
+    /// Returns another path at which a reported file's content is recorded, preferably with its inode.
+    pub(in crate::engine) fn recorded_elsewhere(self, path: &RelPath, file: &Observed) -> Option<RelPath> {
+        let content = file.entry.node.content()?;
+        let other = self.view.path_with_file(&content, file.fingerprint.ino)?;
+        (other != *path).then_some(other)
     }
 
     /// Returns whether a non-empty file is installed below a directory.

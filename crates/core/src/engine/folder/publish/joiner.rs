@@ -32,9 +32,7 @@ pub(super) fn read_counts(bytes: &[u8]) -> JoinCounts {
 /// Returns whether a recorded file was moved to a path where the group has nothing. It may equal an old version there, but is no
 /// old copy: removed as one, it would be gone from both paths.
 pub(super) fn is_moved_back(path: &RelPath, after: &Observed, merge: &Merge, store: Store<'_>) -> bool {
-    let content = after.entry.node.content();
-    let from = content.and_then(|content| store.view.path_with_file(&content, after.fingerprint.ino));
-    from.is_some_and(|from| from != *path) && merge.want(path, store).is_none()
+    merge.want(path, store).is_none() && store.recorded_elsewhere(path, after).is_some()
 }
 
 impl Local {

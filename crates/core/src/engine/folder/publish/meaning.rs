@@ -228,16 +228,8 @@ impl Folder {
                 .as_ref()
                 .is_some_and(|have| have.entry.node == after.entry.node);
             // Another file that was moved here is no newer save of this one. A full scan reports its old path last.
-            let is_recorded_elsewhere = || {
-                let content = after
-                    .entry
-                    .node
-                    .content()
-                    .filter(|_| state.standing().count() > 1);
-                let from =
-                    content.and_then(|content| cx.view.path_with_file(&content, after.fingerprint.ino));
-                from.is_some_and(|from| from != path)
-            };
+            let is_recorded_elsewhere =
+                || state.standing().count() > 1 && cx.store().recorded_elsewhere(&path, &after).is_some();
             if !metadata && moved_from.is_none() && !is_recorded_elsewhere() {
                 base.extend(merge.superseded_saves(&path, &after.entry, draft.wall_ms, &state, cx.store()));
                 if let Some(have) = have

@@ -290,15 +290,15 @@ impl Folder {
     pub(super) fn moved_from(&self, path: &RelPath, change: &Change, store: Store<'_>) -> Option<RelPath> {
         let after = change.after.as_ref()?;
         let joining = self.phase == Phase::Scanning { joining: true };
-        let Node::File { content, size } = after.entry.node else {
+        let Node::File { size, .. } = after.entry.node else {
             return None;
         };
         if size == 0 || joining || change.import || store.installed(path).is_some() {
             return None;
         }
-        let from = store.view.path_with_file(&content, after.fingerprint.ino)?;
+        let from = store.recorded_elsewhere(path, after)?;
         let busy = self.work.is_busy(path) || self.work.is_busy(&from);
-        if from == *path || from.is_own() || path.is_own() || busy {
+        if from.is_own() || path.is_own() || busy {
             return None;
         }
         let row = store.installed(&from)?;

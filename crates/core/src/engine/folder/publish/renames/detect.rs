@@ -158,9 +158,8 @@ impl Folder {
                     return None;
                 }
                 let has_replaced = store.installed(to)?.fingerprint.ino != after.fingerprint.ino;
-                let content = after.entry.node.content().filter(|_| has_replaced)?;
-                let from = store.view.path_with_file(&content, after.fingerprint.ino)?;
-                (from != *to && !from.is_own()).then_some(from)
+                let from = has_replaced.then(|| store.recorded_elsewhere(to, after))?;
+                from.filter(|from| !from.is_own())
             };
             let known = known.cloned().or_else(recorded);
             let known = known.and_then(|from| store.installed(&from).map(|row| (from, row)));
