@@ -23,6 +23,7 @@ use crate::engine::folder::{Folder, Phase};
 use crate::engine::io::{CommandError, FoundBy, Observed, Output, Reply};
 use crate::engine::merge::Merge;
 use crate::engine::replica::Replica;
+use crate::ledger::Item;
 use crate::rel_path::RelPath;
 use crate::time::{BootInstant, Now};
 use crate::tree::{Entry, Fingerprint, Installed, Node};
@@ -382,7 +383,8 @@ impl Folder {
 
     /// Releases the held deletion of a path that the group does not want any more either, unless the entry turns out to be there
     /// and is still to be removed. The deletion of a conflict copy still waits, since it would also discard a version that may be
-    /// wanted elsewhere. So does that of a file that was written under another device's lock and is to become a copy now.
+    /// wanted elsewhere. So does that of a file that was written under another device's lock and is to become a copy now,
+    /// and that of a moved file: the mover may not have its bytes, and must learn that they are gone.
     pub(in crate::engine::folder) fn forget_held_deletion(&mut self, path: &RelPath, cx: &mut Context<'_>) {
         if !self.local.holds_deletion(path) {
             return;
@@ -391,7 +393,18 @@ impl Folder {
         let state = cx.store().path_state(path).unwrap_or_default();
         let is_wanted = |have: Installed| {
             let mut fenced = state.fenced.iter();
-            have.copy_of.is_some() || fenced.any(|write| have.dots.contains(&write.dot))
+            let is_move = |dot| {
+                matches!(
+                    cx.store().item_at(dot),
+                    Some(Item::Del {
+                        moved_to: Some(_),
+                        ..
+                    })
+                )
+            };
+            have.copy_of.is_some()
+                || fenced.any(|write| have.dots.contains(&write.dot))
+                || state.heads_with(None).into_iter().any(is_move)
         };
         if !have.is_some_and(is_wanted) {
             if self.local.guard.unsettled.contains(path) {
