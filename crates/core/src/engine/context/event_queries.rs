@@ -52,6 +52,13 @@ impl Store<'_> {
             .and_then(|event| note_in(&event, dot))
             .is_some_and(|note| note.kind.is_merge())
     }
+
+    /// Returns whether a version was written by the restore of a mass change.
+    pub(in crate::engine) fn is_restored(self, dot: Dot) -> bool {
+        let stored = self.event(dot.device, dot.seq);
+        let event = stored.and_then(|stored| stored.event.read_stored().ok());
+        event.is_some_and(|event| event.restore().is_some())
+    }
 }
 
 /// Returns the note on one Put of an event.

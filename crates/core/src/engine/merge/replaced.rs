@@ -79,10 +79,11 @@ impl Merge {
         if matches!(after.node, Node::File { .. }) {
             saves.extend(self.own_fenced_writes(path, state, store).map(|write| write.dot));
         }
-        // A file that this device moved or merged here may be another device's edit.
+        // A file that this device moved, merged or restored here may be another device's edit.
         saves.retain(|dot| {
             matches!(store.item_at(*dot), Some(Item::Put(put)) if put.moved_from.is_none())
                 && !store.is_merge(*dot)
+                && !store.is_restored(*dot)
         });
         saves
     }
