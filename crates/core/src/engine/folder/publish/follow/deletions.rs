@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use super::route::MAX_RENAMES;
 use crate::engine::context::Store;
 use crate::engine::context::path_map::below;
 use crate::engine::folder::{Folder, Phase};
@@ -63,24 +64,36 @@ impl Folder {
     /// Returns the path and version to which this device carried a file that it does not have, if another device deleted the
     /// file meanwhile. That may have been the last copy, which all devices would then wait for forever.
     fn carried_in_vain(&self, path: &RelPath, merge: &Merge, store: Store<'_>) -> Option<(RelPath, Dot)> {
-        let state = store.path_state(path)?;
-        let mut deletions = (state.heads.iter()).filter_map(|head| match store.item_at(head.dot)? {
-            Item::Del { moved_to, .. } => Some((head, moved_to)),
-            _ => None,
-        });
+        let deletions = |path: &RelPath| {
+            let heads = store
+                .path_state(path)
+                .unwrap_or_default()
+                .heads
+                .clone()
+                .into_iter();
+            heads.filter_map(move |head| match store.item_at(head.dot)? {
+                Item::Del { moved_to, .. } => Some((head, moved_to)),
+                _ => None,
+            })
+        };
         let is_own = |version: &Version| merge.replica.is_own(version.dot.device);
-        let (own, to) =
-            (deletions.clone()).find_map(|(head, to)| Some((head, to.filter(|_| is_own(head))?)))?;
+        let own_move = |from: &RelPath| {
+            deletions(from).find_map(|(head, to)| Some((head.dot, to.filter(|_| is_own(&head))?)))
+        };
+        let moves = std::iter::successors(own_move(path), |(_, to)| {
+            own_move(to).filter(|_| !store.is_live(to))
+        });
+        let (own, to) = moves.take(MAX_RENAMES).last()?;
         let there = store.path_state(&to)?;
         let [carried] = there.heads.as_slice() else {
             return None;
         };
         let node = carried.node()?;
-        let is_in_vain = (carried.dot.device, carried.dot.seq) == (own.dot.device, own.dot.seq)
+        let is_in_vain = (carried.dot.device, carried.dot.seq) == (own.device, own.seq)
             && (self.selection.excludes(&to) || self.is_ignored(&to, None, None))
             && store.installed(&to).is_none()
-            && deletions.any(|(head, to)| {
-                !is_own(head) && to.is_none() && self.has_replaced(path, head, node, store)
+            && deletions(path).any(|(head, to)| {
+                !is_own(&head) && to.is_none() && self.has_replaced(path, &head, node, store)
             });
         (is_in_vain && merge.replica.may_write(&to) && merge.is_free(&to, store)).then_some((to, carried.dot))
     }

@@ -15,7 +15,7 @@ use crate::rel_path::RelPath;
 use crate::tree::Node;
 
 /// The maximum number of successive renames of a file through which an edit is carried.
-const MAX_RENAMES: usize = 16;
+pub(super) const MAX_RENAMES: usize = 16;
 
 /// The maximum number of events between the two ends of a file in a directory move.
 const MAX_EVENTS_APART: u64 = 16;
