@@ -80,10 +80,18 @@ def verify(group: Group, name: str, rescued: int | None, check: str = "true") ->
         expect(shell(group, repository, "git for-each-ref").count("-conflict-"), rescued, f"rescue refs of {name}")
 
 
+def wait_for_mode(file: Path, is_writable: bool) -> None:
+    eventually(f"the mode of {file}", lambda: bool(file.stat().st_mode & 0o200) == is_writable)
+
+
 def work_in_turns_needs_no_repair(group: Group) -> None:
     steps = ["init; commit; git commit -q --allow-empty -m typo; git gc -q", "git commit -q --allow-empty --amend -m ok", "commit; prune"]
     for repository, step in zip(group.paths("turns"), steps, strict=True):
         shell(group, repository, step)
+        group.settle()
+        for verb in ("lock", "unlock"):
+            expect(group.devices[0].ctl(verb, "turns/").returncode, 0, verb)
+            wait_for_mode(group.paths("turns/.git/HEAD")[1], is_writable=verb == "unlock")
         group.settle()
     verify(group, "turns", 0)
 

@@ -13,6 +13,7 @@ use crate::file_set::git::repair::{FileHistory, INDEX, PACKED_REFS};
 use crate::fold::Version;
 use crate::ids::{ContentHash, DeviceId, Dot};
 use crate::rel_path::{OWN_DIR, RelPath};
+use crate::tree::Installed;
 
 /// The number of events searched for proof that one version knew another. Without proof they count as concurrent, which at worst
 /// keeps a ref too many.
@@ -21,8 +22,6 @@ const MAX_SEARCHED: usize = 4096;
 const MAX_CANDIDATES: usize = 16;
 /// A running daemon publishes a write within this time. A longer delay at worst keeps a ref too many.
 const PUBLISH_DELAY_MS: u64 = 10_000;
-/// A received file is installed within this time. A later change time may be that of a new mode, as under a lock.
-const INSTALL_DELAY_MS: u64 = 600_000;
 
 /// The history of a git directory as a device knows it.
 impl FileHistory for (&GitDir, &dyn StateView, DeviceId) {
@@ -81,7 +80,7 @@ impl FileHistory for (&GitDir, &dyn StateView, DeviceId) {
         let loose = writes(view, &loose_path);
         let had_not = |later: &Version, (path, earlier): (&RelPath, &Version)| {
             !knew_when_writing(view, later, earlier)
-                || (later.dot.device == me.short() && was_installed_after(view, (path, earlier), later))
+                || (later.dot.device == me.short() && was_installed_after(dir, view, (path, earlier), later))
         };
         let is_file = |dot: &Dot| {
             loose
@@ -161,15 +160,23 @@ fn knew_when_writing(view: &dyn StateView, later: &Version, earlier: &Version) -
 }
 
 /// Returns whether another device's version reached this disk only after this device wrote `own`. The ledger cannot show that.
-fn was_installed_after(view: &dyn StateView, (path, other): (&RelPath, &Version), own: &Version) -> bool {
-    let row = view.installed(path).filter(|row| row.dots.contains(&other.dot));
-    row.zip(own.entry.as_ref()).is_some_and(|(row, own_entry)| {
-        let installed_ns = row.fingerprint.ctime_ns;
-        other.dot.device != own.dot.device
-            && installed_ns > own_entry.mtime_ns
-            && u64::try_from(installed_ns / 1_000_000)
-                .is_ok_and(|ms| ms <= own.hlc.wall_ms() + INSTALL_DELAY_MS)
-    })
+fn was_installed_after(
+    dir: &GitDir,
+    view: &dyn StateView,
+    (path, other): (&RelPath, &Version),
+    own: &Version,
+) -> bool {
+    let written_ns = own.entry.as_ref().map_or(i64::MAX, |entry| entry.mtime_ns);
+    let is_later = |row: Installed| row.fingerprint.ctime_ns > written_ns;
+    // A lock sets the change times of all files, and so does a backup that makes hard links.
+    let was_touched = |name| {
+        dir.file(name)
+            .and_then(|path| view.installed(&path))
+            .is_none_or(is_later)
+    };
+    other.dot.device != own.dot.device
+        && (view.installed(path)).is_some_and(|row| row.dots.contains(&other.dot) && is_later(row))
+        && !["HEAD", "config"].into_iter().all(was_touched)
 }
 
 /// Returns whether an event up to `later` and up to a time shows that its author had received `earlier`.
