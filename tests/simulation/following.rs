@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use p2p_sync_core::engine::{Command, FoundBy};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 
-use crate::test_group::{File, TestGroup};
+use crate::test_group::{EPOCH_MS, File, TestGroup, directory};
 
 fn path(text: &str) -> RelPath {
     RelPath::parse(text).expect("well-formed")
@@ -173,4 +174,53 @@ fn it_follows_though_the_file_was_published_as_gone_before_it_turned_up() {
     peers.pass(1_000);
     meet(&mut peers);
     assert_eq!(files(&peers), only("final/plan", 2));
+}
+
+#[test]
+fn a_new_directory_with_the_inode_of_an_empty_one_is_no_rename() {
+    for (born_after_ms, expected) in [(0, "tags/main"), (50_000, "heads/main")] {
+        let mut peers = TestGroup::pair();
+        let born_ms = EPOCH_MS + peers.now_ms() + born_after_ms;
+        peers.report_dirs_as(0, &[path("heads")], 7_000);
+        peers.pass(60_000);
+        peers.disconnect(0, 1);
+        peers.witness(1, &[(path("heads/main"), file(1))]);
+        let mut dir = directory(7_000);
+        dir.fingerprint.ctime_ns = i64::try_from(born_ms * 1_000_000).expect("in range");
+        peers.found(
+            0,
+            vec![(path("tags"), Some(dir)), (path("heads"), None)],
+            FoundBy::Watcher,
+        );
+        peers.pass(10_000);
+        peers.connect(0, 1);
+        peers.pass(60_000);
+        let rows = peers.devices[0].store.durable().installed.keys();
+        let found: Vec<_> = rows.filter(|path| path.file_name() == b"main").collect();
+        assert_eq!(found, [&path(expected)]);
+    }
+}
+
+#[test]
+fn late_work_follows_although_it_takes_several_events_to_publish() {
+    let mut peers = TestGroup::pair();
+    peers.report_dirs_as(0, &[path("d")], 7_000);
+    peers.witness(0, &[(path("d/old"), file(1))]);
+    peers.pass(10_000);
+    peers.command(1, Command::SetPaused { paused: true });
+    peers.report_dirs_as(0, &[path("e")], 7_000);
+    peers.witness(
+        0,
+        &[(path("e/old"), file(1)), (path("d"), None), (path("d/old"), None)],
+    );
+    peers.pass(10_000);
+    peers.report_dirs_as(0, &[path("d")], 7_001);
+    peers.pass(60_000);
+    let backlog = (10..5_000).map(|number| (path(&format!("a/{number}")), file(number)));
+    peers.witness(1, &backlog.chain([(path("d/new"), file(2))]).collect::<Vec<_>>());
+    peers.command(1, Command::SetPaused { paused: false });
+    peers.pass(60_000);
+    let rows = peers.devices[0].store.durable().installed.keys();
+    let found: Vec<_> = rows.filter(|path| path.file_name() == b"new").collect();
+    assert_eq!(found, [&path("e/new")]);
 }

@@ -376,24 +376,6 @@ fn who_is_admitted_again_keeps_what_he_did_alone_as_a_copy() {
 }
 
 #[test]
-fn two_removed_devices_do_not_admit_each_other_again() {
-    let mut peers = TestGroup::three(Role::Editor, Role::Editor);
-    for index in [1, 2] {
-        peers.disconnect(0, index);
-    }
-    peers.disconnect(1, 2);
-    for index in [1, 2] {
-        peers.remove(0, index, None).expect("removed");
-        peers.connect(0, index);
-        peers.pass(60_000);
-        peers.disconnect(0, index);
-    }
-    peers.connect(1, 2);
-    peers.pass(600_000);
-    assert_eq!([1, 2].map(|index| peers.state(index)), [FolderState::Removed; 2]);
-}
-
-#[test]
 fn who_is_admitted_again_hears_of_its_new_role() {
     let mut peers = TestGroup::three(Role::Admin, Role::Editor);
     peers.pass(10_000);

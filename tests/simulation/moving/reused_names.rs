@@ -18,22 +18,6 @@ fn follows(setup: &str, moves: &str, work: &str, tree: &str) {
 }
 
 #[test]
-fn late_work_follows_although_it_takes_several_events_to_publish() {
-    let backlog: Vec<String> = (0..520).map(|number| format!("2 write 0/{number} 0")).collect();
-    each_timing(|group| {
-        group.play("2 stop; 2 write a/new 3; 1 mv a b; 1 write a/other 4");
-        group.0.plan.commit_max_ms = 500;
-        group.play(&backlog.join(" & ")).play("2 start");
-        let tree = group.tree(0);
-        assert!(
-            tree.ends_with(" a/other=4 b/new=3 b/s/y=2 b/x=1"),
-            "{:?}",
-            tree.split_once(" a/")
-        );
-    });
-}
-
-#[test]
 fn a_new_file_follows_a_subdirectory_whose_parent_is_renamed_back() {
     follows(
         "",

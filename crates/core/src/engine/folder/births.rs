@@ -15,6 +15,8 @@ const MAX_DIRS: usize = 8_192;
 const SAMPLE: usize = 256;
 /// Recorded change times can be slightly too early, to force a file to be read again.
 const MARGIN_NS: i64 = 1_000_000;
+/// How long a connected device takes to create a directory that another one published.
+const INSTALLED_WITHIN_MS: u64 = 5_000;
 
 /// The creation times of recently reported directories, by inode.
 #[derive(Debug, Default)]
@@ -43,6 +45,21 @@ impl Births {
     pub(super) fn is_same(&self, ino: u64, dir: &RelPath, store: Store<'_>) -> Option<bool> {
         self.0.get(&ino)?;
         self.existed_at(ino, last_change_ns(dir, store)?)
+    }
+
+    /// Returns whether the directory with this inode was created well after the one at `dir` was published. That is weaker
+    /// than [`Self::is_same`], since a device that was offline installs a directory late.
+    pub(super) fn is_younger(&self, ino: u64, dir: &RelPath, store: Store<'_>) -> bool {
+        if !self.0.contains_key(&ino) {
+            return false;
+        }
+        let versions = store.versions_of(dir).into_values();
+        let created = versions.filter(|version| version.entry.is_some() && version.origins.is_empty());
+        let installed_ms = created
+            .map(|version| version.hlc.wall_ms() + INSTALLED_WITHIN_MS)
+            .max();
+        let installed_ns = installed_ms.and_then(|ms| i64::try_from(ms).ok()?.checked_mul(1_000_000));
+        installed_ns.and_then(|ns| self.existed_at(ino, ns)) == Some(false)
     }
 }
 

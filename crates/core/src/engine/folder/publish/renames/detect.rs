@@ -232,15 +232,18 @@ impl Folder {
             }
         }
         let ino = self.dir_inode(to, store);
-        match ino.and_then(|ino| self.local.births.is_same(ino, from, store)) {
+        let births = &self.local.births;
+        let may_be_same = match ino.and_then(|ino| births.is_same(ino, from, store)) {
             Some(false) => return false,
             // Otherwise the files that it was compared with are those of a later directory.
             Some(true) if store.installed(from).map(|row| row.fingerprint.ino) == ino => return true,
-            _ => {}
-        }
+            Some(true) => true,
+            None => ino.is_none_or(|ino| !births.is_younger(ino, from, store)),
+        };
         if names > 0 {
             // A directory that an install created again has entries that the moved one never had.
-            return shared * 2 > names || (shared > 0 && self.local.vanished.was_remade(from));
+            return (may_be_same && shared * 2 > names)
+                || (shared > 0 && self.local.vanished.was_remade(from));
         }
         // The rename may have overtaken the installs of the directory's files.
         let has_wanted = |path: RelPath| {
@@ -248,7 +251,7 @@ impl Folder {
             let state = store.path_state(&path).unwrap_or_default();
             there.is_some_and(|(_, node)| node.size() > 0 && !state.heads_with(Some(&node)).is_empty())
         };
-        reported.contains(to) || store.live_within(from).into_iter().any(has_wanted)
+        (may_be_same && reported.contains(to)) || store.live_within(from).into_iter().any(has_wanted)
     }
 
     /// Returns whether a recorded entry is known to have been moved to another name below a directory.
