@@ -116,6 +116,29 @@ fn a_device_that_joins_again_brings_back_no_resolved_conflict() {
 }
 
 #[test]
+fn a_joiners_new_files_follow_a_move_only_from_an_old_copy_of_the_directory() {
+    for (old, new_path) in [(file(2), "e/new"), (file(4), "d/new")] {
+        let mut peers = left();
+        peers.report_dirs_as(0, &[path("d")], 7_000);
+        peers.witness(0, &[(path("d/old"), file(2))]);
+        peers.pass(10_000);
+        peers.report_dirs_as(0, &[path("e")], 7_000);
+        peers.witness(
+            0,
+            &[(path("e/old"), file(2)), (path("d"), None), (path("d/old"), None)],
+        );
+        peers.pass(10_000);
+        let ticket = peers.invite(0, Role::Editor);
+        peers.devices[1].next_scan = vec![(path("d/new"), file(3)), (path("d/old"), old)];
+        peers.command(1, Command::Join { ticket });
+        peers.pass(60_000);
+        let rows = peers.devices[0].store.durable().installed.keys();
+        let found: Vec<_> = rows.filter(|path| path.file_name() == b"new").collect();
+        assert_eq!(found, [&path(new_path)]);
+    }
+}
+
+#[test]
 fn who_leaves_misses_no_events_of_the_old_group() {
     let mut peers = TestGroup::pair();
     let made = peers.devices[1].engine.own_log_size();

@@ -260,7 +260,7 @@ impl Folder {
             } else {
                 !self.local.is_waiting(&dir)
                     && if is_joining {
-                        !store.has_history(path)
+                        !store.has_history(path) && !self.is_old_copy_of_moved(&dir, store)
                     } else {
                         row.is_none()
                     }

@@ -1,6 +1,7 @@
 //! Classifies a joining device's files: old copies of the group's files, new files, and files awaiting a decision.
 
 use super::Local;
+use crate::engine::context::path_map::below;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::{Folder, Phase};
 use crate::engine::io::{JoinCounts, Observed};
@@ -12,6 +13,8 @@ use crate::tree::Installed;
 
 /// Setting: the counts so far, [`JoinCounts::same`], `old` and `new` as u64, little-endian.
 pub(in crate::engine::folder) const JOIN_COUNTS: &str = "join_counts";
+/// The number of entries by which a directory is judged.
+const SAMPLE: usize = 256;
 
 /// Reads what [`Folder::keep_join_counts`] wrote.
 pub(super) fn read_counts(bytes: &[u8]) -> JoinCounts {
@@ -114,6 +117,22 @@ impl Folder {
         } else {
             self.changed(path, None, (after, true), draft, merge, cx);
         }
+    }
+
+    /// Returns whether a joiner's directory, which the group has moved away, has files that the group had there. Its new files
+    /// then follow the move.
+    pub(super) fn is_old_copy_of_moved(&self, dir: &RelPath, store: Store<'_>) -> bool {
+        let paths = store
+            .saved_below(dir)
+            .take(SAMPLE)
+            .chain(store.installed_below(Some(dir)));
+        let recorded = paths.filter_map(|path| Some((store.installed(&path)?.entry.node, path)));
+        let queued = below(&self.local.queue, dir).take(SAMPLE);
+        let queued =
+            queued.filter_map(|(path, change)| Some((change.after()?.entry.node.clone(), path.clone())));
+        recorded.chain(queued).any(|(node, path)| {
+            node.size() > 0 && !store.is_live(&path) && !store.versions_with(&path, &node).is_empty()
+        })
     }
 
     pub(super) fn held_changed(&mut self, path: RelPath, after: Option<Observed>, draft: &mut Draft) {
