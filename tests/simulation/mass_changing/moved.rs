@@ -77,6 +77,19 @@ fn a_rename_does_not_get_a_held_rewrite_installed() {
 }
 
 #[test]
+fn changes_before_and_after_a_rename_are_undone_together() {
+    for second in [files("e", 150, 3), gone("e", 150)] {
+        let mut peers = group_with_dir();
+        change(&mut peers, &files("d", 150, 2));
+        move_and_reuse(&mut peers, &Vec::new());
+        change(&mut peers, &second);
+        assert_eq!(counts(&peers), [150; 3]);
+        answer(&mut peers, 1, true);
+        assert_everywhere(&peers, &[files("e", 150, 1), gone("d", 150)].concat());
+    }
+}
+
+#[test]
 fn a_confirmation_releases_both_directories() {
     let mut peers = group_with_dir();
     change(&mut peers, &files("d", 150, 2));

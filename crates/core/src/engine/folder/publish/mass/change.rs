@@ -73,6 +73,20 @@ impl Change {
         self.written = Some(node.clone());
     }
 
+    /// Combines this change with an earlier one whose result it replaced, unless that may be a user's work.
+    pub(super) fn after_earlier(self, earlier: &Self) -> Self {
+        if earlier.keep_both {
+            return self;
+        }
+        Self {
+            last: self.last,
+            after: self.after,
+            written: self.written,
+            keep_both: self.keep_both,
+            ..earlier.clone()
+        }
+    }
+
     /// Sets whether the result may be a user's work, regardless of later saves.
     pub(super) const fn set_keep_both(&mut self, keep_both: bool) {
         (self.keep_both, self.saved_again) = (keep_both, None);

@@ -35,7 +35,8 @@ pub(super) fn relocate(
                 return None;
             }
             let moved = match change.kind {
-                Kind::Rewrite => follow_rewrite(path, change, moves, replica, store),
+                Kind::Rewrite => follow_rewrite(path, change, moves, replica, store)
+                    .filter(|(to, _)| store.is_live(to) || tracker.change(to).is_some()),
                 Kind::Deletion => follow_deletion(path, change, moves, replica, store),
             };
             Some((path.clone(), moved?))
@@ -68,7 +69,7 @@ fn follow_rewrite(
         .is_empty();
     let results = store.versions_of(&to).into_values().filter(is_result);
     let last = results.max_by_key(Version::order)?.dot;
-    (has_left && store.is_live(&to)).then_some((to, Change { last, ..change }))
+    has_left.then_some((to, Change { last, ..change }))
 }
 
 /// Follows a deletion through its author's moves. Another device moves the files that it holds along with the directory.

@@ -125,20 +125,18 @@ impl Tracker {
         let mut changes = bursts
             .filter_map(|burst| burst.changes.get(path))
             .filter(|change| self.is_unanswered(change));
-        let mut change = changes
-            .next()
-            .or_else(|| self.relocated.changes.get(path))?
-            .clone();
+        let moved_here = self.relocated.changes.get(path);
+        let Some(mut change) = changes.next().cloned() else {
+            return moved_here.cloned();
+        };
         for earlier in changes {
-            if earlier.hlc == change.before_hlc && !earlier.keep_both {
-                change = Change {
-                    last: change.last,
-                    after: change.after,
-                    written: change.written,
-                    keep_both: change.keep_both,
-                    ..earlier.clone()
-                };
+            if earlier.hlc == change.before_hlc {
+                change = change.after_earlier(earlier);
             }
+        }
+        if let Some(earlier) = moved_here.filter(|moved| moved.written.as_ref() == Some(&change.before.node))
+        {
+            change = change.after_earlier(earlier);
         }
         Some(change)
     }
