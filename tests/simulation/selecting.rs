@@ -328,6 +328,19 @@ fn a_rename_does_not_publish_an_ignored_file() {
 }
 
 #[test]
+fn a_wildcard_pattern_follows_a_directory_that_has_only_ignored_files() {
+    for pattern in ["/data/*/.env", "/data/**/.env", "**/app/.env", "/d*/app/.env"] {
+        each_timing(|rig| {
+            rig.0.ignore(LAPTOP, device::rules(&[pattern])).unwrap();
+            rig.write(LAPTOP, "data/app/.env=secret");
+            rig.rest();
+            rig.rename(LAPTOP, "data/app", "shop");
+            rig.expect(&ALL, &[&ALL[..], &["shop/.env=secret"]].concat());
+        });
+    }
+}
+
+#[test]
 fn a_pattern_follows_a_directory_that_leaves_an_ignored_one() {
     for (first, moves) in [
         ("junk/site", &["junk/site shop"][..]),

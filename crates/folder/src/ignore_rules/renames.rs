@@ -123,6 +123,20 @@ impl Rules {
         Ok(rules)
     }
 
+    /// Returns whether a pattern has a wildcard in the directories above the entries that it matches.
+    pub(crate) fn has_wildcard_anchors(&self) -> bool {
+        let written = self
+            .patterns
+            .iter()
+            .filter(|pattern| pattern.place != Place::BuiltIn);
+        written
+            .filter_map(|pattern| Anchored::parse(&pattern.text))
+            .any(|anchored| {
+                let dirs = &anchored.components[..anchored.components.len() - 1];
+                dirs != ["**"] && dirs.iter().any(|name| name.contains(SPECIAL))
+            })
+    }
+
     pub(super) fn patterns_after_rename(&self, from: &RelPath, to: &RelPath) -> Vec<MovedPattern> {
         let mut added = Vec::new();
         for pattern in self

@@ -47,7 +47,10 @@ impl Walk<'_> {
         let mut changes = Vec::with_capacity(part.len());
         for found in part {
             match found {
-                Found::Ready(change) if change.after.is_some() => changes.push(change),
+                Found::Ready(change) if change.after.is_some() => {
+                    let source = self.source_under_pattern(&change);
+                    changes.extend(std::iter::once(change).chain(source));
+                }
                 Found::Ready(change) => changes.extend(self.verify_deletion(change, listed_since)),
                 Found::Hash(path, installed) => {
                     let hashed = hashed.next().unwrap_or(Hashed::Unstable);

@@ -148,20 +148,23 @@ impl Ignoring {
         cx: &mut Context<'_>,
     ) {
         let rules = Arc::clone(&self.rules);
-        if rules.anchors().is_empty() {
-            return;
-        }
         let dirs = changes
             .iter()
             .filter_map(|change| Some((dir_inode(change)?, &change.path)));
         let dirs: BTreeMap<u64, &RelPath> = dirs.collect();
-        for anchor in rules.anchors().iter().filter(|_| !dirs.is_empty()) {
+        // The scanner reports a directory that a wildcard matches together with its old path.
+        let gone = changes.iter().filter(|change| change.after.is_none());
+        let sources = rules.anchors().iter().chain(gone.map(|change| &change.path));
+        for anchor in sources.filter(|_| !dirs.is_empty()) {
             let found = self.inode_of(anchor, cx).and_then(|ino| dirs.get_key_value(&ino));
             if let Some((ino, to)) = found.filter(|(_, to)| **to != anchor)
                 && births.is_same(*ino, anchor, cx.store()) != Some(false)
             {
                 self.follow_rename(anchor, to, cx);
             }
+        }
+        if rules.anchors().is_empty() {
+            return;
         }
         for (from, to) in inferred::renames_of_removed(changes, cx.store()) {
             self.follow_rename(&from, &to, cx);
