@@ -67,6 +67,22 @@ impl Folder {
             draft.adopted.push(path);
             return;
         }
+        let elsewhere = want
+            .content()
+            .and_then(|content| cx.view.path_with_content(&content));
+        let elsewhere = elsewhere.and_then(|other| cx.store().installed(&other));
+        if is_other && elsewhere.is_some_and(|copy| copy.copy_of == want.copy_of && copy.dots == want.dots) {
+            // The copy is only about to inherit this name from the one that the user replaced. The entry makes way for it.
+            let installed = Installed {
+                entry: after.entry,
+                fingerprint: after.fingerprint,
+                dots: Vec::new(),
+                copy_of: None,
+            };
+            self.record_installed(&path, Some(installed), cx);
+            draft.adopted.push(path);
+            return;
+        }
         let installed = Installed {
             entry: after.entry,
             fingerprint: after.fingerprint,
