@@ -90,6 +90,19 @@ fn changes_before_and_after_a_rename_are_undone_together() {
 }
 
 #[test]
+fn deletions_by_git_in_a_renamed_repository_are_no_part_of_a_mass_change() {
+    let branch = "r/.git/refs/heads/main";
+    let mut peers = group(&[files("d", 150, 1), one("r/.git/HEAD", 1), one(branch, 2)].concat());
+    let packed_and_moved = vec![(path("r/.git/HEAD"), None), (path(branch), None)];
+    peers.witness(
+        0,
+        &[one("q/.git/HEAD", 1), packed_and_moved, gone("d", 150)].concat(),
+    );
+    peers.pass(60_000);
+    assert_eq!(counts(&peers), [150; 3]);
+}
+
+#[test]
 fn a_confirmation_releases_both_directories() {
     let mut peers = group_with_dir();
     change(&mut peers, &files("d", 150, 2));

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::change::{Change, Kind};
 use crate::engine::context::Store;
 use crate::file_set::git::GitDir;
+use crate::ledger::Item;
 use crate::rel_path::RelPath;
 use crate::time::Hlc;
 use crate::tree::Node;
@@ -73,8 +74,22 @@ impl<'s> Generated<'s> {
                 .filter(|version| version.hlc <= self.until)
                 .max_by_key(crate::fold::Version::order)
         };
-        let is_file =
-            |name| latest(name).is_some_and(|version| matches!(version.node(), Some(Node::File { .. })));
+        // A repository that was renamed is not deleted.
+        let was_moved = |dot| {
+            matches!(
+                self.store.item_at(dot),
+                Some(Item::Del {
+                    moved_to: Some(_),
+                    ..
+                })
+            )
+        };
+        let is_file = |name| {
+            latest(name).is_some_and(|version| match version.node() {
+                Some(node) => matches!(node, Node::File { .. }),
+                None => was_moved(version.dot),
+            })
+        };
         let is_output = |dir: &RelPath| {
             DIRECTORIES.contains(&dir.file_name()) || MARKERS.iter().any(|name| latest(name).is_some())
         };
