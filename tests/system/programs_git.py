@@ -226,6 +226,33 @@ def a_commit_follows_the_rename_of_its_repository(group: Group) -> None:
     verify(group, "final/app", 0, '[ -z "$(git status --porcelain)" ]')
 
 
+def work_during_a_pause_survives_a_rename_with_gc_or_deletion(group: Group) -> None:
+    cases = [
+        *both_orders(Case("packed", "commit; git gc -q", "commit", 1)),
+        Case("pruned", "git branch -D topic; prune", "git checkout -qb x topic; commit", 0, TOPIC),
+        Case("deleted", DELETE, "commit", 0, TOPIC, "git rev-parse main topic"),
+    ]
+    for case in cases:
+        shell(group, group.paths(f"draft/{case.name}")[0], case.setup)
+    group.settle()
+    # A restart ends the leases from the setup, which would delay the paused device's work by half a minute.
+    group.stop()
+    group.settle()
+    expect(group.devices[1].ctl("pause").returncode, 0, "pausing")
+    group.paths("draft")[0].rename(group.paths("final")[0])
+    wait_until_published(group.devices[0])
+    for case in cases:
+        shell(group, group.paths(f"final/{case.name}")[0], case.one, "desk")
+    wait_until_published(group.devices[0])
+    for case in cases:
+        shell(group, group.paths(f"draft/{case.name}")[1], case.other, "laptop")
+    expect(group.devices[1].ctl("resume").returncode, 0, "resuming")
+    eventually("the old directory to go", lambda: not any(path.exists() for path in group.paths("draft")), 120)
+    group.settle()
+    for case in cases:
+        verify(group, f"final/{case.name}", case.rescued, case.check)
+
+
 def verify_move_and_clone(group: Group) -> None:
     """Checks that the other device's commit is whole in the moved repository, and that the clone is untouched."""
     (group.work / "app.made").rename(group.work / "old.made")
@@ -293,6 +320,7 @@ TESTS = [
     a_commit_brings_its_deleted_repository_back,
     a_dropped_commit_is_not_staged_again,
     work_just_before_a_start_keeps_every_commit,
+    work_during_a_pause_survives_a_rename_with_gc_or_deletion,
     a_commit_follows_the_rename_of_its_repository,
     a_clone_at_the_old_path_is_not_mixed_with_the_moved_repository,
     a_move_and_clone_that_are_found_at_the_start_leave_two_sound_repositories,

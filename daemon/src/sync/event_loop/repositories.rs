@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use futures::FutureExt as _;
-use p2p_sync_core::engine::{Notification, StateView as _};
+use p2p_sync_core::engine::{Notification, StateView as _, SyncEngine};
 use p2p_sync_core::file_set::Role;
 use p2p_sync_core::file_set::git::GitDir;
 use tokio::task::{JoinHandle, spawn_blocking};
@@ -124,7 +124,12 @@ impl EventLoop {
             _ => return,
         };
         if let Some((dir, role)) = GitDir::member(path, |entry| self.services.view.has_history(entry)) {
-            let depth = if role == Role::Object && was_removed {
+            let may_lack_objects = match role {
+                Role::Object => was_removed,
+                Role::Ref | Role::RefTable => SyncEngine::was_moved_here(path, &self.services.view),
+                _ => false,
+            };
+            let depth = if may_lack_objects {
                 Depth::Objects
             } else {
                 Depth::Refs

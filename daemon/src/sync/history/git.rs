@@ -15,8 +15,8 @@ use std::sync::Arc;
 
 use p2p_sync_core::engine::{InstallAction, InstallJob, StateView};
 use p2p_sync_core::file_set::Role;
+use p2p_sync_core::file_set::git::GitDir;
 use p2p_sync_core::file_set::git::repair::{INDEX, RepairError, Repository};
-use p2p_sync_core::file_set::git::{GitDir, role_of};
 use p2p_sync_core::ids::{ContentHash, DeviceId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Node};
@@ -281,10 +281,15 @@ impl Check<'_> {
                 .iter()
                 .filter(|file| !file.is_link())
             {
-                let name = file.path.as_ref().and_then(|path| self.dir.name_of(path));
-                if let Some(name) = name
-                    .filter(|name| role_of(name.as_bytes()) == Role::Object && name.split('/').count() == 3)
-                {
+                // The repository may have had another path then. An object has the same name in every repository.
+                let name = file
+                    .path
+                    .as_ref()
+                    .and_then(|path| match GitDir::member(path, |_| true)? {
+                        (dir, Role::Object) => dir.name_of(path),
+                        _ => None,
+                    });
+                if let Some(name) = name.filter(|name| name.split('/').count() == 3) {
                     self.store.borrow(name, &self.history.on_disk(&file.place))?;
                 }
             }

@@ -77,9 +77,21 @@ impl FileHistory for (&GitDir, &dyn StateView, DeviceId) {
         let (Some(loose_path), Some(table_path)) = (dir.file(name), dir.file(PACKED_REFS)) else {
             return false;
         };
-        let loose = writes(view, &loose_path);
+        let (loose, mut places) = writes(view, &loose_path);
+        let tables = view.path_state(&table_path).unwrap_or_default();
+        let tables: Vec<_> = tables
+            .standing()
+            .map(|table| original(view, &table_path, table))
+            .collect();
+        places.extend(tables.iter().map(|(path, table)| (table.dot, path.clone())));
         let had_not = |later: &Version, (path, earlier): (&RelPath, &Version)| {
+            let is_late = || {
+                places
+                    .get(&later.dot)
+                    .is_some_and(|path| had_missed_removal(view, path, later))
+            };
             !knew_when_writing(view, later, earlier)
+                || (later.dot.device != earlier.dot.device && is_late())
                 || (later.dot.device == me.short() && was_installed_after(dir, view, (path, earlier), later))
         };
         let is_file = |dot: &Dot| {
@@ -87,9 +99,7 @@ impl FileHistory for (&GitDir, &dyn StateView, DeviceId) {
                 .iter()
                 .any(|version| version.dot == *dot && version.entry.is_some())
         };
-        let tables = view.path_state(&table_path).unwrap_or_default();
-        tables.standing().any(|table| {
-            let table = &original(view, &table_path, table).1;
+        tables.iter().any(|(_, table)| {
             // Of each device's versions, the two next to the table in time are the likeliest to be concurrent with it.
             let (mut before, mut after) = (BTreeMap::new(), BTreeMap::new());
             for version in loose.iter().filter(|version| version.entry.is_some()) {
@@ -133,17 +143,30 @@ impl FileHistory for (&GitDir, &dyn StateView, DeviceId) {
     }
 }
 
-/// Returns the versions in which git wrote or removed a file, under any name, oldest first. A device that merely moves a file has seen more
-/// than its author had.
-fn writes(view: &dyn StateView, path: &RelPath) -> Vec<Version> {
+/// Returns the versions in which git wrote or removed a file, under any name, oldest first, and the path of each. A device that
+/// merely moves a file has seen more than its author had.
+fn writes(view: &dyn StateView, path: &RelPath) -> (Vec<Version>, BTreeMap<Dot, RelPath>) {
     let mut names = former_versions(view, path);
     names.insert(path.clone(), view.versions_of(path));
-    let mut writes = BTreeMap::new();
+    let (mut writes, mut places) = (BTreeMap::new(), BTreeMap::new());
     for (name, versions) in &names {
-        let originals = versions.iter().map(|version| original(view, name, version).1);
-        writes.extend(originals.map(|version| ((version.order(), version.dot), version)));
+        for (place, version) in versions.iter().map(|version| original(view, name, version)) {
+            places.insert(version.dot, place);
+            writes.insert((version.order(), version.dot), version);
+        }
     }
-    writes.into_values().collect()
+    (writes.into_values().collect(), places)
+}
+
+/// Returns whether a version was published in a repository that another device had moved or deleted. Its author's disk was
+/// then behind the ledger.
+fn had_missed_removal(view: &dyn StateView, path: &RelPath, version: &Version) -> bool {
+    let head = GitDir::member(path, |entry| view.has_history(entry)).and_then(|(dir, _)| dir.file("HEAD"));
+    let heads = head.map(|head| view.versions_of(&head)).unwrap_or_default();
+    let before = heads.iter().filter(|head| head.hlc < version.hlc);
+    before
+        .max_by_key(|head| head.order())
+        .is_some_and(|head| head.entry.is_none() && head.dot.device != version.dot.device)
 }
 
 /// Returns whether the author of `later` had received `earlier`.
@@ -240,6 +263,15 @@ impl SyncEngine {
         let is_busy =
             |dir| folder.work.needs_below(dir) || folder.local.queue().any(|(path, _)| path.is_below(dir));
         !std::iter::once(dir).chain(&copies).any(is_busy)
+    }
+
+    /// Returns whether the file at a path was moved there. Such a ref may need objects that were pruned under either name.
+    #[must_use]
+    pub fn was_moved_here(path: &RelPath, view: &dyn StateView) -> bool {
+        let state = view.path_state(path).unwrap_or_default();
+        state
+            .standing()
+            .any(|version| original(view, path, version).0 != *path)
     }
 
     /// Returns whether a git directory has a conflict with a file of a repository that was moved away from there. It must not

@@ -125,7 +125,9 @@ impl Repository {
         }
         let branch = self.target(HEAD);
         if let (Some(index), Some(head)) = (self.files.get(INDEX), repair.values.get(branch)) {
-            let chosen = self.choose_index(index, head, repair.changed.contains(branch), objects, history)?;
+            let has_switched = self.files.get(HEAD).is_some_and(|head| !head.losers.is_empty());
+            let head_changed = has_switched || repair.changed.contains(branch);
+            let chosen = self.choose_index(index, head, head_changed, objects, history)?;
             repair
                 .writes
                 .extend(chosen.map(|bytes| (INDEX.to_owned(), bytes)));

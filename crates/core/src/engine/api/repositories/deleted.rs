@@ -4,6 +4,7 @@
 use std::cmp::Reverse;
 
 use crate::engine::io::StateView;
+use crate::engine::lineage::original;
 use crate::file_set::Role;
 use crate::file_set::git::{GitDir, MERGE_MARKS, role_of};
 use crate::fold::Version;
@@ -38,7 +39,7 @@ impl GitDir {
             if let Some(winner) = state.winner().filter(|winner| winner.entry.is_some()) {
                 has_new_ref |= matches!(role, Role::Ref | Role::RefTable)
                     && !name.starts_with("refs/remotes/")
-                    && winner.dot.device != deletion.dot.device
+                    && original(view, &path, winner).1.dot.device != deletion.dot.device
                     && winner.node().is_some_and(|node| !node.is_dir());
                 continue;
             }

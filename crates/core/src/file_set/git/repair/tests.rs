@@ -136,3 +136,11 @@ fn a_packed_branch_does_not_stay_above_or_below_another() {
         assert_eq!(after.repair(&Tree, &after), Ok(Vec::new()));
     }
 }
+
+#[test]
+fn the_index_of_a_checkout_that_lost_is_replaced() {
+    let mut repository = repository([(MAIN, id(2)), ("refs/heads/x", id(3)), (INDEX, id(3))]);
+    let head = repository.files.get_mut(HEAD).unwrap();
+    head.losers.push(b"ref: refs/heads/x\n".to_vec());
+    assert_eq!(repaired(repository).current(INDEX), Some(id(2).as_bytes()));
+}
