@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use self::route::Target;
 use super::Local;
+use super::joiner::has_inode_elsewhere;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::{Folder, Phase};
 use crate::engine::io::Observed;
@@ -260,7 +261,8 @@ impl Folder {
             } else {
                 !self.local.is_waiting(&dir)
                     && if is_joining {
-                        !store.has_history(path) && !self.is_old_copy_of_moved(&dir, store)
+                        has_inode_elsewhere(path, after, store)
+                            || (!store.has_history(path) && !self.is_old_copy_of_moved(&dir, store))
                     } else {
                         row.is_none()
                     }

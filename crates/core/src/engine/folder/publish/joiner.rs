@@ -38,6 +38,14 @@ pub(super) fn is_moved_back(path: &RelPath, after: &Observed, merge: &Merge, sto
     merge.want(path, store).is_none() && store.recorded_elsewhere(path, after).is_some()
 }
 
+/// Returns whether this very file is recorded at another path: its user has moved it, so its directory is no old copy.
+pub(super) fn has_inode_elsewhere(path: &RelPath, after: &Observed, store: Store<'_>) -> bool {
+    let row = store
+        .recorded_elsewhere(path, after)
+        .and_then(|from| store.installed(&from));
+    row.is_some_and(|row| row.fingerprint.ino == after.fingerprint.ino)
+}
+
 impl Local {
     /// Returns the joiner's files, counted by kind, while some are held.
     pub(in crate::engine) fn join_counts(&self) -> Option<JoinCounts> {
