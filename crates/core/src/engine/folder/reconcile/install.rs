@@ -295,6 +295,10 @@ impl Folder {
             if let (Some(from), InstallOutcome::Done(_)) = (&move_from, outcome) {
                 self.work.untracked_moved(from);
                 self.move_ignored_rows(from, &path, cx);
+                // The path may result from concurrent moves, of which neither gave the patterns this name.
+                if let Some((old, new)) = from.parent().zip(path.parent()) {
+                    self.ignoring.follow_rename(&old, &new, cx);
+                }
             }
             rescan.extend(std::iter::once(path).chain(move_from));
             return;
@@ -319,7 +323,7 @@ impl Folder {
             }
             InstallOutcome::ContentMissing => Some(None),
             InstallOutcome::NotEmpty(holds) => {
-                self.move_untracked(&holds, merge, cx);
+                self.move_untracked(&holds, merge, cx.store());
                 let origin = want.as_ref().and_then(|want| want.copy_of.as_ref());
                 let may_not_discard =
                     path.is_own() && origin.is_some_and(|origin| !merge.replica.may_write(origin));

@@ -1,8 +1,8 @@
 //! Moves entries that are not synced along with their directory: ignored files, and files that this device may not publish.
 
 use super::{Stage, Work};
-use crate::engine::context::Context;
 use crate::engine::context::path_map::below;
+use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
 use crate::engine::io::{InstallAction, InstallJob, Observed};
 use crate::engine::merge::{IMPLIED_DIR, Merge};
@@ -85,23 +85,18 @@ impl Folder {
 
     /// Queues the moves of the untracked entries that remain in a directory that was moved. An entry stays if it would be
     /// published at its new path.
-    pub(super) fn move_untracked(&mut self, entries: &[RelPath], merge: &Merge, cx: &mut Context<'_>) {
+    pub(super) fn move_untracked(&mut self, entries: &[RelPath], merge: &Merge, store: Store<'_>) {
         let as_dir = Observed {
             entry: IMPLIED_DIR,
             fingerprint: Fingerprint::default(),
             manifest: None,
         };
         for from in entries {
-            let store = cx.store();
             let is_tracked = store.installed(from).is_some_and(|row| !row.is_set_aside());
             let route = || self.local.dir_moves.route(from, None, &merge.replica, store);
             let Some((to, _)) = (!is_tracked).then(route).flatten() else {
                 continue;
             };
-            // The path may result from concurrent moves, of which neither gave the patterns this name.
-            if let Some((old, new)) = from.parent().zip(to.parent()) {
-                self.ignoring.follow_rename(&old, &new, cx);
-            }
             // The kind of the entry is unknown, and a pattern may apply to directories only.
             let [before, after] = [from, &to]
                 .map(|path| [None, Some(&as_dir)].map(|kind| self.is_report_ignored(path, kind, None)));
@@ -109,7 +104,7 @@ impl Folder {
                 before.contains(&true) && before.iter().zip(after).all(|(was, is)| is || !was);
             let stays_refused = !merge.replica.may_write(from)
                 && !merge.replica.may_write(&to)
-                && merge.want(&to, cx.store()).is_none();
+                && merge.want(&to, store).is_none();
             if stays_ignored || stays_refused {
                 self.work
                     .unrecorded
