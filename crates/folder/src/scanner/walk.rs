@@ -385,6 +385,11 @@ impl<'a> Walk<'a> {
             }
             match self.scanner.root.look_at(&fd, &path) {
                 Ok(None) => self.hold_deletion(path, true),
+                // An install has just created it again. By name, its missing entries would pass the mass-delete guard.
+                Ok(Some(stat)) if stat.is_dir() && was_dir && self.found_by == FoundBy::Scan => {
+                    self.stack.push(Some(path.clone()));
+                    self.report.retry.push(path);
+                }
                 Ok(Some(_)) => self.report.retry.push(path),
                 Err(e) => self.problem(path, &e),
             }
