@@ -117,7 +117,8 @@ fn a_device_that_joins_again_brings_back_no_resolved_conflict() {
 
 #[test]
 fn a_joiners_new_files_follow_a_move_only_from_an_old_copy_of_the_directory() {
-    for (old, new_path) in [(file(2), "e/new"), (file(4), "d/new")] {
+    let cases = [(file(2), "e/new"), (file(4), "d/new")];
+    for (is_reused, (old, new_path)) in cases.into_iter().flat_map(|case| [(false, case), (true, case)]) {
         let mut peers = left();
         peers.report_dirs_as(0, &[path("d")], 7_000);
         peers.witness(0, &[(path("d/old"), file(2))]);
@@ -128,13 +129,17 @@ fn a_joiners_new_files_follow_a_move_only_from_an_old_copy_of_the_directory() {
             &[(path("e/old"), file(2)), (path("d"), None), (path("d/old"), None)],
         );
         peers.pass(10_000);
+        if is_reused {
+            peers.report_dirs_as(0, &[path("d")], 7_001);
+            peers.pass(10_000);
+        }
         let ticket = peers.invite(0, Role::Editor);
         peers.devices[1].next_scan = vec![(path("d/new"), file(3)), (path("d/old"), old)];
         peers.command(1, Command::Join { ticket });
         peers.pass(60_000);
         let rows = peers.devices[0].store.durable().installed.keys();
         let found: Vec<_> = rows.filter(|path| path.file_name() == b"new").collect();
-        assert_eq!(found, [&path(new_path)]);
+        assert_eq!(found, [&path(new_path)], "reused: {is_reused}");
     }
 }
 

@@ -1,6 +1,8 @@
 //! Classifies a joining device's files: old copies of the group's files, new files, and files awaiting a decision.
 
-use super::Local;
+use std::collections::BTreeMap;
+
+use super::{Change, Local};
 use crate::engine::context::path_map::below;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::{Folder, Phase};
@@ -9,7 +11,7 @@ use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;
 use crate::fold::names::origin_by_name;
 use crate::rel_path::RelPath;
-use crate::tree::Installed;
+use crate::tree::{Installed, Node};
 
 /// Setting: the counts so far, [`JoinCounts::same`], `old` and `new` as u64, little-endian.
 pub(in crate::engine::folder) const JOIN_COUNTS: &str = "join_counts";
@@ -44,6 +46,19 @@ pub(super) fn has_inode_elsewhere(path: &RelPath, after: &Observed, store: Store
         .recorded_elsewhere(path, after)
         .and_then(|from| store.installed(&from));
     row.is_some_and(|row| row.fingerprint.ino == after.fingerprint.ino)
+}
+
+/// Returns some of a joiner's entries in a directory that are queued, or recorded but not durable yet.
+pub(super) fn unsaved_files(
+    dir: &RelPath,
+    queue: &BTreeMap<RelPath, Change>,
+    store: Store<'_>,
+) -> Vec<(RelPath, Node)> {
+    let recorded = store.installed_below(Some(dir)).into_iter().take(SAMPLE);
+    let recorded = recorded.filter_map(|path| Some((path.clone(), store.installed(&path)?.entry.node)));
+    let queued = below(queue, dir).take(SAMPLE);
+    let queued = queued.filter_map(|(path, change)| Some((path.clone(), change.after()?.entry.node.clone())));
+    recorded.chain(queued).collect()
 }
 
 impl Local {
@@ -130,17 +145,13 @@ impl Folder {
     /// Returns whether a joiner's directory, which the group has moved away, has files that the group had there. Its new files
     /// then follow the move.
     pub(super) fn is_old_copy_of_moved(&self, dir: &RelPath, store: Store<'_>) -> bool {
-        let paths = store
-            .saved_below(dir)
-            .take(SAMPLE)
-            .chain(store.installed_below(Some(dir)));
-        let recorded = paths.filter_map(|path| Some((store.installed(&path)?.entry.node, path)));
-        let queued = below(&self.local.queue, dir).take(SAMPLE);
-        let queued =
-            queued.filter_map(|(path, change)| Some((change.after()?.entry.node.clone(), path.clone())));
-        recorded.chain(queued).any(|(node, path)| {
-            node.size() > 0 && !store.is_live(&path) && !store.versions_with(&path, &node).is_empty()
-        })
+        let saved = store.saved_below(dir).take(SAMPLE);
+        let saved = saved.filter_map(|path| Some((path.clone(), store.installed(&path)?.entry.node)));
+        saved
+            .chain(unsaved_files(dir, &self.local.queue, store))
+            .any(|(path, node)| {
+                node.size() > 0 && !store.is_live(&path) && !store.versions_with(&path, &node).is_empty()
+            })
     }
 
     pub(super) fn held_changed(&mut self, path: RelPath, after: Option<Observed>, draft: &mut Draft) {

@@ -1,6 +1,6 @@
 //! Interprets one change on disk, at the moment in which it is published.
 
-use super::joiner::is_moved_back;
+use super::joiner::{is_moved_back, unsaved_files};
 use super::{Change, entry_over};
 use crate::engine::context::Context;
 use crate::engine::folder::{Folder, Phase};
@@ -53,17 +53,30 @@ impl Folder {
             return;
         }
         let (moves, is_running) = (&mut self.local.dir_moves, self.phase == Phase::Running);
+        let joining = self.phase == Phase::Scanning { joining: true };
+        let found_in = |dir: &RelPath| {
+            if !joining {
+                return Vec::new();
+            }
+            let mut files = unsaved_files(dir, &self.local.queue, cx.store());
+            files.extend(
+                change
+                    .after()
+                    .map(|after| (path.clone(), after.entry.node.clone())),
+            );
+            files
+        };
         moves.find_unapplied(
             &path,
             &mut draft.unapplied,
             is_running,
+            found_in,
             &merge.replica,
             cx.store(),
         );
         if let Some(after) = &change.after {
             self.publish_reused_dirs(&path, after, draft, merge, cx.store());
         }
-        let joining = self.phase == Phase::Scanning { joining: true };
         let brought = |after: &Observed| joining && have.is_none() && !after.entry.node.is_dir();
         let brought = !change.import && change.after.as_ref().is_some_and(brought);
         if self.is_known(&path, &change, have.as_ref(), draft, merge, cx) {

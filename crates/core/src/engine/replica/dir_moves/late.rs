@@ -12,6 +12,7 @@ use crate::engine::replica::Replica;
 use crate::ids::{Dot, ShortId};
 use crate::rel_path::RelPath;
 use crate::time::Hlc;
+use crate::tree::Node;
 
 /// The number of installed entries by which a directory is judged.
 const SAMPLE: usize = 64;
@@ -44,12 +45,14 @@ impl Recorded {
 
 impl DirMoves {
     /// Finds the moves above a changed path that are not applied yet. Must be called before the change is recorded as
-    /// installed. `may_have_installed` is false if nothing was installed since the previous event.
+    /// installed. `may_have_installed` is false if nothing was installed since the previous event. `found_in` lists a
+    /// joiner's files in a directory that are not recorded durably yet.
     pub(in crate::engine) fn find_unapplied(
         &mut self,
         path: &RelPath,
         found: &mut Unapplied,
         may_have_installed: bool,
+        found_in: impl Fn(&RelPath) -> Vec<(RelPath, Node)>,
         replica: &Replica,
         store: Store<'_>,
     ) {
@@ -66,7 +69,8 @@ impl DirMoves {
                 if moved.lateness.is_over || replica.is_own(dot.device) {
                     continue;
                 }
-                let (events, newest) = pending.get_or_insert_with(|| pending_events(&dir, replica, store));
+                let (events, newest) =
+                    pending.get_or_insert_with(|| pending_events(&dir, found_in(&dir), replica, store));
                 let is_pending = events.contains(&(dot.device, dot.seq)) && *newest < Some(hlc);
                 if is_pending || (moved.lateness.is_any() && !may_have_installed) {
                     unapplied.push(dot);
@@ -93,21 +97,23 @@ impl DirMoves {
 /// that came from another device.
 fn pending_events(
     dir: &RelPath,
+    found: Vec<(RelPath, Node)>,
     replica: &Replica,
     store: Store<'_>,
 ) -> (BTreeSet<(ShortId, u64)>, Option<Hlc>) {
     let (mut events, mut newest) = (BTreeSet::new(), None);
-    for path in store.saved_below(dir).take(SAMPLE) {
-        let row = store.installed(&path);
-        let Some(row) = row.filter(|row| !row.entry.node.is_dir() && !row.is_set_aside()) else {
-            continue;
-        };
-        let versions = row.dots.iter().filter_map(|dot| store.version(&path, *dot));
+    let recorded = store.saved_below(dir).take(SAMPLE).filter_map(|path| {
+        let row = store.installed(&path).filter(|row| !row.is_set_aside())?;
+        Some((row.dots, path, row.entry.node))
+    });
+    let found = (found.into_iter()).map(|(path, node)| (store.versions_with(&path, &node), path, node));
+    for (dots, path, node) in recorded.chain(found).filter(|(.., node)| !node.is_dir()) {
+        let versions = dots.iter().filter_map(|dot| store.version(&path, *dot));
         let Some(installed) = versions.max_by_key(|version| version.hlc) else {
             continue;
         };
         // A file that the new directory shares with the old one takes its new version without being installed.
-        let is_new = || store.view.versions_with(&path, &row.entry.node).len() == 1;
+        let is_new = || store.view.versions_with(&path, &node).len() == 1;
         if !replica.is_own(installed.dot.device) && is_new() {
             newest = newest.max(Some(installed.hlc));
         }
