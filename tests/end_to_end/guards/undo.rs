@@ -200,7 +200,8 @@ fn restore_pics(anna: &mut Device, nas: &mut Device) -> Result<()> {
 
 #[test]
 fn a_held_rewrite_follows_a_rename_on_either_device() -> Result<()> {
-    for mover in 0..2 {
+    // If the rewriting device renames, the held files do not arrive at the new path before the answer.
+    for (mover, moved) in [(0, "pics/99.jpg"), (1, "pics/0.jpg")] {
         let (mut anna, mut nas) = pair("editor")?;
         overwrite(&nas, "photos", 0..60)?;
         settle(&[&anna, &nas])?;
@@ -209,9 +210,7 @@ fn a_held_rewrite_follows_a_rename_on_either_device() -> Result<()> {
         let mover = [&anna, &nas][mover];
         fs::rename(mover.path("photos"), mover.path("pics"))?;
         wait_until("the rename", PATIENCE, || {
-            let has_arrived = [&anna, &nas]
-                .iter()
-                .all(|device| device.path("pics/99.jpg").exists());
+            let has_arrived = [&anna, &nas].iter().all(|device| device.path(moved).exists());
             Ok(has_arrived.then_some(()).ok_or_else(String::new))
         })?;
         anna.restart()?;
