@@ -109,6 +109,20 @@ fn a_file_that_enters_a_held_directory_is_not_deleted_elsewhere() {
 }
 
 #[test]
+fn a_file_that_leaves_a_renamed_directory_for_a_held_one_is_not_deleted_elsewhere() {
+    for moves in [
+        "0 mv c d; 0 mv a/x d/x & 0 mv a b",
+        "0 stop; 0 mv c d; 0 mv a/x d/x; 0 mv a b; 0 start",
+    ] {
+        each_timing(|group| {
+            group.play("0 write c/z 3; rest; 1 lock c/z").play(moves);
+            assert!(group.tree(1).contains("x=1"), "{moves}: {}", group.tree(1));
+            group.play("1 unlock c/z").all_have("b/s/y=2 d/x=1 d/z=3");
+        });
+    }
+}
+
+#[test]
 fn a_rename_is_recognized_if_a_file_in_the_directory_is_reported_missing_first() {
     converges(
         "1 offline; 1 write a/s/new 3; 0 mv a/s/y a/s/z & 0 mv-quiet a/s t; 1 online",

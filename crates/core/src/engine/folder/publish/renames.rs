@@ -170,12 +170,22 @@ impl Local {
     }
 
     /// Holds an open rename, and the moves of files into its directory: their old paths would otherwise be published as deleted.
-    fn hold(&mut self, from: &RelPath, to: &RelPath, reason: String) {
+    fn hold(&mut self, from: &RelPath, to: &RelPath, reason: String, store: Store<'_>) {
+        // A file that comes from another renamed directory is not paired.
+        let parked = self.renames.parked.iter();
+        let gone = parked.filter(|(path, change)| change.after.is_none() && !path.is_within(from));
+        let gone: BTreeMap<u64, RelPath> = gone
+            .filter_map(|(path, _)| Some((store.installed(path)?.fingerprint.ino, path.clone())))
+            .collect();
         for path in within(&self.renames.parked, to) {
-            let source = self.moves.source(&path);
-            if let Some(source) = source.filter(|source| !self.renames.covers(source)).cloned() {
+            let file = self.seen_at(&path).filter(|after| !after.entry.node.is_dir());
+            let source = (self.moves.source(&path)).or_else(|| gone.get(&file?.fingerprint.ino));
+            let is_new =
+                |source: &&RelPath| !source.is_within(from) && !self.renames.open.contains_key(*source);
+            if let Some(source) = source.filter(|source| path != *to && is_new(source)).cloned() {
                 self.renames.insert(source.clone(), path, None).held = Some(waits_for(&source, from));
                 self.take_report(&source);
+                self.renames.parked.remove(&source);
             }
         }
         self.renames.drop_reports([from, to]);
@@ -294,7 +304,7 @@ impl Folder {
                 let Some(Obstacle::Held(reason)) = self.obstacle(from, to, &locks, merge, store) else {
                     return true;
                 };
-                self.local.hold(from, to, reason);
+                self.local.hold(from, to, reason, store);
                 false
             });
             if renames.len() == before {

@@ -284,7 +284,8 @@ impl Folder {
         let locks = merge.locks_of_others(cx.store());
         for (from, to) in files {
             let renames = &self.local.renames;
-            let is_part = renames.covers(from) && renames.covers(to);
+            let enters_held = renames.why_held(to).is_some() && renames.why_held(from).is_none();
+            let is_part = renames.covers(from) && renames.covers(to) && !enters_held;
             let has_left = self.local.seen_at(from).is_none() && cx.store().installed(from).is_some();
             if !is_part && has_left && self.obstacle(from, to, &locks, merge, cx.store()).is_some() {
                 self.open_rename(from.clone(), to.clone(), None, cx);
