@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::Folder;
 use super::reconcile::Need;
 use crate::engine::context::Context;
+use crate::engine::io::Observed;
 use crate::engine::merge::{Bylines, Merge};
 use crate::engine::replica::Replica;
 use crate::engine::replica::versions::Want;
@@ -206,6 +207,22 @@ impl Folder {
             self.ignoring.note_replaced_row(path, old, installed.as_ref(), cx);
         }
         cx.pending.set_installed(path, installed);
+    }
+
+    /// Records an observed entry as being of no version. It is replaced by whatever is wanted at its path.
+    pub(in crate::engine) fn record_unversioned(
+        &mut self,
+        path: &RelPath,
+        after: &Observed,
+        cx: &mut Context<'_>,
+    ) {
+        let installed = Installed {
+            entry: after.entry.clone(),
+            fingerprint: after.fingerprint,
+            dots: Vec::new(),
+            copy_of: None,
+        };
+        self.record_installed(path, Some(installed), cx);
     }
 
     /// Records the need of a path, or that it has none.

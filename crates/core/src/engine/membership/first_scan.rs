@@ -34,13 +34,7 @@ impl Joining {
                 }
                 JoinChoice::PreferGroup => {
                     cx.keep_manifest(&after);
-                    let installed = Installed {
-                        entry: after.entry,
-                        fingerprint: after.fingerprint,
-                        dots: Vec::new(),
-                        copy_of: None,
-                    };
-                    folder.record_installed(&path, Some(installed), cx);
+                    folder.record_unversioned(&path, &after, cx);
                     folder.update_need(&path, merge, cx);
                 }
             }

@@ -73,13 +73,7 @@ impl Folder {
         let elsewhere = elsewhere.and_then(|other| cx.store().installed(&other));
         if is_other && elsewhere.is_some_and(|copy| copy.copy_of == want.copy_of && copy.dots == want.dots) {
             // The copy is only about to inherit this name from the one that the user replaced. The entry makes way for it.
-            let installed = Installed {
-                entry: after.entry,
-                fingerprint: after.fingerprint,
-                dots: Vec::new(),
-                copy_of: None,
-            };
-            self.record_installed(&path, Some(installed), cx);
+            self.record_unversioned(&path, &after, cx);
             draft.adopted.push(path);
             return;
         }

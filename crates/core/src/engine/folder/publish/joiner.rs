@@ -126,13 +126,7 @@ impl Folder {
             self.changed(path, None, (after, false), draft, merge, cx);
         } else if after.entry.node.is_dir() {
             // A directory of any origin counts as the wanted directory there, or is removed if it is empty.
-            let installed = Installed {
-                entry: after.entry,
-                fingerprint: after.fingerprint,
-                dots: Vec::new(),
-                copy_of: None,
-            };
-            self.record_installed(&path, Some(installed), cx);
+            self.record_unversioned(&path, &after, cx);
             draft.adopted.push(path);
         } else if joining {
             self.note_lookalike(&path, &after, want.as_ref(), cx.now.wall_ms);

@@ -62,13 +62,7 @@ impl Folder {
     pub(super) fn record_refused(&mut self, path: &RelPath, after: &Observed, cx: &mut Context<'_>) {
         // An override may publish the entry later.
         cx.keep_manifest(after);
-        let refused = Installed {
-            entry: after.entry.clone(),
-            fingerprint: after.fingerprint,
-            dots: Vec::new(),
-            copy_of: None,
-        };
-        self.record_installed(path, Some(refused), cx);
+        self.record_unversioned(path, after, cx);
     }
 
     /// Notifies the user that a change was not published.
