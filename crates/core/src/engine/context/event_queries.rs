@@ -12,6 +12,16 @@ impl Store<'_> {
         self.event(dot.device, dot.seq)?.item(dot.item)
     }
 
+    /// Returns the decoded event that contains an item.
+    pub(in crate::engine) fn event_of(self, dot: Dot) -> Option<VerifiedEvent> {
+        self.event(dot.device, dot.seq)?.event.read_stored().ok()
+    }
+
+    /// Returns whether an item is the old end of a file's move.
+    pub(in crate::engine) fn is_move(self, dot: Dot) -> bool {
+        matches!(self.item_at(dot), Some(Item::Del { moved_to, .. }) if moved_to.is_some())
+    }
+
     /// Returns a version and its base, unless it is unauthorised, fenced, or changes only metadata.
     pub(in crate::engine) fn write_with_base(
         self,
@@ -45,19 +55,14 @@ impl Store<'_> {
 
     /// Returns whether a version is a recorded merge, and so contains changes by other devices.
     pub(in crate::engine) fn is_merge(self, dot: Dot) -> bool {
-        let event = self
-            .event(dot.device, dot.seq)
-            .and_then(|stored| stored.event.read_stored().ok());
-        event
+        self.event_of(dot)
             .and_then(|event| note_in(&event, dot))
             .is_some_and(|note| note.kind.is_merge())
     }
 
     /// Returns whether a version was written by the restore of a mass change.
     pub(in crate::engine) fn is_restored(self, dot: Dot) -> bool {
-        let stored = self.event(dot.device, dot.seq);
-        let event = stored.and_then(|stored| stored.event.read_stored().ok());
-        event.is_some_and(|event| event.restore().is_some())
+        self.event_of(dot).is_some_and(|event| event.restore().is_some())
     }
 }
 

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use crate::engine::context::Store;
 use crate::engine::io::LocalChange;
+use crate::engine::replica::dir_moves::is_creation;
 use crate::rel_path::RelPath;
 
 /// The maximum number of directories that are remembered.
@@ -54,7 +55,7 @@ impl Births {
             return false;
         }
         let versions = store.versions_of(dir).into_values();
-        let created = versions.filter(|version| version.entry.is_some() && version.origins.is_empty());
+        let created = versions.filter(is_creation);
         let installed_ms = created
             .map(|version| version.hlc.wall_ms() + INSTALLED_WITHIN_MS)
             .max();

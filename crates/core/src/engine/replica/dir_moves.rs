@@ -407,7 +407,7 @@ pub(in crate::engine) fn uninstalled_events(
 }
 
 /// Returns whether a version creates an entry, as opposed to deleting one or changing its metadata.
-fn is_creation(version: &Version) -> bool {
+pub(in crate::engine) fn is_creation(version: &Version) -> bool {
     version.entry.is_some() && version.origins.is_empty()
 }
 

@@ -205,7 +205,7 @@ impl Replica {
 
     /// Returns the name of a version's author. That of a carried version is in its byline.
     pub(in crate::engine) fn author_name(&self, dot: Dot, store: Store<'_>) -> Option<String> {
-        let event = store.event(dot.device, dot.seq)?.event.read_stored().ok()?;
+        let event = store.event_of(dot)?;
         let byline = event.body.items.into_iter().find_map(|item| match item {
             Item::Byline(byline) => Some(byline.name),
             _ => None,

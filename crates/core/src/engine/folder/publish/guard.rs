@@ -23,7 +23,6 @@ use crate::engine::folder::{Folder, Phase};
 use crate::engine::io::{CommandError, FoundBy, Observed, Output, Reply};
 use crate::engine::merge::Merge;
 use crate::engine::replica::Replica;
-use crate::ledger::Item;
 use crate::rel_path::RelPath;
 use crate::time::{BootInstant, Now};
 use crate::tree::{Entry, Fingerprint, Installed, Node};
@@ -393,18 +392,12 @@ impl Folder {
         let state = cx.store().path_state(path).unwrap_or_default();
         let is_wanted = |have: Installed| {
             let mut fenced = state.fenced.iter();
-            let is_move = |dot| {
-                matches!(
-                    cx.store().item_at(dot),
-                    Some(Item::Del {
-                        moved_to: Some(_),
-                        ..
-                    })
-                )
-            };
             have.copy_of.is_some()
                 || fenced.any(|write| have.dots.contains(&write.dot))
-                || state.heads_with(None).into_iter().any(is_move)
+                || state
+                    .heads_with(None)
+                    .into_iter()
+                    .any(|dot| cx.store().is_move(dot))
         };
         if !have.is_some_and(is_wanted) {
             if self.local.guard.unsettled.contains(path) {

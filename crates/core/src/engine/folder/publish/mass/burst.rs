@@ -349,7 +349,7 @@ impl Burst {
             self.dir_moves.clear();
         }
         let read = || {
-            let event = store.event(device, seq)?.event.read_stored().ok()?;
+            let event = store.event_of(before.dot)?;
             Some((event.dir_moves(), event.restore().is_some()))
         };
         let (moves, is_restore) = self

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use super::change::{Change, Kind};
 use crate::engine::context::Store;
 use crate::file_set::git::GitDir;
-use crate::ledger::Item;
 use crate::rel_path::RelPath;
 use crate::time::Hlc;
 use crate::tree::Node;
@@ -75,19 +74,10 @@ impl<'s> Generated<'s> {
                 .max_by_key(crate::fold::Version::order)
         };
         // A repository that was renamed is not deleted.
-        let was_moved = |dot| {
-            matches!(
-                self.store.item_at(dot),
-                Some(Item::Del {
-                    moved_to: Some(_),
-                    ..
-                })
-            )
-        };
         let is_file = |name| {
             latest(name).is_some_and(|version| match version.node() {
                 Some(node) => matches!(node, Node::File { .. }),
-                None => was_moved(version.dot),
+                None => self.store.is_move(version.dot),
             })
         };
         let is_output = |dir: &RelPath| {
