@@ -17,8 +17,9 @@
 //! The watcher reports a change to a file with several hard links only under the name that was used. The scanner therefore also
 //! examines the other names in the index.
 //!
-//! Ignored paths are neither examined nor reported as deleted, and ignored directories are neither entered nor watched. The
-//! daemon's own directory is skipped except for the conflict copies in it that the index contains.
+//! Ignored paths are neither examined nor reported as deleted, and ignored directories are neither entered nor watched; see
+//! [`Scanner::with_ignored_anchors`] for the one exception. The daemon's own directory is skipped except for the conflict
+//! copies in it that the index contains.
 //!
 //! The scanner has no persistent state: after a crash, the next scan starts from the beginning.
 

@@ -9,6 +9,7 @@ fn follows(setup: &str, moves: &str, work: &str, tree: &str) {
         tree,
     );
     converges(&format!("{setup}; rest; 2 stop; {moves}; {work}; 2 start"), tree);
+    converges(&format!("{setup}; rest; 2 stop; {work}; {moves}; 2 start"), tree);
     each_timing(|group| {
         group.play(&format!("{setup}; rest; 2 stop; {work}; {moves}"));
         // The moves arrive before the first scan has reported anything.
