@@ -213,6 +213,10 @@ impl Ignoring {
             return;
         }
         let (ino, now) = (old.fingerprint.ino, cx.now.boot);
+        if self.anchors.inodes.get(&ino).is_some_and(|dir| dir != path) {
+            // The rename is known, and the directory is tracked under its new name.
+            return;
+        }
         let departed = &mut self.anchors.departed;
         match new.filter(|new| !new.is_set_aside()) {
             None if !departed.contains(ino) => self.anchors.set_inode(path, Some(ino), cx),
