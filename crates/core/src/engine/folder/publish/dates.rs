@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::Change;
+use super::{Change, Local};
 use crate::engine::context::Store;
 use crate::engine::context::path_map::below;
 use crate::engine::folder::{Folder, Phase};
@@ -31,6 +31,18 @@ impl Dates {
     }
 }
 
+impl Local {
+    /// Drops the unpublished date of a directory that an install has created or dated.
+    pub(in crate::engine::folder) fn forget_date(&mut self, dir: &RelPath) {
+        let is_kept = |change: &Change| change.seen_at.is_none() && change.is_date();
+        for changes in [&mut self.dates.0, &mut self.queue] {
+            if changes.get(dir).is_some_and(is_kept) {
+                changes.remove(dir);
+            }
+        }
+    }
+}
+
 impl Change {
     /// Returns whether this reports the date of a directory; other changes of a directory are reported without its date.
     pub(super) fn is_date(&self) -> bool {
@@ -52,10 +64,20 @@ impl Folder {
     /// A full scan may report a date only because the mode of a directory changed into which an entry had come before. Its dates
     /// are therefore accepted only if they are older than the directory's first version: only a deliberate change gives a
     /// directory such a date.
-    pub(super) fn keep_date(&mut self, dir: RelPath, change: Change, found_by: FoundBy, store: Store<'_>) {
-        let have = store
-            .installed(&dir)
-            .filter(|have| found_by == FoundBy::Scan && !change.is_date_of_other(Some(have)));
+    pub(super) fn keep_date(
+        &mut self,
+        dir: RelPath,
+        mut change: Change,
+        found_by: FoundBy,
+        store: Store<'_>,
+    ) {
+        let have = store.installed(&dir);
+        let is_replacement = have.is_some() && change.is_date_of_other(have.as_ref());
+        if is_replacement && !self.is_outdated(&dir, &change, store) {
+            // The scanner reports this date only until the new inode is recorded, so installs below must not outdate it.
+            change.seen_at = None;
+        }
+        let have = have.filter(|_| found_by == FoundBy::Scan && !is_replacement);
         let is_sure = have.is_none_or(|have| {
             let versions = have.dots.iter();
             let versions = versions.filter_map(|dot| store.version(&dir, *dot));

@@ -371,6 +371,7 @@ impl Folder {
             dots: Vec::new(),
             copy_of: None,
         };
+        self.local.forget_date(dir);
         self.record_installed(dir, Some(installed), cx);
         self.update_need(dir, merge, cx);
     }
@@ -415,6 +416,7 @@ impl Folder {
             dots: want.dots,
             copy_of: want.copy_of,
         });
+        self.local.forget_date(path);
         self.record_installed(path, installed, cx);
         // An eviction is not a change that arrived from the group.
         if self.selection.is_removing() {
