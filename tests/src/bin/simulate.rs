@@ -3,6 +3,7 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command-line tool")]
 
 use std::any::Any;
+use std::collections::BTreeMap;
 use std::panic::{self, AssertUnwindSafe};
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -24,6 +25,8 @@ use simulation::invariants;
 
 /// Between two lines that say how far it is.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+/// A seed that runs for this long is in an endless loop. Most take less than a second.
+const SEED_TIMEOUT: Duration = Duration::from_mins(5);
 /// The longest part of a failure that is printed; traces show more.
 const REASON_MAX: usize = 600;
 
@@ -33,6 +36,9 @@ struct Options {
     /// How many seeds to run
     #[arg(long, default_value_t = 1_000)]
     seeds: u64,
+    /// Run seeds for this many minutes instead
+    #[arg(long, conflicts_with = "seeds")]
+    minutes: Option<u32>,
     /// The first seed
     #[arg(long, default_value_t = 0)]
     from: u64,
@@ -147,14 +153,21 @@ fn run_seeds(options: &Options) -> u64 {
     let (next, lines) = (AtomicU64::new(0), AtomicU64::new(0));
     let failed = AtomicU64::new(0);
     let said = Mutex::new(Instant::now());
+    let until = (options.minutes).map(|minutes| began + Duration::from_mins(minutes.into()));
+    let (ran, running) = (AtomicU64::new(0), Mutex::new(BTreeMap::new()));
+    let running = || running.lock().unwrap_or_else(PoisonError::into_inner);
     let work = || {
         while options.keep_going || failed.load(Ordering::Relaxed) == 0 {
             let index = next.fetch_add(1, Ordering::Relaxed);
-            if index >= options.seeds {
+            if until.map_or(index >= options.seeds, |until| Instant::now() >= until) {
                 return;
             }
             let seed = options.from.saturating_add(index);
-            match run(&options.draw(seed), options.sink(), options.twice) {
+            running().insert(seed, Instant::now());
+            let result = run(&options.draw(seed), options.sink(), options.twice);
+            running().remove(&seed);
+            ran.fetch_add(1, Ordering::Relaxed);
+            match result {
                 Ok(length) => {
                     lines.fetch_add(length, Ordering::Relaxed);
                 }
@@ -167,8 +180,7 @@ fn run_seeds(options: &Options) -> u64 {
             if said.elapsed() >= PROGRESS_INTERVAL {
                 *said = Instant::now();
                 eprintln!(
-                    "{index} of {} seeds, {} failed, {:.0} a second",
-                    options.seeds,
+                    "{index} seeds, {} failed, {:.0} a second",
                     failed.load(Ordering::Relaxed),
                     index as f64 / began.elapsed().as_secs_f64()
                 );
@@ -176,12 +188,23 @@ fn run_seeds(options: &Options) -> u64 {
         }
     };
     std::thread::scope(|scope| {
-        for _ in 0..options.threads.max(1) {
-            scope.spawn(work);
+        let threads: Vec<_> = (0..options.threads.max(1)).map(|_| scope.spawn(work)).collect();
+        while threads.iter().any(|thread| !thread.is_finished()) {
+            let mut seeds = running();
+            if let Some((seed, _)) = seeds
+                .extract_if(.., |_, began| began.elapsed() >= SEED_TIMEOUT)
+                .next()
+            {
+                println!("seed {seed}: does not end");
+                // A thread cannot be stopped, and the scope would wait for it.
+                std::process::exit(1);
+            }
+            drop(seeds);
+            std::thread::sleep(Duration::from_millis(100));
         }
     });
     let failed = failed.into_inner();
-    let ran = next.into_inner().min(options.seeds);
+    let ran = ran.into_inner();
     println!(
         "{ran} seeds, {failed} failed, {} lines, {:.0} seeds a second",
         lines.into_inner(),
