@@ -415,7 +415,7 @@ impl Scanner {
     fn birth_ns(&self, path: &RelPath) -> Option<i64> {
         let is_usable = self.reports_births && self.root.volume().notes_changes;
         let dir = is_usable.then(|| self.root.open_parent(path).ok())??;
-        p2p_sync_platform::fs::birth_ns_at(dir.kernel()?, path.file_name())
+        dir.birth_ns_at(path.file_name())
     }
 
     /// Returns which modes are synced, and what the file system preserves.

@@ -137,6 +137,10 @@ pub trait FileSystem: std::fmt::Debug + Send + Sync {
     /// # Errors
     /// As `utimensat`.
     fn set_time(&self, file: u64, link: Option<&[u8]>, mtime_ns: i64) -> Result<(), Errno>;
+    /// Returns the creation time of the entry with a name in nanoseconds since 1970, if the file system records it.
+    fn birth_ns_at(&self, _dir: u64, _name: &[u8]) -> Option<i64> {
+        None
+    }
     /// Returns the type number of the file system, as in `statfs`.
     fn kind(&self) -> u32;
     /// Returns the current time.
@@ -255,6 +259,13 @@ impl Handle {
         match &self.0 {
             Inner::Kernel(dir) => Ok(read_stat(&fs::stat_at(dir, name)?)),
             Inner::Other(Opened { disk, file, .. }) => disk.stat_at(*file, name),
+        }
+    }
+
+    pub(crate) fn birth_ns_at(&self, name: &[u8]) -> Option<i64> {
+        match &self.0 {
+            Inner::Kernel(dir) => fs::birth_ns_at(dir.as_fd(), name),
+            Inner::Other(Opened { disk, file, .. }) => disk.birth_ns_at(*file, name),
         }
     }
 

@@ -462,7 +462,7 @@ impl Device {
             {
                 let tree = self.disk.tree();
                 let moved = tree.iter().filter(|(path, inode)| {
-                    inode.ino == told.ino
+                    inode.number == told.ino
                         && **path != result.path
                         && path.parent().is_some_and(|dir| changed.contains(&dir))
                 });
@@ -557,7 +557,7 @@ impl Device {
         let (disk, tree) = (&self.disk, self.disk.tree());
         let is_elsewhere = |row: &Installed| {
             let same = |ino, node| ino == row.fingerprint.ino || node == row.entry.node;
-            tree.values().any(|inode| same(inode.ino, inode.entry().node))
+            tree.values().any(|inode| same(inode.number, inode.entry().node))
         };
         self.guarded
             .retain(|path, row| disk.lstat(path).is_none() && !is_elsewhere(row));

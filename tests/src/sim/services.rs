@@ -188,6 +188,7 @@ impl Services {
         let scanner = Scanner::on(folder()?, index, Modes::Full, watch, rules.clone());
         let mut scanner = scanner
             .map_err(|error| refused(&error))?
+            .with_birth_times()
             .with_ignored_anchors()
             .with_volume(installer.volume());
         if mount.is_dead() {

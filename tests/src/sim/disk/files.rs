@@ -1,6 +1,6 @@
 //! Inodes and their names, and the few operations that change them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use p2p_sync_core::rel_path::RelPath;
 
@@ -105,6 +105,8 @@ impl Default for Files {
     fn default() -> Self {
         let root = Inode {
             ino: ROOT,
+            number: ROOT,
+            born_ns: 0,
             kind: Kind::Dir,
             mode: 0o755,
             mtime_ns: 0,
@@ -123,6 +125,13 @@ impl Default for Files {
 impl Files {
     pub(super) fn inode(&self, ino: u64) -> Option<&Inode> {
         self.inodes.get(&ino)
+    }
+
+    pub(super) fn lowest_free_number(&self) -> u64 {
+        let used: BTreeSet<u64> = self.inodes.values().map(|inode| inode.number).collect();
+        (ROOT..=u64::MAX)
+            .find(|number| !used.contains(number))
+            .unwrap_or(u64::MAX)
     }
 
     pub(super) fn named(&self, name: &Name) -> Option<&Inode> {
@@ -229,7 +238,7 @@ impl Files {
                 .map_or_else(|| "?".to_owned(), |path| path.to_string())
         };
         match op {
-            Op::Make(name, inode) => format!("make {} (inode {})", path(name), inode.ino),
+            Op::Make(name, inode) => format!("make {} (inode {})", path(name), inode.number),
             Op::AddName(name, ino) => format!("link {} to inode {ino}", path(name)),
             Op::Write { ino, at, bytes, .. } => format!("write {} bytes at {at} of inode {ino}", bytes.len()),
             Op::Meta {

@@ -23,6 +23,10 @@ pub struct Habits {
     pub has_names: bool,
     /// Whether there are symbolic links.
     pub has_links: bool,
+    /// Whether a new entry gets the inode number of a deleted one.
+    pub reuses_numbers: bool,
+    /// Whether it records creation times.
+    pub has_birth_times: bool,
     /// The number of its type.
     pub kind: u32,
 }
@@ -47,6 +51,8 @@ impl Default for Habits {
             renames_with_care: true,
             has_names: true,
             has_links: true,
+            reuses_numbers: false,
+            has_birth_times: false,
             kind: EXT4,
         }
     }
@@ -57,6 +63,8 @@ impl Habits {
     pub const ALL: [&'static str; 5] = ["linux", "seconds", "casefold", "fat", "sshfs"];
     /// The kinds with rules for names, for scripted tests.
     pub const NAMING: [&'static str; 4] = ["apfs", "hfs", "exfat", "smb"];
+    /// The kinds that differ in how a renamed entry can be recognized, for intent schedules.
+    pub(in crate::sim) const INODES: [&'static str; 3] = ["linux", "btrfs", "ext4"];
 
     /// Returns a kind by its name.
     #[must_use]
@@ -64,6 +72,14 @@ impl Habits {
         let linux = Self::default();
         Some(match name {
             "linux" => linux,
+            "btrfs" => Self {
+                has_birth_times: true,
+                ..linux
+            },
+            "ext4" => Self {
+                reuses_numbers: true,
+                ..Self::of("btrfs")?
+            },
             // ext3, and ext4 with small inodes.
             "seconds" => Self {
                 tick_ns: SECOND,
@@ -123,6 +139,7 @@ impl Habits {
         Self::ALL
             .into_iter()
             .chain(Self::NAMING)
+            .chain(Self::INODES)
             .find(is_it)
             .unwrap_or("linux")
     }

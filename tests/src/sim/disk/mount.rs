@@ -167,7 +167,7 @@ fn stat_of(inode: &Inode, state: &State) -> Stat {
     let fingerprint = inode.fingerprint();
     Stat {
         dev: DEVICE,
-        ino: inode.ino,
+        ino: inode.number,
         links: inode.links,
         mode: fingerprint.mode,
         size: fingerprint.size,
@@ -228,6 +228,12 @@ impl FileSystem for Mount {
         let state = self.call()?;
         let (_, found) = self.look(&state, dir, name)?;
         Ok(stat_of(&found.ok_or(Errno::NOENT)?, &state))
+    }
+
+    fn birth_ns_at(&self, dir: u64, name: &[u8]) -> Option<i64> {
+        let state = self.disk.state();
+        let (_, found) = self.look(&state, dir, name).ok()?;
+        state.habits.has_birth_times.then_some(found?.born_ns)
     }
 
     fn names(&self, dir: u64) -> Result<Vec<Vec<u8>>> {

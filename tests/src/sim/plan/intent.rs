@@ -3,6 +3,7 @@
 use p2p_sync_core::access::Role;
 
 use super::{Happening, MINUTE_MS, Plan};
+use crate::sim::disk::Habits;
 use crate::sim::rng::Rng;
 use crate::sim::world::intent::{ACTIONS, POPULATE};
 use crate::sim::world::merging::POPULATE_TEXTS;
@@ -51,6 +52,9 @@ impl Plan {
         if !plan.changes_roles() && rng.percent(30) {
             let mover = rng.index(plan.devices.len());
             plan.happenings.retain(|one| suits_one_mover(one, mover));
+        }
+        for device in &mut plan.devices {
+            device.disk = Habits::of(Habits::INODES[rng.index(Habits::INODES.len())]).unwrap_or_default();
         }
         plan.happenings.sort_by_key(Happening::at);
         plan
