@@ -54,7 +54,7 @@ impl Folder {
 
     /// Returns whether a directory replaced the one that was last observed at a path.
     fn is_other_dir(&self, path: &RelPath, after: &Observed, store: Store<'_>) -> bool {
-        let before = match self.local.queue.get(path) {
+        let before = match self.local.report(path) {
             Some(waiting) => waiting.after.as_ref().map(|before| before.fingerprint.ino),
             None => store.installed(path).map(|have| have.fingerprint.ino),
         };
