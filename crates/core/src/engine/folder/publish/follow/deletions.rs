@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use super::route::MAX_RENAMES;
 use crate::engine::context::Store;
 use crate::engine::context::path_map::below;
+use crate::engine::folder::publish::Change;
 use crate::engine::folder::{Folder, Phase};
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;
@@ -153,7 +154,10 @@ impl Folder {
     }
 
     fn may_repeat_deletion(&self, from: &RelPath, to: &RelPath, merge: &Merge, store: Store<'_>) -> bool {
-        let is_changing = |path: &RelPath| self.local.is_waiting(path) || self.local.renames.covers(path);
+        let is_changing = |path: &RelPath| {
+            let is_news = |change: &Change| change.after.is_some() || store.installed(path).is_some();
+            self.local.report(path).is_some_and(is_news) || self.local.renames.covers(path)
+        };
         merge.replica.may_write(to)
             && merge.is_free(to, store)
             && !self.mass.is_unanswered(from)
