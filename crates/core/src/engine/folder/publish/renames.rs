@@ -96,6 +96,11 @@ impl Renames {
         self.covering(path).next().is_some()
     }
 
+    /// Returns whether a path is part of a rename that is being gathered, held or queued.
+    pub(super) fn is_moving(&self, path: &RelPath) -> bool {
+        self.covers(path) || self.parts.contains_key(path) || below(&self.parts, path).next().is_some()
+    }
+
     /// Returns why the rename that a path is part of is held.
     pub(super) fn why_held(&self, path: &RelPath) -> Option<&String> {
         self.covering(path).find_map(|(_, rename)| rename.held.as_ref())

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::renames::Renames;
 use crate::engine::context::Context;
 use crate::engine::folder::dir_inodes;
 use crate::engine::io::Observed;
@@ -26,7 +27,7 @@ pub(in crate::engine) struct Vanished {
     entries: BTreeMap<(u64, Node), (RelPath, Installed)>,
     /// The former inodes of directories that an install had to create again. They are stored, since the new directory's row
     /// replaces the only other record by which a scan after a crash could recognize the rename.
-    remade: BTreeMap<u64, RelPath>,
+    pub(super) remade: BTreeMap<u64, RelPath>,
     expires: Option<BootInstant>,
     /// Whether a full scan is looking for the entries. They do not expire before it ends.
     is_searching: bool,
@@ -106,9 +107,10 @@ impl Vanished {
         self.is_searching = false;
     }
 
-    /// Drops the entries that have not appeared elsewhere in time; to be called before each event.
-    pub(in crate::engine) fn expire(&mut self, cx: &mut Context<'_>) {
-        if self.is_searching {
+    /// Drops the entries that have not appeared elsewhere in time; to be called before each event. They stay while `renames` has
+    /// one that is not published yet, which a crash would otherwise make unrecognizable.
+    pub(in crate::engine) fn expire(&mut self, renames: &Renames, cx: &mut Context<'_>) {
+        if self.is_searching || self.remade.values().any(|dir| renames.is_moving(dir)) {
             return;
         }
         let (now, is_stored) = (cx.now.boot, !self.remade.is_empty());

@@ -96,14 +96,15 @@ impl Folder {
 
     /// Returns the remembered directories that are at or directly above a reported path now, each with its new path.
     fn moved_old_dirs(&self, reported: &[RelPath], store: Store<'_>) -> Vec<(RelPath, RelPath)> {
-        let known = &self.local.renames.old_dirs;
-        if known.is_empty() {
+        let (known, remade) = (&self.local.renames.old_dirs, &self.local.vanished.remade);
+        if known.is_empty() && remade.is_empty() {
             return Vec::new();
         }
         let parents: BTreeSet<RelPath> = reported.iter().filter_map(RelPath::parent).collect();
         let others = reported.iter().filter(|path| !parents.contains(*path));
         let moved = |to: &RelPath| {
-            let from = known.get(&self.dir_inode(to, store)?)?;
+            let ino = self.dir_inode(to, store)?;
+            let from = known.get(&ino).or_else(|| remade.get(&ino))?;
             (from != to && self.has_entries_of(from, to, &[], store)).then(|| (from.clone(), to.clone()))
         };
         others.chain(&parents).filter_map(moved).collect()
