@@ -9,6 +9,7 @@ use crate::engine::context::Store;
 use crate::engine::io::LocalChange;
 use crate::engine::replica::dir_moves::is_creation;
 use crate::rel_path::RelPath;
+use crate::time::Now;
 
 /// The maximum number of directories that are remembered.
 const MAX_DIRS: usize = 8_192;
@@ -19,39 +20,53 @@ const MARGIN_NS: i64 = 1_000_000;
 /// How long a connected device takes to create a directory that another one published.
 const INSTALLED_WITHIN_MS: u64 = 5_000;
 
-/// The creation times of recently reported directories, by inode.
+/// The creation times of directories.
 #[derive(Debug, Default)]
-pub(in crate::engine) struct Births(BTreeMap<u64, i64>);
+pub(in crate::engine) struct Births {
+    /// Those of recently reported directories, by inode.
+    reported: BTreeMap<u64, i64>,
+    /// The directories that an install has created again, each with its inode and a time at which it existed. The files that
+    /// are recorded in such a directory may be those of its predecessor.
+    remade: BTreeMap<RelPath, (u64, i64)>,
+}
 
 impl Births {
     /// Takes the creation times out of the scanner's reports.
     pub(super) fn take_from(&mut self, changes: &mut [LocalChange]) {
-        if self.0.len() >= MAX_DIRS {
-            self.0.clear();
+        if self.reported.len() >= MAX_DIRS {
+            self.reported.clear();
         }
         for after in changes.iter_mut().flat_map(|change| &mut change.after) {
             if after.entry.node.is_dir() && after.fingerprint.ctime_ns != 0 {
                 let born = std::mem::take(&mut after.fingerprint.ctime_ns);
-                self.0.insert(after.fingerprint.ino, born);
+                self.reported.insert(after.fingerprint.ino, born);
             }
         }
     }
 
+    pub(super) fn note_remade(&mut self, dir: &RelPath, ino: u64, now: Now) {
+        if self.remade.len() >= MAX_DIRS {
+            self.remade.clear();
+        }
+        self.remade.insert(dir.clone(), (ino, now_ns(now)));
+    }
+
     /// Returns whether the directory with this inode already existed at a time; `None` if unknown.
     pub(super) fn existed_at(&self, ino: u64, time_ns: i64) -> Option<bool> {
-        Some(*self.0.get(&ino)? <= time_ns.saturating_add(MARGIN_NS))
+        Some(*self.reported.get(&ino)? <= time_ns.saturating_add(MARGIN_NS))
     }
 
     /// Returns whether a directory that has the inode of the one recorded at `dir` is that directory; `None` if unknown.
     pub(super) fn is_same(&self, ino: u64, dir: &RelPath, store: Store<'_>) -> Option<bool> {
-        self.0.get(&ino)?;
-        self.existed_at(ino, last_change_ns(dir, store)?)
+        self.reported.get(&ino)?;
+        let remade = self.remade.get(dir).filter(|(remade, _)| *remade == ino);
+        self.existed_at(ino, last_change_ns(dir, store).max(remade.map(|(_, at)| *at))?)
     }
 
     /// Returns whether the directory with this inode was created well after the one at `dir` was published. That is weaker
     /// than [`Self::is_same`], since a device that was offline installs a directory late.
     pub(super) fn is_younger(&self, ino: u64, dir: &RelPath, store: Store<'_>) -> bool {
-        if !self.0.contains_key(&ino) {
+        if !self.reported.contains_key(&ino) {
             return false;
         }
         let versions = store.versions_of(dir).into_values();
@@ -71,4 +86,9 @@ pub(super) fn last_change_ns(dir: &RelPath, store: Store<'_>) -> Option<i64> {
     let children = paths.filter(|path| path.parent().as_ref() == Some(dir));
     let times = children.filter_map(|path| Some(store.installed(&path)?.fingerprint.ctime_ns));
     times.max().filter(|time| *time != 0)
+}
+
+/// Returns the present in nanoseconds since 1970.
+pub(super) fn now_ns(now: Now) -> i64 {
+    i64::try_from(now.wall_ms.saturating_mul(1_000_000)).unwrap_or(i64::MAX)
 }

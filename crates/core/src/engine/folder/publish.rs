@@ -61,7 +61,7 @@ pub(in crate::engine) struct Local {
     pub(in crate::engine) renames: Renames,
     pub(super) dir_moves: DirMoves,
     pub(in crate::engine) vanished: Vanished,
-    births: Births,
+    pub(super) births: Births,
     dates: Dates,
     /// Files of unknown origin, until the scan is over or the user has chosen.
     pub(in crate::engine) held: BTreeMap<RelPath, Observed>,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, infallible};
 use crate::engine::context::Context;
-use crate::engine::folder::births::{Births, last_change_ns};
+use crate::engine::folder::births::{Births, last_change_ns, now_ns};
 use crate::engine::io::{FoundBy, LocalChange};
 use crate::ledger::read_path;
 use crate::rel_path::RelPath;
@@ -65,11 +65,10 @@ impl Departures {
         {
             self.0.remove(&oldest);
         }
-        let now_ns = || i64::try_from(cx.now.wall_ms.saturating_mul(1_000_000)).unwrap_or(i64::MAX);
         let departure = Departure {
             anchor: anchor.clone(),
             until: cx.now.boot.after(within),
-            existed_ns: last_change_ns(anchor, cx.store()).unwrap_or_else(now_ns),
+            existed_ns: last_change_ns(anchor, cx.store()).unwrap_or_else(|| now_ns(cx.now)),
         };
         self.0.insert(ino, departure);
         self.save(cx);

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::Merging;
 use crate::engine::context::Context;
+use crate::engine::folder::births::now_ns;
 use crate::engine::folder::{Folder, Phase};
 use crate::engine::io::{InstallAction, InstallJob};
 use crate::engine::merge::Merge;
@@ -158,7 +159,7 @@ impl Folder {
         let entry = Entry {
             node: change.node.clone(),
             mode: change.mode,
-            mtime_ns: i64::try_from(cx.now.wall_ms.saturating_mul(1_000_000)).unwrap_or(i64::MAX),
+            mtime_ns: now_ns(cx.now),
         };
         self.merging
             .pending

@@ -359,7 +359,9 @@ impl Folder {
         let have = cx.store().installed(dir);
         let is_described = merge.want(dir, cx.store()).is_some_and(|want| want.dot.is_some());
         match have {
-            Some(have) if have.entry.node.is_dir() && have.fingerprint.ino != fingerprint.ino => {
+            // The new directory may have the inode of the removed one.
+            Some(have) if have.entry.node.is_dir() => {
+                self.local.births.note_remade(dir, fingerprint.ino, cx.now);
                 self.note_remade(dir, have, &merge.replica, cx);
             }
             None if !is_described => {}
