@@ -96,6 +96,8 @@ struct Repair<'a> {
     loose: BTreeSet<&'a str>,
     /// Refs that were fast-forwarded or had a version rescued.
     changed: BTreeSet<&'a str>,
+    /// Refs whose names cannot exist any more, each with the ref that has its commit now, and that ref's id.
+    replaced: BTreeMap<&'a str, (String, &'a str)>,
     writes: Vec<(String, Vec<u8>)>,
 }
 
@@ -115,6 +117,7 @@ impl Repository {
             values: BTreeMap::new(),
             loose: BTreeSet::new(),
             changed: BTreeSet::new(),
+            replaced: BTreeMap::new(),
             writes: Vec::new(),
         };
         for (name, versions) in self.with_role(Role::Ref) {
@@ -124,6 +127,16 @@ impl Repository {
             repair.table(versions)?;
         }
         let branch = self.target(HEAD);
+        if !repair.values.contains_key(branch)
+            && let Some((successor, id)) = repair.replaced.remove(branch)
+        {
+            // `HEAD` would otherwise be on a branch that git can neither read nor create.
+            repair
+                .writes
+                .push((HEAD.to_owned(), format!("ref: {successor}\n").into_bytes()));
+            repair.values.insert(branch, id);
+            repair.changed.insert(branch);
+        }
         if let (Some(index), Some(head)) = (self.files.get(INDEX), repair.values.get(branch)) {
             let has_switched = self.files.get(HEAD).is_some_and(|head| !head.losers.is_empty());
             let head_changed = has_switched || repair.changed.contains(branch);
@@ -315,6 +328,11 @@ impl Repository {
     }
 }
 
+fn rescue_name(name: &str, id: &str) -> String {
+    let stem = if name == HEAD { "refs/heads/detached" } else { name };
+    format!("{stem}{RESCUE_MARK}{}", &id[..RESCUE_DIGITS])
+}
+
 /// Returns the name and id of each ref and stash in one version of a file.
 fn refs_in<'a>(name: &'a str, bytes: &'a [u8]) -> BTreeSet<(&'a str, &'a str)> {
     match role_of(name.as_bytes()) {
@@ -342,7 +360,7 @@ impl<'a> Repair<'a> {
             .filter_map(|bytes| object_id(bytes))
             .collect();
         let Some(current) = versions.current.as_deref().and_then(object_id) else {
-            return self.rescue(name, &losers);
+            return self.replace(name, name, &losers);
         };
         self.loose.insert(name);
         let value = self.settle(name, current, &losers)?;
@@ -387,14 +405,14 @@ impl<'a> Repair<'a> {
             if let Some(loose) = parents(name).find(|parent| self.loose.contains(parent)) {
                 table.remove(name);
                 self.values.remove(name);
-                self.rescue(loose, &[id])?;
+                self.replace(name, loose, &[id])?;
             }
         }
         let directories: BTreeSet<&str> = self.values.keys().copied().flat_map(parents).collect();
         for name in directories {
             if let Some(id) = table.remove(name) {
                 self.values.remove(name);
-                self.rescue(name, &[id])?;
+                self.replace(name, name, &[id])?;
             }
         }
         Ok(())
@@ -418,11 +436,23 @@ impl<'a> Repair<'a> {
         Ok(value)
     }
 
+    /// Rescues the ids of a ref that has lost its name, as versions of the ref `stem`.
+    fn replace(&mut self, name: &'a str, stem: &'a str, ids: &[&'a str]) -> Result<(), RepairError> {
+        self.rescue(stem, ids)?;
+        let rescued = ids.iter().map(|id| (rescue_name(stem, id), *id));
+        let mut rescued =
+            rescued.filter(|(rescue, _)| self.writes.iter().any(|(written, _)| written == rescue));
+        let successor = rescued
+            .next()
+            .or_else(|| Some((stem.to_owned(), *self.values.get(stem)?)));
+        self.replaced.extend(successor.map(|successor| (name, successor)));
+        Ok(())
+    }
+
     /// Gives each id that the ref does not reach a ref of its own.
     fn rescue(&mut self, name: &'a str, ids: &[&str]) -> Result<(), RepairError> {
-        let stem = if name == HEAD { "refs/heads/detached" } else { name };
         for id in ids {
-            let rescue = format!("{stem}{RESCUE_MARK}{}", &id[..RESCUE_DIGITS]);
+            let rescue = rescue_name(name, id);
             if self.history.existed(&rescue) || self.writes.iter().any(|(written, _)| *written == rescue) {
                 continue;
             }

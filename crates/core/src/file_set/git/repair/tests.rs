@@ -144,3 +144,25 @@ fn the_index_of_a_checkout_that_lost_is_replaced() {
     head.losers.push(b"ref: refs/heads/x\n".to_vec());
     assert_eq!(repaired(repository).current(INDEX), Some(id(2).as_bytes()));
 }
+
+#[test]
+fn head_follows_a_branch_that_lost_its_name() {
+    let inner = "refs/heads/main/x";
+    let packed = |name: &str, commit| (PACKED_REFS, format!("{} {name}\n", id(commit)));
+    let mut displaced = repository([(inner, id(3)), (INDEX, id(3))]);
+    displaced
+        .files
+        .entry(MAIN.to_owned())
+        .or_default()
+        .losers
+        .push(id(2).into());
+    for before in [
+        displaced,
+        repository([packed(MAIN, 2), (inner, id(3)), (INDEX, id(3))]),
+    ] {
+        let after = repaired(before);
+        assert_eq!(after.target(HEAD), "refs/heads/main-conflict-22222222");
+        assert_eq!(after.current(INDEX), Some(id(2).as_bytes()));
+        assert_eq!(after.repair(&Tree, &after), Ok(Vec::new()));
+    }
+}
