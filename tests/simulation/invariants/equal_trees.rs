@@ -16,6 +16,8 @@ use p2p_sync_tests::sim::world::World;
 pub(super) fn check(world: &World, oracle: &Oracle) -> Result<(), String> {
     let names = super::copy_names::names(&world.devices[0]);
     let wanted = oracle.tree(&names);
+    // A missing file also keeps its directory from getting its date, and is the more useful report.
+    let mut dates = Ok(());
     for device in world.insiders() {
         let all = device.disk.tree();
         let tree = visible(&all);
@@ -35,7 +37,7 @@ pub(super) fn check(world: &World, oracle: &Oracle) -> Result<(), String> {
             // A directory gets its date after everything in it.
             let date = inode.and_then(|inode| wrong_date(inode, oracle.states.get(path)?));
             if let Some(date) = date.filter(|_| !lacks_below()) {
-                return Err(format!("device {} has {path} with the date {date}", device.index));
+                dates = Err(format!("device {} has {path} with the date {date}", device.index));
             }
             // A directory stays for what its user left there and may not publish; others may wait for that.
             let left = |other: &RelPath| !writable.covers(other) && !wanted.contains_key(other);
@@ -81,7 +83,7 @@ pub(super) fn check(world: &World, oracle: &Oracle) -> Result<(), String> {
             ));
         }
     }
-    Ok(())
+    dates
 }
 
 /// Returns the date of a directory for which the ledger has another. Users give none to those that they make in the place of others.

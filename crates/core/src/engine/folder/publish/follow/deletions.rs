@@ -63,7 +63,7 @@ impl Folder {
     }
 
     /// Returns the path and version to which this device carried a file that it does not have, if another device deleted the
-    /// file meanwhile. That may have been the last copy, which all devices would then wait for forever.
+    /// file meanwhile, or edited and moved it. That may have been the last copy, which all devices would then wait for forever.
     fn carried_in_vain(&self, path: &RelPath, merge: &Merge, store: Store<'_>) -> Option<(RelPath, Dot)> {
         let deletions = |path: &RelPath| {
             let heads = store
@@ -90,11 +90,23 @@ impl Folder {
             return None;
         };
         let node = carried.node()?;
+        // A file that was moved unchanged still has its bytes.
+        let is_edited = |head: &Version, target: &RelPath| {
+            let there = store.path_state(target).unwrap_or_default();
+            let mut base = head.base.iter().filter_map(|dot| store.version(path, *dot));
+            base.all(|version| version.node() != Some(node))
+                || there
+                    .winner()
+                    .and_then(Version::node)
+                    .is_some_and(|now| now != node)
+        };
         let is_in_vain = (carried.dot.device, carried.dot.seq) == (own.device, own.seq)
             && (self.selection.excludes(&to) || self.is_ignored(&to, None, None))
-            && store.installed(&to).is_none()
+            && store.installed(&to).is_none_or(|row| row.entry.node != *node)
             && deletions(path).any(|(head, to)| {
-                !is_own(&head) && to.is_none() && self.has_replaced(path, &head, node, store)
+                !is_own(&head)
+                    && to.is_none_or(|to| is_edited(&head, &to))
+                    && self.has_replaced(path, &head, node, store)
             });
         (is_in_vain && merge.replica.may_write(&to) && merge.is_free(&to, store)).then_some((to, carried.dot))
     }
