@@ -8,6 +8,7 @@ use std::panic::{self, AssertUnwindSafe};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -188,8 +189,15 @@ fn run_seeds(options: &Options) -> u64 {
         }
     };
     std::thread::scope(|scope| {
-        let threads: Vec<_> = (0..options.threads.max(1)).map(|_| scope.spawn(work)).collect();
-        while threads.iter().any(|thread| !thread.is_finished()) {
+        // Disconnects when the last worker ends.
+        let (alive, workers) = mpsc::channel::<()>();
+        for alive in (0..options.threads.max(1)).map(move |_| alive.clone()) {
+            scope.spawn(move || {
+                let _alive = alive;
+                work();
+            });
+        }
+        while workers.recv_timeout(PROGRESS_INTERVAL) == Err(RecvTimeoutError::Timeout) {
             let mut seeds = running();
             if let Some((seed, _)) = seeds
                 .extract_if(.., |_, began| began.elapsed() >= SEED_TIMEOUT)
@@ -199,8 +207,6 @@ fn run_seeds(options: &Options) -> u64 {
                 // A thread cannot be stopped, and the scope would wait for it.
                 std::process::exit(1);
             }
-            drop(seeds);
-            std::thread::sleep(Duration::from_millis(100));
         }
     });
     let failed = failed.into_inner();
