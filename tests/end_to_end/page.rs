@@ -4,11 +4,14 @@ mod admin;
 mod files;
 mod folders;
 
+use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
+use std::os::unix::fs::PermissionsExt as _;
+use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use p2p_sync_tests::harness::{Device, Group, PATIENCE, wait_until};
+use p2p_sync_tests::harness::{Binaries, Device, Group, PATIENCE, wait_until};
 
 use crate::conflicts::change_apart;
 
@@ -139,5 +142,24 @@ fn a_merge_is_shown_with_its_authors_and_a_way_to_undo_it() -> Result<()> {
             "{page}"
         );
     }
+    Ok(())
+}
+
+/// Every local user can read the arguments of a process, and root's link works for all of them.
+#[test]
+fn the_link_is_passed_to_a_browser_unless_it_is_roots() -> Result<()> {
+    let (device, programs) = (Device::started("anna")?, tempfile::tempdir()?);
+    let (opener, opened) = (programs.path().join("xdg-open"), programs.path().join("opened"));
+    fs::write(&opener, "#!/bin/sh\necho \"$1\" > \"$PATH/opened\"\n")?;
+    fs::set_permissions(&opener, fs::Permissions::from_mode(0o755))?;
+    let mut open = Command::new(&Binaries::get()?.syncctl);
+    open.arg("--socket").arg(device.socket()).arg("open");
+    let output = open.env_clear().env("PATH", programs.path()).output()?;
+    ensure!(
+        output.status.success() && output.stdout.starts_with(b"http://"),
+        "{output:?}"
+    );
+    let expected = (!rustix::process::geteuid().is_root()).then_some(&output.stdout);
+    ensure!(fs::read(opened).ok().as_ref() == expected, "{output:?}");
     Ok(())
 }

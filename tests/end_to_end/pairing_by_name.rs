@@ -10,6 +10,7 @@ use anyhow::{Context, Result, ensure};
 use p2p_sync_tests::harness::{Ctl, Device, DeviceOptions, Group, PATIENCE};
 use rustix::process::{Pid, Signal, kill_process};
 
+use crate::page::Browser;
 use crate::{settle_as_left, settle_without_conflict};
 
 /// Started devices, each in a group of its own, of which the first is connected to the others.
@@ -93,6 +94,25 @@ fn two_devices_pair_by_name_and_digits() -> Result<()> {
     ensure!(tree.file_count() == 2, "{tree:?}");
     group[1].write("more.txt", "more")?;
     settle_as_left(&group, 1)?;
+    Ok(())
+}
+
+#[test]
+fn the_web_ui_asks_for_the_digits_without_showing_them() -> Result<()> {
+    let [mut anna, ben] = neighbours(["anna", "ben"])?;
+    let (ctl, ()) = while_asking(&ben, &mut anna, &["lan:anna"], |anna| {
+        let (asker, code) = asked(anna)?;
+        let browser = Browser::open(anna)?;
+        let page = browser.get("/questions")?;
+        ensure!(
+            page.contains("ben wants to join") && !page.contains(&code),
+            "{page}"
+        );
+        let page = browser.answer("/approve", &format!("device={asker}&code={code}"))?;
+        ensure!(!page.contains("wants to join"), "{page}");
+        Ok(())
+    })?;
+    ensure!(ctl.code == Some(0), "{ctl:?}");
     Ok(())
 }
 
