@@ -49,7 +49,7 @@ fn files(device: &Device, path: &str) -> Result<Vec<String>> {
 
 /// Returns the time now as RFC 3339. Settling before and noticing after take longer than the millisecond that versions
 /// are told apart by.
-fn between() -> Result<String> {
+pub(crate) fn between() -> Result<String> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH)?;
     let days = i64::try_from(now.as_secs() / 86_400)?;
     let (year, month, day) = civil(days);

@@ -6,6 +6,7 @@ use std::fs;
 use anyhow::{Context, Result, ensure};
 use p2p_sync_tests::harness::{Device, DeviceOptions, Group, PATIENCE};
 
+use crate::history::between;
 use crate::{settle_as_left, settle_without_conflict};
 
 /// The folder's own file of patterns.
@@ -138,6 +139,59 @@ fn patterns_for_the_group_hold_on_all_devices() -> Result<()> {
     ensure!(!group[0].path("a.log").exists(), "{:?}", group[0].tree()?);
     group[1].ctl_ok(["ignore", "remove", "--group", "*.log"])?;
     wait_for(&mut group[0], "a.log", true)
+}
+
+/// Returns two devices whose group ignores `*.log` and then `.env`, which the first one has, and a time between the two rules.
+fn with_secret() -> Result<(Group, String)> {
+    let mut group = Group::of(2)?;
+    group[0].ctl_ok(["ignore", "add", "--group", "*.log"])?;
+    exchange(&mut group, 0, 1, "old")?;
+    let before_rule = between()?;
+    exchange(&mut group, 0, 1, "later")?;
+    group[0].ctl_ok(["ignore", "add", "--group", ".env"])?;
+    group[0].write(".env", "secret")?;
+    exchange(&mut group, 0, 1, "marker")?;
+    Ok((group, before_rule))
+}
+
+/// Replaces a rule and waits until it has ended, which takes as long as any earlier removal needs.
+fn outlast_old_rules(group: &mut Group) -> Result<()> {
+    group[0].write("a.log", "log")?;
+    group[0].ctl_ok(["ignore", "remove", "--group", "*.log"])?;
+    wait_for(&mut group[1], "a.log", true)?;
+    exchange(group, 0, 1, "last")
+}
+
+#[test]
+fn the_rules_of_a_deleted_group_file_apply_until_it_is_emptied() -> Result<()> {
+    let (mut group, _) = with_secret()?;
+    fs::remove_file(group[0].path(".p2psyncignore"))?;
+    for device in 0..2 {
+        wait_warned(&mut group[device], "GROUP_RULES_DELETED", "still apply")?;
+    }
+    group[0].stop()?;
+    group[0].start()?;
+    wait_warned(&mut group[0], "GROUP_RULES_DELETED", "still apply")?;
+    outlast_old_rules(&mut group)?;
+    ensure!(!group[1].path(".env").exists(), "{:?}", group[1].tree()?);
+    group[0].write(".p2psyncignore", "")?;
+    wait_for(&mut group[1], ".env", true)
+}
+
+#[test]
+fn a_restore_of_the_whole_folder_keeps_the_groups_rules() -> Result<()> {
+    let (mut group, before_rule) = with_secret()?;
+    fs::remove_file(group[0].path("old"))?;
+    wait_for(&mut group[1], "old", false)?;
+    let ctl = group[0].ctl(["restore", "--before", &before_rule, "."])?;
+    ensure!(
+        ctl.code == Some(0) && ctl.stderr.contains("Skipped .p2psyncignore"),
+        "{ctl:?}"
+    );
+    wait_for(&mut group[1], "old", true)?;
+    outlast_old_rules(&mut group)?;
+    ensure!(!group[1].path(".env").exists(), "{:?}", group[1].tree()?);
+    Ok(())
 }
 
 #[test]

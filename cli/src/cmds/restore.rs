@@ -112,18 +112,21 @@ async fn put_back(session: &mut Session<'_>, path: Vec<u8>, again: &str, wanted:
                 prose(&warning.message)
             ));
         }
-    }
-    if last.failed == 0 {
-        return Ok(());
-    }
-    if !session.out.json {
         for problem in problems.iter().take(PROBLEMS_SHOWN) {
+            let verb = if last.failed == 0 {
+                "Skipped"
+            } else {
+                "Cannot restore"
+            };
             session.note(&format!(
-                "Cannot restore {}: {}",
+                "{verb} {}: {}",
                 escape(&problem.path),
                 prose(&problem.reason)
             ));
         }
+    }
+    if last.failed == 0 {
+        return Ok(());
     }
     Err(not_all(&last, &problems).into())
 }

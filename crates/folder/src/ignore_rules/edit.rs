@@ -6,7 +6,7 @@ use std::path::Path;
 
 use p2p_sync_platform::ext::OpenOptionsExt as _;
 
-use super::{GROUP_FILE, IGNORE_FILE, read_bounded, saved_text};
+use super::{GROUP_FILE, GroupVersions, IGNORE_FILE, read_bounded, saved_text};
 
 /// The name under which a file is written before it takes the other's place: in the daemon's own directory, so that nobody sees
 /// half of it.
@@ -18,7 +18,11 @@ const NEW: &str = ".p2p-sync/ignore.new";
 /// Those of the file system.
 pub fn change(folder: &Path, of_group: bool, add: &[String], remove: &[String]) -> io::Result<bool> {
     let path = folder.join(if of_group { GROUP_FILE } else { IGNORE_FILE });
-    let old = saved_text::to_utf8(read_bounded(&path)?);
+    let old = if of_group && !path.try_exists()? {
+        rules_of_deleted_file(folder)?
+    } else {
+        saved_text::to_utf8(read_bounded(&path)?)
+    };
     let new = changed(&old, add, remove);
     if new == old {
         return Ok(false);
@@ -32,6 +36,18 @@ pub fn change(folder: &Path, of_group: bool, add: &[String], remove: &[String]) 
     std::fs::rename(temporary, &path)?;
     File::open(path.parent().unwrap_or(folder))?.sync_all()?;
     Ok(true)
+}
+
+/// Returns the group's rules that apply without their file, so that an edit drops none of them by accident.
+fn rules_of_deleted_file(folder: &Path) -> io::Result<Vec<u8>> {
+    let mut text = Vec::new();
+    for version in GroupVersions::of(folder).read()?.into_values() {
+        if !text.is_empty() && !text.ends_with(b"\n") {
+            text.push(b'\n');
+        }
+        text.extend(saved_text::to_utf8(version));
+    }
+    Ok(text)
 }
 
 fn changed(old: &[u8], add: &[String], remove: &[String]) -> Vec<u8> {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use p2p_sync_core::engine::Input;
 use p2p_sync_core::ignore::MovedPattern;
-use p2p_sync_folder::ignore_rules::{GROUP_FILE, Rules};
+use p2p_sync_folder::ignore_rules::{GROUP_FILE, Pattern, Place, Rules};
 use tokio::sync::watch;
 
 use super::{EventLoop, LoopError};
@@ -53,6 +53,19 @@ impl EventLoop {
         self.rule_problems = rules.problems().to_vec();
         self.rules = Some(rules.clone());
         self.input(Input::IgnoreRules(rules))
+    }
+
+    /// Warns while the rules of a deleted group file apply.
+    pub(super) fn deleted_rules_warning(&self) -> Option<Warning> {
+        let is_of_group = |pattern: &Pattern| matches!(pattern.place, Place::Group(_));
+        let patterns = self.rules.as_ref()?.patterns();
+        (self.engine.is_group_file_deleted() && patterns.iter().any(is_of_group)).then(|| Warning {
+            code: "GROUP_RULES_DELETED",
+            message: format!(
+                "{GROUP_FILE} was deleted, and its rules still apply. To bring it back: syncctl restore {GROUP_FILE}. To end the \
+                 rules and sync the ignored files, create it as an empty file"
+            ),
+        })
     }
 
     pub(super) fn reload_rules(&self) {

@@ -90,6 +90,7 @@ impl EventLoop {
         let warnings = self
             .rule_warnings()
             .chain(self.rule_feed.warnings(self.engine.waits_for_group_rules()))
+            .chain(self.deleted_rules_warning())
             .chain(self.mode_warning(&engine))
             .chain(self.local_only_warning())
             .chain(self.repositories.warnings())

@@ -8,6 +8,7 @@ use futures::future::join_all;
 use p2p_sync_core::engine::StateView as _;
 use p2p_sync_core::file_set::IN_USE;
 use p2p_sync_core::ids::ContentHash;
+use p2p_sync_core::ignore::GROUP_FILE;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Node};
 use p2p_sync_folder::installer::{Installer, RestoreJob, RestoreOutcome};
@@ -39,6 +40,8 @@ type Steps = mpsc::Sender<Result<RestoreStep, ControlError>>;
 struct Batch {
     jobs: Vec<RestoreJob>,
     unchanged: u64,
+    /// Paths that differ but are left as they are on purpose.
+    skipped: Vec<RestoreProblem>,
     /// The last path that was looked at.
     at: Option<RelPath>,
     /// There is nothing behind it.
@@ -113,7 +116,8 @@ impl History {
                     this.read(|view| Ok(next_batch(view, &this.installer, &scope, after, before_ms)))
                 })
                 .await?;
-            total.unchanged += batch.unchanged;
+            total.unchanged += batch.unchanged + batch.skipped.len() as u64;
+            total.problems.extend(batch.skipped);
             self.restore_unlocked(batch.jobs, &mut total).await?;
             if batch.is_last {
                 break;
@@ -158,9 +162,8 @@ impl History {
             let locked = self.take_locked(&mut jobs).await?;
             preview.locked += locked.len() as u64;
             let room = MAX_EXAMPLES.saturating_sub(preview.problems.len());
-            preview
-                .problems
-                .extend(locked.into_iter().take(room).map(|it| (it.path, it.reason)));
+            let problems = batch.skipped.into_iter().chain(locked).take(room);
+            preview.problems.extend(problems.map(|it| (it.path, it.reason)));
             preview.has_effect |= !jobs.is_empty();
             preview = self
                 .blocking(move |this| {
@@ -346,6 +349,15 @@ fn next_batch(
         let path = scope.target(&path);
         if stands(view, installer, &path, &entry) {
             batch.unchanged += 1;
+            continue;
+        }
+        if dir.is_none() && path.as_bytes() == GROUP_FILE.as_bytes() && installer.is_taken(&path) {
+            batch.skipped.push(RestoreProblem {
+                path,
+                not_at_hand: false,
+                reason: "older ignore rules could publish ignored files; restore this file by its name"
+                    .to_owned(),
+            });
             continue;
         }
         bytes += entry.node.size();

@@ -137,11 +137,17 @@ impl SyncEngine {
         folder.phase == Phase::Scanning { joining: true } && folder.ignoring.lacks_group_rules()
     }
 
-    /// Returns whether superseded versions of the group's ignore file must keep applying: a mass change that awaits an answer
-    /// may have deleted or overwritten the file.
+    /// Returns whether superseded versions of the group's ignore file must keep applying: it was deleted, or a mass change that
+    /// awaits an answer may have overwritten it.
     #[must_use]
     pub fn keeps_old_group_rules(&self) -> bool {
-        !self.parts.folder.mass_changes(&self.parts.merge).is_empty()
+        self.is_group_file_deleted() || !self.parts.folder.mass_changes(&self.parts.merge).is_empty()
+    }
+
+    /// Returns whether the group's ignore file existed and has been deleted.
+    #[must_use]
+    pub const fn is_group_file_deleted(&self) -> bool {
+        self.parts.folder.ignoring.group.is_deleted
     }
 
     /// Returns the content and size of each current version of the group's ignore file; `None` while the ledger is incomplete.

@@ -24,6 +24,8 @@ pub(in crate::engine) struct GroupRules {
     /// Whether the shell supplies them.
     pub(in crate::engine) is_tracked: bool,
     pub(in crate::engine) versions: Vec<(ContentHash, u64)>,
+    /// Whether the file was deleted. Programs such as `git stash -u` do that in passing, so its rules stay in force.
+    pub(in crate::engine) is_deleted: bool,
     /// The versions that other devices wrote. An own version may be lost, with no member to return it.
     foreign: Vec<ContentHash>,
     /// The version that is installed at the file's own path.
@@ -39,6 +41,7 @@ impl Ignoring {
             return;
         }
         let state = store.path_state(path).unwrap_or_default();
+        self.group.is_deleted = state.winner().is_some_and(|winner| winner.entry.is_none());
         let files = state
             .winner()
             .into_iter()
