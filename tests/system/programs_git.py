@@ -226,6 +226,19 @@ def a_commit_follows_the_rename_of_its_repository(group: Group) -> None:
     verify(group, "final/app", 0, '[ -z "$(git status --porcelain)" ]')
 
 
+def a_commit_brings_back_a_renamed_repository_that_was_deleted_offline(group: Group) -> None:
+    shell(group, group.paths("draft/app")[0], TOPIC)
+    group.settle()
+    with group.alone(0) as folder:
+        (folder / "draft").rename(folder / "final")
+        wait_until_published(group.devices[0])
+        shell(group, folder / "final/app", "commit", "desk")
+    with group.alone(1) as folder:
+        shell(group, folder / "draft/app", DELETE, "laptop")
+    group.settle()
+    verify(group, "final/app", 0, "git rev-parse main topic")
+
+
 def work_during_a_pause_survives_a_rename_with_gc_or_deletion(group: Group) -> None:
     cases = [
         *both_orders(Case("packed", "commit; git gc -q", "commit", 1)),
@@ -322,6 +335,7 @@ TESTS = [
     work_just_before_a_start_keeps_every_commit,
     work_during_a_pause_survives_a_rename_with_gc_or_deletion,
     a_commit_follows_the_rename_of_its_repository,
+    a_commit_brings_back_a_renamed_repository_that_was_deleted_offline,
     a_clone_at_the_old_path_is_not_mixed_with_the_moved_repository,
     a_move_and_clone_that_are_found_at_the_start_leave_two_sound_repositories,
     work_in_turns_needs_no_repair,

@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 
 use crate::engine::io::StateView;
-use crate::engine::lineage::original;
+use crate::engine::lineage::{former_versions, original};
 use crate::file_set::Role;
 use crate::file_set::git::{GitDir, MERGE_MARKS, role_of};
 use crate::fold::Version;
@@ -72,20 +72,40 @@ impl GitDir {
 
     /// Returns the deletion of `HEAD`, if the whole directory was deleted and has not been restored. A move is not a deletion.
     fn deletion(&self, view: &dyn StateView) -> Option<Version> {
-        let state = |name: &str| view.path_state(&self.file(name)?);
-        let deleted = |name: &str| {
-            let deletions = state(name)?.heads.into_iter().filter(|head| head.entry.is_none());
-            deletions.max_by_key(Version::order)
-        };
         let is_missing = |name: &str| {
-            state(name).is_some_and(|state| state.winner().is_some_and(|winner| winner.entry.is_none()))
+            let state = self.file(name).and_then(|path| view.path_state(&path));
+            state.is_some_and(|state| state.winner().is_some_and(|winner| winner.entry.is_none()))
         };
-        let head = deleted("HEAD")?;
-        let item = view.event(head.dot.device, head.dot.seq)?.item(head.dot.item)?;
+        let path = self.file("HEAD")?;
+        let head = deletions(view, &path).max_by_key(Version::order)?;
+        if !is_plain(view, &head) || !WRITTEN_LAST.into_iter().any(is_missing) {
+            return None;
+        }
+        // A deletion that is repeated after a concurrent rename spares `refs`, which holds the new ref.
+        let was_deleted_as = |former: &RelPath| {
+            let is_own = |deletion: &Version| deletion.dot.device == head.dot.device;
+            let refs = former.parent().and_then(|dir| dir.join(b"refs").ok());
+            deletions(view, former).any(|deletion| is_own(&deletion) && is_plain(view, &deletion))
+                && refs.is_some_and(|refs| deletions(view, &refs).any(|deletion| is_own(&deletion)))
+        };
         // While `refs` exists, the remaining refs may be those of a deletion in progress.
-        let is_whole = deleted("refs").is_some() && matches!(item, Item::Del { moved_to: None, .. });
-        (is_whole && WRITTEN_LAST.into_iter().any(is_missing)).then_some(head)
+        let is_whole = deletions(view, &self.file("refs")?).next().is_some()
+            || former_versions(view, &path).keys().any(was_deleted_as);
+        is_whole.then_some(head)
     }
+}
+
+/// Returns the heads of a path that delete it.
+fn deletions(view: &dyn StateView, path: &RelPath) -> impl Iterator<Item = Version> + use<> {
+    let heads = view.path_state(path).unwrap_or_default().heads;
+    heads.into_iter().filter(|head| head.entry.is_none())
+}
+
+/// Returns whether a deletion is not the old end of a move.
+fn is_plain(view: &dyn StateView, deletion: &Version) -> bool {
+    let event = view.event(deletion.dot.device, deletion.dot.seq);
+    let item = event.and_then(|event| event.item(deletion.dot.item));
+    matches!(item, Some(Item::Del { moved_to: None, .. }))
 }
 
 fn entries(view: &dyn StateView, path: &RelPath) -> Vec<Entry> {
