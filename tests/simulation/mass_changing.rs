@@ -95,6 +95,44 @@ fn an_emptied_folder_stays_with_the_others_and_all_are_asked() {
     }
 }
 
+/// The first of three devices deletes its files; `members` devices are in the group then, and the others join after `wait_ms`.
+fn join_after_deletion(members: usize, wait_ms: u64) -> TestGroup {
+    let mut peers = TestGroup::new(3, false);
+    let join = |peers: &mut TestGroup, index| {
+        let ticket = peers.invite(0, Role::Editor);
+        (0..index).for_each(|other| peers.connect(other, index));
+        peers.command(index, Command::Join { ticket });
+        peers.pass(10_000);
+    };
+    peers.invite(0, Role::Editor);
+    (1..members).for_each(|index| join(&mut peers, index));
+    peers.report(0, &files("d", COUNT, 1));
+    peers.pass(LONG_MS);
+    peers.witness(0, &gone("d", COUNT));
+    peers.pass(wait_ms);
+    (members..3).for_each(|index| join(&mut peers, index));
+    peers
+}
+
+#[test]
+fn a_device_that_joins_while_a_mass_change_is_held_can_undo_it() {
+    let mut peers = join_after_deletion(2, 60_000);
+    assert_eq!(asked(&peers, 2), asked(&peers, 1));
+    assert_eq!(asked(&peers, 2)[0].count, COUNT);
+    answer(&mut peers, 2, true);
+    for index in 0..3 {
+        assert_eq!(there(&peers, index, "d/"), 300);
+    }
+}
+
+#[test]
+fn a_joiner_is_not_asked_about_an_old_mass_change_or_one_from_before_the_group_had_members() {
+    for (members, wait_ms) in [(1, 60_000), (2, 6 * LONG_MS)] {
+        let peers = join_after_deletion(members, wait_ms);
+        assert_eq!(asked(&peers, 2), [], "{members} members");
+    }
+}
+
 #[test]
 fn whoever_brings_the_files_back_does_so_for_all() {
     for who in 0..3 {

@@ -43,6 +43,8 @@ const BURSTS: &str = "mass_bursts";
 const LEGACY: &str = "mass_changes";
 /// The number of paths that the status names for each device.
 const MAX_EXAMPLES: usize = 5;
+/// The age up to which a joining device takes over a mass change that nobody has answered.
+const RECENT_MS: u64 = 7 * 24 * 3_600 * 1_000;
 /// The delay of a deferred evaluation for each change in its burst: several times the cost of evaluating it.
 const DELAY_PER_CHANGE: Duration = Duration::from_micros(100);
 
@@ -446,8 +448,11 @@ impl Folder {
         let group = merge.replica.group.as_ref();
         let is_alone = group.is_none_or(|group| group.members().count() < 2);
         // The history from before a device joined may contain mass changes that nobody was asked about.
-        let is_history =
-            self.phase == Phase::CatchingUp && self.installed_count == 0 && merge.replica.rebuild.is_none();
+        let is_history = self.phase == Phase::CatchingUp
+            && self.installed_count == 0
+            && merge.replica.rebuild.is_none()
+            && (cx.now.wall_ms.saturating_sub(event.header.hlc.wall_ms()) > RECENT_MS
+                || group.is_none_or(|group| !group.had_second_device(event.header.hlc)));
         let mass = &mut self.mass;
         if mass.trackers.contains_key(&log) || !(is_alone || is_history) {
             let tracker = mass.trackers.entry(log).or_default();

@@ -10,6 +10,7 @@ use super::Group;
 use crate::access::{History, LiveGrant, Rights, RoleChange};
 use crate::ids::{DeviceId, Dot};
 use crate::ledger::{Item, Keep, Revoke};
+use crate::time::Hlc;
 
 /// The reason that marks a device's Revoke of itself as a departure.
 pub(in crate::engine) const LEFT_THE_GROUP: &str = "left the group";
@@ -52,6 +53,16 @@ pub(super) fn current_grants<'a>(
 }
 
 impl Group {
+    /// Returns whether any device besides the founder had been admitted before a time, even if it has left since.
+    pub(in crate::engine) fn had_second_device(&self, time: Hlc) -> bool {
+        self.history.as_ref().is_some_and(|history| {
+            let mut earlier = history.role_changes().filter(|(_, event, _)| event.hlc < time);
+            earlier.any(
+                |(.., change)| matches!(change, RoleChange::Grant(grant) if grant.device != history.founder),
+            )
+        })
+    }
+
     /// Returns the grants under which a device acts from now on.
     pub(in crate::engine) fn current_grants<'a>(
         &'a self,
