@@ -4,8 +4,11 @@ use super::pending::Store;
 use crate::fold::Version;
 use crate::ids::Dot;
 use crate::ledger::annotation::merge_note::MergeNote;
-use crate::ledger::{Item, VerifiedEvent};
+use crate::ledger::{Item, Put, VerifiedEvent};
 use crate::rel_path::RelPath;
+
+/// The number of events after a Put in which the old end of its move is looked for.
+const MAX_LATE_EVENTS: u64 = 16;
 
 impl Store<'_> {
     pub(in crate::engine) fn item_at(self, dot: Dot) -> Option<Item> {
@@ -20,6 +23,21 @@ impl Store<'_> {
     /// Returns whether an item is the old end of a file's move.
     pub(in crate::engine) fn is_move(self, dot: Dot) -> bool {
         matches!(self.item_at(dot), Some(Item::Del { moved_to, .. }) if moved_to.is_some())
+    }
+
+    /// Returns whether a Put is the new end of a move. If the scanner reported that end first, only the deletion of the same
+    /// content soon afterwards shows it.
+    pub(in crate::engine) fn is_moved_in(self, dot: Dot, put: &Put) -> bool {
+        let is_old_end = |item: &Item| {
+            let Item::Del { path, base, .. } = item else {
+                return false;
+            };
+            let mut deleted = base.iter().filter_map(|dot| self.version(path, *dot));
+            *path != put.path && deleted.any(|version| version.node() == Some(&put.entry.node))
+        };
+        let mut events =
+            (dot.seq..=dot.seq + MAX_LATE_EVENTS).map_while(|seq| self.event_of(Dot { seq, ..dot }));
+        put.moved_from.is_some() || events.any(|event| event.body.items.iter().any(is_old_end))
     }
 
     /// Returns a version and its base, unless it is unauthorised, fenced, or changes only metadata.

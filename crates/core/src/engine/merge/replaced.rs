@@ -81,7 +81,7 @@ impl Merge {
         }
         // A file that this device moved, merged or restored here may be another device's edit.
         saves.retain(|dot| {
-            matches!(store.item_at(*dot), Some(Item::Put(put)) if put.moved_from.is_none())
+            matches!(store.item_at(*dot), Some(Item::Put(put)) if !store.is_moved_in(*dot, &put))
                 && !store.is_merge(*dot)
                 && !store.is_restored(*dot)
         });
