@@ -44,7 +44,18 @@ impl Folder {
             return None;
         };
         let (to, _) = moves.route_outside(path, inner, Some((own.dot, own.hlc)), replica, store)?;
-        if moved_to.as_ref() == Some(&to) {
+        // The route may lead to the file that this device's own rename put in place.
+        let is_own_result = |target: &RelPath| {
+            *target == to
+                || moves
+                    .route_after(target, (own.dot, own.hlc), replica, store)
+                    .as_ref()
+                    == Some(&to)
+                || moves
+                    .route_outside(target, None, Some((own.dot, own.hlc)), replica, store)
+                    .is_some_and(|(end, _)| end == to)
+        };
+        if moved_to.as_ref().is_some_and(is_own_result) {
             return None;
         }
         let there = store.path_state(&to)?;
@@ -86,27 +97,29 @@ impl Folder {
         });
         let (own, to) = moves.take(MAX_RENAMES).last()?;
         let there = store.path_state(&to)?;
-        let [carried] = there.heads.as_slice() else {
-            return None;
-        };
+        let carried =
+            (there.heads.iter()).find(|head| (head.dot.device, head.dot.seq) == (own.device, own.seq))?;
         let node = carried.node()?;
-        // A file that was moved unchanged still has its bytes.
-        let is_edited = |head: &Version, target: &RelPath| {
-            let there = store.path_state(target).unwrap_or_default();
-            let mut base = head.base.iter().filter_map(|dot| store.version(path, *dot));
-            base.all(|version| version.node() != Some(node))
-                || there
-                    .winner()
-                    .and_then(Version::node)
-                    .is_some_and(|now| now != node)
+        // A file that was moved unchanged, however often, still has its bytes.
+        let is_lost = |first: &Version, target: Option<RelPath>| {
+            let steps = std::iter::successors(Some((path.clone(), first.clone(), target)), |(.., from)| {
+                let from = from.clone().filter(|from| !store.is_live(from))?;
+                let (head, to) = deletions(&from).find(|(head, _)| head.dot.device == first.dot.device)?;
+                Some((from, head, to))
+            });
+            steps.take(MAX_RENAMES).any(|(from, head, to)| {
+                let mut base = head.base.iter().filter_map(|dot| store.version(&from, *dot));
+                base.all(|version| version.node() != Some(node))
+                    || to.is_none_or(|to| {
+                        let there = store.path_state(&to).unwrap_or_default();
+                        (there.winner().and_then(Version::node)).is_some_and(|now| now != node)
+                    })
+            })
         };
-        let is_in_vain = (carried.dot.device, carried.dot.seq) == (own.device, own.seq)
-            && (self.selection.excludes(&to) || self.is_ignored(&to, None, None))
+        let is_in_vain = (self.selection.excludes(&to) || self.is_ignored(&to, None, None))
             && store.installed(&to).is_none_or(|row| row.entry.node != *node)
             && deletions(path).any(|(head, to)| {
-                !is_own(&head)
-                    && to.is_none_or(|to| is_edited(&head, &to))
-                    && self.has_replaced(path, &head, node, store)
+                !is_own(&head) && is_lost(&head, to) && self.has_replaced(path, &head, node, store)
             });
         (is_in_vain && merge.replica.may_write(&to) && merge.is_free(&to, store)).then_some((to, carried.dot))
     }
