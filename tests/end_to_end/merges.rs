@@ -101,6 +101,29 @@ fn a_merge_is_shown_everywhere_and_the_command_shown_undoes_it() -> Result<()> {
 }
 
 #[test]
+fn edits_from_both_sides_of_a_rename_are_merged() -> Result<()> {
+    let mut group = Group::of(2)?;
+    let files = ["d/plan.txt", "d/table.csv"];
+    for file in files {
+        work_on(&group, file, BASE, &group.devices)?;
+    }
+    group[1].stop()?;
+    for file in files {
+        group[0].write(file, ANNAS)?;
+        group[1].write(file, BENS)?;
+    }
+    group[0].wait_in_sync()?;
+    fs::rename(group[0].path("d"), group[0].path("e"))?;
+    group[0].wait_in_sync()?;
+    group[1].start()?;
+    wait_for_text(&group, &[0, 1], "e/plan.txt", BOTH)?;
+    group.settle()?;
+    group[0].ctl_ok(["conflict", "merge", "e/table.csv"])?;
+    wait_for_text(&group, &[0, 1], "e/table.csv", BOTH)?;
+    settle_without_conflict(&group).map(drop)
+}
+
+#[test]
 fn undoing_a_manual_merge_keeps_later_edits() -> Result<()> {
     let mut group = Group::of(2)?;
     work_on(&group, "a.csv", BASE, &group.devices)?;

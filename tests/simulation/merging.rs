@@ -178,6 +178,26 @@ fn an_edit_carried_across_a_rename_is_merged() {
 }
 
 #[test]
+fn an_edit_from_before_a_rename_is_merged_with_an_offline_edit() {
+    let carried_by_desk = plan(&[(DESK, 1, 1), (LAPTOP, 2, 3)]);
+    let mut stopped = plan(&[]);
+    stopped.happenings.push(Happening::Crash {
+        at: STEP_MS - 1,
+        until: 2 * STEP_MS,
+        device: LAPTOP,
+        steps: 0,
+        power: false,
+    });
+    for plan in [plan(&[(LAPTOP, 1, 1)]), stopped, carried_by_desk] {
+        let mut script = Script::new(plan);
+        script.edit(DESK, "d/notes.txt", |lines| lines[2] = "desk".to_owned());
+        script.change_disk(DESK, &path("e"), |disk| disk.rename(&path("d"), &path("e")));
+        script.edit(LAPTOP, "d/notes.txt", |lines| lines[17] = "laptop".to_owned());
+        script.assert_merged("e/notes.txt");
+    }
+}
+
+#[test]
 fn a_file_moved_over_another_is_not_an_edit_of_it() {
     let mut script = Script::new(plan(&[(LAPTOP, 1, 1)]));
     script.edit(DESK, "other.txt", |lines| {

@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use p2p_sync_core::engine::lineage::former_versions;
 use p2p_sync_core::engine::merging::{Ancestor, MergeChange, common_ancestor};
 use p2p_sync_core::engine::{InstallAction, InstallJob, StateView as _};
 use p2p_sync_core::fold::{PathState, Version};
@@ -295,6 +296,14 @@ fn conflict(view: &StoreView, old_versions: &Kept, path: RelPath) -> Option<Conf
     let standing = Standing::of(view, &path)?;
     let shown = |version: &Version| lookup::standing_row(view, old_versions, version, &standing.state);
     let heads = |version: &Version| standing.state.heads_with(version.node());
+    // Callers read the ancestor by this path.
+    let is_in_history = |version: &Version| {
+        view.version(&path, version.dot).is_some()
+            || former_versions(view, &path)
+                .values()
+                .flatten()
+                .any(|former| former.dot == version.dot)
+    };
     let file = standing.file.as_ref().map(|file| ConflictVersion {
         version: shown(file),
         copy: None,
@@ -313,10 +322,7 @@ fn conflict(view: &StoreView, old_versions: &Kept, path: RelPath) -> Option<Conf
             version,
             copy: Some(name.clone()),
             ancestor: match ancestor {
-                // Callers read the ancestor as a version of this path.
-                Some(Ancestor::Found(version)) if view.version(&path, version.dot).is_some() => {
-                    Some(shown(&version))
-                }
+                Some(Ancestor::Found(version)) if is_in_history(&version) => Some(shown(&version)),
                 _ => None,
             },
         }

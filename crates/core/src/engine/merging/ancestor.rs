@@ -51,16 +51,24 @@ struct Divergence {
 /// Returns the common ancestor of two sets of versions of a path.
 #[must_use]
 pub fn common_ancestor(view: &dyn StateView, path: &RelPath, ours: &[Dot], theirs: &[Dot]) -> Ancestor {
-    find(view, path, ours, theirs, true)
+    find(view, path, ours, theirs, None)
 }
 
-fn find(view: &dyn StateView, path: &RelPath, ours: &[Dot], theirs: &[Dot], follow_rename: bool) -> Ancestor {
+/// Searches one path; `moved_to` is the present path of the two sides if this is their former one.
+fn find(
+    view: &dyn StateView,
+    path: &RelPath,
+    ours: &[Dot],
+    theirs: &[Dot],
+    moved_to: Option<&RelPath>,
+) -> Ancestor {
     let Some(Divergence { ours, theirs, common }) = diverge(view, path, ours, theirs) else {
         return Ancestor::Ambiguous;
     };
     let since: Vec<&Version> = ours.iter().chain(&theirs).collect();
     let Some(ancestor) = common.iter().find(|version| version.entry.is_some()) else {
-        let earlier = follow_rename
+        let earlier = moved_to
+            .is_none()
             .then(|| before_rename(view, path, &ours, &theirs))
             .flatten();
         return earlier.map_or(Ancestor::Unrelated, Ancestor::Found);
@@ -82,7 +90,7 @@ fn find(view: &dyn StateView, path: &RelPath, ours: &[Dot], theirs: &[Dot], foll
         && since
             .iter()
             .all(|version| derives_from_base(view, path, version) == Some(true))
-        && !any_discarded(view, path, &since, ancestor)
+        && !any_discarded(view, path, &since, ancestor, moved_to)
     {
         Ancestor::Found(Box::new(ancestor.clone()))
     } else {
@@ -119,8 +127,8 @@ fn before_rename(
     if from != their_from || from == *path || view.versions_of(path).len() != nodes.len() {
         return None;
     }
-    match find(view, &from, &[our_source], &[their_source], false) {
-        Ancestor::Found(ancestor) if !any_discarded(view, path, &since, &ancestor) => Some(ancestor),
+    match find(view, &from, &[our_source], &[their_source], Some(path)) {
+        Ancestor::Found(ancestor) if !any_discarded(view, path, &since, &ancestor, None) => Some(ancestor),
         _ => None,
     }
 }
@@ -275,15 +283,32 @@ fn last_shared(view: &dyn StateView, from: &RelPath, edit: &Version, to: &RelPat
 }
 
 /// Returns whether one of the versions was discarded as a conflict copy. Its changes may have been rejected, copied to the
-/// other side by hand, or merged by a release that did not record parents.
-fn any_discarded(view: &dyn StateView, path: &RelPath, versions: &[&Version], ancestor: &Version) -> bool {
-    let is_among = |dot: &Dot| versions.iter().any(|version| same_item(version.dot, *dot));
+/// other side by hand, or merged by a release that did not record parents. A discard that carries the version to
+/// `moved_to` does not count.
+fn any_discarded(
+    view: &dyn StateView,
+    path: &RelPath,
+    versions: &[&Version],
+    ancestor: &Version,
+    moved_to: Option<&RelPath>,
+) -> bool {
+    let discards = |items: &[Item], version: &Version| {
+        let is_discard = |item: &Item| matches!(item, Item::Discard { path: of, drop } if of == path && drop.iter().any(|dot| same_item(version.dot, *dot)));
+        let is_carry = |item: &Item| {
+            matches!(item, Item::Put(put) if Some(&put.path) == moved_to
+                && put.moved_from.as_ref() == Some(path)
+                && Some(&put.entry.node) == version.node())
+        };
+        items.iter().any(is_discard) && !items.iter().any(is_carry)
+    };
     let mentions = view.mentions(path);
     mentions.chunk_by(|a, b| a.device == b.device).any(|of_log| {
         let events = of_log.iter().rev().filter_map(|dot| read_event(view, *dot));
-        let newer = events.take_while(|event| event.header.hlc > ancestor.hlc);
-        newer.flat_map(|event| event.body.items).any(
-            |item| matches!(item, Item::Discard { path: of, drop } if of == *path && drop.iter().any(is_among)),
-        )
+        let mut newer = events.take_while(|event| event.header.hlc > ancestor.hlc);
+        newer.any(|event| {
+            versions
+                .iter()
+                .any(|version| discards(&event.body.items, version))
+        })
     })
 }
