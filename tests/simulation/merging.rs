@@ -198,6 +198,27 @@ fn an_edit_from_before_a_rename_is_merged_with_an_offline_edit() {
 }
 
 #[test]
+fn edits_are_merged_across_two_renames() {
+    for offline in [&[(LAPTOP, 1, 1)][..], &[(DESK, 1, 1), (LAPTOP, 2, 3)]] {
+        for edited in ["d", "e", "f"] {
+            let mut script = Script::new(plan(offline));
+            for (dir, next) in [("d", Some("e")), ("e", Some("f")), ("f", None)] {
+                if dir == edited {
+                    script.edit(DESK, &format!("{dir}/notes.txt"), |lines| {
+                        lines[2] = "desk".to_owned();
+                    });
+                }
+                if let Some(next) = next {
+                    script.change_disk(DESK, &path(next), |disk| disk.rename(&path(dir), &path(next)));
+                }
+            }
+            script.edit(LAPTOP, "d/notes.txt", |lines| lines[17] = "laptop".to_owned());
+            script.assert_merged("f/notes.txt");
+        }
+    }
+}
+
+#[test]
 fn a_file_moved_over_another_is_not_an_edit_of_it() {
     let mut script = Script::new(plan(&[(LAPTOP, 1, 1)]));
     script.edit(DESK, "other.txt", |lines| {

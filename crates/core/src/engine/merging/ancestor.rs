@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::record::{parents_of, read_event};
+use super::renames::MAX_RENAMES;
 use crate::engine::context::event_queries::note_in;
 use crate::engine::io::StateView;
 use crate::engine::replica::dir_moves::DirMoves;
@@ -51,16 +52,16 @@ struct Divergence {
 /// Returns the common ancestor of two sets of versions of a path.
 #[must_use]
 pub fn common_ancestor(view: &dyn StateView, path: &RelPath, ours: &[Dot], theirs: &[Dot]) -> Ancestor {
-    find(view, path, ours, theirs, None)
+    find(view, path, ours, theirs, &[])
 }
 
-/// Searches one path; `moved_to` is the present path of the two sides if this is their former one.
+/// Searches one path; `moved_to` has the next paths of the two sides if this is a former one.
 fn find(
     view: &dyn StateView,
     path: &RelPath,
     ours: &[Dot],
     theirs: &[Dot],
-    moved_to: Option<&RelPath>,
+    moved_to: &[&RelPath],
 ) -> Ancestor {
     let Some(Divergence { ours, theirs, common }) = diverge(view, path, ours, theirs) else {
         return Ancestor::Ambiguous;
@@ -68,7 +69,7 @@ fn find(
     let since: Vec<&Version> = ours.iter().chain(&theirs).collect();
     let Some(ancestor) = common.iter().find(|version| version.entry.is_some()) else {
         let earlier = moved_to
-            .is_none()
+            .is_empty()
             .then(|| before_rename(view, path, &ours, &theirs))
             .flatten();
         return earlier.map_or(Ancestor::Unrelated, Ancestor::Found);
@@ -98,6 +99,16 @@ fn find(
     }
 }
 
+/// One rename in the past of a side.
+struct Departure {
+    from: RelPath,
+    /// The version that was moved.
+    source: Dot,
+    to: RelPath,
+    /// The side's versions at `to`.
+    since: Vec<Version>,
+}
+
 /// Returns the common ancestor of two sides that were moved here separately from one path. They must be the whole history of
 /// this path: an earlier arrival may have been resolved by hand.
 fn before_rename(
@@ -106,31 +117,75 @@ fn before_rename(
     ours: &[Version],
     theirs: &[Version],
 ) -> Option<Box<Version>> {
-    let source = |side: &[Version]| {
-        let (first, later) = side.split_last()?;
-        let is_edit = |version: &Version| {
-            !version.base.is_empty()
-                && !is_carried(view, version)
-                && derives_from_base(view, path, version) == Some(true)
-        };
-        let event = read_event(view, first.dot)?;
-        let named = moved_from(&event, first.dot);
-        let unchanged = named.and_then(|from| Some((from.clone(), source_of(view, from, first)?.dot)));
-        let source = unchanged.or_else(|| {
-            edited_while_moved(view, path, first).filter(|(from, _)| named.is_none_or(|named| named == from))
-        })?;
-        (first.base.is_empty() && later.iter().all(is_edit)).then_some(source)
-    };
-    let ((from, our_source), (their_from, their_source)) = (source(ours)?, source(theirs)?);
     let since: Vec<&Version> = ours.iter().chain(theirs).collect();
     let nodes: BTreeSet<_> = since.iter().map(|version| version.node()).collect();
-    if from != their_from || from == *path || view.versions_of(path).len() != nodes.len() {
+    if view.versions_of(path).len() != nodes.len() {
         return None;
     }
-    match find(view, &from, &[our_source], &[their_source], Some(path)) {
-        Ancestor::Found(ancestor) if !any_discarded(view, path, &since, &ancestor, None) => Some(ancestor),
-        _ => None,
-    }
+    let (ours, theirs) = (departures(view, path, ours), departures(view, path, theirs));
+    let (our_steps, their_steps) = ours.iter().enumerate().find_map(|(at, our)| {
+        let their_at = theirs.iter().position(|their| their.from == our.from)?;
+        Some((&ours[..=at], &theirs[..=their_at]))
+    })?;
+    let (our, their) = (our_steps.last()?, their_steps.last()?);
+    let Ancestor::Found(ancestor) = find(
+        view,
+        &our.from,
+        &[our.source],
+        &[their.source],
+        &[&our.to, &their.to],
+    ) else {
+        return None;
+    };
+    let [our_nodes, their_nodes] = [our_steps, their_steps].map(|steps| {
+        let versions = steps.iter().flat_map(|step| &step.since);
+        versions.map(Version::node).collect::<BTreeSet<_>>()
+    });
+    let has_met = our_nodes
+        .intersection(&their_nodes)
+        .any(|node| *node != ancestor.node());
+    (!has_met && !any_discarded(view, path, &since, &ancestor, &[])).then_some(ancestor)
+}
+
+/// Follows a side back through its renames, newest first, for as long as it is the only file that each path has had.
+fn departures(view: &dyn StateView, path: &RelPath, side: &[Version]) -> Vec<Departure> {
+    let steps = std::iter::successors(departure(view, path, side.to_vec()), |step| {
+        let side = diverge(view, &step.from, &[step.source], &[])?.ours;
+        let files = view
+            .versions_of(&step.from)
+            .into_iter()
+            .filter(|it| it.entry.is_some());
+        let versions: Vec<&Version> = side.iter().collect();
+        if files.count() != side.len()
+            || any_discarded(view, &step.from, &versions, side.last()?, &[&step.to])
+        {
+            return None;
+        }
+        departure(view, &step.from, side)
+    });
+    steps.take(MAX_RENAMES).collect()
+}
+
+/// Returns the rename that brought a side to a path, if it has had only plain edits there.
+fn departure(view: &dyn StateView, path: &RelPath, side: Vec<Version>) -> Option<Departure> {
+    let (first, later) = side.split_last()?;
+    let is_edit = |version: &Version| {
+        !version.base.is_empty()
+            && !is_carried(view, version)
+            && derives_from_base(view, path, version) == Some(true)
+    };
+    let event = read_event(view, first.dot)?;
+    let named = moved_from(&event, first.dot);
+    let unchanged = named.and_then(|from| Some((from.clone(), source_of(view, from, first)?.dot)));
+    let (from, source) = unchanged.or_else(|| {
+        edited_while_moved(view, path, first).filter(|(from, _)| named.is_none_or(|named| named == from))
+    })?;
+    (from != *path && first.base.is_empty() && later.iter().all(is_edit)).then(|| Departure {
+        from,
+        source,
+        to: path.clone(),
+        since: side,
+    })
 }
 
 /// Returns the old path and version of a file that was edited before the rename of its directory was published. Without the
@@ -290,12 +345,12 @@ fn any_discarded(
     path: &RelPath,
     versions: &[&Version],
     ancestor: &Version,
-    moved_to: Option<&RelPath>,
+    moved_to: &[&RelPath],
 ) -> bool {
     let discards = |items: &[Item], version: &Version| {
         let is_discard = |item: &Item| matches!(item, Item::Discard { path: of, drop } if of == path && drop.iter().any(|dot| same_item(version.dot, *dot)));
         let is_carry = |item: &Item| {
-            matches!(item, Item::Put(put) if Some(&put.path) == moved_to
+            matches!(item, Item::Put(put) if moved_to.contains(&&put.path)
                 && put.moved_from.as_ref() == Some(path)
                 && Some(&put.entry.node) == version.node())
         };
