@@ -179,6 +179,32 @@ fn the_rules_of_a_deleted_group_file_apply_until_it_is_emptied() -> Result<()> {
 }
 
 #[test]
+fn a_device_that_joins_after_the_group_file_was_deleted_cannot_drop_its_rules() -> Result<()> {
+    let mut anna = Device::started("anna")?;
+    anna.ctl_ok(["ignore", "add", "--group", ".env"])?;
+    anna.wait("the stored rules", PATIENCE, |anna| {
+        let stored = fs::read_dir(anna.path(".p2p-sync/group-ignore")).map_or(0, Iterator::count);
+        Ok((stored > 0).then_some(()).ok_or_else(String::new))
+    })?;
+    fs::remove_file(anna.path(".p2psyncignore"))?;
+    wait_warned(&mut anna, "GROUP_RULES_DELETED", "still apply")?;
+    let mut ben = Device::started("ben")?;
+    ben.join(&anna.invite()?)?;
+    wait_warned(&mut ben, "GROUP_RULES_UNKNOWN", "only on other devices")?;
+    let add = ["ignore", "add", "--group", "*.log"];
+    let refused = ben.ctl(add)?;
+    ensure!(
+        refused.code != Some(0) && refused.stderr.contains("syncctl restore"),
+        "{refused:?}"
+    );
+    anna.ctl_ok(["restore", ".p2psyncignore"])?;
+    wait_for(&mut ben, ".p2psyncignore", true)?;
+    ben.ctl_ok(add)?;
+    ensure!(fs::read(ben.path(".p2psyncignore"))? == b".env\n*.log\n");
+    Ok(())
+}
+
+#[test]
 fn a_restore_of_the_whole_folder_keeps_the_groups_rules() -> Result<()> {
     let (mut group, before_rule) = with_secret()?;
     fs::remove_file(group[0].path("old"))?;
@@ -189,6 +215,11 @@ fn a_restore_of_the_whole_folder_keeps_the_groups_rules() -> Result<()> {
         "{ctl:?}"
     );
     wait_for(&mut group[1], "old", true)?;
+    let rules = fs::read(group[0].path(".p2psyncignore"))?;
+    fs::remove_file(group[0].path(".p2psyncignore"))?;
+    wait_for(&mut group[1], ".p2psyncignore", false)?;
+    group[0].ctl_ok(["restore", "--before", &before_rule, "."])?;
+    ensure!(fs::read(group[0].path(".p2psyncignore"))? == rules);
     outlast_old_rules(&mut group)?;
     ensure!(!group[1].path(".env").exists(), "{:?}", group[1].tree()?);
     Ok(())

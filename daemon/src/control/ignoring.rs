@@ -15,8 +15,8 @@ use tonic::{Request, Response, Status};
 
 use super::convert;
 use super::service::Rpcs;
-use super::status::{cannot_run, from_error, invalid};
-use crate::sync::api::{ControlCommand, ControlError};
+use super::status::{cannot_run, from_error, invalid, refused};
+use crate::sync::api::{ControlCommand, ControlError, GROUP_RULES_UNKNOWN};
 
 /// Paths that one call may ask about.
 const MAX_PATHS: usize = 1000;
@@ -68,6 +68,13 @@ impl IgnoreService for Rpcs {
         }
         let folder = self.backend.status.borrow().folder.clone();
         let path = folder.join(if of_group { GROUP_FILE } else { IGNORE_FILE });
+        if of_group && path.symlink_metadata().is_err() {
+            // A new file would end those rules on the other devices, which would then publish what they ignore.
+            let status = self.backend.status.borrow();
+            if let Some(warning) = status.warnings.iter().find(|it| it.code == GROUP_RULES_UNKNOWN) {
+                return Err(refused(reason::BYTES_NOT_AT_HAND, warning.message.clone()));
+            }
+        }
         let added = add.clone();
         let change = move || ignore_rules::change(&folder, of_group, &add, &remove);
         let changed = tokio::task::spawn_blocking(change).await;

@@ -26,7 +26,7 @@ pub(crate) use self::error::{error_text, own_reply};
 pub(crate) use self::request::{
     DeviceCommand, FetchState, LeaveReply, LoopRequest, PurgeCommand, ScrubCommand, ScrubReply, UndoCommand,
 };
-pub(crate) use self::status::other_members;
+pub(crate) use self::status::{GROUP_RULES_UNKNOWN, other_members};
 pub use self::status::{StatusSnapshot, Warning};
 pub(crate) use self::warnings::{mass_change_warnings, missing_voters};
 

@@ -101,6 +101,9 @@ pub struct Warning {
     pub message: String,
 }
 
+/// The code of the warning that this device lacks the rules of a deleted group ignore file.
+pub(crate) const GROUP_RULES_UNKNOWN: &str = "GROUP_RULES_UNKNOWN";
+
 /// Returns the members except this device.
 pub(crate) fn other_members(status: &Status) -> impl Iterator<Item = &PeerStatus> {
     let peers = status.peers.iter();

@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use p2p_sync_core::engine::Input;
 use p2p_sync_core::ignore::MovedPattern;
+use p2p_sync_folder::clock;
 use p2p_sync_folder::ignore_rules::{GROUP_FILE, Pattern, Place, Rules};
 use tokio::sync::watch;
 
 use super::{EventLoop, LoopError};
-use crate::sync::api::Warning;
+use crate::sync::api::{GROUP_RULES_UNKNOWN, Warning};
 use crate::sync::history::group_rules::CurrentRules;
 use crate::sync::tasks::scan::ScanCommand;
 
@@ -55,8 +56,17 @@ impl EventLoop {
         self.input(Input::IgnoreRules(rules))
     }
 
-    /// Warns while the rules of a deleted group file apply.
+    /// Warns while the rules of a deleted group file apply, here or elsewhere.
     pub(super) fn deleted_rules_warning(&self) -> Option<Warning> {
+        if self.engine.missed_deleted_group_rules(clock::now().wall_ms) {
+            return Some(Warning {
+                code: GROUP_RULES_UNKNOWN,
+                message: format!(
+                    "{GROUP_FILE} was deleted before this device got it, so its rules apply only on other devices. To bring it \
+                     back, run on one of them: syncctl restore {GROUP_FILE}. To end the rules, create it as an empty file"
+                ),
+            });
+        }
         let is_of_group = |pattern: &Pattern| matches!(pattern.place, Place::Group(_));
         let patterns = self.rules.as_ref()?.patterns();
         (self.engine.is_group_file_deleted() && patterns.iter().any(is_of_group)).then(|| Warning {

@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime};
 use futures::future::join_all;
 use p2p_sync_core::engine::StateView as _;
 use p2p_sync_core::file_set::IN_USE;
+use p2p_sync_core::fold::Version;
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::ignore::GROUP_FILE;
 use p2p_sync_core::rel_path::RelPath;
@@ -343,7 +344,7 @@ fn next_batch(
             break;
         };
         batch.at = Some(path.clone());
-        let Some(entry) = lookup::then(view, &path, before_ms).and_then(|version| version.entry) else {
+        let Some(mut entry) = lookup::then(view, &path, before_ms).and_then(|version| version.entry) else {
             continue;
         };
         let path = scope.target(&path);
@@ -351,14 +352,21 @@ fn next_batch(
             batch.unchanged += 1;
             continue;
         }
-        if dir.is_none() && path.as_bytes() == GROUP_FILE.as_bytes() && installer.is_taken(&path) {
-            batch.skipped.push(RestoreProblem {
-                path,
-                not_at_hand: false,
-                reason: "older ignore rules could publish ignored files; restore this file by its name"
-                    .to_owned(),
-            });
-            continue;
+        if dir.is_none() && path.as_bytes() == GROUP_FILE.as_bytes() {
+            if installer.is_taken(&path) {
+                batch.skipped.push(RestoreProblem {
+                    path,
+                    not_at_hand: false,
+                    reason: "older ignore rules could publish ignored files; restore this file by its name"
+                        .to_owned(),
+                });
+                continue;
+            }
+            // A deleted file comes back with the rules that still apply.
+            let mut versions = view.versions_of(&path);
+            versions.retain(|version| version.entry.is_some() && !version.standing.fenced);
+            let last = versions.into_iter().max_by_key(Version::order);
+            entry = last.and_then(|version| version.entry).unwrap_or(entry);
         }
         bytes += entry.node.size();
         batch.jobs.push(RestoreJob { path, entry });

@@ -150,6 +150,12 @@ impl SyncEngine {
         self.parts.folder.ignoring.group.is_deleted
     }
 
+    /// Returns whether the group's ignore file was recently deleted, and other devices may apply rules that this one never got.
+    #[must_use]
+    pub fn missed_deleted_group_rules(&self, wall_ms: u64) -> bool {
+        self.parts.folder.ignoring.missed_deleted_rules(wall_ms)
+    }
+
     /// Returns the content and size of each current version of the group's ignore file; `None` while the ledger is incomplete.
     #[must_use]
     pub fn group_rule_versions(&self) -> Option<&[(ContentHash, u64)]> {

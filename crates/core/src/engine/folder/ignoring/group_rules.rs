@@ -13,10 +13,13 @@ use crate::engine::merge::Merge;
 use crate::ids::ContentHash;
 use crate::ignore::{FILE_MAX, GROUP_FILE};
 use crate::rel_path::RelPath;
+use crate::time::Hlc;
 use crate::tree::Node;
 
 /// The maximum number of concurrent versions that apply; each is matched separately.
 const MAX_VERSIONS: usize = 32;
+/// How long other devices are assumed to apply the rules of a deleted file. Those that run an older release never did.
+const RECENT_DELETION_MS: u64 = 30 * 24 * 3_600 * 1_000;
 
 /// The current versions of the group's ignore file.
 #[derive(Debug, Default)]
@@ -26,6 +29,8 @@ pub(in crate::engine) struct GroupRules {
     pub(in crate::engine) versions: Vec<(ContentHash, u64)>,
     /// Whether the file was deleted. Programs such as `git stash -u` do that in passing, so its rules stay in force.
     pub(in crate::engine) is_deleted: bool,
+    /// The last content of the deleted file, and the time of the deletion.
+    deleted: Option<(ContentHash, Hlc)>,
     /// The versions that other devices wrote. An own version may be lost, with no member to return it.
     foreign: Vec<ContentHash>,
     /// The version that is installed at the file's own path.
@@ -41,7 +46,15 @@ impl Ignoring {
             return;
         }
         let state = store.path_state(path).unwrap_or_default();
-        self.group.is_deleted = state.winner().is_some_and(|winner| winner.entry.is_none());
+        let deletion = state.winner().filter(|winner| winner.entry.is_none());
+        self.group.is_deleted = deletion.is_some();
+        self.group.deleted = deletion.and_then(|deletion| {
+            let base = deletion.base.iter().filter_map(|dot| store.version(path, *dot));
+            let last = base
+                .filter_map(|version| version.entry)
+                .find(|entry| (1..=FILE_MAX).contains(&entry.node.size()))?;
+            Some((last.node.content()?, deletion.hlc))
+        });
         let files = state
             .winner()
             .into_iter()
@@ -81,6 +94,14 @@ impl Ignoring {
             .foreign
             .iter()
             .any(|content| !self.rules.has_group_version(content))
+    }
+
+    /// Returns whether the file was recently deleted before this device got its rules.
+    pub(in crate::engine) fn missed_deleted_rules(&self, wall_ms: u64) -> bool {
+        self.group.deleted.is_some_and(|(content, at)| {
+            !self.rules.has_group_version(&content)
+                && wall_ms.saturating_sub(at.wall_ms()) < RECENT_DELETION_MS
+        })
     }
 
     /// Returns whether a path is the group's ignore file and must not be replaced yet.
