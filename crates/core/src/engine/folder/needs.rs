@@ -185,7 +185,8 @@ impl Folder {
         installed: Option<Installed>,
         cx: &mut Context<'_>,
     ) {
-        if installed.is_some() {
+        if let Some(row) = &installed {
+            self.local.vanished.note_recorded(row);
             self.local.forget_local_only(path);
             self.ignoring.seen(path);
         }

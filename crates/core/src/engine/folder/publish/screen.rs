@@ -147,7 +147,7 @@ impl Folder {
             return;
         }
         let finding = self.known_damage(path, after).or_else(|| {
-            let before = self.recorded_file(path, have.clone(), after, missing)?;
+            let before = self.recorded_file(path, have.clone(), after, missing, cx.store())?;
             self.new_damage(change, &before, written_at, cx)
         });
         let Some(finding) = finding else {
@@ -204,10 +204,22 @@ impl Folder {
         have: Option<Installed>,
         after: &Observed,
         missing: &Missing,
+        store: Store<'_>,
     ) -> Option<(RelPath, Installed)> {
         let ino = after.fingerprint.ino;
         let here = have.filter(|have| have.fingerprint.ino == ino);
-        let moved = || missing.get(&ino).or_else(|| self.local.vanished.with_inode(ino));
+        // The inode of a deleted file may have passed to this one, which is recorded with its present content.
+        let is_intact = || {
+            let row = store
+                .recorded_elsewhere(path, after)
+                .and_then(|other| store.installed(&other));
+            row.is_some_and(|row| row.fingerprint.ino == ino)
+                || self.local.vanished.file(path, after).is_some()
+        };
+        let moved = || {
+            let gone = missing.get(&ino).or_else(|| self.local.vanished.with_inode(ino));
+            gone.filter(|_| !is_intact())
+        };
         let (from, row) = here.map(|row| (path.clone(), row)).or_else(|| moved().cloned())?;
         // An edit that waits to be published is newer than the row.
         let waiting = self.local.seen_at(path);

@@ -76,6 +76,17 @@ impl Vanished {
         (*found == ino && node.content().is_some()).then_some(file)
     }
 
+    /// Drops the files whose inode has passed to another file.
+    pub(in crate::engine) fn note_recorded(&mut self, row: &Installed) {
+        let ino = row.fingerprint.ino;
+        while let Some((_, old)) = self
+            .with_inode(ino)
+            .filter(|(_, old)| old.entry.node != row.entry.node)
+        {
+            self.entries.remove(&(ino, old.entry.node.clone()));
+        }
+    }
+
     /// Like [`Self::file`], but removes the entry and returns only its path.
     pub(super) fn take_file(&mut self, path: &RelPath, after: &Observed) -> Option<RelPath> {
         if after.entry.node.is_dir() {
