@@ -52,16 +52,16 @@ struct Divergence {
 /// Returns the common ancestor of two sets of versions of a path.
 #[must_use]
 pub fn common_ancestor(view: &dyn StateView, path: &RelPath, ours: &[Dot], theirs: &[Dot]) -> Ancestor {
-    find(view, path, ours, theirs, &[])
+    find(view, path, ours, theirs, None)
 }
 
-/// Searches one path; `moved_to` has the next paths of the two sides if this is a former one.
+/// Searches one path; if it is a former one, `moved_to` has the paths to which a discard may have carried a side.
 fn find(
     view: &dyn StateView,
     path: &RelPath,
     ours: &[Dot],
     theirs: &[Dot],
-    moved_to: &[&RelPath],
+    moved_to: Option<&[&RelPath]>,
 ) -> Ancestor {
     let Some(Divergence { ours, theirs, common }) = diverge(view, path, ours, theirs) else {
         return Ancestor::Ambiguous;
@@ -69,7 +69,7 @@ fn find(
     let since: Vec<&Version> = ours.iter().chain(&theirs).collect();
     let Some(ancestor) = common.iter().find(|version| version.entry.is_some()) else {
         let earlier = moved_to
-            .is_empty()
+            .is_none()
             .then(|| before_rename(view, path, &ours, &theirs))
             .flatten();
         return earlier.map_or(Ancestor::Unrelated, Ancestor::Found);
@@ -91,7 +91,7 @@ fn find(
         && since
             .iter()
             .all(|version| derives_from_base(view, path, version) == Some(true))
-        && !any_discarded(view, path, &since, ancestor, moved_to)
+        && !any_discarded(view, path, &since, ancestor, moved_to.unwrap_or_default())
     {
         Ancestor::Found(Box::new(ancestor.clone()))
     } else {
@@ -104,6 +104,8 @@ struct Departure {
     from: RelPath,
     /// The version that was moved.
     source: Dot,
+    /// Whether it arrived with that version's content.
+    is_unchanged: bool,
     to: RelPath,
     /// The side's versions at `to`.
     since: Vec<Version>,
@@ -128,13 +130,11 @@ fn before_rename(
         Some((&ours[..=at], &theirs[..=their_at]))
     })?;
     let (our, their) = (our_steps.last()?, their_steps.last()?);
-    let Ancestor::Found(ancestor) = find(
-        view,
-        &our.from,
-        &[our.source],
-        &[their.source],
-        &[&our.to, &their.to],
-    ) else {
+    // A file that changed while it was moved may be a merge with its conflict copy, whose record the rename has lost.
+    let is_plain = our_steps.iter().chain(their_steps).all(|step| step.is_unchanged);
+    let carried_to = [&our.to, &their.to];
+    let carried_to = Some(if is_plain { &carried_to[..] } else { &[] });
+    let Ancestor::Found(ancestor) = find(view, &our.from, &[our.source], &[their.source], carried_to) else {
         return None;
     };
     let [our_nodes, their_nodes] = [our_steps, their_steps].map(|steps| {
@@ -177,12 +177,14 @@ fn departure(view: &dyn StateView, path: &RelPath, side: Vec<Version>) -> Option
     let event = read_event(view, first.dot)?;
     let named = moved_from(&event, first.dot);
     let unchanged = named.and_then(|from| Some((from.clone(), source_of(view, from, first)?.dot)));
+    let is_unchanged = unchanged.is_some();
     let (from, source) = unchanged.or_else(|| {
         edited_while_moved(view, path, first).filter(|(from, _)| named.is_none_or(|named| named == from))
     })?;
     (from != *path && first.base.is_empty() && later.iter().all(is_edit)).then(|| Departure {
         from,
         source,
+        is_unchanged,
         to: path.clone(),
         since: side,
     })
