@@ -42,7 +42,6 @@ use p2p_sync_core::engine::merging::MergeRecord;
 use p2p_sync_core::engine::purging::{PurgeJob, PurgeOutcome};
 use p2p_sync_core::engine::{Cause, FetchFailure, InstallJob, Response, Vouch};
 use p2p_sync_core::ids::{ContentHash, DeviceId, ShortId};
-use p2p_sync_core::ignore::FILE_MAX;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
 use p2p_sync_folder::ignore_rules::GroupVersions;
@@ -300,14 +299,8 @@ impl History {
     /// Has a content brought to the temporary directory.
     async fn get(self: &Arc<Self>, content: ContentHash, size: u64) -> Result<Held, ControlError> {
         self.blocking(move |this| {
-            let group_rules = || {
-                GroupVersions::of(this.installer.folder())
-                    .read()
-                    .ok()?
-                    .remove(&content)
-            };
-            let text = this.last_texts.read(&content);
-            if let Some(text) = text.or_else(|| (size <= FILE_MAX).then(group_rules)?) {
+            let group_rules = || GroupVersions::of(this.installer.folder()).get(&content);
+            if let Some(text) = this.last_texts.read(&content).or_else(group_rules) {
                 // If the disk is full, other devices are asked, which fails for the same reason.
                 let _ = this.installer.provide(&text);
             }

@@ -50,6 +50,13 @@ impl GroupVersions {
         Ok(versions)
     }
 
+    /// Returns one version, if it is stored and intact.
+    #[must_use]
+    pub fn get(&self, content: &ContentHash) -> Option<Vec<u8>> {
+        let text = read_bounded(&self.dir.join(content.to_hex())).ok()?;
+        (!text.is_empty() && ContentHash::of(&text) == *content).then_some(text)
+    }
+
     /// Stores a version durably.
     ///
     /// # Errors
