@@ -169,8 +169,7 @@ fn the_rules_of_a_deleted_group_file_apply_until_it_is_emptied() -> Result<()> {
     for device in 0..2 {
         wait_warned(&mut group[device], "GROUP_RULES_DELETED", "still apply")?;
     }
-    group[0].stop()?;
-    group[0].start()?;
+    group[0].restart()?;
     wait_warned(&mut group[0], "GROUP_RULES_DELETED", "still apply")?;
     outlast_old_rules(&mut group)?;
     ensure!(!group[1].path(".env").exists(), "{:?}", group[1].tree()?);

@@ -69,7 +69,7 @@ pub(super) fn original(view: &dyn StateView, path: &RelPath, version: &Version) 
     first.unwrap_or_else(|| (path.clone(), version.clone()))
 }
 
-fn item(view: &dyn StateView, dot: Dot) -> Option<Item> {
+pub(super) fn item(view: &dyn StateView, dot: Dot) -> Option<Item> {
     view.event(dot.device, dot.seq)?.item(dot.item)
 }
 

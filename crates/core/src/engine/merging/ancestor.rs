@@ -350,7 +350,11 @@ fn any_discarded(
     moved_to: &[&RelPath],
 ) -> bool {
     let discards = |items: &[Item], version: &Version| {
-        let is_discard = |item: &Item| matches!(item, Item::Discard { path: of, drop } if of == path && drop.iter().any(|dot| same_item(version.dot, *dot)));
+        let is_it = |dot: &Dot| same_item(version.dot, *dot);
+        let is_discard = |item: &Item| match item {
+            Item::Discard { path: of, drop } => of == path && drop.iter().any(is_it),
+            _ => false,
+        };
         let is_carry = |item: &Item| {
             matches!(item, Item::Put(put) if moved_to.contains(&&put.path)
                 && put.moved_from.as_ref() == Some(path)

@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 
 use crate::engine::io::StateView;
-use crate::engine::lineage::{former_versions, original};
+use crate::engine::lineage::{former_versions, item, original};
 use crate::file_set::Role;
 use crate::file_set::git::{GitDir, MERGE_MARKS, role_of};
 use crate::fold::Version;
@@ -103,9 +103,7 @@ fn deletions(view: &dyn StateView, path: &RelPath) -> impl Iterator<Item = Versi
 
 /// Returns whether a deletion is not the old end of a move.
 fn is_plain(view: &dyn StateView, deletion: &Version) -> bool {
-    let event = view.event(deletion.dot.device, deletion.dot.seq);
-    let item = event.and_then(|event| event.item(deletion.dot.item));
-    matches!(item, Some(Item::Del { moved_to: None, .. }))
+    matches!(item(view, deletion.dot), Some(Item::Del { moved_to: None, .. }))
 }
 
 fn entries(view: &dyn StateView, path: &RelPath) -> Vec<Entry> {
