@@ -17,6 +17,10 @@ NO_RELAY = ("sh", "-c", 'exec "$@" --no-relay', "sh")
 PORTS = itertools.count(10000 + os.getpid() % 90 * 100)
 
 
+class Skipped(Exception):
+    """This machine cannot run the test."""
+
+
 def free_port() -> int:
     while True:
         with suppress(OSError), socket.create_server(("127.0.0.1", port := next(PORTS))):

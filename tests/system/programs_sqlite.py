@@ -1,6 +1,7 @@
 """The SQLite tests of suite-programs. Writers have no busy timeout, so any lock that the daemon takes makes them fail."""
 
 import fcntl
+import shutil
 import subprocess
 import threading
 import time
@@ -8,18 +9,19 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
-from programs_group import Group, expect, wait_until_published
+from programs_group import Group, Skipped, expect, wait_until_published
 from twohosts import Failed, eventually, run
 
 IN_USE = "has it open or locked"
+LOCKED = "has locked the database exclusively"
 CREATE = "CREATE TABLE t(who, data); CREATE INDEX i ON t(data);"
 
 
 class Session:
     """A sqlite3 process that keeps a database open."""
 
-    def __init__(self, path: Path, sql: str) -> None:
-        self.process = subprocess.Popen(["sqlite3", "-bail", path], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    def __init__(self, path: Path | str, sql: str, program: str = "sqlite3") -> None:
+        self.process = subprocess.Popen([program, "-bail", path], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         self.execute(sql)
 
     def execute(self, sql: str) -> None:
@@ -293,10 +295,103 @@ def a_database_without_space_for_a_snapshot_is_not_in_sync(group: Group) -> None
     wait_until_published(device)
 
 
+def a_reader_of_an_encrypted_database_never_harms_its_writer(group: Group) -> None:
+    if shutil.which("sqlcipher") is None:
+        raise Skipped("needs sqlcipher")
+    key = "PRAGMA key='secret';"
+    add = "INSERT INTO t WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 100) SELECT i, randomblob(300) FROM n;"
+
+    def wait_for(path: Path, count: int) -> None:
+        command = ["sqlcipher", str(path), f"{key} PRAGMA integrity_check; SELECT count(*) FROM t"]
+
+        def has_them() -> bool:
+            time.sleep(1.3)
+            found = subprocess.run(command, capture_output=True, text=True, check=False).stdout if path.exists() else ""
+            return found.split()[-2:] == ["ok", str(count)]
+
+        eventually(f"{count} rows in {path}", has_them)
+
+    desk, laptop, nas = group.paths("secret.db")
+    writer = Session(desk, f"{key} PRAGMA journal_mode=wal; {CREATE} {add}", "sqlcipher")
+    wait_for(laptop, 100)
+    reader = Session(laptop, f"{key} SELECT count(*) FROM t;", "sqlcipher")
+    writer.execute(add)
+    group.wait_for_status(1, IN_USE)
+    reader.close()
+    wait_for(laptop, 200)
+    writer.execute(add)
+    wait_for(desk, 300)
+    writer.crash()
+    for path in (nas, laptop, desk):
+        wait_for(path, 300)
+
+    writer = Session(desk, f"{key} PRAGMA journal_mode=truncate; {add}", "sqlcipher")
+    wait_for(nas, 400)
+    writer.execute(f"PRAGMA journal_mode=memory; PRAGMA cache_size=5; BEGIN; {add} UPDATE t SET data = randomblob(300);")
+    group.wait_for_status(0, LOCKED)
+    wait_for(nas, 400)
+    writer.execute("COMMIT;")
+    writer.close()
+    wait_for(nas, 500)
+    group.settle()
+    expect("secret.db-" in group.devices[0].ctl("log").stdout, False, "a sidecar in the log")
+
+
+def a_leftover_journal_does_not_hide_a_transaction(group: Group) -> None:
+    for old, new in (("truncate", "memory"), ("persist", "off")):
+        desk, *others = group.paths(f"{old}.db")
+        query(desk, f"PRAGMA journal_mode={old}; {CREATE} {insert('before', 3000)}")
+        wait_for_rows(others, 3000)
+        writer = Session(desk, f"PRAGMA journal_mode={new}; PRAGMA cache_size=20; BEGIN; UPDATE t SET who = 1, data = randomblob(300);")
+        expect(Path(f"{desk}-journal").exists(), True, "the old journal")
+        group.wait_for_status(0, desk.name)
+        expect(group.devices[0].is_in_sync(), False, "in sync during the transaction")
+        expect(query(others[0], "SELECT DISTINCT who FROM t"), "before", "the rows during the transaction")
+        writer.execute(f"{insert('after')} COMMIT;")
+        wait_for_rows(others, 3100)
+        writer.close()
+
+
+def exclusive_locking_is_reported_or_synced(group: Group) -> None:
+    for mode in ("wal", "persist", "delete"):
+        desk, *others = group.paths(f"{mode}.db")
+        writer = Session(desk, f"PRAGMA locking_mode=exclusive; PRAGMA journal_mode={mode}; {CREATE} {insert('desk')}")
+        wait_for_rows(others, 100)
+        writer.close()
+    for name, options, pragmas in (("vfs", "?vfs=unix-excl", ""), ("off", "", "PRAGMA locking_mode=exclusive; PRAGMA journal_mode=off;")):
+        desk, *others = group.paths(f"{name}.db")
+        writer = Session(f"file:{desk}{options}", f"{pragmas} {CREATE} {insert('desk')}")
+        group.wait_for_status(0, desk.name)
+        group.wait_for_status(0, LOCKED)
+        expect("crashed" in group.devices[0].ctl("status").stdout, False, "a hint at a crash")
+        writer.close()
+        wait_for_rows(others, 100)
+
+
+def each_snapshot_has_a_later_time(group: Group) -> None:
+    desk, laptop, _ = group.paths("backup.db")
+    writer = Session(desk, f"PRAGMA journal_mode=wal; {CREATE} {insert('desk', 1)}")
+    wait_for_rows([laptop], 1)
+    for count in (2, 3):
+        before = laptop.stat()
+        writer.execute(insert("desk", 1))
+        wait_for_rows([laptop], count)
+        after = laptop.stat()
+        expect((after.st_size, after.st_mtime_ns > before.st_mtime_ns), (before.st_size, True), "the size, and a later time")
+    device = group.devices[0]
+    printed = subprocess.check_output([f"{device.bin_dir}/syncctl", "--socket", device.socket, "cat", desk.name])
+    expect(printed == laptop.read_bytes(), True, "cat prints the snapshot")
+    writer.close()
+
+
 # The slowest come first.
 TESTS = [
     continuous_writers_do_not_add_a_database_per_commit,
     a_large_database_arrives_while_it_is_written_faster_than_it_is_sent,
+    a_reader_of_an_encrypted_database_never_harms_its_writer,
+    exclusive_locking_is_reported_or_synced,
+    a_leftover_journal_does_not_hide_a_transaction,
+    each_snapshot_has_a_later_time,
     commands_explain_a_database_with_a_log,
     a_database_without_space_for_a_snapshot_is_not_in_sync,
     readers_get_wal_commits_and_never_harm_the_writer,

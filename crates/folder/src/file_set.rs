@@ -10,22 +10,26 @@ use std::io;
 
 use p2p_sync_core::file_set::Role;
 use p2p_sync_core::file_set::git::GitDir;
-use p2p_sync_core::file_set::sqlite::{MAGIC, Sidecar, is_blank, is_database_size};
+use p2p_sync_core::file_set::sqlite::{HEAD_BYTES, MAGIC, Sidecar, is_database_size};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_platform::ext::FileExt as _;
 use p2p_sync_platform::fs::FileType;
 
+use self::database::{SHARED_BYTES, unfinished_write};
+use self::locks::Lock;
 pub use self::snapshots::find_snapshot;
 use crate::vfs::{Handle, Root};
 
 pub(crate) const IN_TRANSACTION: &str =
     "The database is in a transaction and is sent when that ends; if its program crashed, open it once";
+pub(crate) const LOCKED: &str = "A program has locked the database exclusively, so its file may contain an unfinished transaction. \
+     It is sent when the program releases or closes it; in WAL mode, every commit is sent";
 pub(crate) const NO_SNAPSHOT: &str = "Cannot take a snapshot of the database";
 
 /// Returns whether a problem of a scan means that a database may have commits that are not published yet.
 #[must_use]
 pub fn is_unsent_database(problem: &str) -> bool {
-    problem == IN_TRANSACTION || problem.starts_with(NO_SNAPSHOT)
+    [IN_TRANSACTION, LOCKED].contains(&problem) || problem.starts_with(NO_SNAPSHOT)
 }
 
 /// Returns the first bytes of a file, enough for its signature.
@@ -61,13 +65,42 @@ pub(crate) fn open_sidecar(root: &Root, database: &RelPath, kind: Sidecar) -> io
         .map_or(Ok(None), |path| open_regular(root, &path))
 }
 
-/// Returns whether an open file of this size is a SQLite database.
+/// Returns as many first bytes of a file as the recognition of its sidecars needs; `None` if there is no file that can be read.
+fn database_head(root: &Root, path: &RelPath) -> Option<Vec<u8>> {
+    let file = open_regular(root, path).ok()??;
+    if !is_database_size(file.stat().ok()?.size) {
+        return head(&file).ok();
+    }
+    let mut bytes = vec![0; HEAD_BYTES];
+    file.read_exact_at(&mut bytes, 0).ok()?;
+    Some(bytes)
+}
+
+/// Returns whether an open file of this size is a SQLite database. One without a readable header, such as an encrypted one, is
+/// recognised while it has a sidecar or SQLite's lock.
 pub(crate) fn is_database(root: &Root, path: &RelPath, file: &Handle, size: u64) -> io::Result<bool> {
     if !is_database_size(size) {
         return Ok(false);
     }
-    let head = head(file)?;
-    Ok(head == MAGIC || (is_blank(&head) && has_hot_journal(root, path)?))
+    let has = |kind: Sidecar| {
+        kind.of(path)
+            .is_some_and(|sidecar| is_companion(root, &sidecar, || head_at(root, &sidecar)))
+    };
+    // Other programs lock whole files; SQLite locks only bytes at 1 GiB.
+    let has_lock =
+        || Lock::Exclusive.is_blocked(file, SHARED_BYTES) && !Lock::Exclusive.is_blocked(file, (0, 1));
+    Ok(head(file)? == MAGIC || Sidecar::ALL.into_iter().any(has) || has_lock())
+}
+
+/// Returns whether a path has a database whose file alone is not its last committed state.
+#[must_use]
+pub fn is_incomplete_database(root: &Root, path: &RelPath) -> bool {
+    let check = |file: Handle| -> io::Result<bool> {
+        Ok(is_database(root, path, &file, file.stat()?.size)?
+            && (wal::Wal::open(root, path)?.is_some() || unfinished_write(root, path, &file)?.is_some()))
+    };
+    let file = open_regular(root, path).ok().flatten();
+    file.is_some_and(|file| check(file).unwrap_or(true))
 }
 
 /// Returns whether a rollback journal says that the database file may contain half a transaction.
@@ -87,7 +120,8 @@ pub(crate) fn git_role(root: &Root, path: &RelPath) -> Option<Role> {
 /// disk is read only for names that companions have.
 pub(crate) fn is_companion(root: &Root, path: &RelPath, own_head: impl FnOnce() -> Option<Vec<u8>>) -> bool {
     if let Some((kind, database)) = Sidecar::by_name(path) {
-        return own_head().is_some_and(|head| kind.is_confirmed(&head, head_at(root, &database).as_deref()));
+        return own_head()
+            .is_some_and(|head| kind.is_confirmed(&head, database_head(root, &database).as_deref()));
     }
     GitDir::has_companion_name(path) && git_role(root, path) == Some(Role::Companion) && own_head().is_some()
 }
@@ -96,5 +130,5 @@ pub(crate) fn is_companion(root: &Root, path: &RelPath, own_head: impl FnOnce() 
 #[must_use]
 pub fn is_locked(root: &Root, path: &RelPath) -> Option<bool> {
     let file = open_regular(root, path).ok()??;
-    Some(locks::Lock::Exclusive.is_blocked(&file, locks::WHOLE))
+    Some(Lock::Exclusive.is_blocked(&file, locks::WHOLE))
 }

@@ -1,4 +1,8 @@
 //! Recognises SQLite databases and their sidecar files, by name and first bytes (<https://sqlite.org/fileformat.html>).
+//!
+//! SQLCipher encrypts a database's header, but not those of its sidecars. So a sidecar is recognised by its own signature.
+
+use std::collections::BTreeSet;
 
 use crate::rel_path::RelPath;
 
@@ -8,6 +12,11 @@ pub const MAGIC: &[u8; 16] = b"SQLite format 3\0";
 const MIN_PAGE: u64 = 512;
 /// The version number at the start of a WAL index, in the byte order of the machine.
 const INDEX_VERSION: u32 = 3_007_000;
+
+/// The number of first bytes that recognition uses.
+pub const HEAD_BYTES: usize = MIN_PAGE as usize;
+/// So many random bytes have 221 different values on average, with a standard deviation of 5. Text has fewer than 100.
+const MIN_CIPHERTEXT_VALUES: usize = 180;
 
 /// Returns whether a database can have this size. Most other files are ruled out without reading them.
 #[must_use]
@@ -68,19 +77,23 @@ impl Sidecar {
         }
     }
 
-    /// Returns whether a file with a sidecar's name is one, given its first 16 bytes and those of the database (`None`: absent).
+    /// Returns whether a file with a sidecar's name is one, given its first bytes and up to [`HEAD_BYTES`] of the database
+    /// (`None`: absent). Only a sidecar that has no signature at the moment depends on the database.
     #[must_use]
     pub fn is_confirmed(self, head: &[u8], database: Option<&[u8]>) -> bool {
-        match database {
-            Some(database) if database == MAGIC => self.has_magic(head) || is_blank(head),
+        let is_database = |database: &[u8]| {
             // The first transaction of a new database writes the header last.
-            Some(database) if is_blank(database) => {
-                self.has_magic(head) || (!head.is_empty() && is_blank(head))
-            }
-            Some(_) => false,
-            None => self.has_magic(head),
-        }
+            database.starts_with(MAGIC)
+                || looks_encrypted(database)
+                || (is_blank(database) && !head.is_empty())
+        };
+        self.has_magic(head) || (is_blank(head) && database.is_some_and(is_database))
     }
+}
+
+/// Returns whether a file's first bytes are as varied as those of an encrypted page.
+fn looks_encrypted(head: &[u8]) -> bool {
+    head.iter().collect::<BTreeSet<_>>().len() >= MIN_CIPHERTEXT_VALUES
 }
 
 /// Returns whether a file's signature is not written yet, or was erased.
@@ -103,6 +116,19 @@ mod tests {
             );
         }
         assert_eq!(Sidecar::by_name(&RelPath::parse("a/-wal").unwrap()), None);
+    }
+
+    #[test]
+    fn the_sidecars_of_an_encrypted_database_are_recognised() {
+        let mut encrypted = [0; HEAD_BYTES];
+        blake3::Hasher::new().finalize_xof().fill(&mut encrypted);
+        let text = b"Rome, Paris ".repeat(50);
+        for database in [&encrypted[..], &text] {
+            assert!(Sidecar::Wal.is_confirmed(&[0x37, 0x7f, 0x06, 0x82, 0], Some(database)));
+            assert!(!Sidecar::Wal.is_confirmed(b"Dear diary", Some(database)));
+        }
+        assert!(Sidecar::Wal.is_confirmed(b"", Some(&encrypted)));
+        assert!(!Sidecar::Wal.is_confirmed(b"", Some(&text)));
     }
 
     #[test]

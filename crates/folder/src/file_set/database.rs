@@ -9,18 +9,18 @@ use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use p2p_sync_core::content::{CHUNK_SIZE, Manifest, ManifestHasher};
-use p2p_sync_core::file_set::sqlite::Sidecar;
+use p2p_sync_core::file_set::sqlite::{MAGIC, Sidecar};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Fingerprint;
 use p2p_sync_platform::ext::FileExt as _;
 
 use super::locks::{Lock, Range};
 use super::wal::Wal;
-use super::{has_hot_journal, open_sidecar};
+use super::{IN_TRANSACTION, LOCKED, has_hot_journal, head, open_sidecar};
 use crate::vfs::{Handle, Root, times};
 
 /// The bytes that SQLite locks exclusively while it writes to the database file.
-const SHARED_BYTES: Range = (0x4000_0002, 510);
+pub(super) const SHARED_BYTES: Range = (0x4000_0002, 510);
 /// The last of the readers' locks in the WAL index. While it is held, writers append to the log instead of restarting it.
 const READER_BYTE: Range = (127, 1);
 /// The offset of the header byte that is 2 in WAL mode.
@@ -33,10 +33,56 @@ pub(crate) enum Reading {
     File(Manifest, Fingerprint),
     /// A committed state that includes the log. The fingerprint never matches, because the file alone does not have this content.
     Logged(Manifest, Fingerprint),
-    /// The file contains part of a transaction, which is in progress or was interrupted.
-    InTransaction,
+    /// The file may contain part of a transaction, for this reason.
+    MidWrite(&'static str),
     /// The database changed during the read.
     Unstable,
+}
+
+/// Returns the fingerprint of a database with its log. It matches no file, and has the time of the last write to either: commits
+/// do not touch the database file, and backup tools skip a file whose size and time are unchanged.
+pub(super) fn logged(file: Fingerprint, log: Fingerprint) -> Fingerprint {
+    Fingerprint {
+        mtime_ns: file.mtime_ns.max(log.mtime_ns),
+        ctime_ns: 0,
+        ..file
+    }
+}
+
+/// Returns why the file of a database without a log may contain part of a transaction; `None` if it cannot.
+pub(super) fn unfinished_write(
+    root: &Root,
+    path: &RelPath,
+    file: &Handle,
+) -> io::Result<Option<&'static str>> {
+    if has_hot_journal(root, path)? {
+        return Ok(Some(IN_TRANSACTION));
+    }
+    if !Lock::Shared.is_blocked(file, SHARED_BYTES) {
+        return Ok(None);
+    }
+    // The lock's holder may be writing without a journal, or merely keep its lock between transactions.
+    let is_wal_mode = if head(file)? == MAGIC {
+        let mut version = [0];
+        file.read_at(&mut version, WRITE_VERSION)?;
+        version == [2]
+    } else {
+        open_sidecar(root, path, Sidecar::Wal)?.is_some()
+    };
+    Ok((!is_wal_mode && !has_ended_in_journal(root, path, file)?).then_some(LOCKED))
+}
+
+/// Returns whether a journal was deactivated after the last write to its database, which is the last step of a transaction. An
+/// older journal was left by another connection, and says nothing about that write.
+fn has_ended_in_journal(root: &Root, path: &RelPath, file: &Handle) -> io::Result<bool> {
+    let written = file.stat()?.fingerprint().mtime_ns;
+    let Some(journal) = open_sidecar(root, path, Sidecar::Journal)? else {
+        return Ok(false);
+    };
+    let ended = journal.stat()?.fingerprint().mtime_ns;
+    // Equal times in whole seconds do not show the order.
+    let is_later = ended > written || (ended == written && ended % times::SECOND != 0);
+    Ok(is_later && !has_hot_journal(root, path)?)
 }
 
 /// A database in the folder.
@@ -65,10 +111,8 @@ impl Database<'_> {
     }
 
     fn read_logged(&self, file: &Handle, wal: &Wal, copy: &Handle) -> io::Result<Reading> {
-        let fingerprint = Fingerprint {
-            ctime_ns: 0,
-            ..file.stat()?.fingerprint()
-        };
+        // The times are read first: a later commit then gives the next snapshot a later time.
+        let fingerprint = logged(file.stat()?.fingerprint(), wal.file.stat()?.fingerprint());
         self.each_chunk(file, |chunk, at| copy.write_all_at(chunk, at))?;
         let applied = wal.apply(copy);
         let is_same_log = Wal::open(self.root, self.path)?.is_some_and(|now| now.header == wal.header);
@@ -83,14 +127,14 @@ impl Database<'_> {
 
     fn read_file(&self, file: &Handle, copy: Option<&Handle>) -> io::Result<Reading> {
         let (now, before) = (times::now_ns(self.root), file.stat()?.fingerprint());
-        if self.is_in_transaction(file)? {
-            return Ok(Reading::InTransaction);
+        if let Some(why) = unfinished_write(self.root, self.path, file)? {
+            return Ok(Reading::MidWrite(why));
         }
         let manifest = self.hash(file, copy)?;
         let fingerprint = times::remembered(before, now);
         // Writes within one clock tick do not show in the file's times, so a recent file is compared byte by byte.
         let is_stable = fingerprint == before
-            || (!self.is_in_transaction(file)?
+            || (unfinished_write(self.root, self.path, file)?.is_none()
                 && Wal::open(self.root, self.path)?.is_none()
                 && self.hash(file, None)?.content() == manifest.content());
         let is_stable =
@@ -100,16 +144,6 @@ impl Database<'_> {
         } else {
             Reading::Unstable
         })
-    }
-
-    fn is_in_transaction(&self, file: &Handle) -> io::Result<bool> {
-        // A journal on disk decides, since `locking_mode=EXCLUSIVE` holds the lock between transactions too.
-        if open_sidecar(self.root, self.path, Sidecar::Journal)?.is_some() {
-            return has_hot_journal(self.root, self.path);
-        }
-        let mut version = [0];
-        file.read_at(&mut version, WRITE_VERSION)?;
-        Ok(version != [2] && Lock::Shared.is_blocked(file, SHARED_BYTES))
     }
 
     pub(super) fn fingerprint(&self) -> io::Result<Option<Fingerprint>> {

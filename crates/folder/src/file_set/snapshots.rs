@@ -16,7 +16,7 @@ use p2p_sync_core::tree::Fingerprint;
 use p2p_sync_platform::Errno;
 use p2p_sync_platform::fs::{Mode, OFlags};
 
-use super::database::{Database, Reading};
+use super::database::{Database, Reading, logged};
 use super::wal::Wal;
 use crate::free_space::{Reserve, SharedReserve};
 use crate::vfs::{Handle, Root, times};
@@ -120,11 +120,8 @@ impl Snapshots {
             .ok()?
             .stat_at(last.manifest.content().to_hex().as_bytes())
             .ok()?;
-        if let Some([file, _]) = source.filter(|_| source == last.source) {
-            return Some(Reading::Logged(
-                last.manifest.clone(),
-                Fingerprint { ctime_ns: 0, ..file },
-            ));
+        if let Some([file, log]) = source.filter(|_| source == last.source) {
+            return Some(Reading::Logged(last.manifest.clone(), logged(file, log)));
         }
         let rest = Duration::from_secs(last.manifest.size() / BYTES_PER_SECOND).min(MAX_REST);
         let was_closed = source.is_none() && last.source.is_some();

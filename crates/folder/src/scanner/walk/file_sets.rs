@@ -11,7 +11,7 @@ use p2p_sync_core::tree::Installed;
 use super::super::hash::Hashed;
 use super::{Found, Walk, is_file};
 use crate::file_set::database::{Database, Reading};
-use crate::file_set::{IN_TRANSACTION, NO_SNAPSHOT, head_at, is_companion, wal};
+use crate::file_set::{NO_SNAPSHOT, head_at, is_companion, wal};
 use crate::in_use::Purpose;
 
 const OLD_WRITER: &str = "A device with an older release has this database open; the copy here may be incomplete until it is closed there";
@@ -117,7 +117,7 @@ impl Walk<'_> {
         match reading {
             Ok(Reading::File(manifest, fingerprint)) => Hashed::Stable(manifest, fingerprint),
             Ok(Reading::Logged(manifest, fingerprint)) => Hashed::Snapshot(manifest, fingerprint),
-            Ok(Reading::InTransaction) => Hashed::Postponed(IN_TRANSACTION.to_owned()),
+            Ok(Reading::MidWrite(why)) => Hashed::Postponed(why.to_owned()),
             Ok(Reading::Unstable) => Hashed::Unstable,
             Err(_) if self.stopped() => Hashed::Stopped,
             Err(error) if error.kind() == io::ErrorKind::NotFound => Hashed::Unstable,
