@@ -1,5 +1,6 @@
 //! The web UI's file browser, conflicts and log. `uploads` has the uploads.
 
+mod databases;
 mod restoring;
 mod uploads;
 

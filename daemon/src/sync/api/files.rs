@@ -44,8 +44,8 @@ pub(crate) enum FilesCommand {
         reply: ReplyTo<Vec<Deleted>>,
     },
     PreviewRestore(Option<RelPath>, SystemTime, ReplyTo<RestorePreview>),
-    /// Open a version; one that is larger than so many bytes is described but not retrieved.
-    Open(RelPath, Pick, u64, ReplyTo<OpenVersion>),
+    /// Open a version, or else the current one; one that is larger than so many bytes is described but not retrieved.
+    Open(RelPath, Option<Pick>, u64, ReplyTo<OpenVersion>),
     BeginUpload(UploadRequest, UploadReply<Upload>),
     FinishUpload(Box<Upload>, UploadReply<Uploaded>),
     MakeDirectory(RelPath, UploadReply<()>),

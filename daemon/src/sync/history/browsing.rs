@@ -92,12 +92,15 @@ impl History {
     async fn open_version(
         self: &Arc<Self>,
         path: RelPath,
-        pick: Pick,
+        pick: Option<Pick>,
         most: u64,
     ) -> Result<OpenVersion, ControlError> {
         let _permit = self.reading.acquire().await.map_err(|_| ControlError::Stopping)?;
-        let version = self.picked(path.clone(), pick).await?;
-        let Some(Node::File { content, size }) = version.entry.map(|entry| entry.node) else {
+        let entry = match pick {
+            Some(pick) => self.picked(path.clone(), pick).await?.entry,
+            None => self.entry(path.clone(), None, false).await?.entry,
+        };
+        let Some(Node::File { content, size }) = entry.map(|entry| entry.node) else {
             let why = format!("This version of {path} is not a regular file");
             return Err(ControlError::NoVersion(why));
         };

@@ -11,7 +11,9 @@ use axum::http::header::{ACCEPT_RANGES, CONTENT_DISPOSITION, CONTENT_LENGTH, CON
 use axum::http::{HeaderValue, Response, StatusCode};
 use futures::stream;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::file_set::is_incomplete_database;
 use p2p_sync_folder::root_dir::RootDir;
+use p2p_sync_folder::vfs::Root;
 use p2p_sync_platform::ext::{FileExt as _, MetadataExt as _};
 use p2p_sync_proto::words::escape;
 use tokio::runtime::Handle;
@@ -55,28 +57,48 @@ impl Content {
     }
 
     /// Opens a version, or else the file in the folder. A version is copied or downloaded first, unless it has over `most` bytes.
+    /// A database whose file is incomplete is read from its current version, as `syncctl cat` does.
     pub(in super::super) async fn open(
         site: &Site,
         path: RelPath,
         pick: Option<Pick>,
         most: u64,
     ) -> Result<Self, Status> {
-        if let Some(pick) = pick {
-            let version = ask(site, |reply| FilesCommand::Open(path, pick, most, reply)).await?;
-            return Ok(Self {
-                file: version.file,
-                size: version.size,
-                tag: version.content.to_hex(),
-                mtime: None,
-                _guard: version.guard,
-            });
+        if pick.is_some() {
+            return Self::version(site, path, pick, most).await;
         }
-        let (folder, name) = (site.rpcs.backend.status.borrow().folder.clone(), path.to_string());
-        let opened =
-            blocking(move || Self::in_folder(&RootDir::open(&folder).map_err(io::Error::other)?, &path));
-        opened
+        let (folder, file) = (site.rpcs.backend.status.borrow().folder.clone(), path.clone());
+        let opened = blocking(move || -> io::Result<Option<Self>> {
+            // Opened before the check, so that a later write fails the read.
+            let content = Self::in_folder(&RootDir::open(&folder).map_err(io::Error::other)?, &file)?;
+            let root = Root::open(&folder).map_err(io::Error::other)?;
+            Ok((!is_incomplete_database(&root, &file)).then_some(content))
+        });
+        let opened = opened
             .await?
-            .map_err(|error| Status::not_found(format!("Cannot read {name}: {error}")))
+            .map_err(|error| Status::not_found(format!("Cannot read {path}: {error}")))?;
+        if let Some(content) = opened {
+            return Ok(content);
+        }
+        let current = Self::version(site, path.clone(), None, most).await;
+        current.map_err(|status| {
+            let why = format!(
+                "Cannot read the database {path} until its program closes it. {}",
+                status.message()
+            );
+            Status::new(status.code(), why)
+        })
+    }
+
+    async fn version(site: &Site, path: RelPath, pick: Option<Pick>, most: u64) -> Result<Self, Status> {
+        let version = ask(site, |reply| FilesCommand::Open(path, pick, most, reply)).await?;
+        Ok(Self {
+            file: version.file,
+            size: version.size,
+            tag: version.content.to_hex(),
+            mtime: None,
+            _guard: version.guard,
+        })
     }
 
     fn in_folder(root: &RootDir, path: &RelPath) -> io::Result<Self> {
