@@ -94,6 +94,39 @@ fn a_scheduled_scrub_repairs_rot() -> Result<()> {
 }
 
 #[test]
+fn edits_that_keep_the_date_while_the_daemon_is_off_are_synced_unless_a_link_explains_them() -> Result<()> {
+    let (mut group, bytes) = pair()?;
+    let tracks: Vec<String> = (0..12).map(|number| format!("album/{number}.mp3")).collect();
+    for track in &tracks {
+        group[0].write(track, format!("old tag of {track}"))?;
+    }
+    settle_as_left(&group, 0)?;
+    group[1].stop()?;
+    for name in tracks.iter().map(String::as_str).chain(["photo"]) {
+        let file = File::options().write(true).open(group[1].path(name))?;
+        let date = file.metadata()?.modified()?;
+        file.write_all_at(b"new", 0)?;
+        file.set_modified(date)?;
+    }
+    let backup = group[1].state().with_file_name("backup");
+    fs::hard_link(group[1].path("photo"), backup)?;
+    group[1].start()?;
+    wait_for_status(&mut group[1], &["EDIT_ASSUMED", "DAMAGE_SUSPECTED", IN_SYNC])?;
+    group.settle()?;
+    ensure!(fs::read_dir(group[0].path("album"))?.count() == tracks.len());
+    for track in &tracks {
+        ensure!(fs::read(group[0].path(track))?.starts_with(b"new tag"), "{track}");
+    }
+    ensure!(fs::read(group[0].path("photo"))? == bytes);
+    let listed = group[1].ctl_ok(["scrub", "album"])?;
+    ensure!(listed.contains("synced as an edit"), "{listed}");
+    ensure!(!group[1].ctl_ok(["status", "--json"])?.contains("EDIT_ASSUMED"));
+    group[1].ctl_ok(["restore", &tracks[0]])?;
+    ensure!(fs::read(group[1].path(&tracks[0]))?.starts_with(b"old tag"));
+    Ok(())
+}
+
+#[test]
 fn rot_does_not_spread_with_a_mode_change_a_move_or_a_rebuild() -> Result<()> {
     for (case, name) in [("chmod", "photo"), ("move", "new/photo"), ("rebuild", "photo")] {
         let (mut group, bytes) = pair()?;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::scrub::DamageKind::{Corrupt, Uncertain, Unreadable};
-use p2p_sync_core::engine::scrub::DamageState::{AwaitingRepair, KeptBoth, Repaired};
+use p2p_sync_core::engine::scrub::DamageState::{AwaitingRepair, KeptBoth, Published, Repaired};
 use p2p_sync_core::engine::scrub::{DamageKind, DamageState, ScrubReport};
 use p2p_sync_core::engine::{Command, CommandId, FolderMode, FolderState, Input, LockCommand};
 use p2p_sync_core::ids::ContentHash;
@@ -320,6 +320,41 @@ fn rot_found_after_a_mode_change_or_rename_becomes_a_conflict_copy() {
         rig.disk().remove_all(copy.unwrap());
         rig.rest();
         assert_eq!(rig.damage(), []);
+    }
+}
+
+#[test]
+fn an_edit_that_keeps_the_date_while_the_daemon_is_off_stays_the_file() {
+    let mut rig = Rig::pair();
+    rig.disk().write(&path(FILE), "two\none\n".into(), MTIME_NS);
+    rig.restart();
+    rig.rest();
+    rig.expect(&[(FILE, "two\none\n")]);
+    assert!(rig.world.devices[0].disk.keeps(&ContentHash::of(GOOD.as_bytes())));
+    rig.restart();
+    rig.rest();
+    assert_eq!(rig.scrub(), [(Uncertain, Published)]);
+    assert_eq!(rig.damage(), []);
+}
+
+#[test]
+fn rot_while_the_daemon_is_off_does_not_become_the_file() {
+    type Act = fn(&Disk);
+    let cases: [(Act, &str); 3] = [
+        (|_| {}, FILE),
+        (|disk| disk.set_meta(&path(FILE), 0o600, MTIME_NS), FILE),
+        (|disk| disk.rename(&path(FILE), &path("moved")), "moved"),
+    ];
+    for (act, name) in cases {
+        let mut rig = Rig::pair();
+        rig.disk().rot(&path(FILE));
+        act(&rig.disk());
+        rig.restart();
+        rig.rest();
+        assert!(matches!(rig.scrub()[..], [(_, Repaired | KeptBoth)]), "{name}");
+        for device in 0..2 {
+            assert!(rig.files(device).contains(&(name.into(), GOOD.into())), "{name}");
+        }
     }
 }
 

@@ -66,6 +66,7 @@ const fn state(file: DamageState) -> (&'static str, &'static str) {
     match file {
         DamageState::Repaired => ("repaired", "repaired"),
         DamageState::KeptBoth => ("kept_both", "kept both"),
+        DamageState::Published => ("published", "synced as an edit"),
         DamageState::AwaitingRepair | DamageState::Unspecified => ("awaiting_repair", "not repaired"),
     }
 }
@@ -130,12 +131,18 @@ fn text(report: &v1::ScrubResponse) -> String {
                 .to_owned(),
         );
     }
+    if count(report, DamageState::Published) > 0 {
+        lines
+            .push("If nobody edited a file that was synced as an edit, run: syncctl restore PATH".to_owned());
+    }
     lines.join("\n").trim_end().to_owned()
 }
 
 /// Fails if damage remains, or a file could not be checked.
 fn verdict(report: &v1::ScrubResponse) -> Result<(), Failure> {
-    let remaining = report.damage.len() as u64 - count(report, DamageState::Repaired);
+    let remaining = report.damage.len() as u64
+        - count(report, DamageState::Repaired)
+        - count(report, DamageState::Published);
     let kept_both = count(report, DamageState::KeptBoth);
     if remaining > 0 {
         let mut hints = Vec::new();

@@ -71,6 +71,7 @@ fn to_proto(damage: &Damage) -> v1::DamagedFile {
     let state = match damage.state {
         DamageState::Repaired => v1::DamageState::Repaired,
         DamageState::KeptBoth => v1::DamageState::KeptBoth,
+        DamageState::Published => v1::DamageState::Published,
         _ => v1::DamageState::AwaitingRepair,
     };
     v1::DamagedFile {

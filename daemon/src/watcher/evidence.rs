@@ -5,7 +5,7 @@ use std::ffi::OsStr;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_platform::ext::OsStrExt as _;
+use p2p_sync_platform::ext::{MetadataExt as _, OsStrExt as _};
 
 use super::FileWatcher;
 use super::recent::Recent;
@@ -45,6 +45,12 @@ impl FileWatcher {
         let evidence = &self.shared.lock().evidence;
         let written = evidence.writes.get(path).copied().or(evidence.forgotten);
         i64::try_from(written.max(created)?.duration_since(UNIX_EPOCH).ok()?.as_nanos()).ok()
+    }
+
+    /// Returns whether a file has several hard links.
+    pub(crate) fn is_linked(&self, path: &RelPath) -> bool {
+        let file = self.root.join(OsStr::from_bytes(path.as_bytes()));
+        file.symlink_metadata().is_ok_and(|meta| meta.nlink() > 1)
     }
 
     /// Returns the paths from which entries were just moved.

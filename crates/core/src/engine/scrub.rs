@@ -120,6 +120,8 @@ pub enum DamageState {
     Repaired,
     /// The suspect bytes are a conflict copy.
     KeptBoth,
+    /// Only the change time shows a write. The bytes were taken for an edit, and the former ones are an old version.
+    Published,
 }
 
 /// A damaged file.

@@ -47,6 +47,9 @@ impl EventLoop {
                 (DamageState::KeptBoth, _) => {
                     warn!(%path, "A file was either damaged or edited without a new time; keeping both versions");
                 }
+                (DamageState::Published, _) => {
+                    info!(%path, "A file changed without a new modification time while the daemon was stopped; syncing it as an edit");
+                }
                 (_, DamageKind::Unreadable) => warn!(%path, "A file is unreadable; fetching an intact copy"),
                 _ => warn!(%path, "A file changed with no sign of a write; fetching an intact copy"),
             }
@@ -81,6 +84,12 @@ impl EventLoop {
                 "DAMAGE_SUSPECTED",
                 "Kept both versions, since it may be an edit that preserved the modification time",
                 "Compare them and choose: syncctl conflict list",
+            ),
+            (
+                DamageState::Published,
+                "EDIT_ASSUMED",
+                "Synced as an edit: it changed while the daemon was stopped, but kept its modification time",
+                "If nobody edited it, run: syncctl restore PATH; to list and dismiss these files, run: syncctl scrub",
             ),
             (
                 DamageState::Repaired,

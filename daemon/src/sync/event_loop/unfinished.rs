@@ -32,7 +32,13 @@ impl EventLoop {
         let watcher = self.services.watcher.clone();
         self.with_engine(|engine, now, view| {
             engine.set_utc_offset(time_zone::utc_offset());
-            engine.handle_watched_changes(changes, &|path| watcher.written_at(path), now, view);
+            engine.handle_changes_with_evidence(
+                changes,
+                &|path| watcher.written_at(path),
+                &|path| watcher.is_linked(path),
+                now,
+                view,
+            );
         })?;
         self.set_unfinished(now)
     }

@@ -31,6 +31,23 @@ impl SyncEngine {
         });
     }
 
+    /// Like [`Self::handle_watched_changes`]. `is_linked` returns whether a file has several hard links, which may account for
+    /// a new change time.
+    pub fn handle_changes_with_evidence(
+        &mut self,
+        changes: Vec<LocalChange>,
+        written_at: &dyn Fn(&RelPath) -> Option<i64>,
+        is_linked: &dyn Fn(&RelPath) -> bool,
+        now: Now,
+        view: &dyn StateView,
+    ) {
+        self.with(now, view, |parts, cx| {
+            parts
+                .folder
+                .screened_with_links(changes, written_at, is_linked, cx);
+        });
+    }
+
     /// Starts a scrub of these files and directories, or of the whole folder if there are none. It ends, with a report from
     /// [`Self::poll_scrub_report`], when every repair is complete or cannot proceed.
     ///

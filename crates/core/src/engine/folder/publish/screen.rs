@@ -9,32 +9,26 @@
 //! Between the steps the recorded fingerprint does not match the file. So no install replaces it, and after a crash the next
 //! scan finds it again.
 
+mod evidence;
+
 use std::collections::BTreeMap;
 
+use self::evidence::{Evidence, classify, has_unexplained_change_time, may_hide_write, unmatched};
 use super::{Change, entry_over};
 use crate::engine::context::{Context, Store};
-use crate::engine::folder::Folder;
 use crate::engine::folder::scrub::findings::{Finding, Stage};
+use crate::engine::folder::{Folder, Phase};
 use crate::engine::io::{FoundBy, LocalChange, Observed, Output};
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;
 use crate::engine::replica::versions::Want;
-use crate::engine::scrub::{DamageKind, ScrubError, Timestamps};
+use crate::engine::scrub::{DamageKind, ScrubError};
 use crate::file_set::WITHHELD;
 use crate::fold::Origin;
 use crate::ids::ContentHash;
 use crate::ledger::Item;
 use crate::rel_path::RelPath;
 use crate::tree::{Entry, Fingerprint, Installed};
-
-const SECOND_NS: i64 = 1_000_000_000;
-/// A write explains a change time that is at most this much later: a program resets the modification time when it is done.
-const RESET_WITHIN_NS: i64 = 60 * SECOND_NS;
-/// Without change times, a write explains a change that is reported within this time; a busy file is scanned every five minutes.
-const REPORTED_WITHIN_NS: i64 = 600 * SECOND_NS;
-
-/// Returns when a file was last known to be written or created, in nanoseconds since 1970.
-pub(in crate::engine) type WrittenAt<'a> = &'a dyn Fn(&RelPath) -> Option<i64>;
 
 /// The files that a batch reports missing, by inode.
 type Missing = BTreeMap<u64, (RelPath, Installed)>;
@@ -49,63 +43,29 @@ pub(in crate::engine) struct Suspect {
     observed: Observed,
 }
 
-/// Returns a fingerprint that never matches the file. A change time of 0 would make the next difference an edit.
-const fn unmatched(fingerprint: Fingerprint) -> Fingerprint {
-    Fingerprint {
-        ctime_ns: fingerprint.ctime_ns.wrapping_sub(1),
-        ..fingerprint
-    }
-}
-
-/// Classifies a change of a file's content by its fingerprints; `None` if there is a sign of a write.
-fn classify(
-    (before, after): (&Fingerprint, &Fingerprint),
-    timestamps: Timestamps,
-    now_ns: i64,
-    written_at: impl FnOnce() -> Option<i64>,
-) -> Option<DamageKind> {
-    // A change time of 0 stands for a file that was read right after a write, or for a database with its log.
-    let is_recent = before.ctime_ns == 0 || after.ctime_ns == 0;
-    if is_recent || (before.ino, before.size, before.mtime_ns) != (after.ino, after.size, after.mtime_ns) {
-        return None;
-    }
-    let is_written = if timestamps == Timestamps::NoChangeTime {
-        written_at().is_some_and(|at| now_ns.saturating_sub(at) <= REPORTED_WITHIN_NS)
-    } else if before == after {
-        let is_coarse = after.mtime_ns % SECOND_NS == 0 && after.ctime_ns % SECOND_NS == 0;
-        if timestamps == Timestamps::Reliable && !is_coarse {
-            return Some(DamageKind::Corrupt);
-        }
-        false
-    } else {
-        // The write happened at the very time that the file was dated.
-        let is_stamped = after.ctime_ns == after.mtime_ns && *before != unmatched(*after);
-        // The write of the recorded content is no evidence.
-        let explains = |at: i64| {
-            after.ctime_ns.saturating_sub(at) <= RESET_WITHIN_NS
-                && at.abs_diff(after.ctime_ns) < at.abs_diff(before.ctime_ns)
-        };
-        is_stamped || written_at().is_some_and(explains)
-    };
-    (!is_written).then_some(DamageKind::Uncertain)
-}
-
-/// Returns whether a write may have left a fingerprint as it was: the file's times are coarse, and as a write sets them, and
-/// recent. This happens when a file is saved right after it was installed.
-fn may_hide_write(fingerprint: &Fingerprint, now_ns: i64) -> bool {
-    fingerprint.mtime_ns % SECOND_NS == 0
-        && fingerprint.ctime_ns == fingerprint.mtime_ns
-        && now_ns.saturating_sub(fingerprint.mtime_ns).saturating_abs() <= REPORTED_WITHIN_NS
-}
-
 impl Folder {
     /// Handles changes that the scanner found, without publishing suspect bytes.
     pub(in crate::engine) fn screened_changes(
         &mut self,
-        mut changes: Vec<LocalChange>,
-        written_at: WrittenAt<'_>,
+        changes: Vec<LocalChange>,
+        written_at: &dyn Fn(&RelPath) -> Option<i64>,
         cx: &mut Context<'_>,
     ) {
+        self.screened_with_links(changes, written_at, &|_| false, cx);
+    }
+
+    /// Like [`Self::screened_changes`], with all [`Evidence`].
+    pub(in crate::engine) fn screened_with_links(
+        &mut self,
+        mut changes: Vec<LocalChange>,
+        written_at: &dyn Fn(&RelPath) -> Option<i64>,
+        is_linked: &dyn Fn(&RelPath) -> bool,
+        cx: &mut Context<'_>,
+    ) {
+        let evidence = Evidence {
+            written_at,
+            is_linked,
+        };
         if self.takes_changes()
             && self.scrub.timestamps.is_some()
             && changes.iter().any(|c| c.after.is_some())
@@ -117,7 +77,7 @@ impl Folder {
             });
             let missing = missing.collect();
             for change in &mut changes {
-                self.screen(change, &missing, written_at, cx);
+                self.screen(change, &missing, evidence, cx);
             }
         }
         self.local_changes(changes, cx);
@@ -128,7 +88,7 @@ impl Folder {
         &mut self,
         change: &mut LocalChange,
         missing: &Missing,
-        written_at: WrittenAt<'_>,
+        evidence: Evidence<'_>,
         cx: &Context<'_>,
     ) {
         let is_file =
@@ -148,8 +108,15 @@ impl Folder {
         }
         let finding = self.known_damage(path, after).or_else(|| {
             let before = self.recorded_file(path, have.clone(), after, missing, cx.store())?;
-            self.new_damage(change, &before, written_at, cx)
+            self.new_damage(change, &before, evidence, cx)
         });
+        if let Some(finding) = finding
+            .clone()
+            .filter(|finding| finding.stage == Stage::Published)
+        {
+            self.scrub.findings.insert(path, finding);
+            return;
+        }
         let Some(finding) = finding else {
             self.scrub.suspects.remove(path);
             if self.scrub.findings.pending(path).is_some() {
@@ -227,12 +194,12 @@ impl Folder {
         (!is_edited && !row.is_set_aside()).then_some((from, row))
     }
 
-    /// Returns a finding if a file's content differs from its row with no sign of a write.
+    /// Returns a finding if a file's content differs from its row with no sign of a write, or with no sign but its change time.
     fn new_damage(
         &self,
         change: &LocalChange,
         (from, row): &(RelPath, Installed),
-        written_at: WrittenAt<'_>,
+        evidence: Evidence<'_>,
         cx: &Context<'_>,
     ) -> Option<Finding> {
         let (after, timestamps) = (change.after.as_ref()?, self.scrub.timestamps?);
@@ -251,7 +218,14 @@ impl Folder {
         if found == recorded || found == expected || is_rewritten {
             return None;
         }
-        let written_at = || written_at(&change.path).max(written_at(from));
+        let written_at = || (evidence.written_at)(&change.path).max((evidence.written_at)(from));
+        // Afterwards the watcher sees writes, so a change time without one is evidence against an edit.
+        let was_unwatched = matches!(self.phase, Phase::Scanning { .. });
+        let shows_write = was_unwatched
+            && *from == change.path
+            && earlier.is_none()
+            && has_unexplained_change_time(&row.fingerprint, &after.fingerprint, timestamps)
+            && !(evidence.is_linked)(from);
         Some(Finding {
             kind: classify(
                 (&row.fingerprint, &after.fingerprint),
@@ -259,7 +233,11 @@ impl Folder {
                 now_ns,
                 written_at,
             )?,
-            stage: Stage::Pending,
+            stage: if shows_write {
+                Stage::Published
+            } else {
+                Stage::Pending
+            },
             expected,
             found,
             size: after.entry.node.size(),
@@ -465,54 +443,4 @@ fn may_keep_both(path: &RelPath, row: &Installed, merge: &Merge, store: Store<'_
         && replica.may_write(path)
         && merge.open_fences(path, store).is_empty()
         && !merge.lacks_lock(path, &state)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::DamageKind::{Corrupt, Uncertain};
-    use super::Timestamps::{NoChangeTime, Reliable, Unreliable};
-    use super::*;
-
-    const THEN: i64 = 1_000 * SECOND_NS + 1;
-    const NOW: i64 = 9_000 * SECOND_NS + 1;
-
-    fn file(mtime_ns: i64, ctime_ns: i64) -> Fingerprint {
-        Fingerprint {
-            mtime_ns,
-            ctime_ns,
-            ..Fingerprint::default()
-        }
-    }
-
-    #[test]
-    fn a_change_is_an_edit_only_with_a_sign_of_a_write() {
-        let (old, touched, coarse) = (file(THEN, THEN), file(THEN, NOW), file(THEN - 1, THEN - 1));
-        let cases = [
-            (old, old, Reliable, None, Some(Corrupt)),
-            (old, old, Reliable, Some(THEN), Some(Corrupt)),
-            (old, old, Unreliable, None, Some(Uncertain)),
-            (coarse, coarse, Reliable, None, Some(Uncertain)),
-            (old, old, NoChangeTime, Some(THEN), Some(Uncertain)),
-            (old, old, NoChangeTime, Some(NOW), None),
-            (old, touched, Reliable, None, Some(Uncertain)),
-            (old, touched, Reliable, Some(THEN + 5), Some(Uncertain)),
-            (
-                old,
-                touched,
-                Reliable,
-                Some(NOW - 900 * SECOND_NS),
-                Some(Uncertain),
-            ),
-            (old, touched, Reliable, Some(NOW - SECOND_NS), None),
-            (unmatched(old), old, Reliable, None, Some(Uncertain)),
-            (old, file(NOW, NOW), Reliable, None, None),
-            (file(NOW, THEN), file(NOW, NOW), Reliable, None, None),
-            (file(THEN, 0), old, Reliable, None, None),
-            (old, Fingerprint { ino: 1, ..touched }, Reliable, None, None),
-        ];
-        for (number, (before, after, timestamps, written_at, expected)) in cases.into_iter().enumerate() {
-            let kind = classify((&before, &after), timestamps, NOW, || written_at);
-            assert_eq!(kind, expected, "case {number}");
-        }
-    }
 }

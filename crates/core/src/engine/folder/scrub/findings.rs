@@ -1,8 +1,10 @@
 //! The stored list of damaged files.
 //!
 //! ```text
-//! [version = 1, [[path bstr, kind, stage, expected bstr32, found bstr32, size, inode, found at ms] …]]
+//! [version = 2, [[path bstr, kind, stage, expected bstr32, found bstr32, size, inode, found at ms] …]]
 //! ```
+//!
+//! Version 1 lacks the stage [`Stage::Published`].
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,22 +15,23 @@ use crate::engine::scrub::{Damage, DamageKind, DamageState};
 use crate::ids::ContentHash;
 use crate::rel_path::RelPath;
 use crate::time::Now;
-use crate::tree::Node;
+use crate::tree::{Installed, Node};
 
 const SETTING: &str = "damage";
-const VERSION: u64 = 1;
+const VERSION: u64 = 2;
 /// The most findings; the list is stored whole. Further damaged files are neither published nor repaired until there is room.
 const MAX_FINDINGS: usize = 4_096;
 /// How long a repair is reported: as long as old versions are kept by default.
 const REPORT_MS: u64 = 30 * 24 * 3_600_000;
 /// The kinds and stages by their stored numbers.
 const KINDS: [DamageKind; 3] = [DamageKind::Corrupt, DamageKind::Unreadable, DamageKind::Uncertain];
-const STAGES: [Stage; 5] = [
+const STAGES: [Stage; 6] = [
     Stage::Pending,
     Stage::Repaired,
     Stage::Shown,
     Stage::KeptBoth,
     Stage::Gone,
+    Stage::Published,
 ];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,6 +44,8 @@ pub(in crate::engine) enum Stage {
     KeptBoth,
     /// The file left its path before it was repaired, and may turn up at another.
     Gone,
+    /// Taken for an edit. A scrub that a user starts lists it once.
+    Published,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,6 +74,7 @@ impl Finding {
                 Stage::Pending | Stage::Gone => DamageState::AwaitingRepair,
                 Stage::Repaired | Stage::Shown => DamageState::Repaired,
                 Stage::KeptBoth => DamageState::KeptBoth,
+                Stage::Published => DamageState::Published,
             },
             found_at_ms: self.at_ms,
         }
@@ -158,6 +164,9 @@ impl Findings {
 
     pub(super) fn mark_shown(&mut self, shown: &[Damage]) {
         for damage in shown {
+            if damage.state == DamageState::Published {
+                self.remove(&damage.path);
+            }
             let finding = self.by_path.get_mut(&damage.path);
             if let Some(finding) = finding.filter(|finding| finding.stage == Stage::Repaired) {
                 (finding.stage, self.is_unsaved) = (Stage::Shown, true);
@@ -197,6 +206,13 @@ impl Folder {
                 let is_conflict = !state.shown.is_empty() && !state.heads_with(Some(&found)).is_empty();
                 is_conflict || self.local.is_waiting(path) || self.local.holds(path)
             }
+            Stage::Published => {
+                let is_current = |row: Installed| {
+                    row.entry.node.content() == Some(finding.found) && !self.work.needs(path)
+                };
+                now.wall_ms < finding.at_ms.saturating_add(REPORT_MS)
+                    && store.installed(path).is_some_and(is_current)
+            }
             Stage::Gone => false,
         };
         let suspects = self
@@ -233,7 +249,7 @@ fn encode(findings: &BTreeMap<RelPath, Finding>) -> Vec<u8> {
 fn decode(bytes: &[u8]) -> Result<BTreeMap<RelPath, Finding>, ShapeError> {
     let d = &mut Decoder::new(bytes);
     array_of(d, 2)?;
-    if d.u64()? != VERSION {
+    if !(1..=VERSION).contains(&d.u64()?) {
         return Err(ShapeError::new());
     }
     let findings = (0..array_len(d)?).map(|_| {
