@@ -57,7 +57,7 @@ const CRATE_ARROWS: [(&str, &[&str]); 10] = [
 ];
 
 /// What the core may depend on: hashing, signing, encoding, merging texts, errors. Nothing that does IO or knows a runtime.
-const CORE_MAY_USE: [&str; 11] = [
+const CORE_MAY_USE: [&str; 12] = [
     "blake3",
     "bs58",
     "data-encoding",
@@ -65,6 +65,7 @@ const CORE_MAY_USE: [&str; 11] = [
     "hmac",
     "jiff",
     "minicbor",
+    "miniz_oxide",
     "p2p_sync_texts",
     "proptest",
     "sha2",

@@ -29,6 +29,12 @@ pub enum Role {
     Derived,
     /// Synced like a file outside the set.
     Plain,
+    /// An immutable part of a stack of refs. Installed before the [`Role::StackList`], and removed after it.
+    StackTable,
+    /// Names the tables that together contain all refs and reflogs.
+    StackList,
+    /// Lists the commits whose parents are absent by design. Concurrent versions are united.
+    Boundary,
 }
 
 /// The fingerprint of a [`Role::Companion`] that an older release published. The path counts as installed, whatever the disk has.

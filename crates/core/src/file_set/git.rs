@@ -1,6 +1,8 @@
 //! Recognises git directories, bare ones included, and the roles of their files (`gitrepository-layout(5)`).
 
+pub mod config;
 mod formats;
+pub mod reftable;
 pub mod repair;
 
 use super::Role;
@@ -84,11 +86,36 @@ impl GitDir {
     }
 }
 
+/// Splits a name into the directory of a linked worktree, `worktrees/<id>/` or else empty, and the rest.
+#[must_use]
+pub fn split_worktree(name: &str) -> (&str, &str) {
+    let rest = in_worktree(name.as_bytes()).map_or(name.len(), <[u8]>::len);
+    name.split_at(name.len() - rest)
+}
+
+fn in_worktree(name: &[u8]) -> Option<&[u8]> {
+    name.strip_prefix(b"worktrees/")?
+        .splitn(2, |byte| *byte == b'/')
+        .nth(1)
+}
+
 /// Returns the role of a file by its name relative to the git directory.
 #[must_use]
 pub fn role_of(name: &[u8]) -> Role {
+    match in_worktree(name) {
+        // Objects are shared, and the refs of one worktree, such as those of a bisection, name no work.
+        Some(name)
+            if name.starts_with(b"objects/") || name.starts_with(b"refs/") || name == b"packed-refs" =>
+        {
+            Role::Plain
+        }
+        name_in_worktree => own_role(name_in_worktree.unwrap_or(name)),
+    }
+}
+
+fn own_role(name: &[u8]) -> Role {
     if let Some(locked) = name.strip_suffix(b".lock") {
-        let is_gits = locked == b"config" || role_of(locked) != Role::Plain;
+        let is_gits = locked == b"config" || own_role(locked) != Role::Plain;
         return if is_gits { Role::Companion } else { Role::Plain };
     }
     match name {
@@ -96,6 +123,8 @@ pub fn role_of(name: &[u8]) -> Role {
         b"packed-refs" => Role::RefTable,
         b"index" => Role::Index,
         b"logs/HEAD" => Role::Log,
+        b"shallow" => Role::Boundary,
+        b"reftable/tables.list" => Role::StackList,
         b"gc.pid" | b"packed-refs.new" => Role::Companion,
         b"COMMIT_EDITMSG"
         | b"ORIG_HEAD"
@@ -110,6 +139,7 @@ pub fn role_of(name: &[u8]) -> Role {
         _ if name.starts_with(b"objects/") => Role::Object,
         _ if name.starts_with(b"refs/") => Role::Ref,
         _ if name.starts_with(b"logs/refs/") => Role::Log,
+        _ if name.starts_with(b"reftable/") && name.ends_with(b".ref") => Role::StackTable,
         _ => Role::Plain,
     }
 }
@@ -137,6 +167,9 @@ mod tests {
             ("hub/refs/heads/main.lock", Some(Role::Companion)),
             ("hub/logs/refs/stash", Some(Role::Log)),
             ("hub/config", None),
+            ("hub/reftable/tables.list.lock", Some(Role::Companion)),
+            ("hub/worktrees/fix/index", Some(Role::Index)),
+            ("hub/worktrees/fix/gitdir", None),
             ("app/.git/index", Some(Role::Index)),
             ("app/Cargo.lock", None),
             ("thesis/refs/knuth.pdf", None),

@@ -67,11 +67,14 @@ impl Installer {
         let is_snapshot = || {
             let stat = self.root.lstat(path).ok().flatten();
             stat.is_some_and(|stat| {
-                *fingerprint
-                    == Fingerprint {
-                        ctime_ns: 0,
-                        ..stat.fingerprint()
-                    }
+                let file = stat.fingerprint();
+                // A snapshot has the time of the log if that is later.
+                let snapshot = Fingerprint {
+                    mtime_ns: file.mtime_ns.max(fingerprint.mtime_ns),
+                    ctime_ns: 0,
+                    ..file
+                };
+                *fingerprint == snapshot
             })
         };
         self.stands(path, fingerprint) || (is_snapshot() && self.database_obstacle(path).is_some())
@@ -190,7 +193,7 @@ impl Installer {
         self.root.dir().kernel().is_some()
             && matches!(
                 git_role(&self.root, path),
-                Some(Role::Ref | Role::RefTable | Role::Index)
+                Some(Role::Ref | Role::RefTable | Role::StackList | Role::Boundary | Role::Index)
             )
             && RelPath::parse([path.as_bytes(), b".lock"].concat())
                 .is_ok_and(|lock| matches!(self.root.lstat(&lock), Ok(Some(_))))

@@ -7,6 +7,7 @@ use futures::FutureExt as _;
 use p2p_sync_core::engine::{Notification, StateView as _, SyncEngine};
 use p2p_sync_core::file_set::Role;
 use p2p_sync_core::file_set::git::GitDir;
+use p2p_sync_core::rel_path::RelPath;
 use tokio::task::{JoinHandle, spawn_blocking};
 
 use super::EventLoop;
@@ -88,6 +89,15 @@ impl Repositories {
                     },
                 );
             }
+            Finished::Checked(dir, _, Err(CheckError::Unsupported(why))) => {
+                let message = format!(
+                    "Cannot merge concurrent work in git repository {}: {why}. Its files are synced one by one, so work on one device \
+                     at a time; if two changed it, see syncctl conflict list and run: git fsck",
+                    shown(&dir)
+                );
+                let code = "GIT_UNSUPPORTED";
+                self.warnings.insert(dir, Warning { code, message });
+            }
             Finished::Checked(dir, check, Err(error)) => {
                 tracing::debug!(repository = shown(&dir), %error, "Retrying the check of a git repository");
                 if check.attempts + 1 >= WARN_AFTER {
@@ -123,10 +133,18 @@ impl EventLoop {
             }
             _ => return,
         };
-        if let Some((dir, role)) = GitDir::member(path, |entry| self.services.view.has_history(entry)) {
+        let exists = |entry: &RelPath| self.services.view.has_history(entry);
+        // The configuration decides whether the repository can be repaired.
+        let configured = || {
+            let dir = (path.file_name() == b"config").then(|| GitDir::containing(path, exists));
+            Some((dir??, Role::Plain))
+        };
+        if let Some((dir, role)) = GitDir::member(path, exists).or_else(configured) {
             let may_lack_objects = match role {
                 Role::Object => was_removed,
-                Role::Ref | Role::RefTable => SyncEngine::was_moved_here(path, &self.services.view),
+                Role::Ref | Role::RefTable | Role::StackList => {
+                    SyncEngine::was_moved_here(path, &self.services.view)
+                }
                 _ => false,
             };
             let depth = if may_lack_objects {

@@ -3,11 +3,13 @@
 //! Conflict copies are removed last, so a repair that a crash interrupts is computed again at the next start.
 
 mod objects;
+mod stacks;
 mod survey;
 mod undelete;
+mod worktrees;
 
 use std::cell::OnceCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::io;
 use std::path::PathBuf;
@@ -15,8 +17,8 @@ use std::sync::Arc;
 
 use p2p_sync_core::engine::{InstallAction, InstallJob, StateView};
 use p2p_sync_core::file_set::Role;
-use p2p_sync_core::file_set::git::GitDir;
-use p2p_sync_core::file_set::git::repair::{INDEX, RepairError, Repository};
+use p2p_sync_core::file_set::git::repair::{INDEX, RepairError, Repository, SHALLOW, boundary_commits};
+use p2p_sync_core::file_set::git::{GitDir, split_worktree};
 use p2p_sync_core::ids::{ContentHash, DeviceId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Node};
@@ -78,6 +80,11 @@ pub(crate) enum CheckError {
         "the branch {0} is not synced; if a pattern ignores it, run: syncctl ignore add --group '!**/refs/heads/**'"
     )]
     LocalBranch(RelPath),
+    /// Nothing was changed, and another attempt would end the same way.
+    #[error("{0}")]
+    Unsupported(String),
+    #[error("{0} is missing, and no connected device has it as an old version")]
+    MissingTable(String),
     #[error("{0}")]
     Failed(String),
     #[error(transparent)]
@@ -137,7 +144,11 @@ impl History {
         let mut repository = survey.read(&self.installer)?;
         if depth > Depth::Report && !locks.is_held {
             self.undelete_repository(dir)?;
+            if survey.files.contains_key("HEAD") {
+                self.restore_worktrees(dir, me)?;
+            }
         }
+        self.open_stacks(dir, &survey, &mut repository)?;
         if !repository.roots().is_empty()
             && dir
                 .file("HEAD")
@@ -153,14 +164,10 @@ impl History {
             for (name, path) in &local {
                 repository.add_local_ref(name, self.installer.read_up_to(path, MAX_BYTES)?);
             }
-            let shallow = survey
-                .files
-                .get("shallow")
-                .map(|(path, _)| self.installer.read_up_to(path, MAX_BYTES));
             let store = ObjectStore {
                 objects: self.on_disk(&objects),
                 is_sha256: repository.roots().first().is_some_and(|id| id.len() == 64),
-                shallow: shallow.transpose()?,
+                shallow: repository.shallow(),
                 is_stopping: &|| self.asks.is_closed(),
                 scratch: OnceCell::new(),
             };
@@ -183,6 +190,14 @@ impl History {
             }
         }
         Ok(repository.rescue_refs().into_iter().map(str::to_owned).collect())
+    }
+
+    /// Returns the bytes of an old version on this device, unless it has over `most`.
+    fn read_old_version(&self, place: &RelPath, most: u64) -> Option<Vec<u8>> {
+        let (file, size) = self.old_versions.open_version(place).ok()?;
+        let mut bytes = vec![0; usize::try_from(size).ok().filter(|_| size <= most)?];
+        file.read_exact_at(&mut bytes, 0).ok()?;
+        Some(bytes)
     }
 
     fn change_repository(&self, jobs: Vec<InstallJob>) -> Result<(), CheckError> {
@@ -219,9 +234,16 @@ struct Check<'a> {
 impl Check<'_> {
     fn run(&self, depth: Depth) -> Result<(), CheckError> {
         for (name, (path, _)) in &self.survey.files {
-            // A split index names this file.
-            if name.starts_with("sharedindex.") && !name.contains('/') {
+            let (worktree, own) = split_worktree(name);
+            // A split index names this file. Every index is compared in the place of the main one.
+            if own.starts_with("sharedindex.") && !own.contains('/') {
                 self.store.borrow(name, &self.history.on_disk(path))?;
+                self.store.borrow(own, &self.history.on_disk(path))?;
+            } else if own == INDEX
+                && !worktree.is_empty()
+                && let Some(index) = self.repository.current(name)
+            {
+                self.store.add_worktree(worktree, index)?;
             }
         }
         self.restore_fenced_objects()?;
@@ -274,6 +296,7 @@ impl Check<'_> {
         if !self.store.is_complete(&roots, self.repository.current(INDEX))? {
             // Waits until the installer has moved the removed files to the old versions.
             self.history.change_repository(Vec::new())?;
+            let mut boundaries = Vec::new();
             for file in self
                 .history
                 .old_versions
@@ -281,6 +304,13 @@ impl Check<'_> {
                 .iter()
                 .filter(|file| !file.is_link())
             {
+                if file
+                    .path
+                    .as_ref()
+                    .is_some_and(|path| path.file_name() == SHALLOW.as_bytes())
+                {
+                    boundaries.extend(self.history.read_old_version(&file.place, MAX_BYTES));
+                }
                 // The repository may have had another path then. An object has the same name in every repository.
                 let name = file
                     .path
@@ -293,6 +323,7 @@ impl Check<'_> {
                     self.store.borrow(name, &self.history.on_disk(&file.place))?;
                 }
             }
+            self.restore_boundary(&boundaries)?;
             return self.apply(&self.store.pack_missing(&roots)?, std::iter::empty());
         }
         for (cache, prefix) in CACHES {
@@ -306,6 +337,21 @@ impl Check<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Lists those commits of former `shallow` files again whose parents are missing. `git gc` drops the line of a commit that it
+    /// prunes, while another device may still build on it.
+    fn restore_boundary(&self, former: &[Vec<u8>]) -> Result<(), CheckError> {
+        let before = self.repository.shallow().unwrap_or_default();
+        let (listed, mut lines): (BTreeSet<&str>, _) = (boundary_commits(&before).collect(), before.clone());
+        let former: BTreeSet<&str> = former.iter().flat_map(|file| boundary_commits(file)).collect();
+        for commit in former.difference(&listed) {
+            if self.store.lacks_parents(commit)? {
+                lines.extend(format!("{commit}\n").as_bytes());
+            }
+        }
+        let writes = (lines != before).then(|| (SHALLOW.to_owned(), lines));
+        self.apply(writes.as_slice(), std::iter::empty())
     }
 
     /// Writes files and then removes others, stopping at the first failure. Any change ends the check as

@@ -1,6 +1,7 @@
 //! Ledger queries for the repair of a git repository.
 
 mod deleted;
+mod stacks;
 
 use std::collections::{BTreeMap, BTreeSet};
 

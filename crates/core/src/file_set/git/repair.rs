@@ -3,10 +3,13 @@
 //! **Every commit that a ref named on any device stays reachable from a ref, and the index reverts no commit.** The result is a
 //! function of the versions and the commit graph, so devices that repair at the same time write the same bytes.
 
+mod stacks;
+
 use std::collections::{BTreeMap, BTreeSet};
 
+use self::stacks::{Merged, StackHistory};
 use super::formats::{merge_logs, object_id, read_log, read_table, symbolic, write_table};
-use super::role_of;
+use super::{role_of, split_worktree};
 use crate::file_set::Role;
 use crate::ids::ContentHash;
 
@@ -14,6 +17,8 @@ use crate::ids::ContentHash;
 pub const PACKED_REFS: &str = "packed-refs";
 /// The name of the index.
 pub const INDEX: &str = "index";
+/// The name of the list of commits whose parents a shallow clone lacks.
+pub const SHALLOW: &str = "shallow";
 const HEAD: &str = "HEAD";
 /// A rescue ref is named `<ref>-conflict-<the first digits of its id>`.
 const RESCUE_MARK: &str = "-conflict-";
@@ -68,10 +73,14 @@ impl Versions {
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct Repository {
-    /// Refs, the ref table, the index and reflogs.
+    /// Refs, the ref table, lists of tables, indexes, reflogs and the shallow boundary.
     pub files: BTreeMap<String, Versions>,
     /// Whether a merge, cherry-pick or rebase is in progress, whose index rightly has files of other branches.
     pub is_merging: bool,
+    /// The worktrees of which that is true, as [`split_worktree`] names them.
+    pub merging: BTreeSet<String>,
+    /// The stacks of a repository in the reftable format, by worktree.
+    stacks: BTreeMap<String, Merged>,
 }
 
 /// The ledger's knowledge of a repository's files.
@@ -111,6 +120,23 @@ impl Repository {
         objects: &dyn Objects,
         history: &dyn FileHistory,
     ) -> Result<Vec<(String, Vec<u8>)>, RepairError> {
+        match self.stacks.get("") {
+            Some(merged) => {
+                let history = StackHistory {
+                    merged,
+                    ledger: history,
+                };
+                self.encode_stacks(self.repair_files(objects, &history)?)
+            }
+            None => self.repair_files(objects, history),
+        }
+    }
+
+    fn repair_files(
+        &self,
+        objects: &dyn Objects,
+        history: &dyn FileHistory,
+    ) -> Result<Vec<(String, Vec<u8>)>, RepairError> {
         let mut repair = Repair {
             objects,
             history,
@@ -120,30 +146,17 @@ impl Repository {
             replaced: BTreeMap::new(),
             writes: Vec::new(),
         };
+        repair
+            .writes
+            .extend(self.shallow().map(|lines| (SHALLOW.to_owned(), lines)));
         for (name, versions) in self.with_role(Role::Ref) {
             repair.loose_ref(name, versions)?;
         }
         if let Some(versions) = self.files.get(PACKED_REFS) {
             repair.table(versions)?;
         }
-        let branch = self.target(HEAD);
-        if !repair.values.contains_key(branch)
-            && let Some((successor, id)) = repair.replaced.remove(branch)
-        {
-            // `HEAD` would otherwise be on a branch that git can neither read nor create.
-            repair
-                .writes
-                .push((HEAD.to_owned(), format!("ref: {successor}\n").into_bytes()));
-            repair.values.insert(branch, id);
-            repair.changed.insert(branch);
-        }
-        if let (Some(index), Some(head)) = (self.files.get(INDEX), repair.values.get(branch)) {
-            let has_switched = self.files.get(HEAD).is_some_and(|head| !head.losers.is_empty());
-            let head_changed = has_switched || repair.changed.contains(branch);
-            let chosen = self.choose_index(index, head, head_changed, objects, history)?;
-            repair
-                .writes
-                .extend(chosen.map(|bytes| (INDEX.to_owned(), bytes)));
+        for head in self.files.keys().filter(|name| is_head(name)) {
+            self.repair_worktree(head, &mut repair)?;
         }
         for (name, id) in self.fenced_refs() {
             repair.rescue(name, &[id])?;
@@ -152,9 +165,9 @@ impl Repository {
             .with_role(Role::Log)
             .filter(|(_, log)| log.current.is_some() && !log.losers.is_empty())
         {
-            let current = name
-                .strip_prefix("logs/")
-                .and_then(|name| repair.values.get(self.target(name)));
+            let (worktree, rest) = split_worktree(name);
+            let owner = format!("{worktree}{}", rest.strip_prefix("logs/").unwrap_or(rest));
+            let current = repair.values.get(self.target(&owner));
             repair
                 .writes
                 .push((name.to_owned(), merge_logs(log.all(), current.copied())));
@@ -163,6 +176,46 @@ impl Repository {
             .writes
             .retain(|(name, bytes)| self.current(name) != Some(bytes));
         Ok(repair.writes)
+    }
+
+    /// Makes the `HEAD` and the index of one worktree match the repaired refs.
+    fn repair_worktree<'a>(&'a self, head: &'a str, repair: &mut Repair<'a>) -> Result<(), RepairError> {
+        let (branch, (worktree, _)) = (self.target(head), split_worktree(head));
+        if !repair.values.contains_key(branch)
+            && let Some((successor, id)) = repair.replaced.remove(branch)
+        {
+            // `HEAD` would otherwise be on a branch that git can neither read nor create.
+            repair
+                .writes
+                .push((head.to_owned(), format!("ref: {successor}\n").into_bytes()));
+            repair.values.insert(branch, id);
+            repair.changed.insert(branch);
+        }
+        let name = format!("{worktree}{INDEX}");
+        if let (Some(index), Some(id)) = (self.files.get(&name), repair.values.get(branch)) {
+            let has_switched = self.files.get(head).is_some_and(|head| !head.losers.is_empty());
+            let head_changed = has_switched || repair.changed.contains(branch);
+            let chosen = self.choose_index(worktree, index, id, head_changed, repair)?;
+            repair.writes.extend(chosen.map(|bytes| (name, bytes)));
+        }
+        Ok(())
+    }
+
+    /// Returns the `shallow` file that all versions of the refs need: the lines of all its versions.
+    #[must_use]
+    pub fn shallow(&self) -> Option<Vec<u8>> {
+        let versions = self.files.get(SHALLOW)?;
+        if versions.losers.is_empty() && versions.fenced.is_empty() {
+            return versions.current.clone();
+        }
+        let all = versions.all().chain(versions.fenced.iter().map(Vec::as_slice));
+        let ids: BTreeSet<&str> = all.flat_map(boundary_commits).collect();
+        Some(
+            ids.iter()
+                .flat_map(|id| [id, "\n"])
+                .collect::<String>()
+                .into_bytes(),
+        )
     }
 
     /// Returns the objects that any version of a ref or reflog names; all must be complete.
@@ -246,8 +299,12 @@ impl Repository {
 
     /// Returns the commits that `HEAD` has left, such as by a reset or an amend. A reflog that does not end at `head` is skipped:
     /// it may have arrived before its branch.
-    fn former_heads(&self, head: &str) -> Vec<&str> {
-        let logs = self.files.get("logs/HEAD").into_iter().flat_map(Versions::all);
+    fn former_heads(&self, worktree: &str, head: &str) -> Vec<&str> {
+        let logs = self
+            .files
+            .get(&format!("{worktree}logs/HEAD"))
+            .into_iter()
+            .flat_map(Versions::all);
         let logs = logs.filter(|log| {
             read_log(log)
                 .last()
@@ -290,12 +347,13 @@ impl Repository {
     /// preferred.
     fn choose_index(
         &self,
+        worktree: &str,
         index: &Versions,
         head: &str,
         head_changed: bool,
-        objects: &dyn Objects,
-        history: &dyn FileHistory,
+        &Repair { objects, history, .. }: &Repair<'_>,
     ) -> Result<Option<Vec<u8>>, RepairError> {
+        let is_merging = self.merging.contains(worktree) || (self.is_merging && worktree.is_empty());
         // A lock may have fenced the index of a commit, but not its branch.
         let head_changed = head_changed || !index.fenced.is_empty();
         if index.losers.is_empty() && !head_changed {
@@ -307,19 +365,23 @@ impl Repository {
             return Ok(None);
         }
         let mut committed = objects.history(&[head])?;
-        if !self.is_merging {
+        if !is_merging {
             let branches = self
                 .refs()
-                .filter(|(name, _)| *name == HEAD || name.starts_with("refs/heads/"));
+                .filter(|(name, _)| is_head(name) || name.starts_with("refs/heads/"));
             committed.extend(objects.history(&branches.map(|(_, id)| id).collect::<Vec<_>>())?);
         }
-        let abandoned = self.former_heads(head);
-        if !self.is_merging && !abandoned.is_empty() {
+        let abandoned = self.former_heads(worktree, head);
+        if !is_merging && !abandoned.is_empty() {
             committed.extend(objects.history(&abandoned)?);
         }
         staged.retain(|(states, _)| states.is_disjoint(&committed));
         staged.retain(|(states, bytes)| {
-            states.is_empty() || self.is_merging || !self.was_on_other_commit(bytes, head, history)
+            // The ledger is asked only about the main index.
+            states.is_empty()
+                || is_merging
+                || !worktree.is_empty()
+                || !self.was_on_other_commit(bytes, head, history)
         });
         match staged.iter().min_by_key(|(states, _)| states.is_empty()) {
             Some((_, bytes)) => Ok(Some(bytes.to_vec())),
@@ -328,8 +390,21 @@ impl Repository {
     }
 }
 
+/// Returns the commits that a `shallow` file lists.
+pub fn boundary_commits(shallow: &[u8]) -> impl Iterator<Item = &str> {
+    shallow.split(|byte| *byte == b'\n').filter_map(object_id)
+}
+
+fn is_head(name: &str) -> bool {
+    split_worktree(name).1 == HEAD
+}
+
 fn rescue_name(name: &str, id: &str) -> String {
-    let stem = if name == HEAD { "refs/heads/detached" } else { name };
+    let stem = if is_head(name) {
+        "refs/heads/detached"
+    } else {
+        name
+    };
     format!("{stem}{RESCUE_MARK}{}", &id[..RESCUE_DIGITS])
 }
 
@@ -470,7 +545,7 @@ impl<'a> Repair<'a> {
 
     /// Returns whether a ref with the id `new` makes `old` redundant. Only branches move along their history.
     fn contains(&self, name: &str, new: &str, old: &str) -> Result<bool, RepairError> {
-        let is_branch = name == HEAD || name.starts_with("refs/heads/") || name.starts_with("refs/remotes/");
+        let is_branch = is_head(name) || name.starts_with("refs/heads/") || name.starts_with("refs/remotes/");
         Ok(new == old || (is_branch && self.objects.is_ancestor(old, new)?))
     }
 }

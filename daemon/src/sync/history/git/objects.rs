@@ -136,6 +136,24 @@ impl ObjectStore<'_> {
         Ok(self.run(&[&NO_CACHES[..], &walk].concat(), roots)? == 0)
     }
 
+    /// Returns whether the repository has a commit, but not all of its parents.
+    pub(super) fn lacks_parents(&self, commit: &str) -> io::Result<bool> {
+        Ok(self.run(&["cat-file", "-e", commit], &[])? == 0 && !self.has_all(&[&format!("{commit}^@")])?)
+    }
+
+    /// Adds the index of a linked worktree, `worktrees/<id>/`, to those whose objects are needed.
+    pub(super) fn add_worktree(&self, worktree: &str, index: &[u8]) -> io::Result<()> {
+        let dir = self.scratch()?.join(worktree);
+        fs::create_dir_all(&dir)?;
+        fs::write(dir.join("HEAD"), "ref: refs/heads/main\n")?;
+        fs::write(dir.join("commondir"), "../..\n")?;
+        fs::write(
+            dir.join("gitdir"),
+            dir.join(".git").as_os_str().as_encoded_bytes(),
+        )?;
+        fs::write(dir.join(INDEX), index)
+    }
+
     /// Makes a file available to git under a name relative to the git directory, unless that name is taken.
     pub(super) fn borrow(&self, name: &str, file: &Path) -> io::Result<()> {
         let link = self.scratch()?.join(name);

@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use p2p_sync_core::engine::StateView as _;
 use p2p_sync_core::file_set::Role;
+use p2p_sync_core::file_set::git::config::unknown_feature;
 use p2p_sync_core::file_set::git::repair::Repository;
-use p2p_sync_core::file_set::git::{GitDir, MERGE_MARKS, role_of};
+use p2p_sync_core::file_set::git::{GitDir, MERGE_MARKS, role_of, split_worktree};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Installed;
@@ -31,6 +32,8 @@ pub(super) struct Survey {
     pub(super) fenced_objects: Vec<(String, Row)>,
     /// Whether it is a partial clone, which lacks objects by design.
     pub(super) is_partial: bool,
+    /// The paths of `config` and its conflict copies.
+    configs: Vec<RelPath>,
 }
 
 impl Survey {
@@ -55,6 +58,10 @@ impl Survey {
         for path in &paths {
             let Some(name) = dir.name_of(path) else { continue };
             survey.files.extend(row(path).map(|row| (name.to_owned(), row)));
+        }
+        if let Some(config) = dir.file("config") {
+            let copies = view.path_state(&config).unwrap_or_default().shown;
+            survey.configs = copies.into_iter().map(|(copy, _)| copy).chain([config]).collect();
         }
         let may_rescue = !locks.is_held && survey.files.contains_key("HEAD");
         let mut after = dir.path().cloned();
@@ -101,6 +108,12 @@ impl Survey {
         survey
     }
 
+    /// Returns a feature that any version of the configuration enables, and that the repair does not know.
+    fn unknown_feature(&self, installer: &Installer) -> Option<String> {
+        let mut configs = self.configs.iter();
+        configs.find_map(|path| unknown_feature(&installer.read_up_to(path, MAX_BYTES).ok()?))
+    }
+
     /// Returns the branches on disk that are not synced, with their paths.
     pub(super) fn local_branches(&self, dir: &GitDir, installer: &Installer) -> Vec<(String, RelPath)> {
         let Ok(root) = Root::open(installer.folder()) else {
@@ -125,14 +138,22 @@ impl Survey {
 
     /// Reads the files that a repair depends on; each must be as the ledger has it.
     pub(super) fn read(&self, installer: &Installer) -> Result<Repository, CheckError> {
+        if let Some(feature) = self.unknown_feature(installer) {
+            return Err(CheckError::Unsupported(format!(
+                "it uses {}",
+                feature.escape_debug()
+            )));
+        }
         let mut repository = Repository::default();
-        repository.is_merging = MERGE_MARKS.iter().any(|mark| self.files.contains_key(*mark));
+        let names = self.files.keys().map(|name| split_worktree(name));
+        let marks = names.filter(|(_, name)| MERGE_MARKS.contains(name));
+        repository.merging = marks.map(|(worktree, _)| worktree.to_owned()).collect();
         let copies = self.copies.iter().map(|(name, row)| (name, row));
         let mut total = 0;
         for (name, (path, row)) in self.files.iter().chain(copies) {
             let is_read = matches!(
                 role_of(name.as_bytes()),
-                Role::Ref | Role::RefTable | Role::Index | Role::Log
+                Role::Ref | Role::RefTable | Role::StackList | Role::Boundary | Role::Index | Role::Log
             );
             let Some(content) = row.entry.node.content() else {
                 continue;
@@ -160,6 +181,11 @@ impl Survey {
                 Some(_) => versions.losers.push(bytes),
                 None => versions.current = Some(bytes),
             }
+        }
+        if repository.has_two_ref_formats() {
+            return Err(CheckError::Unsupported(
+                "it has refs both in files and in the reftable format".to_owned(),
+            ));
         }
         Ok(repository)
     }

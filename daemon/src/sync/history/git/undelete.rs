@@ -22,6 +22,14 @@ impl History {
             let next = |after: Option<&RelPath>| view.next_with_history(dir.path(), after);
             Ok(dir.files_to_restore(view, std::iter::successors(next(None), |path| next(Some(path)))))
         })?;
+        self.restore_repository_files(&files)
+    }
+
+    /// Writes the missing ones of these files in order, each from its first available entry. Blocks.
+    pub(super) fn restore_repository_files(
+        self: &Arc<Self>,
+        files: &[(RelPath, Vec<Entry>)],
+    ) -> Result<(), CheckError> {
         let Some((_, last)) = files.last() else {
             return Ok(());
         };

@@ -1,13 +1,15 @@
 //! Decides when a deleted git directory is restored: if another device changed a ref that the deletion did not cover. Like an
-//! edit of a deleted file, the commit wins, and it needs the rest of its repository.
+//! edit of a deleted file, the commit wins, and it needs the rest of its repository. Also finds the worktrees that another
+//! device has pruned.
 
 use std::cmp::Reverse;
 
 use crate::engine::io::StateView;
 use crate::engine::lineage::{former_versions, item, original};
 use crate::file_set::Role;
-use crate::file_set::git::{GitDir, MERGE_MARKS, role_of};
+use crate::file_set::git::{GitDir, MERGE_MARKS, role_of, split_worktree};
 use crate::fold::Version;
+use crate::ids::DeviceId;
 use crate::ledger::Item;
 use crate::rel_path::RelPath;
 use crate::tree::Entry;
@@ -37,17 +39,14 @@ impl GitDir {
             };
             let role = role_of(name.as_bytes());
             if let Some(winner) = state.winner().filter(|winner| winner.entry.is_some()) {
-                has_new_ref |= matches!(role, Role::Ref | Role::RefTable)
+                has_new_ref |= matches!(role, Role::Ref | Role::RefTable | Role::StackList)
                     && !name.starts_with("refs/remotes/")
                     && original(view, &path, winner).1.dot.device != deletion.dot.device
                     && winner.node().is_some_and(|node| !node.is_dir());
                 continue;
             }
             // A file that the other device removed too, such as a ref that it packed, stays removed.
-            let is_part = |head: &Version| {
-                head.dot.device == deletion.dot.device
-                    && head.hlc.wall_ms().abs_diff(deletion.hlc.wall_ms()) <= ONE_DELETION_MS
-            };
+            let is_part = |head: &Version| is_same_operation(head, &deletion);
             let is_transient = matches!(role, Role::Companion | Role::Derived)
                 || MERGE_MARKS.iter().any(|mark| name.starts_with(mark));
             let is_deleted =
@@ -68,6 +67,39 @@ impl GitDir {
             .into_iter()
             .map(|path| (path.clone(), entries(view, &path)))
             .collect()
+    }
+
+    /// Returns the files of each linked worktree that another device removed, like [`Self::files_to_restore`]. The last is
+    /// `gitdir`, which tells where the worktree is. `paths` lists every path that `worktrees` ever had, in byte order.
+    #[must_use]
+    pub fn pruned_worktrees(
+        &self,
+        view: &dyn StateView,
+        me: DeviceId,
+        paths: &[RelPath],
+    ) -> Vec<Vec<(RelPath, Vec<Entry>)>> {
+        let is_link = |path: &&RelPath| {
+            self.name_of(path)
+                .is_some_and(|name| split_worktree(name).1 == "gitdir")
+        };
+        let pruned = paths.iter().filter(is_link).filter_map(|link| {
+            let (dir, state) = (link.parent()?, view.path_state(link)?);
+            let deletion = state.winner().filter(|winner| winner.entry.is_none())?;
+            if deletion.dot.device == me.short() || !is_plain(view, deletion) {
+                return None;
+            }
+            let was_pruned = |path: &&RelPath| {
+                let is_transient =
+                    |name: &str| matches!(role_of(name.as_bytes()), Role::Companion | Role::Derived);
+                *path != link
+                    && path.is_within(&dir)
+                    && !self.name_of(path).is_some_and(is_transient)
+                    && deletions(view, path).any(|other| is_same_operation(&other, deletion))
+            };
+            let files = paths.iter().filter(was_pruned).chain([link]);
+            Some(files.map(|path| (path.clone(), entries(view, path))).collect())
+        });
+        pruned.collect()
     }
 
     /// Returns the deletion of `HEAD`, if the whole directory was deleted and has not been restored. A move is not a deletion.
@@ -93,6 +125,10 @@ impl GitDir {
             || former_versions(view, &path).keys().any(was_deleted_as);
         is_whole.then_some(head)
     }
+}
+
+fn is_same_operation(one: &Version, other: &Version) -> bool {
+    one.dot.device == other.dot.device && one.hlc.wall_ms().abs_diff(other.hlc.wall_ms()) <= ONE_DELETION_MS
 }
 
 /// Returns the heads of a path that delete it.

@@ -1,7 +1,8 @@
 //! Installs the members of a file set in an order that keeps the set usable, and keeps companions out of the folder.
 //!
 //! Refs and indexes wait for the objects of their repository. So do removals of objects, whose replacement may be a pack that is
-//! still being fetched. The removal of a ref waits for the ref table into which it may have been packed.
+//! still being fetched. The removal of a ref waits for the ref table into which it may have been packed. In the reftable
+//! format, a list waits for its tables, and the removal of a table waits for the list that no longer names it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,17 +31,24 @@ impl Work {
         let Some((dir, role)) = GitDir::member(path, |entry| store.is_live(entry)) else {
             return false;
         };
-        let first = match (role, self.removes(path)) {
-            (Role::Ref, true) => "packed-refs",
-            (Role::Object, true) | (Role::Ref | Role::RefTable | Role::Index | Role::Log, false) => "objects",
+        let (objects, shallow) = (dir.file("objects"), dir.file("shallow"));
+        let prerequisites = match (role, self.removes(path)) {
+            (Role::Ref, true) => vec![dir.file("packed-refs")],
+            (Role::StackTable, true) => vec![path.with_file_name(b"tables.list").ok()],
+            (Role::Object, true) | (Role::Boundary, _) | (Role::Index | Role::Log, false) => vec![objects],
+            (Role::Ref | Role::RefTable, false) => vec![objects, shallow],
+            (Role::StackList, false) => vec![objects, shallow, path.parent()],
             _ => return false,
         };
-        let Some(first) = dir
-            .file(first)
-            .filter(|first| !self.ordering.complete.contains(first))
-        else {
+        let mut prerequisites = prerequisites.into_iter().flatten();
+        prerequisites.any(|first| self.waits_for(path, first, store))
+    }
+
+    /// Suspends a path if an install at or below `first` is outstanding; returns whether it did.
+    fn waits_for(&mut self, path: &RelPath, first: RelPath, store: Store<'_>) -> bool {
+        if self.ordering.complete.contains(&first) {
             return false;
-        };
+        }
         if let Some((_, waiting)) = self.ordering.waiting.get_mut(&first) {
             waiting.insert(path.clone());
         } else if let Some(missing) = self.missing_in(&first, store) {
@@ -78,7 +86,9 @@ impl Work {
             return Some(first.clone());
         }
         let mut paths = self.states_below(first).map(|(path, _)| path);
-        paths.find(|path| self.lacks_content(path) && store.installed(path).is_none())
+        paths.find(|path| {
+            self.lacks_content(path) && store.installed(path).is_none() && path.file_name() != b"tables.list"
+        })
     }
 }
 
