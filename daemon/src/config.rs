@@ -63,11 +63,12 @@ const ENV_LOG: &str = "P2P_SYNC_LOG";
 const DEFAULT_LOG: &str = "info";
 
 /// The keys that a reload applies; all others need a restart.
-pub(crate) const CHANGEABLE: [&str; 24] = [
+pub(crate) const CHANGEABLE: [&str; 25] = [
     "daemon.log",
     "folder.default_ignores",
     "folder.ignore",
     "folder.min_free",
+    "folder.withhold",
     "ledger.author_quota",
     "limit.devices",
     "limit.download",
@@ -234,6 +235,7 @@ impl Settings {
             web: next.web,
             ..self.clone()
         };
+        now.folders.publishes_kept_back = next.folders.publishes_kept_back;
         now.folders.declared = next.folders.declared;
         now
     }
@@ -292,6 +294,7 @@ impl Settings {
             folder: places.folder,
             folders: Folders {
                 mode: layer.folder.mode.unwrap_or_default().0,
+                publishes_kept_back: layer.folder.withhold == Some(false),
                 ..Folders::default()
             },
             modes: layer.folder.modes.unwrap_or_default(),

@@ -9,6 +9,7 @@
 //! more often ([`FileWatcher::is_complete`]), and each of them asks the kernel once more. Nothing here survives a
 //! crash; the scan at the start finds what was missed.
 
+mod bursts;
 mod catching_up;
 mod coalesce;
 mod events;
@@ -79,6 +80,7 @@ struct Shared {
 struct State {
     coalescer: Coalescer,
     catching_up: CatchingUp,
+    burst: Option<bursts::Burst>,
     /// The path of the watcher's own mark.
     mark: Option<PathBuf>,
     /// How often a mode change of the mark was reported.
@@ -109,6 +111,7 @@ struct Watch {
     ino: u64,
     /// The last full scan during or after which the directory was found.
     scan: u64,
+    is_ignored: bool,
 }
 
 impl FileWatcher {

@@ -68,6 +68,7 @@ mod tests {
         "ReadVersion",
         "RefuseJoin",
         "ReleaseLock",
+        "ReleaseWithheld",
         "RemoveFolder",
         "RemoveMember",
         "RemoveWebPassword",

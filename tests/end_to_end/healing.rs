@@ -45,7 +45,7 @@ fn database(device: &Device) -> PathBuf {
 }
 
 /// Truncates or deletes the database of a stopped device, or zeroes its header or the root page of a table.
-fn damage(device: &Device, what: &str) -> Result<()> {
+pub(crate) fn damage(device: &Device, what: &str) -> Result<()> {
     let path = database(device);
     // Pages in the write-ahead log would hide the damage.
     Connection::open(&path)?.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(()))?;

@@ -1,5 +1,7 @@
 //! Paths that only one device ignores, and hidden conflict copies.
 
+mod withholding;
+
 use std::collections::BTreeSet;
 use std::fs;
 
@@ -174,11 +176,13 @@ fn the_rules_of_a_deleted_group_file_apply_until_it_is_emptied() -> Result<()> {
     outlast_old_rules(&mut group)?;
     ensure!(!group[1].path(".env").exists(), "{:?}", group[1].tree()?);
     group[0].write(".p2psyncignore", "")?;
+    wait_warned(&mut group[0], "FILES_WITHHELD", ".env")?;
+    group[0].ctl_ok(["ignore", "release", ".env"])?;
     wait_for(&mut group[1], ".env", true)
 }
 
-#[test]
-fn a_device_that_joins_after_the_group_file_was_deleted_cannot_drop_its_rules() -> Result<()> {
+/// Returns a device whose group ignores `.env` by a file that it has deleted.
+fn with_deleted_rules() -> Result<Device> {
     let mut anna = Device::started("anna")?;
     anna.ctl_ok(["ignore", "add", "--group", ".env"])?;
     anna.wait("the stored rules", PATIENCE, |anna| {
@@ -187,6 +191,12 @@ fn a_device_that_joins_after_the_group_file_was_deleted_cannot_drop_its_rules() 
     })?;
     fs::remove_file(anna.path(".p2psyncignore"))?;
     wait_warned(&mut anna, "GROUP_RULES_DELETED", "still apply")?;
+    Ok(anna)
+}
+
+#[test]
+fn a_device_that_joins_after_the_group_file_was_deleted_cannot_drop_its_rules() -> Result<()> {
+    let anna = with_deleted_rules()?;
     let mut ben = Device::started("ben")?;
     ben.join(&anna.invite()?)?;
     wait_warned(&mut ben, "GROUP_RULES_UNKNOWN", "only on other devices")?;

@@ -54,9 +54,13 @@ fn what_a19c34f_stored_opens_whole() -> Result<()> {
     ensure!(!devices[1].path("video").exists() && !devices[2].path("ignored.o").exists());
     let patterns = fs::read_to_string(devices[1].path(".p2p-sync/ignore"))?;
     ensure!(
-        patterns.is_empty(),
-        "The pattern has become an exclusion: {patterns}"
+        patterns == "/video/\n",
+        "The upgrade changed a pattern: {patterns}"
     );
+    devices[1].write("video/diary", "private")?;
+    let why = devices[1].ctl_json(["why", "video/diary", "--json"])?;
+    ensure!(why["cause"] == "ignored" && why["present"] == false, "{why}");
+    fs::remove_dir_all(devices[1].path("video"))?;
     devices[1].ctl_ok(["choose", "with", "video"])?;
     wait_for_content(
         &devices[1],

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
 mod opt_in;
+mod withholding;
 
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{Command, CommandId, FolderState, Input, StateView as _, SyncEngine};
@@ -357,10 +358,11 @@ fn a_pattern_follows_a_directory_that_leaves_an_ignored_one() {
                 rig.rename(LAPTOP, from, to);
                 rig.restart(LAPTOP);
             }
-            rig.expect(
-                &[&ALL[..], &["shop/page=p"]].concat(),
-                &[&ALL[..], &["shop/.env=secret", "shop/page=p"]].concat(),
-            );
+            let laptop = [&ALL[..], &["shop/.env=secret", "shop/page=p"]].concat();
+            rig.rest();
+            assert_eq!(rig.0.withheld(LAPTOP), [path("shop")]);
+            rig.0.release(LAPTOP, &[path("shop")]).unwrap();
+            rig.expect(&[&ALL[..], &["shop/page=p"]].concat(), &laptop);
         });
     }
 }
@@ -401,6 +403,14 @@ fn a_viewers_file_is_listed_and_its_deleted_directory_is_not_lacking() {
     rig.write(LAPTOP, "data/archive/mine=m");
     rig.rest();
     rig.0.devices[NAS].disk.remove_all(&path("data"));
+    // Found by a full scan, the deletion would be held, and the simulated user might restore it.
+    rig.command(
+        NAS,
+        Command::Rescan {
+            path: Some(path("data")),
+        },
+    );
+    rig.0.pass(10_000).unwrap();
     rig.expect(&[], &["data/archive/mine=m"]);
     assert!(rig.engine(LAPTOP).local_only().eq([&path("data/archive/mine")]));
     assert_eq!(rig.engine(LAPTOP).lacking().paths, 0);

@@ -37,6 +37,26 @@ Examples:
   syncctl ignore remove '*.tmp'
   syncctl ignore remove --group node_modules/")]
     Remove(Patterns),
+    /// List the entries that stay unpublished because a pattern applied earlier
+    #[command(after_help = "Examples:
+  syncctl ignore withheld")]
+    Withheld,
+    /// Publish withheld entries
+    #[command(
+        after_help = "An entry that a pattern has kept back stays on this device after it is renamed,
+or after the pattern is removed by a program or on another device.
+
+Examples:
+  syncctl ignore release notes/todo.txt
+  syncctl ignore release --all"
+    )]
+    Release {
+        #[arg(help = PATH, required_unless_present = "all", value_name = "PATH", value_hint = ValueHint::AnyPath)]
+        paths: Vec<OsString>,
+        /// Publish everything that is withheld in the folder
+        #[arg(long, conflicts_with = "paths")]
+        all: bool,
+    },
 }
 
 #[derive(Debug, Args)]

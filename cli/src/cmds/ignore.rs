@@ -1,5 +1,7 @@
 //! `syncctl ignore`.
 
+mod withheld;
+
 use std::path::Path;
 
 use p2p_sync_proto::v1;
@@ -82,6 +84,8 @@ pub(crate) async fn run(session: &mut Session<'_>, command: Option<IgnoreCommand
                 verdicts.iter().map(sentence).collect::<Vec<_>>().join("\n")
             })
         }
+        IgnoreCommand::Withheld => withheld::list(session).await,
+        IgnoreCommand::Release { paths, .. } => withheld::release(session, &paths).await,
         IgnoreCommand::Add(Patterns { patterns, group }) => {
             patterns
                 .iter()

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use crate::ids::ContentHash;
 use crate::rel_path::RelPath;
+use crate::tree::Fingerprint;
 
 /// The patterns for all devices, at the top of the folder. This file itself is never ignored.
 pub const GROUP_FILE: &str = ".p2psyncignore";
@@ -31,10 +32,78 @@ impl MovedPattern {
     }
 }
 
+/// The result of the patterns that only this device's user can change, from the most private to the least.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum OwnVerdict {
+    /// They ignore the path.
+    Ignored,
+    /// None matches.
+    Unmatched,
+    /// A `!` pattern matches.
+    Allowed,
+}
+
+/// An entry that the scanner has seen, with the facts by which it is recognised after a rename.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Sighting {
+    /// Where it was.
+    pub path: RelPath,
+    /// Whether it is a directory.
+    pub is_dir: bool,
+    /// Its inode number.
+    pub ino: u64,
+    /// Its length in bytes.
+    pub size: u64,
+    /// Its modification time, in nanoseconds since 1970.
+    pub mtime_ns: i64,
+    /// Its creation time, if the file system records one.
+    pub born_ns: Option<i64>,
+}
+
+impl Sighting {
+    /// Creates a sighting.
+    #[must_use]
+    pub const fn new(path: RelPath, is_dir: bool, found: Fingerprint, born_ns: Option<i64>) -> Self {
+        Self {
+            path,
+            is_dir,
+            ino: found.ino,
+            size: found.size,
+            mtime_ns: found.mtime_ns,
+            born_ns,
+        }
+    }
+}
+
 /// Determines which paths are ignored. For the same path, a value must always return the same result.
 pub trait IgnoreRules: std::fmt::Debug + Send + Sync {
     /// Returns whether a path is ignored, either itself or because of an ancestor; `is_dir` is whether it is a directory.
     fn is_ignored(&self, path: &RelPath, is_dir: bool) -> bool;
+
+    /// Returns the result of this device's own patterns alone.
+    fn own_verdict(&self, path: &RelPath, is_dir: bool) -> OwnVerdict {
+        match self.is_ignored(path, is_dir) {
+            true => OwnVerdict::Ignored,
+            false => OwnVerdict::Unmatched,
+        }
+    }
+
+    /// Returns whether an ignored file has a temporary name, so that renaming it publishes it.
+    fn is_temporary(&self, _path: &RelPath) -> bool {
+        false
+    }
+
+    /// Returns whether entries that were kept back stay unpublished until a user releases them.
+    fn withholds(&self) -> bool {
+        true
+    }
+
+    /// Returns whether a pattern depends on the path of a directory, also through a wildcard.
+    fn is_anchor(&self, dir: &RelPath) -> bool {
+        self.anchors().contains(dir)
+    }
 
     /// Returns whether this device leaves out whole directories, so that others must not rely on it for all files.
     fn leaves_out(&self) -> bool {

@@ -8,7 +8,9 @@
 //! Rules are applied from the top of a path downwards, and the first ignored directory decides: a `!pattern` cannot re-include
 //! anything below it, as with git. Patterns for the work tree do not apply to the objects, refs and reflogs in `.git`.
 
+mod backup;
 mod built_in;
+mod compile;
 mod edit;
 mod git_dirs;
 mod git_syntax;
@@ -18,35 +20,31 @@ mod whole_dir;
 
 use std::collections::BTreeSet;
 use std::fs::File;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use ignore::Match;
-use ignore::gitignore::{Gitignore, GitignoreBuilder, Glob};
+use ignore::gitignore::{Gitignore, Glob};
 use p2p_sync_core::ids::ContentHash;
-use p2p_sync_core::ignore::{FILE_MAX, IgnoreRules, MovedPattern};
+use p2p_sync_core::ignore::{FILE_MAX, IgnoreRules, MovedPattern, OwnVerdict};
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_platform::ext::OsStrExt as _;
+use p2p_sync_platform::ext::{MetadataExt as _, OsStrExt as _};
 
 use self::built_in::BUILT_IN;
+use self::compile::Building;
+pub use self::compile::check;
 pub use self::edit::change;
-use self::git_dirs::applies_in_git;
 pub use self::git_dirs::register_git_dir;
 pub use self::group_versions::GroupVersions;
 pub use self::whole_dir::pattern_of;
-use crate::saved_text;
 
 /// The folder's own file of patterns, relative to the folder.
 pub const IGNORE_FILE: &str = ".p2p-sync/ignore";
 
 /// The patterns for all devices, at the top of the folder. This file itself is never ignored.
 pub const GROUP_FILE: &str = p2p_sync_core::ignore::GROUP_FILE;
-
-/// The maximum number of patterns from all sources; many patterns hardly slow down matching, but they do slow down compiling.
-const PATTERNS_MAX: usize = 1000;
-/// The maximum length of one pattern in bytes.
-const PATTERN_MAX: usize = 1024;
 
 /// Why the rules cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -75,6 +73,9 @@ pub struct RuleSource {
     file: PathBuf,
     group_file: PathBuf,
     group_versions: GroupVersions,
+    /// The copy of `file` that outlasts `.p2p-sync`.
+    backup: Option<PathBuf>,
+    withholds: bool,
 }
 
 /// Where a pattern comes from.
@@ -116,6 +117,11 @@ pub struct Rules {
     matcher: Gitignore,
     /// The patterns of `matcher` that apply inside `.git`; `None` if all do.
     in_git: Option<Gitignore>,
+    /// The written patterns that are not the group's.
+    own: Gitignore,
+    /// Matches the directories on whose paths patterns depend.
+    anchored: Gitignore,
+    withholds: bool,
     git_dirs: BTreeSet<PathBuf>,
     /// The patterns of `matcher` in its order, then those that only `others` have.
     patterns: Vec<Pattern>,
@@ -143,13 +149,42 @@ impl RuleSource {
             file: folder.join(IGNORE_FILE),
             group_file: folder.join(GROUP_FILE),
             group_versions: GroupVersions::of(folder),
+            backup: None,
+            withholds: true,
         }
+    }
+
+    /// Keeps a copy of [`IGNORE_FILE`] at a path outside the folder. It is restored from there if it is lost.
+    #[must_use]
+    pub fn with_backup(self, path: PathBuf) -> Self {
+        Self {
+            backup: Some(path),
+            ..self
+        }
+    }
+
+    /// Sets [`IgnoreRules::withholds`].
+    #[must_use]
+    pub fn with_withholding(self, withholds: bool) -> Self {
+        Self { withholds, ..self }
     }
 
     /// Returns whether the built-in patterns are among them.
     #[must_use]
     pub const fn has_built_in(&self) -> bool {
         self.built_in
+    }
+
+    /// Returns a value that changes when one of the two files of patterns does.
+    #[must_use]
+    pub fn stamp(&self) -> u64 {
+        let mut hasher = DefaultHasher::new();
+        for file in [&self.group_file, &self.file] {
+            let meta = file.symlink_metadata().ok();
+            let meta = meta.map(|meta| (meta.ino(), meta.len(), meta.ctime(), meta.ctime_nsec()));
+            meta.hash(&mut hasher);
+        }
+        hasher.finish()
     }
 
     /// Reads the files and compiles all patterns. An invalid pattern of a file is omitted and reported in [`Rules::problems`].
@@ -177,12 +212,11 @@ impl RuleSource {
             .group_versions
             .read()
             .map_err(|source| failed(&self.group_versions.dir, source))?;
-        let own = read_bounded(&self.file).map_err(|source| failed(&self.file, source))?;
+        let own =
+            backup::read(&self.file, self.backup.as_deref()).map_err(|source| failed(&self.file, source))?;
         let text = installed.as_deref().unwrap_or_default();
-        let others = stored
-            .values()
-            .filter(|other| *other != text)
-            .map(|other| self.compile(other, &own));
+        let others = stored.values().filter(|other| *other != text);
+        let others = others.map(|other| self.compile(other, &own));
         let mut rules = self
             .compile(text, &own)?
             .united_with(others.collect::<Result<_, _>>()?);
@@ -195,11 +229,16 @@ impl RuleSource {
         Ok(rules)
     }
 
+    /// Compiles the rules for a text of the group's file, without reading any file of patterns.
+    ///
+    /// # Errors
+    /// [`IgnoreError::Compile`].
+    pub fn with_group_text(&self, text: &[u8]) -> Result<Rules, IgnoreError> {
+        self.compile(text, &[])
+    }
+
     fn compile(&self, of_group: &[u8], of_device: &[u8]) -> Result<Rules, IgnoreError> {
-        let mut rules = Building {
-            git_dirs: git_dirs::listed(&self.folder),
-            ..Building::default()
-        };
+        let mut rules = Building::new(git_dirs::listed(&self.folder));
         if self.built_in {
             BUILT_IN
                 .iter()
@@ -210,7 +249,10 @@ impl RuleSource {
         }
         rules.add_lines(of_group.to_vec(), Place::Group);
         rules.add_lines(of_device.to_vec(), Place::Device);
-        rules.build()
+        Ok(Rules {
+            withholds: self.withholds,
+            ..rules.build()?
+        })
     }
 }
 
@@ -220,7 +262,7 @@ impl Rules {
     /// # Errors
     /// [`IgnoreError::Compile`].
     pub fn of(pattern: &str) -> Result<Self, IgnoreError> {
-        let mut rules = Building::default();
+        let mut rules = Building::new(BTreeSet::new());
         rules.add(pattern, Place::Configuration);
         rules.build()
     }
@@ -260,7 +302,7 @@ impl Rules {
     }
 
     fn matched(&self, path: &[u8], is_dir: bool) -> Match<&Glob> {
-        let path = Path::new(std::ffi::OsStr::from_bytes(path));
+        let path = as_path(path);
         let found = self.matcher.matched(path, is_dir);
         match &self.in_git {
             Some(in_git) if found.is_ignore() && self.is_synced_git_history(path) => {
@@ -273,7 +315,8 @@ impl Rules {
     /// Returns whether these rules were read from the same patterns and group versions as others.
     #[must_use]
     pub fn is_same_as(&self, other: &Self) -> bool {
-        self.id == other.id && self.problems == other.problems && self.group_versions == other.group_versions
+        (self.id, self.withholds, &self.patterns) == (other.id, other.withholds, &other.patterns)
+            && (&self.problems, &self.group_versions) == (&other.problems, &other.group_versions)
     }
 
     /// Returns the patterns in use; later ones take precedence.
@@ -313,6 +356,10 @@ fn above(path: &[u8]) -> impl Iterator<Item = &[u8]> {
     slashes.map(|(at, _)| &path[..at])
 }
 
+fn as_path(path: &[u8]) -> &Path {
+    Path::new(std::ffi::OsStr::from_bytes(path))
+}
+
 fn is_group_file(path: &[u8]) -> bool {
     path == GROUP_FILE.as_bytes()
 }
@@ -322,6 +369,35 @@ impl IgnoreRules for Rules {
         let bytes = path.as_bytes();
         let is_ignored = self.is_in_ignored_dir(path) || self.matches_bytes(bytes, is_dir);
         is_ignored && !is_group_file(bytes)
+    }
+
+    fn own_verdict(&self, path: &RelPath, is_dir: bool) -> OwnVerdict {
+        if self.is_listed_git_history(as_path(path.as_bytes())) {
+            return OwnVerdict::Allowed;
+        }
+        let mut above = above(path.as_bytes()).map(|dir| self.own.matched(as_path(dir), true));
+        let own = || self.own.matched(as_path(path.as_bytes()), is_dir);
+        match above.find(Match::is_ignore).unwrap_or_else(own) {
+            Match::Ignore(_) => OwnVerdict::Ignored,
+            Match::None => OwnVerdict::Unmatched,
+            Match::Whitelist(_) => OwnVerdict::Allowed,
+        }
+    }
+
+    fn is_temporary(&self, path: &RelPath) -> bool {
+        self.decider(path, false).is_some_and(|pattern| {
+            let name = pattern.text.rsplit('/').next().unwrap_or_default();
+            pattern.place == Place::BuiltIn || whole_dir::dir_of(&format!("/{name}/")).is_none()
+        })
+    }
+
+    fn withholds(&self) -> bool {
+        self.withholds
+    }
+
+    fn is_anchor(&self, dir: &RelPath) -> bool {
+        self.anchored.matched(as_path(dir.as_bytes()), true).is_ignore()
+            || self.others.iter().any(|other| other.is_anchor(dir))
     }
 
     fn leaves_out(&self) -> bool {
@@ -351,171 +427,6 @@ impl IgnoreRules for Rules {
 
     fn id(&self) -> [u8; 32] {
         self.id
-    }
-}
-
-/// Checks whether a pattern can be used.
-///
-/// # Errors
-/// The reason why it cannot be used, for display.
-pub fn check(pattern: &str) -> Result<(), String> {
-    if git_syntax::without_spaces(pattern).is_empty() {
-        return Err("the pattern is empty".to_owned());
-    }
-    if pattern.starts_with('#') {
-        return Err(format!(
-            "{pattern:?} is a comment; write \"\\\\#\" for a name that begins with #"
-        ));
-    }
-    if pattern.contains(['\n', '\0']) {
-        return Err(format!("{pattern:?} contains a line break or a NUL"));
-    }
-    if pattern.len() > PATTERN_MAX {
-        return Err(format!("the pattern is longer than {PATTERN_MAX} bytes"));
-    }
-    builder()
-        .add_line(None, &git_syntax::translate(pattern))
-        .map(drop)
-        .map_err(|e| format!("{pattern:?} is not a valid pattern: {}", reason(&e)))
-}
-
-fn builder() -> GitignoreBuilder {
-    let mut builder = GitignoreBuilder::new("");
-    builder.allow_unclosed_class(false);
-    builder
-}
-
-/// Returns the reason without the pattern, which is displayed next to it.
-fn reason(error: &ignore::Error) -> String {
-    match error {
-        ignore::Error::Glob { err, .. } => err.clone(),
-        other => other.to_string(),
-    }
-}
-
-#[derive(Debug)]
-struct Building {
-    builder: GitignoreBuilder,
-    in_git: GitignoreBuilder,
-    git_dirs: BTreeSet<PathBuf>,
-    patterns: Vec<Pattern>,
-    written: Vec<Pattern>,
-    hasher: blake3::Hasher,
-    count: usize,
-    problems: Vec<String>,
-}
-
-impl Default for Building {
-    fn default() -> Self {
-        Self {
-            builder: builder(),
-            in_git: builder(),
-            git_dirs: BTreeSet::new(),
-            patterns: Vec::new(),
-            written: Vec::new(),
-            hasher: blake3::Hasher::new(),
-            count: 0,
-            problems: Vec::new(),
-        }
-    }
-}
-
-impl Building {
-    /// Adds the lines of a file.
-    fn add_lines(&mut self, text: Vec<u8>, place: impl Fn(usize) -> Place) {
-        let text = saved_text::to_utf8(text);
-        for (number, line) in text.split(|b| *b == b'\n').enumerate() {
-            self.add_line(line, place(number + 1));
-        }
-    }
-
-    fn add_line(&mut self, line: &[u8], place: Place) {
-        let line = line.strip_suffix(b"\r").unwrap_or(line);
-        match std::str::from_utf8(line) {
-            Ok(text) if git_syntax::without_spaces(text).is_empty() || text.starts_with('#') => {}
-            Ok(text) => self.add(text, place),
-            Err(_) => self
-                .problems
-                .push(format!("{place}: not UTF-8; save the file as UTF-8")),
-        }
-    }
-
-    fn add(&mut self, pattern: &str, place: Place) {
-        if self.count == PATTERNS_MAX {
-            self.problems.push(format!(
-                "{place}: only the first {PATTERNS_MAX} patterns are used"
-            ));
-        }
-        self.count += 1;
-        if self.count > PATTERNS_MAX {
-            return;
-        }
-        let before = self.patterns.len();
-        self.compile(pattern, place);
-        self.written.extend_from_slice(&self.patterns[before..]);
-    }
-
-    fn compile(&mut self, pattern: &str, place: Place) {
-        let translated = git_syntax::translate(pattern);
-        let added = check(pattern).and_then(|()| {
-            let number = PathBuf::from(self.patterns.len().to_string());
-            if applies_in_git(pattern, place) {
-                self.in_git
-                    .add_line(Some(number.clone()), &translated)
-                    .map_err(|e| reason(&e))?;
-            }
-            let result = self.builder.add_line(Some(number), &translated);
-            result.map(drop).map_err(|e| reason(&e))
-        });
-        match added {
-            Ok(()) => {
-                let text = git_syntax::without_spaces(pattern).to_owned();
-                self.patterns.push(Pattern { text, place });
-                self.hasher.update(translated.as_bytes());
-                self.hasher.update(b"\n");
-            }
-            Err(why) => self.problems.push(format!("{place}: {why}")),
-        }
-    }
-
-    fn build(mut self) -> Result<Rules, IgnoreError> {
-        let matcher = self
-            .builder
-            .build()
-            .map_err(|e| IgnoreError::Compile(e.to_string()))?;
-        let differs = self
-            .patterns
-            .iter()
-            .any(|pattern| !applies_in_git(&pattern.text, pattern.place));
-        let in_git = differs
-            .then(|| self.in_git.build())
-            .transpose()
-            .map_err(|e| IgnoreError::Compile(e.to_string()))?;
-        if differs {
-            // Earlier releases ignored more with the same patterns. A new id makes the engine fetch those files.
-            self.hasher
-                .update(b"\0*.git")
-                .update(&git_dirs::encode(&self.git_dirs));
-        }
-        let anchors = self
-            .patterns
-            .iter()
-            .filter_map(|pattern| renames::anchor_of(&pattern.text));
-        let anchors: BTreeSet<RelPath> = anchors.collect();
-        Ok(Rules {
-            matcher,
-            in_git,
-            git_dirs: self.git_dirs,
-            written: self.written,
-            moved: Vec::new(),
-            anchors: anchors.into_iter().collect(),
-            others: Vec::new(),
-            group_versions: Vec::new(),
-            patterns: self.patterns,
-            id: *self.hasher.finalize().as_bytes(),
-            problems: self.problems,
-            last_clear: Mutex::default(),
-        })
     }
 }
 

@@ -17,9 +17,8 @@
 //! The watcher reports a change to a file with several hard links only under the name that was used. The scanner therefore also
 //! examines the other names in the index.
 //!
-//! Ignored paths are neither examined nor reported as deleted, and ignored directories are neither entered nor watched; see
-//! [`Scanner::with_ignored_anchors`] for the one exception. The daemon's own directory is skipped except for the conflict
-//! copies in it that the index contains.
+//! Ignored paths are neither read nor reported as changed or deleted; they are only [sighted](Scanner::with_sightings). The
+//! daemon's own directory is skipped except for the conflict copies in it that the index contains.
 //!
 //! The scanner has no persistent state: after a crash, the next scan starts from the beginning.
 
@@ -28,12 +27,13 @@ mod hash;
 mod observe;
 mod walk;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use p2p_sync_core::engine::{FoundBy, LocalChange};
+use p2p_sync_core::ignore::{IgnoreRules as _, Sighting};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::time::BootInstant;
 use p2p_sync_core::tree::{Fingerprint, Installed};
@@ -79,6 +79,8 @@ pub trait DirWatch: Send + Sync {
     /// Watches a directory, given relative to the folder (empty for the folder itself) with its inode, before it is read. Returns
     /// whether it was not watched before, so that earlier changes in it may have been missed.
     fn watch(&self, dir: &Path, ino: u64) -> bool;
+    /// Watches an ignored directory for new entries. Writes in it are of no interest.
+    fn watch_ignored(&self, _dir: &Path, _ino: u64) {}
     /// Called at the start of a scan that reports every directory.
     fn scan_begins(&self);
     /// Called when that scan has reported them all.
@@ -140,6 +142,8 @@ pub enum Below {
     All,
 }
 
+type SightingSink = Box<dyn Fn(Vec<Sighting>) + Send + Sync>;
+
 /// Finds changes in one folder.
 pub struct Scanner {
     root: Root,
@@ -155,7 +159,9 @@ pub struct Scanner {
     /// Recently reported files with their fingerprints at that time; the index may not contain them yet.
     reported: BTreeMap<RelPath, Fingerprint>,
     reports_births: bool,
-    reports_ignored_anchors: bool,
+    sightings: Option<SightingSink>,
+    /// The inodes of the directories that are watched in each ignored one.
+    ignored_watches: Mutex<BTreeMap<RelPath, BTreeSet<u64>>>,
 }
 
 impl std::fmt::Debug for Scanner {
@@ -206,7 +212,8 @@ impl Scanner {
             snapshots: Mutex::default(),
             reported: BTreeMap::new(),
             reports_births: false,
-            reports_ignored_anchors: false,
+            sightings: None,
+            ignored_watches: Mutex::default(),
         })
     }
 
@@ -239,14 +246,32 @@ impl Scanner {
         }
     }
 
-    /// Makes full scans report the ignored directories in which patterns are anchored. The engine needs their inodes to
-    /// recognize them when they are moved out.
+    /// Passes ignored entries, the directories on which patterns depend, and the entries of each portion of changes to `send`,
+    /// before that portion. They are for [`SyncEngine::handle_sightings`](p2p_sync_core::engine::SyncEngine::handle_sightings).
     #[must_use]
-    pub fn with_ignored_anchors(self) -> Self {
+    pub fn with_sightings(self, send: impl Fn(Vec<Sighting>) + Send + Sync + 'static) -> Self {
         Self {
-            reports_ignored_anchors: true,
+            sightings: Some(Box::new(send)),
             ..self
         }
+    }
+
+    /// Has no effect; [sightings](Self::with_sightings) include the directories in which patterns are anchored.
+    #[must_use]
+    pub const fn with_ignored_anchors(self) -> Self {
+        self
+    }
+
+    /// Returns whether the index has an entry at a path.
+    #[must_use]
+    pub fn is_recorded(&self, path: &RelPath) -> bool {
+        self.index.installed(path).is_some()
+    }
+
+    fn ignored_watches(&self) -> MutexGuard<'_, BTreeMap<RelPath, BTreeSet<u64>>> {
+        self.ignored_watches
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Sets how much disk space snapshots of databases must leave free.
@@ -309,9 +334,7 @@ impl Scanner {
     ) -> Result<FullScan<'a>, ScanError> {
         let mut walk = Walk::new(self, FoundBy::Scan, stop, emit)?;
         self.watch.scan_begins();
-        if self.reports_ignored_anchors {
-            walk.ignored_anchors();
-        }
+        self.ignored_watches().clear();
         walk.enter(None);
         Ok(FullScan(walk))
     }
@@ -356,7 +379,8 @@ impl Scanner {
         let mut passed_by = Vec::new();
         let mut unknown = BTreeMap::new();
         for path in paths {
-            let start = if path.is_own() {
+            let is_in_ignored = path.parent().is_some_and(|dir| self.rules.is_ignored(&dir, true));
+            let start = if path.is_own() || is_in_ignored {
                 path.clone()
             } else {
                 self.first_unknown(path, &mut unknown)

@@ -161,6 +161,7 @@ impl Cli {
                 mode: None,
                 modes: None,
                 default_ignores: None,
+                withhold: None,
                 ignore: None,
                 min_free: None,
                 delete_guard: None,

@@ -17,6 +17,8 @@ const MAX_NAME: usize = 32;
 pub struct Folders {
     /// The direction in which [`Settings::folder`] is synced.
     pub(crate) mode: FolderMode,
+    /// Whether entries of [`Settings::folder`] are published as soon as no rule ignores them.
+    pub(crate) publishes_kept_back: bool,
     /// Whether [`Settings::folder`] is synced. The default path is not if other folders are declared instead.
     pub(crate) has_primary: bool,
     pub(crate) declared: BTreeMap<String, Settings>,

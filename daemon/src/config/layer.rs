@@ -20,6 +20,7 @@ pub(super) const KEYS: [(&str, &[&str]); 11] = [
             "modes",
             "default_ignores",
             "ignore",
+            "withhold",
             "min_free",
             "merge_texts",
             "merge_with",
@@ -136,6 +137,8 @@ pub struct Folder {
     pub default_ignores: Option<bool>,
     /// Further paths that are ignored.
     pub ignore: Option<Vec<String>>,
+    /// Whether entries that were ignored stay unpublished until they are released.
+    pub(crate) withhold: Option<bool>,
     /// What is left free on the file system.
     pub min_free: Option<String>,
     /// Whether many unobserved deletions are held.
@@ -322,6 +325,7 @@ impl Layer {
         fill(&mut self.folder.mode, lower.folder.mode);
         self.folders.extend(lower.folders);
         fill(&mut self.folder.modes, lower.folder.modes);
+        fill(&mut self.folder.withhold, lower.folder.withhold);
         fill(&mut self.folder.default_ignores, lower.folder.default_ignores);
         fill(&mut self.folder.ignore, lower.folder.ignore);
         fill(&mut self.folder.min_free, lower.folder.min_free);
@@ -416,6 +420,7 @@ impl Layer {
                     _ => return Err(format!("expected full or exec, found {text:?}")),
                 });
             }
+            ("folder", "withhold") => self.folder.withhold = Some(boolean()?),
             ("folder", "default_ignores") => self.folder.default_ignores = Some(boolean()?),
             ("folder", "ignore") => self.folder.ignore = Some(list()),
             ("folder", "merge_texts") => self.folder.merge_texts = Some(boolean()?),

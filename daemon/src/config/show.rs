@@ -117,6 +117,7 @@ impl Settings {
             set("folder.modes", text(self.modes.as_str())),
             set("folder.default_ignores", self.default_ignores.into()),
             set("folder.ignore", list(&self.ignore)),
+            set("folder.withhold", (!self.folders.publishes_kept_back).into()),
             entry(
                 "folder.min_free",
                 text(&self.min_free.to_string()),

@@ -3,9 +3,9 @@
 use std::ffi::OsStr;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use p2p_sync_core::ignore::IgnoreRules as _;
+use p2p_sync_core::ignore::IgnoreRules;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::ignore_rules::{self, GROUP_FILE, IGNORE_FILE, Pattern, Place, Rules};
 use p2p_sync_platform::ext::OsStrExt as _;
@@ -16,13 +16,14 @@ use tonic::{Request, Response, Status};
 use super::convert;
 use super::service::Rpcs;
 use super::status::{cannot_run, from_error, invalid, refused};
-use crate::sync::api::{ControlCommand, ControlError, GROUP_RULES_UNKNOWN};
+use crate::sync::api::{
+    ControlCommand, ControlError, GROUP_RULES_UNKNOWN, LoopRequest, ReplyTo, RulesCommand,
+};
 
 /// Paths that one call may ask about.
 const MAX_PATHS: usize = 1000;
-/// The longest wait for new patterns. A scanner that takes longer is hashing, and reads them before it examines another directory.
-const APPLY_WAIT: Duration = Duration::from_secs(5);
-const APPLY_POLL: Duration = Duration::from_millis(5);
+/// The maximum number of withheld paths in a response. At 4 KiB each they stay below the message limit.
+const MAX_LISTED: usize = 1000;
 
 #[tonic::async_trait]
 impl IgnoreService for Rpcs {
@@ -38,13 +39,7 @@ impl IgnoreService for Rpcs {
         &self,
         request: Request<v1::TestIgnoredRequest>,
     ) -> Result<Response<v1::TestIgnoredResponse>, Status> {
-        let paths = request.into_inner().paths;
-        if paths.len() > MAX_PATHS {
-            let text = format!("Too many paths (at most {MAX_PATHS})");
-            return Err(invalid(reason::INVALID_ARGUMENT, text));
-        }
-        let paths = paths.into_iter().map(convert::rel_path);
-        let paths: Vec<Option<RelPath>> = paths.collect::<Result<_, _>>()?;
+        let paths = rel_paths(request.into_inner().paths)?;
         let paths: Vec<RelPath> = paths.into_iter().flatten().collect();
         let rules = self.rules().await?;
         let folder = self.backend.status.borrow().folder.clone();
@@ -76,43 +71,107 @@ impl IgnoreService for Rpcs {
             }
         }
         let added = add.clone();
+        let allowed = add.iter().filter_map(|pattern| pattern.strip_prefix('!'));
+        let waived = allowed
+            .chain(remove.iter().map(String::as_str))
+            .filter(|_| of_group);
+        let waived: Vec<Rules> = waived.filter_map(|pattern| Rules::of(pattern).ok()).collect();
         let change = move || ignore_rules::change(&folder, of_group, &add, &remove);
         let changed = tokio::task::spawn_blocking(change).await;
         let changed = changed.map_err(|error| cannot_run(&error.to_string()))?;
         let changed = changed.map_err(|source| from_error(&ControlError::Write { path, source }))?;
+        let rules = self
+            .apply_rules(if changed { waived } else { Vec::new() })
+            .await?;
         if changed {
             let path = None;
             self.ask(|reply| ControlCommand::Rescan { path, reply }).await?;
-            self.wait_for_patterns(&added).await?;
+        }
+        let applies = |text: &&String| {
+            rules
+                .patterns()
+                .iter()
+                .any(|known| known.text.trim_end() == text.trim_end())
+        };
+        if let Some(pattern) = added.iter().find(|pattern| !applies(pattern)) {
+            let why = rules
+                .problems()
+                .last()
+                .map_or("it was removed again", String::as_str);
+            return Err(refused(
+                reason::INVALID_ARGUMENT,
+                format!("The pattern {pattern} does not apply: {why}"),
+            ));
         }
         Ok(Response::new(v1::ChangeIgnorePatternsResponse { changed }))
+    }
+
+    async fn list_withheld(
+        &self,
+        _request: Request<v1::ListWithheldRequest>,
+    ) -> Result<Response<v1::ListWithheldResponse>, Status> {
+        let (paths, total) = listed(&self.ask_rules(RulesCommand::Withheld).await?);
+        Ok(Response::new(v1::ListWithheldResponse { paths, total }))
+    }
+
+    async fn release_withheld(
+        &self,
+        request: Request<v1::ReleaseWithheldRequest>,
+    ) -> Result<Response<v1::ReleaseWithheldResponse>, Status> {
+        // An empty path is the whole folder.
+        let paths = rel_paths(request.into_inner().paths)?.into_iter().collect();
+        let (paths, total) = listed(
+            &self
+                .ask_rules(|reply| RulesCommand::Release(paths, reply))
+                .await?,
+        );
+        Ok(Response::new(v1::ReleaseWithheldResponse { paths, total }))
     }
 }
 
 impl Rpcs {
-    /// Waits until the engine has these patterns. A scan that began with the old rules could otherwise publish a file that the
-    /// caller creates next.
-    async fn wait_for_patterns(&self, added: &[String]) -> Result<(), Status> {
-        let deadline = Instant::now() + APPLY_WAIT;
-        while Instant::now() < deadline {
-            let rules = self.rules().await?;
-            let applies = |text: &String| {
-                rules
-                    .patterns()
-                    .iter()
-                    .any(|known| known.text.trim_end() == text.trim_end())
-            };
-            if added.iter().all(applies) {
-                return Ok(());
-            }
-            tokio::time::sleep(APPLY_POLL).await;
-        }
-        Ok(())
+    /// Reads the patterns, and returns once the engine applies them. `waived` are those whose end is consent.
+    pub(super) async fn apply_rules(&self, waived: Vec<Rules>) -> Result<Arc<Rules>, Status> {
+        let (source, moved) = self.ask_rules(RulesCommand::Source).await?;
+        let read_at = Instant::now();
+        let read = tokio::task::spawn_blocking(move || source.read()?.following(&moved)).await;
+        let read = read.map_err(|error| cannot_run(&error.to_string()))?;
+        let rules =
+            read.map_err(|error| from_error(&ControlError::Read(p2p_sync_folder::error_chain(&error))))?;
+        let rules = Arc::new(rules);
+        let waived = waived
+            .into_iter()
+            .map(|pattern| Arc::new(pattern) as Arc<dyn IgnoreRules>);
+        let apply = |reply| RulesCommand::Apply {
+            rules: rules.clone(),
+            read_at,
+            waived: waived.collect(),
+            reply,
+        };
+        self.ask_rules(apply).await?;
+        Ok(rules)
+    }
+
+    async fn ask_rules<T>(&self, command: impl FnOnce(ReplyTo<T>) -> RulesCommand) -> Result<T, Status> {
+        self.ask_loop(|reply| LoopRequest::Rules(command(reply))).await
     }
 
     async fn rules(&self) -> Result<Arc<Rules>, Status> {
         self.ask(|reply| ControlCommand::IgnoreRules { reply }).await
     }
+}
+
+fn rel_paths(paths: Vec<Vec<u8>>) -> Result<Vec<Option<RelPath>>, Status> {
+    if paths.len() > MAX_PATHS {
+        let text = format!("Too many paths (at most {MAX_PATHS})");
+        return Err(invalid(reason::INVALID_ARGUMENT, text));
+    }
+    paths.into_iter().map(convert::rel_path).collect()
+}
+
+fn listed(paths: &[RelPath]) -> (Vec<Vec<u8>>, u64) {
+    let first = paths.iter().take(MAX_LISTED).map(|path| path.as_bytes().to_vec());
+    (first.collect(), paths.len() as u64)
 }
 
 fn verdict(rules: &Rules, folder: &Path, path: &RelPath) -> v1::IgnoreVerdict {

@@ -93,10 +93,13 @@ impl Follower {
 /// Returns how far everything is as a message.
 fn progress(snapshot: &StatusSnapshot) -> v1::Progress {
     let progress = &snapshot.progress;
-    let local_only = snapshot
-        .warnings
-        .iter()
-        .find(|warning| warning.code == crate::sync::progress::LOCAL_ONLY_WARNING);
+    let local_only = snapshot.warnings.iter().find(|warning| {
+        [
+            crate::sync::progress::LOCAL_ONLY_WARNING,
+            crate::sync::api::FILES_WITHHELD,
+        ]
+        .contains(&warning.code)
+    });
     v1::Progress {
         state: convert::folder_state(snapshot).into(),
         folder: Some(amount(&progress.folder)),

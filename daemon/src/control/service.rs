@@ -78,6 +78,10 @@ impl ControlService for Rpcs {
     ) -> Result<Response<v1::RescanResponse>, Status> {
         let path = convert::rel_path(request.into_inner().path)?;
         self.ask(|reply| ControlCommand::Rescan { path, reply }).await?;
+        // A folder that has failed applies no rules, and reads them when it starts again.
+        if self.requests.is_some() && self.backend.status.borrow().failure.is_none() {
+            self.apply_rules(Vec::new()).await?;
+        }
         Ok(Response::new(v1::RescanResponse {}))
     }
 

@@ -146,7 +146,6 @@ impl Running {
         .with_in_use(opened.in_use.clone())
         .with_checksums(checksums)
         .with_birth_times()
-        .with_ignored_anchors()
         .with_reserve(opened.reserve.clone())
         .with_volume(opened.installer.volume());
         let root = Root::open(&options.folder).map_err(ScanError::Io)?;

@@ -38,7 +38,9 @@ pub fn options(settings: &Settings, rebind: bool) -> Result<Options, libp2p::mul
             settings.default_ignores,
             settings.ignore.clone(),
             &settings.folder,
-        ),
+        )
+        .with_backup(settings.state_dir.join("ignore"))
+        .with_withholding(!settings.folders.publishes_kept_back),
         retention: Retention {
             keep: settings.keep_versions,
             max_size: match settings.max_versions {

@@ -157,6 +157,10 @@ impl DirWatch for FileWatcher {
         Self::watch(self, dir, ino)
     }
 
+    fn watch_ignored(&self, dir: &Path, ino: u64) {
+        Self::watch_ignored(self, dir, ino);
+    }
+
     fn scan_begins(&self) {
         Self::scan_begins(self);
     }

@@ -24,9 +24,10 @@ pub use self::command::{
 pub use self::error::ControlError;
 pub(crate) use self::error::{error_text, own_reply};
 pub(crate) use self::request::{
-    DeviceCommand, FetchState, LeaveReply, LoopRequest, PurgeCommand, ScrubCommand, ScrubReply, UndoCommand,
+    DeviceCommand, FetchState, LeaveReply, LoopRequest, PurgeCommand, RulesCommand, ScrubCommand, ScrubReply,
+    UndoCommand,
 };
-pub(crate) use self::status::{GROUP_RULES_UNKNOWN, other_members};
+pub(crate) use self::status::{FILES_WITHHELD, GROUP_RULES_UNKNOWN, WITHHELD_REASON, other_members};
 pub use self::status::{StatusSnapshot, Warning};
 pub(crate) use self::warnings::{mass_change_warnings, missing_voters};
 

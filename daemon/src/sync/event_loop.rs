@@ -34,6 +34,7 @@ mod transfers;
 mod undo;
 mod unfinished;
 mod why;
+mod withheld;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -210,7 +211,7 @@ impl EventLoop {
         token: InstallToken,
     ) -> Result<(), LoopError> {
         self.engine.track_group_rules();
-        self.scan(ScanEvent::Rules(rules))?;
+        self.new_rules(rules, std::time::Instant::now())?;
         self.input(first)?;
         self.migrate_exclusions()?;
         self.tokens.push_back((self.submitted, token));
@@ -460,7 +461,10 @@ impl EventLoop {
     fn scan(&mut self, event: ScanEvent) -> Result<(), LoopError> {
         match event {
             ScanEvent::Changes(changes) => self.changed(changes),
-            ScanEvent::Rules(rules) => self.new_rules(rules),
+            ScanEvent::Sighted(found) => {
+                self.with_engine(|engine, now, view| engine.handle_sightings(&found, now, view))
+            }
+            ScanEvent::Rules(rules, read_at) => self.new_rules(rules, read_at),
             ScanEvent::RulesFailed(reason) => {
                 self.rules_failed = reason;
                 Ok(())

@@ -85,8 +85,21 @@ impl State {
             EventKind::Modify(ModifyKind::Metadata(_)) => Kind::Touched,
             EventKind::Modify(_) | EventKind::Any | EventKind::Other => Kind::Written,
         };
-        let news = !paths.is_empty();
+        let is_new = matches!(kind, Kind::NewFile | Kind::NewDir);
+        let mut news = false;
         for path in paths {
+            if self.is_in_ignored_dir(&path) {
+                // The entry is only sighted, so nothing waits for its writer.
+                if is_new || kind == Kind::Closed {
+                    self.coalescer.hint(path, Kind::NewDir, now);
+                    news = true;
+                }
+                continue;
+            }
+            news = true;
+            if is_new {
+                self.note_new_entry(now);
+            }
             if kind == Kind::Written {
                 self.evidence.written(&path);
             } else if event.kind == EventKind::Modify(ModifyKind::Name(RenameMode::From)) {

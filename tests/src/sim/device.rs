@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use p2p_sync_core::engine::{
-    BatchNo, EngineConfig, FolderMode, FoundBy, Input, InstallJob, InstallOutcome, InstallResult,
-    LocalChange, OwnLogName, OwnLogNotes, OwnLogSize, Status, StoredEvent, SyncEngine,
+    BatchNo, EngineConfig, FolderMode, FoundBy, InstallJob, InstallOutcome, InstallResult, LocalChange,
+    OwnLogName, OwnLogNotes, OwnLogSize, Status, StoredEvent, SyncEngine,
 };
 use p2p_sync_core::ids::{ContentHash, DeviceId, GroupId};
 use p2p_sync_core::rel_path::RelPath;
@@ -75,7 +75,7 @@ pub struct Device {
     /// What goes wrong between two steps of an install.
     pub ambushes: Vec<Ambush>,
     /// What the scanner found and the engine has not been told yet, oldest first.
-    pub reports: VecDeque<Input>,
+    pub reports: VecDeque<super::services::Report>,
     /// The newest batch the engine has asked for in this run.
     pub last_batch: BatchNo,
     /// The newest batch that is durable in this run.

@@ -6,10 +6,11 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use p2p_sync_core::engine::{
-    FoundBy, InstallAction, InstallJob, InstallOutcome, InstallResult, LocalChange, LookNo, OwnLogName,
-    OwnLogSize, ScanNo,
+    FoundBy, Input, InstallAction, InstallJob, InstallOutcome, InstallResult, LocalChange, LookNo,
+    OwnLogName, OwnLogSize, ScanNo,
 };
 use p2p_sync_core::ids::ContentHash;
+use p2p_sync_core::ignore::Sighting;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Fingerprint, Installed};
 use p2p_sync_folder::error_chain;
@@ -84,8 +85,27 @@ pub struct ScanDone {
     pub report: Result<ScanReport, ScanError>,
 }
 
-/// Changes that were found and not taken yet.
-type Found = Arc<Mutex<Vec<Vec<LocalChange>>>>;
+/// A message from the scanner to the engine.
+#[derive(Debug)]
+pub enum Report {
+    /// An input.
+    Input(Box<Input>),
+    /// Entries that were sighted.
+    Sightings(Vec<Sighting>),
+}
+
+impl From<Input> for Report {
+    fn from(input: Input) -> Self {
+        Self::Input(Box::new(input))
+    }
+}
+
+/// Reports that were not taken yet.
+type Found = Arc<Mutex<Vec<Report>>>;
+
+fn push(found: &Found, report: Report) {
+    found.lock().unwrap_or_else(PoisonError::into_inner).push(report);
+}
 
 /// What the store says to stand in the folder.
 #[derive(Debug, Default)]
@@ -186,17 +206,18 @@ impl Services {
         }
         let (index, watch) = (believes.clone(), Arc::new(Watch::default()));
         let scanner = Scanner::on(folder()?, index, Modes::Full, watch, rules.clone());
+        let found = Found::default();
+        let sighted = found.clone();
         let mut scanner = scanner
             .map_err(|error| refused(&error))?
             .with_birth_times()
-            .with_ignored_anchors()
+            .with_sightings(move |sightings| push(&sighted, Report::Sightings(sightings)))
             .with_volume(installer.volume());
         if mount.is_dead() {
             return Err(NotStarted::Died);
         }
         mount.die_after(u64::MAX);
         let clock = folder()?;
-        let found = Found::default();
         let its = found.clone();
         Ok((
             Self {
@@ -229,9 +250,9 @@ impl Services {
         self.mount.at()
     }
 
-    /// Returns the changes that were found since the last time.
+    /// Returns the reports since the last time.
     #[must_use]
-    pub fn take_found(&self) -> Vec<Vec<LocalChange>> {
+    pub fn take_found(&self) -> Vec<Report> {
         std::mem::take(&mut self.found.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
@@ -318,7 +339,7 @@ fn scan(scanner: &mut Scanner, found: &Found, task: ScanTask) -> ScanDone {
                 change.found_by = FoundBy::Watcher;
             }
         }
-        found.lock().unwrap_or_else(PoisonError::into_inner).push(changes);
+        push(found, Input::LocalChanges(changes).into());
     };
     let report = match &task {
         ScanTask::Full(_) => scanner

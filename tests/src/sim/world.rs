@@ -17,6 +17,7 @@ mod scrubbing;
 mod selection;
 mod services;
 mod spelling;
+mod withholding;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -180,10 +181,11 @@ pub struct World {
     links: Links,
     merges: merging::Merges,
     /// The ignore patterns that actions have given to each device.
-    patterns: BTreeMap<usize, Vec<String>>,
+    patterns: BTreeMap<usize, ignoring::Patterns>,
+    private_saves: BTreeMap<p2p_sync_core::ids::ContentHash, withholding::PrivateSave>,
     /// The names of the files that must stay on their device.
     secrets: Vec<Vec<u8>>,
-    /// The files that each device ignored when all patterns were dropped.
+    /// The files that each device ignored or withheld when all patterns were dropped.
     pub ignored_at_end: BTreeSet<(usize, RelPath, Vec<u8>)>,
     next_command: u64,
     tickets: BTreeMap<usize, String>,
@@ -229,6 +231,7 @@ impl World {
             links: Links::new(&mut rng),
             merges: merging::Merges::default(),
             patterns: BTreeMap::new(),
+            private_saves: BTreeMap::new(),
             secrets: Vec::new(),
             ignored_at_end: BTreeSet::new(),
             next_command: 0,

@@ -6,7 +6,8 @@ use std::path::Path;
 
 use p2p_sync_platform::ext::OpenOptionsExt as _;
 
-use super::{GROUP_FILE, GroupVersions, IGNORE_FILE, read_bounded, saved_text};
+use super::{FILE_MAX, GROUP_FILE, GroupVersions, IGNORE_FILE, read_bounded};
+use crate::saved_text;
 
 /// The name under which a file is written before it takes the other's place: in the daemon's own directory, so that nobody sees
 /// half of it.
@@ -18,14 +19,24 @@ const NEW: &str = ".p2p-sync/ignore.new";
 /// Those of the file system.
 pub fn change(folder: &Path, of_group: bool, add: &[String], remove: &[String]) -> io::Result<bool> {
     let path = folder.join(if of_group { GROUP_FILE } else { IGNORE_FILE });
-    let old = if of_group && !path.try_exists()? {
-        rules_of_deleted_file(folder)?
-    } else {
-        saved_text::to_utf8(read_bounded(&path)?)
+    let versions = GroupVersions::of(folder);
+    // The rules of a deleted group file still apply, and an edit must drop none of them by accident.
+    let replaced = match of_group && !path.try_exists()? {
+        true => versions.read()?.into_values().collect(),
+        false => vec![read_bounded(&path)?],
     };
+    let mut old = Vec::new();
+    for text in &replaced {
+        end_line(&mut old);
+        old.extend(saved_text::to_utf8(text.clone()));
+    }
     let new = changed(&old, add, remove);
     if new == old {
         return Ok(false);
+    }
+    if new.len() as u64 > FILE_MAX {
+        let text = format!("the file would be larger than {FILE_MAX} bytes");
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, text));
     }
     let temporary = folder.join(NEW);
     let mut options = OpenOptions::new();
@@ -35,19 +46,17 @@ pub fn change(folder: &Path, of_group: bool, add: &[String], remove: &[String]) 
     file.sync_all()?;
     std::fs::rename(temporary, &path)?;
     File::open(path.parent().unwrap_or(folder))?.sync_all()?;
+    if of_group {
+        // This edit is deliberate, so the replaced rules end here without waiting for its publication.
+        replaced.iter().try_for_each(|text| versions.remove(text))?;
+    }
     Ok(true)
 }
 
-/// Returns the group's rules that apply without their file, so that an edit drops none of them by accident.
-fn rules_of_deleted_file(folder: &Path) -> io::Result<Vec<u8>> {
-    let mut text = Vec::new();
-    for version in GroupVersions::of(folder).read()?.into_values() {
-        if !text.is_empty() && !text.ends_with(b"\n") {
-            text.push(b'\n');
-        }
-        text.extend(saved_text::to_utf8(version));
+fn end_line(text: &mut Vec<u8>) {
+    if !text.is_empty() && !text.ends_with(b"\n") {
+        text.push(b'\n');
     }
-    Ok(text)
 }
 
 fn changed(old: &[u8], add: &[String], remove: &[String]) -> Vec<u8> {
@@ -65,9 +74,7 @@ fn changed(old: &[u8], add: &[String], remove: &[String]) -> Vec<u8> {
         {
             continue;
         }
-        if !new.is_empty() && !new.ends_with(b"\n") {
-            new.push(b'\n');
-        }
+        end_line(&mut new);
         new.extend_from_slice(pattern.as_bytes());
         new.push(b'\n');
     }

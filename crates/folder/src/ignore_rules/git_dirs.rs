@@ -69,6 +69,11 @@ pub(super) fn applies_in_git(pattern: &str, place: Place) -> bool {
 }
 
 impl Rules {
+    /// Returns whether a path is exempt because its git directory is listed. Patterns were never meant for such a path.
+    pub(super) fn is_listed_git_history(&self, path: &Path) -> bool {
+        self.git_dirs.iter().any(|dir| path.starts_with(dir)) && self.is_synced_git_history(path)
+    }
+
     /// Rules that ignore `HEAD`, such as `*` with `!*/`, ignore the repository; its history must not be published.
     pub(super) fn is_synced_git_history(&self, path: &Path) -> bool {
         let dir = path

@@ -69,16 +69,24 @@ impl GroupVersions {
         word_file::write(&self.dir.join(ContentHash::of(text).to_hex()), text)
     }
 
+    pub(super) fn remove(&self, text: &[u8]) -> io::Result<()> {
+        remove_file(self.dir.join(ContentHash::of(text).to_hex()))
+    }
+
     /// Removes all versions but these.
     ///
     /// # Errors
     /// Those of the file system.
     pub fn retain(&self, current: &[ContentHash]) -> io::Result<()> {
         let is_old = |file: &PathBuf| !current.iter().any(|content| file.ends_with(content.to_hex()));
-        self.files()?
-            .into_iter()
-            .filter(is_old)
-            .try_for_each(fs::remove_file)
+        self.files()?.into_iter().filter(is_old).try_for_each(remove_file)
+    }
+}
+
+fn remove_file(path: PathBuf) -> io::Result<()> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        result => result,
     }
 }
 

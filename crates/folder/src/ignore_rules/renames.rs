@@ -90,6 +90,15 @@ pub(super) fn anchor_of(pattern: &str) -> Option<RelPath> {
         .find_map(|len| dir_of(&format!("/{}/", components[..len].join("/"))))
 }
 
+/// Returns patterns for the directories whose rename can take entries out of a pattern's reach.
+pub(super) fn dir_patterns(pattern: &str) -> Vec<String> {
+    let components = Anchored::parse(pattern).map_or_else(Vec::new, |anchored| anchored.components);
+    let dirs = (1..components.len()).map(|len| components[..len].join("/"));
+    dirs.filter(|dir| dir != "**")
+        .map(|dir| format!("/{dir}"))
+        .collect()
+}
+
 impl Rules {
     /// Returns the written rules with these moved patterns, each directly after its origin so that it has the same precedence.
     /// A pattern is left out if its origin is gone, or if the user has written it down.
@@ -100,10 +109,7 @@ impl Rules {
         let mut used = BTreeSet::new();
         let mut rebuild = |version: &Self| {
             let is_written = |text: &str| version.written.iter().any(|pattern| pattern.text == text);
-            let mut rules = Building {
-                git_dirs: version.git_dirs.clone(),
-                ..Building::default()
-            };
+            let mut rules = Building::new(version.git_dirs.clone());
             for pattern in &version.written {
                 rules.add(&pattern.text, pattern.place);
                 for (index, moved) in moved.iter().enumerate() {
@@ -118,23 +124,10 @@ impl Rules {
         let others = self.others.iter().map(&mut rebuild).collect::<Result<_, _>>()?;
         let mut rules = rebuild(self)?.united_with(others);
         rules.moved = used.into_iter().map(|index| moved[index].clone()).collect();
+        rules.withholds = self.withholds;
         rules.problems.extend_from_slice(&self.problems);
         rules.group_versions.clone_from(&self.group_versions);
         Ok(rules)
-    }
-
-    /// Returns whether a pattern has a wildcard in the directories above the entries that it matches.
-    pub(crate) fn has_wildcard_anchors(&self) -> bool {
-        let written = self
-            .patterns
-            .iter()
-            .filter(|pattern| pattern.place != Place::BuiltIn);
-        written
-            .filter_map(|pattern| Anchored::parse(&pattern.text))
-            .any(|anchored| {
-                let dirs = &anchored.components[..anchored.components.len() - 1];
-                dirs != ["**"] && dirs.iter().any(|name| name.contains(SPECIAL))
-            })
     }
 
     pub(super) fn patterns_after_rename(&self, from: &RelPath, to: &RelPath) -> Vec<MovedPattern> {

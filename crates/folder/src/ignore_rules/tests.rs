@@ -1,5 +1,6 @@
 use std::fs;
 
+use super::compile::PATTERNS_MAX;
 use super::*;
 
 fn rel(bytes: impl Into<Vec<u8>>) -> RelPath {

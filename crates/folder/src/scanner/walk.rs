@@ -7,6 +7,7 @@ mod moved;
 mod portion;
 mod renumbered;
 mod search;
+mod sightings;
 mod unwatched;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,7 +18,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use p2p_sync_core::engine::{FoundBy, LocalChange};
-use p2p_sync_core::ignore::IgnoreRules as _;
+use p2p_sync_core::ignore::{IgnoreRules as _, Sighting};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::time::BootInstant;
 use p2p_sync_core::tree::{Fingerprint, Installed, Node};
@@ -69,6 +70,9 @@ pub(super) struct Walk<'a> {
     reads_unchanged: bool,
     /// Files that only their inode numbers distinguish; filled on first use.
     lookalikes: Option<Lookalikes>,
+    sightings: Vec<Sighting>,
+    /// The number of entries that were sighted inside ignored directories.
+    sighted_inside: usize,
     sources: moved::Sources,
     arrivals: search::Arrivals,
     unwatched: Option<Unwatched>,
@@ -101,6 +105,8 @@ impl<'a> Walk<'a> {
             other_names: None,
             reads_unchanged: !scanner.root.volume().notes_changes,
             lookalikes: None,
+            sightings: Vec::new(),
+            sighted_inside: 0,
             sources: moved::Sources::default(),
             arrivals: search::Arrivals::default(),
             unwatched: (found_by == FoundBy::Scan)
@@ -221,7 +227,7 @@ impl<'a> Walk<'a> {
         match self.scanner.root.lstat(path) {
             // The usual case after an install; ignored or not, there is nothing to report.
             Ok(Some(stat)) if !self.reads_unchanged && is_as_known(&stat) => self.report.files += 1,
-            Ok(Some(stat)) if self.is_below_ignored(path, stat.is_dir()) => {}
+            Ok(Some(stat)) if self.is_below_ignored(path, stat.is_dir()) => self.sight_named(path, &stat),
             Ok(Some(stat)) => {
                 if installed.is_none() && !stat.is_dir() {
                     self.push_deletions_below(path, true);
@@ -251,25 +257,6 @@ impl<'a> Walk<'a> {
         let absent = matches!(self.scanner.root.lstat(path), Ok(None));
         if absent && !self.stopped() && !self.is_below_ignored(path, false) {
             self.hold_deletion(path.clone(), true);
-        }
-    }
-
-    /// Reports the ignored directories in which patterns are anchored.
-    pub(super) fn ignored_anchors(&mut self) {
-        let scanner = self.scanner;
-        for path in scanner.rules.anchors() {
-            if self.is_below_ignored(path, true)
-                && let Ok(Some(stat)) = scanner.root.lstat(path)
-                && stat.is_dir()
-            {
-                let change = LocalChange {
-                    path: path.clone(),
-                    seen_at: self.seen_at,
-                    after: Some(observe(Node::Dir, stat.fingerprint(), None, scanner.habits())),
-                    found_by: self.found_by,
-                };
-                self.push(Found::Ready(change), 0);
-            }
         }
     }
 
@@ -309,8 +296,11 @@ impl<'a> Walk<'a> {
     }
 
     fn watch(&self, dir: Option<&RelPath>, ino: u64) -> bool {
-        let path = dir.map_or(Path::new(""), |d| Path::new(OsStr::from_bytes(d.as_bytes())));
-        self.scanner.watch.watch(path, ino)
+        self.scanner.watch.watch(dir_path(dir), ino)
+    }
+
+    fn is_full_scan(&self) -> bool {
+        self.found_by == FoundBy::Scan
     }
 
     fn dir_failed(&mut self, dir: Option<&RelPath>, e: &io::Error) -> Result<(), ScanError> {
@@ -363,7 +353,9 @@ impl<'a> Walk<'a> {
             }
             // The name comes from the directory listing, so its spelling is exact.
             match lstat_at(&fd, path.file_name()) {
-                Ok(Some(stat)) if self.scanner.rules.matches(&path, stat.is_dir()) => self.pass_by(path),
+                Ok(Some(stat)) if self.scanner.rules.matches(&path, stat.is_dir()) => {
+                    self.pass_by(path, &stat);
+                }
                 Ok(Some(stat)) => {
                     if matches!(believed, Some(None)) && !stat.is_dir() {
                         self.push_deletions_below(&path, true);
@@ -400,8 +392,9 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    /// Notes what an ignored entry tells of others.
-    fn pass_by(&mut self, path: RelPath) {
+    /// Notes an ignored entry.
+    fn pass_by(&mut self, path: RelPath, stat: &Stat) {
+        self.sight_ignored(&path, stat);
         if is_lock_file(&path) && self.report.lock_files.len() < LOCK_FILES_MAX {
             self.report.lock_files.push(path);
         }
@@ -431,6 +424,9 @@ impl<'a> Walk<'a> {
             FileType::Directory => {
                 if !self.scanner.root.same_device(stat) {
                     return self.name_problem(path, "Another file system is mounted here; it is not synced");
+                }
+                if self.scanner.rules.is_anchor(&path) {
+                    self.sight(&path);
                 }
                 let date = self.date_of(stat, installed.as_ref());
                 if changed || date.is_some() {
@@ -556,11 +552,15 @@ impl<'a> Walk<'a> {
         if self.dates.len() > HELD_MAX {
             self.release_dates()?;
         }
-        let due = self.found.len() >= PORTION
+        let due = self.found.len().max(self.sightings.len()) >= PORTION
             || self.found_bytes >= PORTION_BYTES
             || !self.found.is_empty() && self.scanner.root.instant() - self.found_at >= PORTION_TIME;
         if due { self.flush() } else { Ok(()) }
     }
+}
+
+fn dir_path(dir: Option<&RelPath>) -> &Path {
+    Path::new(OsStr::from_bytes(dir.map_or(&[], RelPath::as_bytes)))
 }
 
 fn is_file(stat: &Stat) -> bool {

@@ -8,7 +8,7 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::v1;
 
 use super::device::named;
-use crate::sync::api::{Obstacle, StatusSnapshot, WhyAnswer};
+use crate::sync::api::{Obstacle, StatusSnapshot, WITHHELD_REASON, WhyAnswer};
 
 /// Stuck paths in one status; at 4 KiB each they stay below tonic's message limit of 4 MiB.
 const MAX_STUCK: usize = 100;
@@ -120,7 +120,7 @@ pub(in crate::control) fn why(answer: WhyAnswer, names: &StatusSnapshot) -> v1::
             Cause::Parked {
                 reason: Some(reason), ..
             },
-        ) if reason == LOCAL_ONLY || reason == RECEIVE_ONLY_LOCAL => {
+        ) if [LOCAL_ONLY, RECEIVE_ONLY_LOCAL, WITHHELD_REASON].contains(&reason.as_str()) => {
             response.reason = reason;
             response.present = true;
             v1::PathCause::LocalOnly

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::escape;
 
-use super::admin::{HEALTH, LOCKS, MEMBERS};
+use super::admin::{HEALTH, LOCKS, MEMBERS, SETTINGS};
 use super::frame::QUESTIONS;
 use super::sessions::Visitor;
 use super::ui::{self, Mood};
@@ -19,6 +19,7 @@ pub(super) fn remedy(code: &str) -> Option<(&'static str, &'static str)> {
         "SEND_ONLY_DIFFERS" => ("/override", "Review"),
         "RECOVERY_UNREAD" => ("/recovery", "Back up"),
         "LONE_OWNER" | "ALL_PEERS_OFFLINE" | "DEVICE_ABSENT" | "RELAY_DOWN" => (MEMBERS, "Members"),
+        "FILES_WITHHELD" => (SETTINGS, "Review"),
         "LOCK_BROKEN" => (LOCKS, "Locks"),
         "LEAVE_UNFINISHED" => ("/leave-group", "Finish"),
         _ => return None,

@@ -1,4 +1,4 @@
-//! Lists, adds and removes ignore rules.
+//! Lists, adds and removes ignore rules, and releases withheld entries.
 
 use maud::{Markup, html};
 use p2p_sync_proto::v1::ignore_service_server::IgnoreService as _;
@@ -17,6 +17,10 @@ pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, St
         .await?;
     let is_built_in = |pattern: &v1::IgnorePattern| pattern.source() == IgnoreSource::BuiltIn;
     let (built_in, own): (Vec<_>, Vec<_>) = listed.into_inner().patterns.into_iter().partition(is_built_in);
+    let withheld = site
+        .rpcs
+        .list_withheld(Request::new(v1::ListWithheldRequest {}))
+        .await?;
     let fields = html! {
         label for="pattern" { "New rule" }
         div.acts {
@@ -38,12 +42,47 @@ pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, St
             }
         }
         (visitor.form("/ignore", &fields))
+        (withheld_table(visitor, withheld.get_ref()))
         @if !built_in.is_empty() {
             details {
                 summary { (counted(built_in.len() as u64, "built-in rule", "built-in rules")) }
                 p { @for pattern in &built_in { code { (pattern.text) } " " } }
             }
         }
+    })
+}
+
+fn withheld_table(visitor: &Visitor, withheld: &v1::ListWithheldResponse) -> Markup {
+    let more = withheld.total.saturating_sub(withheld.paths.len() as u64);
+    html! {
+        @if withheld.total > 0 {
+            h3 { "Withheld" }
+            p.faint { "A rule applied to these entries earlier, so they stay on this device. Publish them, or add a rule to keep them private." }
+            table {
+                thead { tr { th { "Entry" } th { span.unseen { "Action" } } } }
+                tbody {
+                    @for path in &withheld.paths {
+                        @let button = html! { button.quiet aria-label={ "Publish " (escape(path)) } { "Publish" } };
+                        tr { td { code { (escape(path)) } } td.right { (visitor.form(&link("/ignore/release", "path", path), &button)) } }
+                    }
+                }
+            }
+            @if more > 0 { p.faint { "and " (more) " more" } }
+        }
+    }
+}
+
+pub(super) async fn release(site: &Site, query: &Query) -> Result<String, Status> {
+    let path = query.get("path").filter(|path| !path.is_empty());
+    let paths = path.map(<[u8]>::to_vec).into_iter().collect();
+    let released = site
+        .rpcs
+        .release_withheld(Request::new(v1::ReleaseWithheldRequest { paths }))
+        .await?;
+    let name = escape(path.unwrap_or_default());
+    Ok(match released.get_ref().total {
+        0 => format!("{name} is no longer withheld."),
+        _ => format!("Publishing {name}"),
     })
 }
 

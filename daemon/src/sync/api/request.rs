@@ -1,12 +1,17 @@
 //! Requests to the event loop that are not part of the public API.
 
+use std::sync::Arc;
+use std::time::Instant;
+
 use p2p_sync_core::engine::purging::{PurgePreview, PurgeReport};
 use p2p_sync_core::engine::scrub::{ScrubError, ScrubReport};
 use p2p_sync_core::engine::{
     FolderMode, LeaveError, LeaveReport, LockReply, LockStatus, OverrideReport, Remaining, RestoreReport,
 };
 use p2p_sync_core::ids::{DeviceId, EventId};
+use p2p_sync_core::ignore::{IgnoreRules, MovedPattern};
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::ignore_rules::{RuleSource, Rules};
 use tokio::sync::oneshot;
 
 use super::ReplyTo;
@@ -20,6 +25,7 @@ pub(crate) enum LoopRequest {
     Device(DeviceCommand),
     Scrub(ScrubCommand),
     Files(FilesCommand),
+    Rules(RulesCommand),
     /// Pause until this time, in milliseconds since 1970.
     PauseUntil(u64, ReplyTo<()>),
     /// Report the end of a timed pause.
@@ -100,4 +106,22 @@ pub(crate) enum PurgeCommand {
         approve: bool,
         reply: ReplyTo<()>,
     },
+}
+
+/// A request about the ignore rules.
+#[derive(Debug)]
+pub(crate) enum RulesCommand {
+    /// Report where the rules are read from, and the patterns that have followed renames.
+    Source(ReplyTo<(RuleSource, Vec<MovedPattern>)>),
+    /// Apply rules that the caller has read, unless newer ones apply.
+    Apply {
+        rules: Arc<Rules>,
+        read_at: Instant,
+        /// The patterns that the user has just removed from the group's rules.
+        waived: Vec<Arc<dyn IgnoreRules>>,
+        reply: ReplyTo<()>,
+    },
+    Withheld(ReplyTo<Vec<RelPath>>),
+    /// Release the withheld entries within these paths, or all.
+    Release(Option<Vec<RelPath>>, ReplyTo<Vec<RelPath>>),
 }

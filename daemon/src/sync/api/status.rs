@@ -104,6 +104,12 @@ pub struct Warning {
 /// The code of the warning that this device lacks the rules of a deleted group ignore file.
 pub(crate) const GROUP_RULES_UNKNOWN: &str = "GROUP_RULES_UNKNOWN";
 
+/// The code of the warning that lists withheld entries.
+pub(crate) const FILES_WITHHELD: &str = "FILES_WITHHELD";
+/// The reason that `why` gives for a withheld entry.
+pub(crate) const WITHHELD_REASON: &str =
+    "withheld because an ignore rule applied earlier; to publish it: syncctl ignore release PATH";
+
 /// Returns the members except this device.
 pub(crate) fn other_members(status: &Status) -> impl Iterator<Item = &PeerStatus> {
     let peers = status.peers.iter();

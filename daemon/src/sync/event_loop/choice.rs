@@ -119,17 +119,11 @@ impl EventLoop {
         self.do_for_task(Command::Rescan { path: None }, Some(Waiting::Done(reply)))
     }
 
-    /// Converts the ignore patterns that an earlier release wrote for `syncctl choose without`.
+    /// Adds exclusions for the ignore patterns that an earlier release wrote for `syncctl choose without`. The patterns stay: a
+    /// hand-written one looks the same, and keeps files private.
     pub(super) fn migrate_exclusions(&mut self) -> Result<(), LoopError> {
         let named = self.rules.iter().flat_map(|rules| rules.whole_dirs()).collect();
-        let mut dirs = Vec::new();
-        self.with_engine(|engine, now, view| dirs = engine.migrate_exclusions(named, now, view))?;
-        if dirs.is_empty() {
-            return Ok(());
-        }
-        let (reply, stored) = oneshot::channel();
-        self.services.history.finish_migration(dirs, stored);
-        self.rescan_when_stored(reply)
+        self.with_engine(|engine, now, view| drop(engine.migrate_exclusions(named, now, view)))
     }
 
     fn unheld_dirs(&self) -> BTreeSet<RelPath> {

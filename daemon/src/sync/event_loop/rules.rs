@@ -1,15 +1,17 @@
 //! Keeps the scanner's ignore rules in step with the engine: the group's current versions, and patterns that followed a rename.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use p2p_sync_core::engine::Input;
 use p2p_sync_core::ignore::MovedPattern;
 use p2p_sync_folder::clock;
 use p2p_sync_folder::ignore_rules::{GROUP_FILE, Pattern, Place, Rules};
 use tokio::sync::watch;
+use tracing::info;
 
 use super::{EventLoop, LoopError};
-use crate::sync::api::{GROUP_RULES_UNKNOWN, Warning};
+use crate::sync::api::{GROUP_RULES_UNKNOWN, RulesCommand, Warning};
 use crate::sync::history::group_rules::CurrentRules;
 use crate::sync::tasks::scan::ScanCommand;
 
@@ -21,6 +23,10 @@ const MAX_WARNINGS: usize = 20;
 pub(super) struct RuleFeed {
     moved: Vec<MovedPattern>,
     versions: Option<watch::Sender<CurrentRules>>,
+    /// When the current rules were read. Readings of different threads can arrive out of order.
+    read_at: Option<Instant>,
+    /// The newest record of kept-back entries, for the task that writes its copy.
+    pub(super) record: Option<watch::Sender<Vec<u8>>>,
     /// Why a version of the group's ignore file is not stored.
     pub(super) missing: Option<String>,
 }
@@ -50,7 +56,41 @@ impl RuleFeed {
 }
 
 impl EventLoop {
-    pub(super) fn new_rules(&mut self, rules: Arc<Rules>) -> Result<(), LoopError> {
+    /// Handles a request about the ignore rules. A caller that has gone needs no reply.
+    pub(super) fn rules_command(&mut self, command: RulesCommand) -> Result<(), LoopError> {
+        match command {
+            RulesCommand::Source(reply) => {
+                let source = self.services.changing.now.ignore.clone();
+                let _ = reply.send(Ok((source, self.rule_feed.moved.clone())));
+            }
+            RulesCommand::Apply {
+                rules,
+                read_at,
+                waived,
+                reply,
+            } => {
+                self.new_rules(rules, read_at)?;
+                for pattern in waived {
+                    self.with_engine(|engine, now, view| engine.waive_pattern(pattern, now, view))?;
+                }
+                let _ = reply.send(Ok(()));
+            }
+            RulesCommand::Withheld(reply) => drop(reply.send(Ok(self.engine.withheld().cloned().collect()))),
+            RulesCommand::Release(paths, reply) => drop(reply.send(Ok(self.release_withheld(paths)?))),
+        }
+        Ok(())
+    }
+
+    pub(super) fn new_rules(&mut self, rules: Arc<Rules>, read_at: Instant) -> Result<(), LoopError> {
+        if Some(read_at) < self.rule_feed.read_at {
+            return Ok(());
+        }
+        self.rule_feed.read_at = Some(read_at);
+        match &self.rules {
+            Some(old) if old.is_same_as(&rules) => return Ok(()),
+            Some(_) => info!("The ignore patterns have changed"),
+            None => self.restore_kept_back(),
+        }
         self.rule_problems = rules.problems().to_vec();
         self.rules = Some(rules.clone());
         self.input(Input::IgnoreRules(rules))
@@ -62,7 +102,7 @@ impl EventLoop {
             return Some(Warning {
                 code: GROUP_RULES_UNKNOWN,
                 message: format!(
-                    "{GROUP_FILE} was deleted before this device got it, so its rules apply only on other devices. To bring it \
+                    "{GROUP_FILE} was deleted before this device got it, so its rules apply only on other devices, and new files are withheld here. To bring it \
                      back, run on one of them: syncctl restore {GROUP_FILE}. To end the rules, create it as an empty file"
                 ),
             });
@@ -73,7 +113,7 @@ impl EventLoop {
             code: "GROUP_RULES_DELETED",
             message: format!(
                 "{GROUP_FILE} was deleted, and its rules still apply. To bring it back: syncctl restore {GROUP_FILE}. To end the \
-                 rules and sync the ignored files, create it as an empty file"
+                 rules, create it as an empty file"
             ),
         })
     }
@@ -84,6 +124,7 @@ impl EventLoop {
 
     /// Passes on what the last input changed, before any scan that the engine requests.
     pub(super) fn feed_rules(&mut self) {
+        self.copy_kept_back();
         if self.rule_feed.moved != self.engine.moved_patterns() {
             self.rule_feed.moved = self.engine.moved_patterns().to_vec();
             self.reload_rules();

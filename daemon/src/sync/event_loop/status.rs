@@ -91,6 +91,7 @@ impl EventLoop {
             .rule_warnings()
             .chain(self.rule_feed.warnings(self.engine.waits_for_group_rules()))
             .chain(self.deleted_rules_warning())
+            .chain(self.withheld_warning())
             .chain(self.mode_warning(&engine))
             .chain(self.local_only_warning())
             .chain(self.repositories.warnings())
@@ -208,7 +209,12 @@ impl EventLoop {
             content_in: self.services.stats.content_in(),
             unpublished: self.engine.local_backlog() as u64,
             is_looking: self.is_looking() || self.engine.has_unpublished_files(),
-            has_local_only: self.engine.local_only().next().is_some(),
+            has_local_only: self
+                .engine
+                .local_only()
+                .chain(self.engine.withheld())
+                .next()
+                .is_some(),
             held: status.join_held,
             files: self.files_under_way(),
             devices: devices.collect(),

@@ -89,6 +89,7 @@ impl EventLoop {
             LoopRequest::Undo(command) => self.undo(command)?,
             LoopRequest::Device(command) => self.device_command(command)?,
             LoopRequest::Scrub(command) => self.scrub_command(command)?,
+            LoopRequest::Rules(command) => self.rules_command(command)?,
             LoopRequest::Files(command) => self.services.history.browse(command),
             LoopRequest::ReadChunk(chunk, reply) => {
                 let status = Arc::clone(&self.services.status.borrow());

@@ -11,7 +11,7 @@ use p2p_sync_platform::ext::OsStrExt as _;
 
 use super::EventLoop;
 use super::commands::answer;
-use crate::sync::api::{Obstacle, ReplyTo, WhyAnswer};
+use crate::sync::api::{Obstacle, ReplyTo, WITHHELD_REASON, WhyAnswer};
 
 /// Names listed of a directory whose content blocks its removal.
 const MAX_BLOCKERS: usize = 20;
@@ -27,6 +27,12 @@ impl EventLoop {
             Ok(report) => report,
             Err(error) => return drop(to.send(Err(error))),
         };
+        if self.engine.is_withheld(&report.path) {
+            report.cause = Cause::Parked {
+                reason: Some(WITHHELD_REASON.to_owned()),
+                retry_in: None,
+            };
+        }
         let offline = self.offline_without(&report);
         report.behind.extend(offline);
         let unreadable = self.unreadable(&report.path);

@@ -15,7 +15,6 @@ use p2p_sync_folder::ignore_rules::{self, IGNORE_FILE};
 use p2p_sync_folder::installer::{KnownFile, Survey};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
-use tracing::warn;
 
 pub(crate) use super::parts::Selection;
 use super::{Ask, History, parts};
@@ -260,30 +259,5 @@ impl History {
             source,
         })?;
         self.ask(Ask::Selection(SelectionAsk::ReloadRules))
-    }
-
-    /// Removes the patterns by which an earlier release excluded directories, once the engine has `stored` the exclusions.
-    ///
-    /// A hand-written pattern looks the same. So the pattern of a directory that exists here stays: it may cover private files.
-    pub(crate) fn finish_migration(
-        self: &Arc<Self>,
-        mut dirs: Vec<RelPath>,
-        stored: oneshot::Receiver<Result<(), ControlError>>,
-    ) {
-        let this = Arc::clone(self);
-        tokio::spawn(async move {
-            let Ok(Ok(())) = stored.await else { return };
-            let remove = move |this: &Self| {
-                let root = p2p_sync_folder::vfs::Root::open(this.installer.folder());
-                dirs.retain(|dir| {
-                    root.as_ref()
-                        .is_ok_and(|root| matches!(root.lstat(dir), Ok(None)))
-                });
-                this.remove_patterns(&dirs)
-            };
-            if let Err(error) = this.blocking(remove).await {
-                warn!(error = %p2p_sync_folder::error_chain(&error), "Cannot remove the ignore patterns of excluded directories");
-            }
-        });
     }
 }

@@ -18,8 +18,6 @@ const RETRY_MIN: Duration = Duration::from_millis(200);
 const RETRY_MAX: Duration = Duration::from_secs(10);
 /// The number of stored versions above which superseded ones are removed although a current one is missing.
 const MAX_STORED: usize = 64;
-/// How long superseded versions still apply. The mass-change guard may be about to ask about the change that replaced them.
-const GRACE: Duration = Duration::from_secs(5);
 
 /// The versions that the engine wants stored.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,21 +32,19 @@ impl History {
     pub(crate) fn store_group_rules(self: &Arc<Self>, mut current: watch::Receiver<CurrentRules>) {
         let history = Arc::downgrade(self);
         tokio::spawn(async move {
-            let (mut wait, mut prunes) = (RETRY_MIN, false);
+            let mut wait = RETRY_MIN;
             while let Some(this) = history.upgrade() {
-                prunes &= !current.has_changed().unwrap_or(true);
                 let CurrentRules { versions, keeps_old } = current.borrow_and_update().clone();
-                let failure = this.store_versions(versions, prunes).await.err();
+                let failure = this.store_versions(versions, !keeps_old).await.err();
                 let reason = failure.as_ref().map(|error| p2p_sync_folder::error_chain(error));
                 // The loop is gone only at shutdown.
                 let _ = this.ask(Ask::Selection(SelectionAsk::GroupRulesMissing(reason)));
                 drop(this);
                 tokio::select! {
                     changed = current.changed() => match changed {
-                        Ok(()) => (wait, prunes) = (RETRY_MIN, false),
+                        Ok(()) => wait = RETRY_MIN,
                         Err(_) => return,
                     },
-                    () = tokio::time::sleep(GRACE), if !prunes && !keeps_old => prunes = true,
                     () = tokio::time::sleep(wait), if failure.is_some() => wait = next_wait(wait, RETRY_MAX),
                 }
             }

@@ -24,7 +24,7 @@ use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
 
 use p2p_sync_core::engine::{FoundBy, LocalChange, LookNo, ScanNo};
-use p2p_sync_core::ignore::MovedPattern;
+use p2p_sync_core::ignore::{MovedPattern, Sighting};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::ignore_rules::{GROUP_FILE, RuleSource, Rules};
 use p2p_sync_folder::scanner::{Below, ScanError, ScanReport, Scanner};
@@ -85,8 +85,10 @@ pub(crate) enum ScanCommand {
 pub(crate) enum ScanEvent {
     /// These paths differ from the index.
     Changes(Vec<LocalChange>),
-    /// From now on these are the ignore rules.
-    Rules(Arc<Rules>),
+    /// These entries were seen; their changes follow.
+    Sighted(Vec<Sighting>),
+    /// The ignore rules, and the time before they were read.
+    Rules(Arc<Rules>, Instant),
     /// The file of ignore patterns cannot be read, so the rules that hold stay; `None`: it can be read again.
     RulesFailed(Option<String>),
     /// A full scan is over that began after this one was asked for.
@@ -127,6 +129,8 @@ pub(crate) fn spawn(
     events: mpsc::Sender<ScanEvent>,
 ) -> std::io::Result<ScanTask> {
     let stop = Arc::new(AtomicBool::new(false));
+    let sighted = events.clone();
+    let scanner = scanner.with_sightings(move |found| drop(sighted.blocking_send(ScanEvent::Sighted(found))));
     let mut worker = ScanWorker::new(source, rules, events, stop.clone());
     worker.first = first;
     worker.watcher = Some(watcher);
@@ -162,6 +166,8 @@ impl Job for Scanning {
 struct ScanWorker {
     source: RuleSource,
     rules: Arc<Rules>,
+    /// The [`RuleSource::stamp`] before `rules` were read.
+    rules_stamp: u64,
     rules_failed: Option<String>,
     moved: Vec<MovedPattern>,
     events: mpsc::Sender<ScanEvent>,
@@ -219,6 +225,7 @@ impl ScanWorker {
         Self {
             source,
             rules,
+            rules_stamp: 0,
             rules_failed: None,
             moved: Vec::new(),
             events,
@@ -244,6 +251,9 @@ impl ScanWorker {
 
     fn step(&mut self, scanner: &mut Scanner, command: Option<ScanCommand>, inbox: &Receiver<ScanCommand>) {
         if let Some(command) = command {
+            if self.source.stamp() != self.rules_stamp {
+                self.refresh_rules();
+            }
             let asked = self.gather(std::iter::once(command).chain(inbox.try_iter().take(MAX_COMMANDS)));
             if asked.is_awaited {
                 // No event tells of a renamed parent directory.
@@ -373,7 +383,7 @@ impl ScanWorker {
             return;
         }
         let paths: Vec<RelPath> = paths.into_iter().collect();
-        let mut outlet = Outlet::of(self);
+        let mut outlet = Outlet::of(self, scanner);
         let result = scanner.read_again(&paths, &self.stop, &mut |changes| outlet.send(changes));
         if let Some(report) = self.report(result.map(|report| outlet.finish(report))) {
             self.problems.replace(&paths, report.problems);
@@ -420,7 +430,7 @@ impl ScanWorker {
         below: Below,
         hints: &BTreeSet<RelPath>,
     ) -> Option<Vec<(RelPath, String)>> {
-        let mut outlet = Outlet::of(self);
+        let mut outlet = Outlet::of(self, scanner);
         let result = scanner.scan_paths(paths, below, &self.stop, &mut |changes| {
             outlet.send(witnessed(changes, hints));
         });

@@ -44,6 +44,9 @@ pub(in crate::sim) const ACTIONS: &[(&str, u64, Perform)] = &[
     ("ignore", 4, World::ignore_some),
     ("unignore", 2, World::unignore_some),
     ("save-secret", 4, World::save_secret),
+    ("save-private", 6, World::save_private),
+    ("lose-rules", 3, World::lose_group_rules),
+    ("release", 2, World::release_some),
 ];
 
 /// The action that creates [`FILES`]; every schedule begins with it.
@@ -57,9 +60,7 @@ impl World {
     pub(super) fn perform_action(&mut self, device: usize, action: &str, seed: u64) -> Result<(), String> {
         let known = ACTIONS.iter().find(|(name, ..)| *name == action);
         let (.., perform) = known.ok_or_else(|| format!("Unknown action {action}"))?;
-        perform(self, device, &mut Rng::new(seed))?;
-        self.drop_unwatched_secrets(device);
-        Ok(())
+        self.watch_private_saves(device, |world| perform(world, device, &mut Rng::new(seed)))
     }
 
     /// Lets a user change files, and the watcher report it.

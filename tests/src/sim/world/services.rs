@@ -8,7 +8,7 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::scanner::{ScanError, ScanReport};
 
 use super::{Work, World};
-use crate::sim::services::{InstallTask, ScanDone, ScanTask};
+use crate::sim::services::{InstallTask, Report, ScanDone, ScanTask};
 
 /// The same for the scanner as for the installer.
 const PASSES: u64 = 16;
@@ -81,8 +81,8 @@ impl World {
             let delay = here.dice.between(1, 300);
             self.later(device, delay, Work::ScanStep);
         }
-        for changes in found {
-            self.report(device, Input::LocalChanges(changes));
+        for report in found {
+            self.report(device, report);
         }
         for ScanDone { task, report } in done {
             self.scanned(device, task, report);
@@ -108,15 +108,26 @@ impl World {
     }
 
     /// Sends what the scanner found, which reaches the engine in order but later than it was seen.
-    pub(super) fn report(&mut self, device: usize, input: Input) {
+    pub(super) fn report(&mut self, device: usize, report: impl Into<Report>) {
         let delay = self.devices[device].dice.below(1 + self.plan.report_delay_max_ms);
-        self.devices[device].reports.push_back(input);
+        self.devices[device].reports.push_back(report.into());
         self.later(device, delay, Work::Report);
     }
 
     pub(super) fn next_report(&mut self, device: usize) -> Result<(), String> {
         match self.devices[device].reports.pop_front() {
-            Some(input) => {
+            Some(Report::Sightings(sightings)) => {
+                self.trace
+                    .line(format_args!("{:>8} {device} < {sightings:?}", self.time_ms));
+                let here = &mut self.devices[device];
+                let now = here.now(self.time_ms);
+                if let Some(engine) = &mut here.engine {
+                    engine.handle_sightings(&sightings, now, here.store.durable());
+                }
+                self.drain(device)
+            }
+            Some(Report::Input(input)) => {
+                let input = *input;
                 let finished = matches!(input, Input::ScanFinished(_));
                 let Input::LocalChanges(changes) = &input else {
                     self.tell(device, input)?;

@@ -9,7 +9,7 @@ use crate::engine::folder::selection::evict::{EvictionReport, ExcludeRequest};
 use crate::engine::folder::selection::{Selection, SelectionError};
 use crate::engine::io::{CommandId, StateView};
 use crate::ids::ContentHash;
-use crate::ignore::MovedPattern;
+use crate::ignore::{IgnoreRules, MovedPattern, Sighting};
 use crate::rel_path::RelPath;
 use crate::time::Now;
 
@@ -124,6 +124,52 @@ impl SyncEngine {
         });
     }
 
+    /// Handles entries that the scanner has seen. They must precede the reports about them.
+    pub fn handle_sightings(&mut self, sightings: &[Sighting], now: Now, view: &dyn StateView) {
+        self.with(now, view, |parts, cx| {
+            for found in sightings {
+                parts.folder.ignoring.sighted(found, cx);
+            }
+        });
+    }
+
+    /// Returns the entries that no rule ignores, and that stay unpublished because one has kept them back. The contents of a
+    /// withheld directory are left out.
+    pub fn withheld(&self) -> impl Iterator<Item = &RelPath> {
+        self.parts.folder.ignoring.withholding.outermost()
+    }
+
+    /// Returns whether an entry is [withheld](Self::withheld), also inside a withheld directory.
+    #[must_use]
+    pub fn is_withheld(&self, path: &RelPath) -> bool {
+        self.parts.folder.ignoring.withholding.contains(path)
+    }
+
+    /// Publishes the withheld entries at and below these paths; returns their number.
+    pub fn release_withheld(&mut self, paths: &BTreeSet<RelPath>, now: Now, view: &dyn StateView) -> usize {
+        let mut count = 0;
+        self.with(now, view, |parts, cx| {
+            count = parts.folder.ignoring.release(paths, cx);
+        });
+        count
+    }
+
+    /// Reports that this device's user has removed a pattern from the group's rules, so that its entries are not withheld. Call
+    /// it after the new rules.
+    pub fn waive_pattern(&mut self, pattern: Arc<dyn IgnoreRules>, now: Now, view: &dyn StateView) {
+        self.with(now, view, |parts, cx| parts.folder.ignoring.waive(pattern, cx));
+    }
+
+    /// Returns the record of kept-back entries if it has changed, for a copy that outlasts the store.
+    pub const fn poll_kept_back(&mut self) -> Option<Vec<u8>> {
+        self.parts.folder.ignoring.withholding.written.take()
+    }
+
+    /// Adds such a copy to the record. Call it before the first ignore rules.
+    pub fn restore_kept_back(&mut self, copy: &[u8]) {
+        self.parts.folder.ignoring.withholding.restore(copy);
+    }
+
     /// Declares that the caller compiles [`group_rule_versions`](Self::group_rule_versions) into the ignore rules, so that the
     /// engine waits for them where necessary. Call it before [`Input::Start`](crate::engine::Input::Start).
     pub const fn track_group_rules(&mut self) {
@@ -137,11 +183,14 @@ impl SyncEngine {
         folder.phase == Phase::Scanning { joining: true } && folder.ignoring.lacks_group_rules()
     }
 
-    /// Returns whether superseded versions of the group's ignore file must keep applying: it was deleted, or a mass change that
-    /// awaits an answer may have overwritten it.
+    /// Returns whether superseded versions of the group's ignore file must keep applying: it was deleted, the first scan has yet
+    /// to sight what they ignore, or a mass change that awaits an answer may have overwritten it.
     #[must_use]
     pub fn keeps_old_group_rules(&self) -> bool {
-        self.is_group_file_deleted() || !self.parts.folder.mass_changes(&self.parts.merge).is_empty()
+        let folder = &self.parts.folder;
+        self.is_group_file_deleted()
+            || folder.phase != Phase::Running
+            || !folder.mass_changes(&self.parts.merge).is_empty()
     }
 
     /// Returns whether the group's ignore file existed and has been deleted.

@@ -13,9 +13,10 @@
 //! beginning.
 
 mod anchors;
-mod departures;
 mod group_rules;
 mod inferred;
+mod record;
+mod withholding;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,6 +24,7 @@ use std::time::Duration;
 
 use self::anchors::Anchors;
 use self::group_rules::GroupRules;
+use self::withholding::{KEPT_BACK, Withholding};
 use super::{Folder, Phase};
 use crate::engine::context::{Context, Store};
 use crate::engine::io::Observed;
@@ -75,6 +77,7 @@ pub(in crate::engine) struct Ignoring {
     walk: Option<Walk>,
     pub(in crate::engine) group: GroupRules,
     pub(in crate::engine) anchors: Anchors,
+    pub(in crate::engine) withholding: Withholding,
     /// Paths that are no longer ignored and have not been scanned since.
     unseen: BTreeSet<RelPath>,
     /// Whether the scan that covers them has not ended yet.
@@ -86,7 +89,12 @@ impl Ignoring {
         let applied = settings
             .get(IGNORED_BY)
             .and_then(|id| id.as_slice().try_into().ok());
+        let mut withholding = Withholding::default();
+        settings
+            .get(KEPT_BACK)
+            .inspect(|bytes| withholding.record.merge(bytes));
         Self {
+            withholding,
             rules: Arc::new(IgnoreNothing),
             applied: applied.unwrap_or_default(),
             walk: None,
@@ -123,7 +131,14 @@ impl Ignoring {
         } else {
             self.applied
         };
-        self.rules = self.anchors.extend(rules, cx);
+        let old = std::mem::replace(&mut self.rules, self.anchors.extend(rules, cx));
+        let ended = &mut self.withholding.ended;
+        if old.id() != self.rules.id() && ended.iter().all(|known| known.id() != old.id()) {
+            ended.push(old);
+        }
+        for dir in self.rules.anchors() {
+            self.withholding.note_anchor(dir, cx);
+        }
         if self.rules.id() != before {
             self.restart_walk(cx);
         }
@@ -143,10 +158,16 @@ impl Ignoring {
 }
 
 impl Folder {
-    /// Returns when the next portion is due.
+    /// Returns when the next portion is due, or the record of kept-back entries needs attention.
     pub(in crate::engine) fn ignoring_deadline(&self) -> Option<(BootInstant, &'static str)> {
-        let walk = self.ignoring.walk.as_ref()?;
-        self.may_walk().then_some((walk.at, "apply the ignore rules"))
+        let Ignoring {
+            walk, withholding, ..
+        } = &self.ignoring;
+        let walk = walk.as_ref().filter(|_| self.may_walk()).map(|walk| walk.at);
+        let stale = (self.may_walk() && !withholding.stale.is_empty()).then(BootInstant::default);
+        let save = withholding.is_changed.then_some(withholding.save_at);
+        let at = [walk, stale, save].into_iter().flatten().min()?;
+        Some((at, "apply the ignore rules"))
     }
 
     /// Returns whether the needs of the last run are loaded; they distinguish paths that were ignored from others.
@@ -159,6 +180,7 @@ impl Folder {
         let was_pinned = self.ignoring.pins_group_file();
         self.ignoring.set_rules(rules, cx);
         self.ignoring.follow_early_renames(cx);
+        self.ignoring.review_record(cx);
         if was_pinned {
             self.work.wake();
         }
@@ -166,8 +188,18 @@ impl Folder {
 
     /// Applies new rules to the next portion of paths.
     pub(in crate::engine) fn ignoring_timeout(&mut self, merge: &Merge, cx: &mut Context<'_>) {
+        if self.ignoring.withholding.save_at <= cx.now.boot {
+            self.ignoring.withholding.save(cx);
+        }
         if !self.may_walk() {
             return;
+        }
+        for path in std::mem::take(&mut self.ignoring.withholding.stale) {
+            if cx.store().is_live(&path) || cx.store().installed(&path).is_some() {
+                self.update_need(&path, merge, cx);
+                // After a crash, only the record shows that the path lacks a need.
+                self.ignoring.withholding.save(cx);
+            }
         }
         let Some(mut walk) = self.ignoring.walk.take_if(|walk| walk.at <= cx.now.boot) else {
             return;
@@ -194,6 +226,9 @@ impl Folder {
     pub(in crate::engine) fn ignoring_left_group(&mut self, cx: &mut Context<'_>) {
         self.ignoring.unseen.clear();
         self.ignoring.anchors.save(cx);
+        let kept = &mut self.ignoring.withholding;
+        kept.is_changed |= !kept.record.paths.is_empty() || !kept.record.inodes.is_empty();
+        kept.save(cx);
         self.selection.left_group(cx);
         match &mut self.ignoring.walk {
             Some(walk) => *walk = Walk::new(),
@@ -246,11 +281,12 @@ impl Folder {
 
     /// Handles the end of a scan; returns `false` if the scan does not count, since another one follows with newer rules.
     /// Otherwise, a path that the scan did not report has no entry.
-    pub(in crate::engine) fn ignoring_scanned(&mut self) -> bool {
+    pub(in crate::engine) fn ignoring_scanned(&mut self, cx: &mut Context<'_>) -> bool {
         if self.ignoring.is_walking() || self.defer_scan() {
             return false;
         }
         self.local.prune_local_only();
+        self.ignoring.end_sightings(cx);
         if std::mem::take(&mut self.ignoring.waiting) {
             self.work.wake();
         }
@@ -264,7 +300,7 @@ impl Folder {
         self.ignoring.unseen.contains(path) || not_reached || (self.selection.excludes(path) && filled())
     }
 
-    /// Returns whether this device ignores a path, given its wanted and its installed entry.
+    /// Returns whether this device ignores or withholds a path, given its wanted and its installed entry.
     ///
     /// A conflict copy in the daemon's own directory is ignored if its origin is. Elsewhere no new copy is made of an ignored
     /// path, but an existing copy is judged by its own name.
@@ -279,10 +315,12 @@ impl Folder {
         let by_origin = origin
             .filter(|_| path.is_own() || have.is_none())
             .is_some_and(|origin| rules.is_ignored(origin, dir));
-        by_origin || !path.is_own() && rules.is_ignored(path, dir)
+        by_origin
+            || !path.is_own() && rules.is_ignored(path, dir)
+            || self.ignoring.withholding.is_withheld_file(path)
     }
 
-    /// Returns whether a report has no effect because its path is ignored.
+    /// Returns whether a report has no effect because its path is ignored or kept back.
     pub(super) fn is_report_ignored(
         &self,
         path: &RelPath,
@@ -298,7 +336,10 @@ impl Folder {
         } else {
             Some(path)
         };
+        let kept = &self.ignoring.withholding;
         judged.is_some_and(|path| self.ignoring.rules.is_ignored(path, is_dir))
+            || kept.contains(path)
+            || (after.is_some() && kept.is_kept_file(path))
     }
 
     /// Retains the installed row of an ignored path for when it is no longer ignored.

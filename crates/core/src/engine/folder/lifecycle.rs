@@ -57,7 +57,7 @@ impl Folder {
             self.scan_failed();
             return None;
         }
-        if !self.ignoring_scanned() {
+        if !self.ignoring_scanned(cx) {
             return None;
         }
         self.judge_deletions(merge, cx);

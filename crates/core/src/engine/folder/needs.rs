@@ -188,6 +188,7 @@ impl Folder {
         if let Some(row) = &installed {
             self.local.vanished.note_recorded(row);
             self.local.forget_local_only(path);
+            self.ignoring.withholding.note_installed(path, row);
             self.ignoring.seen(path);
         }
         let old = cx.store().installed(path);
@@ -203,9 +204,6 @@ impl Folder {
         if content(&old) != content(&installed) {
             self.work.note_replaced(path);
             self.scrub.findings.installed(path, content(&installed));
-        }
-        if let Some(old) = &old {
-            self.ignoring.note_replaced_row(path, old, installed.as_ref(), cx);
         }
         cx.pending.set_installed(path, installed);
     }

@@ -280,8 +280,7 @@ impl Folder {
             return;
         }
         self.local.births.take_from(&mut changes);
-        self.ignoring
-            .find_renamed_anchors(&mut changes, &self.local.births, cx);
+        changes.retain(|change| !self.ignoring.withholds(change, cx));
         for change in changes {
             if self.local.check_local_only(&change) {
                 self.work.retry_given_up();

@@ -1,13 +1,11 @@
 //! Finds the old paths that must be reported together with the new ones, although a scan reports deletions last.
 //!
 //! The engine recognises a move by content. A moved file whose content changed, though its size and time did not, would be
-//! published as a new one. So would the ignored files of a directory that was renamed out of a pattern's reach.
+//! published as a new one.
 
-use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use p2p_sync_core::engine::{FoundBy, LocalChange, Observed};
-use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Fingerprint, Installed, Node};
 
@@ -20,8 +18,6 @@ pub(super) struct Sources {
     pub(super) named: Vec<RelPath>,
     /// Hashes of each file's identity and content, sorted; filled on first use. Paths would take too much memory.
     digests: Option<Vec<(u64, u64)>>,
-    /// The directories by inode; filled on first use.
-    dirs: Option<BTreeMap<u64, RelPath>>,
 }
 
 fn digest(fingerprint: &Fingerprint, node: &Node) -> (u64, u64) {
@@ -69,33 +65,6 @@ impl Walk<'_> {
         Some(LocalChange {
             path: source.filter(|path| !self.is_below_ignored(path, false))?,
             seen_at,
-            after: None,
-            found_by: self.found_by,
-        })
-    }
-
-    /// Returns the deletion of a directory's old path, if an ignore pattern matched it by a wildcard. The engine knows the
-    /// inodes only of directories that patterns name literally.
-    pub(super) fn source_under_pattern(&mut self, change: &LocalChange) -> Option<LocalChange> {
-        let after = change.after.as_ref().filter(|after| after.entry.node.is_dir())?;
-        let (ino, scanner) = (after.fingerprint.ino, self.scanner);
-        if self.sources.dirs.is_none() {
-            let mut dirs = BTreeMap::new();
-            if scanner.rules.has_wildcard_anchors() {
-                self.sources.named.extend(scanner.watch.moved_away());
-                self.visit_sources(&mut |path, row| {
-                    dirs.extend(row.entry.node.is_dir().then_some((row.fingerprint.ino, path)));
-                });
-            }
-            self.sources.dirs = Some(dirs);
-        }
-        let from = self.sources.dirs.as_ref()?.get(&ino)?;
-        let is_needed = *from != change.path
-            && scanner.is_gone(from)
-            && !scanner.rules.after_rename(from, &change.path).is_empty();
-        is_needed.then(|| LocalChange {
-            path: from.clone(),
-            seen_at: change.seen_at,
             after: None,
             found_by: self.found_by,
         })

@@ -17,6 +17,7 @@ use super::{Found, PORTION, Walk};
 impl Walk<'_> {
     /// Hashes the files that need it and reports all found changes, in order.
     pub(in crate::scanner) fn flush(&mut self) -> Result<(), ScanError> {
+        self.send_sightings(&[]);
         let found = std::mem::take(&mut self.found);
         self.found_bytes = 0;
         let mut portion = found.into_iter().peekable();
@@ -47,10 +48,7 @@ impl Walk<'_> {
         let mut changes = Vec::with_capacity(part.len());
         for found in part {
             match found {
-                Found::Ready(change) if change.after.is_some() => {
-                    let source = self.source_under_pattern(&change);
-                    changes.extend(std::iter::once(change).chain(source));
-                }
+                Found::Ready(change) if change.after.is_some() => changes.push(change),
                 Found::Ready(change) => changes.extend(self.verify_deletion(change, listed_since)),
                 Found::Hash(path, installed) => {
                     let hashed = hashed.next().unwrap_or(Hashed::Unstable);
@@ -80,6 +78,7 @@ impl Walk<'_> {
         // The folder may have been unmounted since a path was found absent.
         self.check_root()?;
         if !changes.is_empty() && !self.stopped() {
+            self.send_sightings(&changes);
             (self.emit)(changes);
         }
         Ok(())

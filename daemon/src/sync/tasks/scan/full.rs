@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use tracing::{debug, info};
 
+use super::outlet::send_rules;
 use super::{
     FULL_SCAN_INTERVAL, FoundBy, MAX_PATHS, Outlet, RelPath, ScanCommand, ScanError, ScanEvent, ScanReport,
     ScanWorker, Scanner, witnessed,
@@ -62,7 +63,7 @@ impl ScanWorker {
         hints: &BTreeSet<RelPath>,
         inbox: &Receiver<ScanCommand>,
     ) -> Result<ScanReport, ScanError> {
-        let (stop, mut outlet) = (Arc::clone(&self.stop), Outlet::of(self));
+        let (stop, mut outlet) = (Arc::clone(&self.stop), Outlet::of(self, scanner));
         let mut emit = |changes| outlet.send(witnessed(changes, hints));
         let mut scan = scanner.scan_all(&stop, &mut emit)?;
         let mut last = Instant::now();
@@ -110,12 +111,10 @@ impl ScanWorker {
 
     /// Reads the ignore patterns again. The event loop receives new ones before any change that is found with them.
     pub(super) fn refresh_rules(&mut self) {
-        let failed = match self.source.read().and_then(|rules| rules.following(&self.moved)) {
-            Ok(rules) if rules.is_same_as(&self.rules) => None,
+        self.rules_stamp = self.source.stamp();
+        let failed = match send_rules(&self.source, &self.moved, &self.events) {
             Ok(rules) => {
-                info!("The ignore patterns have changed");
-                self.rules = Arc::new(rules);
-                let _ = self.events.blocking_send(ScanEvent::Rules(self.rules.clone()));
+                self.rules = rules;
                 None
             }
             Err(error) => Some(p2p_sync_folder::error_chain(&error)),

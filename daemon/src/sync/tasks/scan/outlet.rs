@@ -1,25 +1,37 @@
-//! Passes the changes of one scan to the engine, except for deletions that may be the first half of a save.
+//! Passes the changes of one scan to the engine, after the ignore rules that were written before or along with them, and without
+//! deletions that may be the first half of a save.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use p2p_sync_core::engine::LocalChange;
+use p2p_sync_core::ignore::MovedPattern;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::ignore_rules::{IgnoreError, RuleSource, Rules};
 use tokio::sync::mpsc;
 
-use super::{ScanEvent, ScanReport, ScanWorker, send};
+use super::{ScanEvent, ScanReport, ScanWorker, Scanner, send};
 use crate::watcher::FileWatcher;
 
-pub(super) struct Outlet {
+pub(super) struct Outlet<'s> {
+    scanner: &'s Scanner,
     events: mpsc::Sender<ScanEvent>,
     watcher: Option<Arc<FileWatcher>>,
+    source: RuleSource,
+    moved: Vec<MovedPattern>,
+    rules_stamp: u64,
     postponed: Vec<RelPath>,
 }
 
-impl Outlet {
-    pub(super) fn of(worker: &ScanWorker) -> Self {
+impl<'s> Outlet<'s> {
+    pub(super) fn of(worker: &ScanWorker, scanner: &'s Scanner) -> Self {
         Self {
+            scanner,
             events: worker.events.clone(),
             watcher: worker.watcher.clone(),
+            source: worker.source.clone(),
+            moved: worker.moved.clone(),
+            rules_stamp: worker.rules_stamp,
             postponed: Vec::new(),
         }
     }
@@ -27,6 +39,16 @@ impl Outlet {
     pub(super) fn send(&mut self, mut changes: Vec<LocalChange>) {
         if let Some(watcher) = &self.watcher {
             self.postponed.extend(watcher.take_early_deletions(&mut changes));
+            let is_new =
+                |change: &LocalChange| change.after.is_some() && !self.scanner.is_recorded(&change.path);
+            if changes.iter().any(is_new) {
+                watcher.wait_for_burst();
+            }
+        }
+        let stamp = self.source.stamp();
+        if std::mem::replace(&mut self.rules_stamp, stamp) != stamp {
+            // The worker reports a failure with its next command.
+            let _ = send_rules(&self.source, &self.moved, &self.events);
         }
         if !changes.is_empty() {
             send(&self.events, changes);
@@ -38,4 +60,16 @@ impl Outlet {
         report.retry.extend(self.postponed);
         report
     }
+}
+
+/// Reads the ignore rules, and passes them to the event loop.
+pub(super) fn send_rules(
+    source: &RuleSource,
+    moved: &[MovedPattern],
+    events: &mpsc::Sender<ScanEvent>,
+) -> Result<Arc<Rules>, IgnoreError> {
+    let read_at = Instant::now();
+    let rules = Arc::new(source.read()?.following(moved)?);
+    let _ = events.blocking_send(ScanEvent::Rules(rules.clone(), read_at));
+    Ok(rules)
 }

@@ -1,10 +1,8 @@
-//! Infers the renames of directories from the moves of their files: in events of earlier releases, which record nothing else,
-//! and in reports about a directory whose inode is no longer known.
+//! Infers the renames of directories from the moves of their files, in events of earlier releases, which record nothing else.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::engine::context::Store;
-use crate::engine::io::LocalChange;
 use crate::ids::ShortId;
 use crate::ledger::{Item, VerifiedEvent};
 use crate::rel_path::RelPath;
@@ -40,32 +38,4 @@ pub(super) fn renames(event: &VerifiedEvent, log: ShortId, store: Store<'_>) -> 
     };
     dirs.retain(|(from, to)| has_just_written(from, false) && has_just_written(to, true));
     dirs
-}
-
-/// Returns the local renames of directories whose rows are gone, because a concurrent remote change removed them first.
-pub(super) fn renames_of_removed(changes: &[LocalChange], store: Store<'_>) -> BTreeSet<(RelPath, RelPath)> {
-    let gone = changes.iter().filter(|change| change.after.is_none());
-    let (mut removed, mut by_inode) = (BTreeSet::new(), BTreeMap::new());
-    for path in gone.map(|change| &change.path) {
-        match store.installed(path) {
-            Some(row) => drop(by_inode.insert(row.fingerprint.ino, (path, row.entry))),
-            None => drop(removed.insert(path)),
-        }
-    }
-    let mut found = BTreeSet::new();
-    for change in changes.iter().filter(|_| !removed.is_empty()) {
-        let source = change.after.as_ref().and_then(|after| {
-            let (from, entry) = by_inode.get(&after.fingerprint.ino)?;
-            (!entry.node.is_dir() && entry.node == after.entry.node).then_some(*from)
-        });
-        let parents = |(from, to): &(RelPath, RelPath)| {
-            let dirs = from.parent().zip(to.parent());
-            dirs.filter(|(old, new)| {
-                from.file_name() == to.file_name() && removed.contains(old) && store.installed(new).is_none()
-            })
-        };
-        let file = source.map(|from| (from.clone(), change.path.clone()));
-        found.extend(std::iter::successors(file, parents).skip(1).last());
-    }
-    found
 }

@@ -1,0 +1,195 @@
+//! Files that a rule has kept back stay on their device until its user consents.
+
+use std::fs;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, bail, ensure};
+use p2p_sync_tests::harness::{Device, DeviceOptions, Group, PATIENCE};
+
+use super::{IGNORE_FILE, exchange, wait_for, wait_warned, with_deleted_rules};
+
+/// Waits until a device withholds exactly these entries, and checks that no secret has reached the other one.
+fn expect_withheld(group: &mut Group, device: usize, paths: &[&str]) -> Result<()> {
+    group[device].wait("the withheld entries", PATIENCE, |device| {
+        let listed = device.ctl_ok(["ignore", "withheld"])?;
+        Ok(listed
+            .lines()
+            .eq(paths.iter().copied())
+            .then_some(())
+            .ok_or(listed))
+    })?;
+    expect_private(group, device, paths)
+}
+
+fn expect_private(group: &mut Group, device: usize, paths: &[&str]) -> Result<()> {
+    let marker = format!("marker{}", group[device].tree()?.file_count());
+    exchange(group, device, 1 - device, &marker)?;
+    let log = group[1 - device].ctl_ok(["log", "--json", "-n", "1000"])?;
+    ensure!(
+        paths.iter().all(|path| !log.contains(&format!("\"{path}"))),
+        "{log}"
+    );
+    Ok(())
+}
+
+fn rename(device: &Device, from: &str, to: &str) -> Result<()> {
+    Ok(fs::rename(device.path(from), device.path(to))?)
+}
+
+#[test]
+fn a_program_that_rewrites_the_group_rules_publishes_nothing() -> Result<()> {
+    let mut group = Group::of(2)?;
+    group[0].ctl_ok(["ignore", "add", "--group", ".env"])?;
+    exchange(&mut group, 0, 1, "first")?;
+    group[1].write("app/.env", "secret")?;
+    // As `git stash` does, with no time for a scan in between.
+    group[0].write(".env", "secret")?;
+    group[0].write(".p2psyncignore", "*.log\n")?;
+    expect_withheld(&mut group, 0, &[".env"])?;
+    expect_withheld(&mut group, 1, &["app/.env"])?;
+    wait_warned(&mut group[1], "FILES_WITHHELD", "app/.env")?;
+    let why = group[1].ctl_json(["why", "app/.env", "--json"])?;
+    ensure!(why["cause"] == "local_only", "{why}");
+    let waited = group[1].ctl(["wait", "--for", "others"])?;
+    ensure!(
+        waited.code == Some(1) && waited.stderr.contains("app/.env"),
+        "{waited:?}"
+    );
+
+    ensure!(group[1].ctl(["ignore", "release", "first"])?.code == Some(1));
+    group[1].ctl_ok(["ignore", "release", "app"])?;
+    wait_for(&mut group[0], "app/.env", true)?;
+    group[0].ctl_ok(["ignore", "add", "!.env"])?;
+    wait_for(&mut group[1], ".env", true)
+}
+
+#[test]
+fn renames_publish_only_temporary_files() -> Result<()> {
+    let mut group = Group::of(2)?;
+    group[0].ctl_ok([
+        "ignore",
+        "add",
+        "/private/",
+        "/drafts/",
+        "/drafts/site/.env",
+        "*.part",
+    ])?;
+    group[0].ctl_ok(["ignore", "add", "--group", "/www/.env"])?;
+    for name in [
+        "private/diary",
+        "private/letter",
+        "drafts/site/.env",
+        "www/.env",
+        "film.part",
+    ] {
+        group[0].write(name, name)?;
+    }
+    exchange(&mut group, 0, 1, "www/page")?;
+    rename(&group[0], "private/letter", "letter")?;
+    rename(&group[0], "drafts/site", "site")?;
+    rename(&group[0], "film.part", "film")?;
+    rename(&group[0], "www", "shop")?;
+    wait_for(&mut group[1], "film", true)?;
+    wait_for(&mut group[1], "shop/page", true)?;
+    group[0].stop()?;
+    rename(&group[0], "private", "Private 2026")?;
+    group[1].ctl_ok(["ignore", "remove", "--group", "/www/.env"])?;
+    group[0].start()?;
+    expect_withheld(&mut group, 0, &["Private 2026", "letter", "shop/.env", "site"])?;
+    group[0].ctl_ok(["ignore", "release", "--all"])?;
+    wait_for(&mut group[1], "Private 2026/diary", true)?;
+    expect_private(&mut group, 0, &["site/.env"])
+}
+
+#[test]
+fn patterns_and_withheld_files_outlast_the_loss_of_either_copy() -> Result<()> {
+    let mut group = Group::of(2)?;
+    group[0].ctl_ok(["ignore", "add", "/private/", ".env"])?;
+    group[0].write("private/diary", "secret")?;
+    group[0].write(".env", "secret")?;
+    exchange(&mut group, 0, 1, "first")?;
+    rename(&group[0], ".env", "env.txt")?;
+    expect_withheld(&mut group, 0, &["env.txt"])?;
+    group[0].stop()?;
+    fs::remove_dir_all(group[0].path(".p2p-sync"))?;
+    group[0].write("private/later", "secret")?;
+    group[0].start()?;
+    expect_withheld(&mut group, 0, &["env.txt"])?;
+    ensure!(fs::read(group[0].path(IGNORE_FILE))? == b"/private/\n.env\n");
+    group[0].stop()?;
+    crate::healing::damage(&group[0], "header")?;
+    group[0].start()?;
+    expect_withheld(&mut group, 0, &["env.txt"])?;
+    expect_private(&mut group, 0, &["private"])
+}
+
+#[test]
+fn rules_apply_to_the_burst_that_they_end() -> Result<()> {
+    let mut group = Group::of(2)?;
+    exchange(&mut group, 0, 1, "first")?;
+    for attempt in 0..20 {
+        let secret = format!("secret{attempt}");
+        let names = (0..100).map(|number| format!("{attempt}-{number}.js"));
+        let mut names = [secret.clone()]
+            .into_iter()
+            .chain(names)
+            .chain([".p2psyncignore".to_owned()]);
+        // The whole burst is shorter than the pause that ends one, unless this thread was kept from running.
+        let began = Instant::now();
+        names.try_for_each(|name| fs::write(group[0].path(&name), &secret))?;
+        if began.elapsed() < Duration::from_millis(90) {
+            return expect_private(&mut group, 0, &[&secret]);
+        }
+        exchange(&mut group, 0, 1, &format!("again{attempt}"))?;
+    }
+    bail!("The machine is too busy to write a burst")
+}
+
+#[test]
+fn a_joiner_without_the_deleted_rules_waits_for_them() -> Result<()> {
+    let mut anna = with_deleted_rules()?;
+    let mut ben = Device::new("ben")?;
+    ben.write(".env", "secret")?;
+    ben.write("notes", "public")?;
+    ben.start_with(&["--join", &anna.invite()?])?;
+    wait_warned(&mut ben, "FILES_WITHHELD", ".env, notes")?;
+    anna.ctl_ok(["restore", ".p2psyncignore"])?;
+    wait_for(&mut anna, "notes", true)?;
+    ensure!(!anna.ctl_ok(["log", "--json"])?.contains("\".env"));
+    Ok(())
+}
+
+#[test]
+fn commands_fail_if_the_rules_do_not_apply() -> Result<()> {
+    let device = Device::started("anna")?;
+    let full: String = (0..1000).map(|number| format!("p{number}\n")).collect();
+    device.write(IGNORE_FILE, full)?;
+    let added = device.ctl(["ignore", "add", ".env"])?;
+    ensure!(
+        added.code != Some(0) && added.stderr.contains("does not apply"),
+        "{added:?}"
+    );
+    device.write(IGNORE_FILE, "#".repeat(70_000))?;
+    let rescanned = device.ctl(["rescan"])?;
+    ensure!(
+        rescanned.code != Some(0) && rescanned.stderr.contains("larger"),
+        "{rescanned:?}"
+    );
+    Ok(())
+}
+
+#[test]
+fn an_unattended_device_can_publish_without_consent() -> Result<()> {
+    let config = tempfile::NamedTempFile::new()?;
+    fs::write(config.path(), "[folder]\nwithhold = false\n")?;
+    let options = DeviceOptions {
+        args: vec!["--config".to_owned(), config.path().display().to_string()],
+        ..DeviceOptions::default()
+    };
+    let mut group = Group::with_options(2, &options)?;
+    group[0].ctl_ok(["ignore", "add", "--group", "out"])?;
+    group[0].write("out", "built")?;
+    exchange(&mut group, 0, 1, "first")?;
+    group[1].ctl_ok(["ignore", "remove", "--group", "out"])?;
+    wait_for(&mut group[1], "out", true)
+}
