@@ -1,5 +1,6 @@
 //! Other devices hold a mass change until a user answers, and one answer applies to the whole group.
 
+mod listing;
 mod moved;
 mod restoring;
 
@@ -59,6 +60,13 @@ fn there(peers: &TestGroup, index: usize, dir: &str) -> usize {
     let files = peers.devices[index].folder.0.iter();
     let files = files.filter(|(path, node)| !node.is_dir() && path.to_string().starts_with(dir));
     files.count()
+}
+
+/// Tells the first device whether git tracks these files.
+fn track(peers: &mut TestGroup, files: &Found, is_tracked: bool) {
+    for (path, _) in files {
+        peers.devices[0].engine.note_tracked(path, is_tracked);
+    }
 }
 
 fn asked(peers: &TestGroup, index: usize) -> Vec<MassChange> {
@@ -200,6 +208,7 @@ fn fewer_or_less_than_half_and_what_programs_do_are_not_asked_about() {
     ];
     for (what, before, change, is_asked) in cases {
         let mut peers = group(before);
+        track(&mut peers, &change, what == "another branch");
         peers.witness(0, &change);
         peers.pass(60_000);
         assert_eq!(!asked(&peers, 1).is_empty(), is_asked, "{what}");

@@ -39,6 +39,7 @@ pub mod scrub;
 use std::collections::BTreeSet;
 
 pub use api::recovery::{OwnLogNotes, Rebuilder};
+pub use folder::answers::{MassReport, RestorePreview};
 pub use folder::publish::local_only::LOCAL_ONLY;
 pub use folder::publish::overriding::{OverrideOutcome, OverrideReport};
 pub use folder::reconcile::fetching::FetchChanges;
@@ -147,7 +148,7 @@ impl SyncEngine {
             outbox: &mut self.outbox,
             random: &mut self.random,
         };
-        self.parts.folder.mass.recover(&self.parts.merge, &mut cx);
+        self.parts.folder.mass.recover(&self.parts.merge, &cx);
         act(&mut self.parts, &mut cx);
         self.parts.settle(&mut cx);
         self.parts.folder.merging.save(&mut cx);

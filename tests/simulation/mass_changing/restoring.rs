@@ -7,7 +7,7 @@ use p2p_sync_core::engine::{
 use p2p_sync_core::ledger::{EventKind, Item};
 use p2p_sync_core::tree::Node;
 
-use super::{Found, LONG_MS, answer, asked, files, gone, group, path, there};
+use super::{Found, LONG_MS, answer, asked, files, gone, group, path, there, track};
 use crate::test_group::{File, TestGroup};
 
 pub(super) fn one(name: &str, content: u64) -> Found {
@@ -198,6 +198,7 @@ fn a_confirmation_does_not_cover_the_next_mass_change() {
 fn checkouts_and_virtual_environments_raise_no_question() {
     for (dir, marker) in [("src", ".git/HEAD"), ("tool/venv/lib", "tool/venv/pyvenv.cfg")] {
         let mut peers = group(&[files(dir, 150, 1), one(marker, 1)].concat());
+        track(&mut peers, &gone(dir, 150), dir == "src");
         change(&mut peers, &gone(dir, 150));
         assert_eq!((counts(&peers), there(&peers, 1, dir)), ([0; 3], 0));
     }
@@ -208,6 +209,7 @@ fn a_deleted_or_encrypted_repository_raises_the_question() {
     let object = format!(".git/objects/ab/{}", "c".repeat(38));
     for damage in [vec![(path(".git/HEAD"), None)], one(&object, 3)] {
         let mut peers = group(&[files("src", 150, 1), one(".git/HEAD", 1), one(&object, 2)].concat());
+        track(&mut peers, &gone("src", 150), true);
         change(&mut peers, &[damage, files("src", 150, 2)].concat());
         answer(&mut peers, 1, true);
         assert_everywhere(&peers, &files("src", 150, 1));

@@ -168,7 +168,7 @@ impl Merge {
 
     /// Returns whether the mode allows meeting the need of a path. A send-only folder only drops conflict copies from the
     /// daemon's own directory, and corrects the metadata of the version that it has: its own, or one that a lock left read-only.
-    /// It also repairs that version if its bytes are damaged.
+    /// It also repairs that version if its bytes are damaged, and installs what its own user has restored.
     pub(super) fn may_install(&self, path: &RelPath, store: Store<'_>) -> bool {
         if self.replica.mode.receives() {
             return true;
@@ -176,6 +176,9 @@ impl Merge {
         let Some(want) = self.want(path, store) else {
             return path.is_own();
         };
+        if (want.dot).is_some_and(|dot| self.replica.is_own(dot.device) && store.is_restored(dot)) {
+            return true;
+        }
         let Some((have, dot)) = store.installed(path).zip(want.dot) else {
             return false;
         };

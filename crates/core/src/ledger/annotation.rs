@@ -5,12 +5,14 @@
 //! [`VerifiedEvent::annotations`] decodes its fields. A malformed annotation is ignored, because earlier releases accept it.
 
 mod capabilities;
+mod circumstances;
 mod dir_move;
 pub(crate) mod merge_note;
 pub(crate) mod purge;
 mod restore;
 
 pub(crate) use self::capabilities::Capabilities;
+pub(crate) use self::circumstances::Circumstances;
 pub use self::dir_move::DirMove;
 pub use self::restore::Restore;
 use super::{Item, VerifiedEvent};

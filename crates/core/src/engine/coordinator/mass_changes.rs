@@ -25,6 +25,7 @@ impl Parts {
                 self.publish_drafts(drafts, cx);
                 self.folder.mass.reply_with_report(id, run.report, cx);
             }
+            self.folder.mass.undoing = None;
         }
         self.folder.update_holds(&self.merge, cx);
     }

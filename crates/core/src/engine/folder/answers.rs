@@ -1,15 +1,38 @@
-//! Decides how the user's answer about a mass change is published.
+//! The reports about mass changes, and how the user's answer to one is published.
 
 use std::collections::BTreeMap;
 
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::folder::publish::mass::restore::Restoring;
-use crate::engine::io::{CommandError, CommandId};
+use crate::engine::io::{CommandError, CommandId, MassCounts, RestoreReport};
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;
-use crate::ids::DeviceId;
+use crate::ids::{ContentHash, DeviceId};
 use crate::ledger::{Annotation, Item, Restore};
+use crate::rel_path::RelPath;
+
+/// Many files that one device deleted or rewrote.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MassReport {
+    /// The device.
+    pub device: DeviceId,
+    /// The number that identifies an applied change, and when this device saw it, in milliseconds since 1970. `None` if the
+    /// change awaits an answer.
+    pub listed: Option<(u64, u64)>,
+    /// The numbers of files.
+    pub counts: MassCounts,
+    /// The number of them that this device holds back.
+    pub held: u64,
+    /// The innermost directory that contains all files of a change that awaits an answer.
+    pub directory: Option<RelPath>,
+    /// Whether it would have been held if it had been faster or denser, and no user has accepted it.
+    pub is_unexpected: bool,
+}
+
+/// The expected result of a restore, and the content and size of each non-empty file that it needs.
+pub type RestorePreview = (RestoreReport, BTreeMap<RelPath, (ContentHash, u64)>);
 
 /// Returns the item that closes the question about the first `size` events of a device.
 const fn confirmation(device: DeviceId, size: u64) -> Item {
@@ -48,23 +71,43 @@ impl Folder {
             .iter()
             .any(|group| group.members().any(|(_, role, _)| !role.may_write()));
         let may_be_for_others = has_viewer || replica.members_lacking(Restore::TAG).next().is_some();
-        let asked = if !restore && may_be_for_others {
+        let logs = replica.logs.values().filter(|log| log.author == device);
+        let mut listed = logs
+            .filter_map(|log| self.mass.listings.get(&log.name))
+            .flat_map(|it| &it.all);
+        let asked = if !restore && (may_be_for_others || listed.any(|it| it.unexpected > 0)) {
             Ok(())
         } else {
             self.check_pending(device, merge)
         };
         asked?;
-        self.check_may_answer(restore, merge)?;
-        if self.mass.restoring.is_some() {
-            return Err(CommandError::Invalid(
-                "A restore is in progress; answer again when it has finished",
-            ));
-        }
+        self.check_is_free(restore, merge)?;
         if restore {
             self.mass.restoring = Some(Restoring::new(Some(id), device, u64::MAX, cx.now.boot));
             return Ok(None);
         }
         Ok(Some(confirmation(device, merge.replica.log_size(device))))
+    }
+
+    /// Begins the undo of the listed change that contains an event of a device; it replies when it has finished.
+    pub(in crate::engine) fn undo_listed(
+        &mut self,
+        id: CommandId,
+        change: (DeviceId, u64),
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) -> Result<(), CommandError> {
+        self.check_is_free(true, merge)?;
+        self.mass.evaluate(merge, cx);
+        self.mass.undoing = Some(self.listed(change, merge, cx.store())?);
+        self.mass.restoring = Some(Restoring::new(Some(id), change.0, u64::MAX, cx.now.boot));
+        Ok(())
+    }
+
+    fn check_is_free(&self, restore: bool, merge: &Merge) -> Result<(), CommandError> {
+        self.check_may_answer(restore, merge)?;
+        let busy = CommandError::Invalid("A restore is in progress; answer again when it has finished");
+        self.mass.restoring.as_ref().map_or(Ok(()), |_| Err(busy))
     }
 
     /// Returns the confirmation of this device's mass change if its user has already confirmed each deletion to the local guard.
@@ -77,9 +120,10 @@ impl Folder {
         mass.confirmed.take_if(|(_, until)| *until < cx.now.boot);
         let (confirmed, _) = mass.confirmed.as_ref()?;
         let covers_all = mass
+            .held
             .pending_of(me, merge)
             .all(|(_, path, _)| confirmed.contains(path));
-        let is_evaluated = mass.evaluate_at.is_none();
+        let is_evaluated = mass.is_evaluated();
         let is_due = covers_all
             && is_evaluated
             && self.check_pending(me, merge).is_ok()
@@ -97,31 +141,26 @@ impl Folder {
     ) -> Vec<Draft> {
         let Restore { device, size, .. } = answer;
         self.update_holds(merge, cx);
-        let (mass, store) = (&self.mass, cx.store());
-        let is_left = |log, path| {
-            mass.current(log, path, store)
-                .is_some_and(|change| change.first.seq < size)
-        };
-        if mass
-            .pending_of(device, merge)
-            .any(|(log, path, _)| is_left(log, path))
-        {
+        let (mass, store) = (self.mass.target(), cx.store());
+        let mut files = mass.pending_of(device, merge);
+        if files.any(|(log, path, lost)| lost.seq < size && mass.current(log, path, store).is_some()) {
             return Vec::new();
         }
         let mut empty_dirs = BTreeMap::new();
         for (log, tracker) in mass.trackers_of(device, merge) {
             let changes = tracker.bursts().flat_map(|burst| &burst.changes);
-            let dirs = changes.filter(|(_, change)| change.before.node.is_dir() && change.first.seq < size);
+            let dirs = changes.filter(|(_, change)| change.before.node.is_dir() && change.seq < size);
             empty_dirs.extend(dirs.filter_map(|(dir, _)| self.directory_put(log, dir, merge, store)));
         }
         let dirs = empty_dirs.into_values().map(Item::Put);
-        restore_drafts(dirs.chain([confirmation(device, size)]), answer)
+        let closing = self.mass.undoing.is_none().then(|| confirmation(device, size));
+        restore_drafts(dirs.chain(closing), answer)
     }
 
     /// Brings the guard up to date.
     pub(in crate::engine) fn update_guard(&mut self, merge: &Merge, cx: &mut Context<'_>) {
         if self.mass.evaluate_at.is_some_and(|at| at <= cx.now.boot) {
-            self.mass.evaluate(cx.store());
+            self.mass.evaluate(merge, cx);
         }
         self.update_holds(merge, cx);
     }

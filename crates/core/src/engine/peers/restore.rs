@@ -51,21 +51,18 @@ impl Peers {
             run.wake_at = Some(now.after(QUIET));
             return;
         }
-        folder.mass.evaluate(cx.store());
+        folder.mass.evaluate(merge, cx);
         folder.update_holds(merge, cx);
-        let (mass, answer) = (&folder.mass, &mut run.answer);
+        let (mass, answer) = (folder.mass.target(), &mut run.answer);
         answer.size = answer.size.min(merge.replica.log_size(answer.device));
         answer.from = answer.size;
-        for (log, path, _) in mass.pending_of(answer.device, merge) {
-            if let Some(change) = mass
-                .current(log, path, cx.store())
-                .filter(|change| change.first.seq < answer.size)
-            {
-                answer.from = answer.from.min(change.first.seq);
+        for (log, path, lost) in mass.pending_of(answer.device, merge) {
+            if lost.seq < answer.size {
+                answer.from = answer.from.min(lost.seq);
                 run.queue.insert((log, path.clone()));
             }
         }
-        run.report = folder.left_alone(answer.device, merge, cx.store());
+        run.report = mass.left_alone(answer.device, merge, cx.store());
         run.is_planned = true;
     }
 
@@ -79,7 +76,7 @@ impl Peers {
         cx: &Context<'_>,
     ) -> Option<Put> {
         let ((log, path), store) = (target, cx.store());
-        let change = folder.mass.current(*log, path, store);
+        let change = folder.mass.target().current(*log, path, store);
         let Some(change) = change.filter(|change| change.is_before_valid(store)) else {
             run.report.push((path.clone(), RestoreOutcome::Superseded));
             return None;

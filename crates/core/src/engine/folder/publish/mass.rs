@@ -1,17 +1,17 @@
-//! The mass-change guard: when one device deletes or rewrites many files, the others keep their copies until a user answers
-//! (docs/internals/mass-changes.md).
+//! The mass-change guard (docs/internals/mass-changes.md).
 //!
-//! Every device derives the same mass change from the ledger: [`tracker`] splits a log into [`burst`]s, and [`selection`]
-//! separates the mass change from unrelated work. A selected change is *pending* while it determines its path and no
-//! [`answer`] covers it. Only pending changes are held, and [`restore`] publishes exactly their inverse.
+//! A [`burst`] collects the contents that one log removed from the tree, and [`selection`] separates a mass change from unrelated
+//! work. Every mass change gets a [`listing`]. If it has no [`excuse`], a [`tracker`] also makes it a question: its [`losses`] are
+//! held until an [`answer`] covers them. [`restore`] publishes exactly their inverse.
 
 mod answer;
 mod burst;
 pub(in crate::engine) mod change;
-mod generated;
+mod excuse;
+mod listing;
+pub(in crate::engine) mod losses;
 pub(in crate::engine) mod refetch;
 mod relocation;
-mod report;
 pub(in crate::engine) mod restore;
 mod selection;
 mod tracker;
@@ -19,59 +19,79 @@ mod tracker;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use self::burst::WINDOW_MS;
-use self::change::{Change, Effect, Kind};
+use self::burst::{Burst, WINDOW_MS};
+use self::change::Kind;
+use self::listing::{LISTED_MS, Listings};
+use self::losses::Losses;
 use self::refetch::Refetch;
-use self::relocation::relocate;
 use self::restore::Restoring;
-use self::tracker::{Bounds, Tracker, decode_legacy};
+use self::tracker::{OPEN, Tracker, decode_rows, encode_rows, rows};
 use crate::engine::context::path_map::below;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::{Folder, Phase};
-use crate::engine::io::{CommandError, CommandId, MassChange, Output, RestoreReport};
+use crate::engine::io::{CommandError, CommandId, DELETE_GUARD, MassChange, RestoreReport};
 use crate::engine::merge::Merge;
+use crate::engine::replica::Replica;
 use crate::fold::Version;
-use crate::ids::{DeviceId, Dot, ShortId};
+use crate::ids::{DeviceId, ShortId};
 use crate::ledger::{Item, VerifiedEvent};
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
 use crate::tree::Installed;
 
-/// Setting: the bounds of the bursts; see [`tracker`].
-const BURSTS: &str = "mass_bursts";
-/// Setting of release a19c34f, which is converted at the first start.
-const LEGACY: &str = "mass_changes";
+/// The settings with the bounds of the bursts, with the listings, and with the holds of release a19c34f.
+const STORED: [&str; 3] = ["mass_bursts", "mass_listings", "mass_changes"];
 /// The number of paths that the status names for each device.
 const MAX_EXAMPLES: usize = 5;
-/// The age up to which a joining device takes over a mass change that nobody has answered.
-const RECENT_MS: u64 = 7 * 24 * 3_600 * 1_000;
 /// The delay of a deferred evaluation for each change in its burst: several times the cost of evaluating it.
 const DELAY_PER_CHANGE: Duration = Duration::from_micros(100);
+
+/// What a burst reads.
+#[derive(Clone, Copy)]
+struct Env<'a> {
+    limit: usize,
+    replica: &'a Replica,
+    store: Store<'a>,
+}
+
+impl<'a> Env<'a> {
+    fn new(limit: Option<usize>, merge: &'a Merge, store: Store<'a>) -> Self {
+        let (limit, replica) = (limit.unwrap_or(DELETE_GUARD), &merge.replica);
+        Self {
+            limit,
+            replica,
+            store,
+        }
+    }
+}
 
 /// The state of the guard.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct MassChanges {
-    /// The number of changes that is always allowed; `None` turns the guard off.
-    limit: Option<usize>,
-    stored: BTreeMap<ShortId, Bounds>,
-    has_legacy_setting: bool,
+    /// The number of changes that is always allowed; `None` turns the questions off.
+    pub(in crate::engine) limit: Option<usize>,
+    /// The values of [`STORED`].
+    stored: [Option<Vec<u8>>; 3],
     is_recovered: bool,
-    trackers: BTreeMap<ShortId, Tracker>,
-    /// When to evaluate the bursts that were too large to evaluate after their last event.
+    /// The changes that await an answer.
+    pub(in crate::engine) held: Losses,
+    pub(in crate::engine) listings: BTreeMap<ShortId, Listings>,
+    /// When to evaluate the bursts that were not evaluated after their last event.
     pub(in crate::engine) evaluate_at: Option<BootInstant>,
-    /// When a mass change last grew.
+    /// When a held change last grew.
     pub(in crate::engine) grew_at: Option<BootInstant>,
-    /// The files with a pending change, by log.
-    pending: BTreeMap<ShortId, BTreeMap<RelPath, Kind>>,
-    /// Whether all of `pending` is out of date.
+    /// Whether all of `held` is out of date, and otherwise the paths for which it may be.
     selection_changed: bool,
-    /// Paths for which `pending` may be out of date.
     dirty: BTreeSet<RelPath>,
     /// Paths whose install is held here.
-    waiting: BTreeMap<RelPath, ()>,
-    /// Deletions that the user confirmed to the local guard, and when that expires.
+    pub(in crate::engine) waiting: BTreeMap<RelPath, ()>,
+    /// Locally changed files that git can recreate.
+    pub(in crate::engine) tracked: BTreeSet<RelPath>,
+    /// Deletions by this device that need no further answer, and when that expires.
     pub(in crate::engine) confirmed: Option<(BTreeSet<RelPath>, BootInstant)>,
     pub(in crate::engine) restoring: Option<Restoring>,
+    /// The listed change that is being restored, unless the held ones are.
+    pub(in crate::engine) undoing: Option<Losses>,
     pub(in crate::engine) refetches: Vec<Refetch>,
     /// Restores that members with release a19c34f asked for, with the number of events that each covers.
     pub(in crate::engine) requested: BTreeMap<DeviceId, u64>,
@@ -80,68 +100,64 @@ pub(in crate::engine) struct MassChanges {
 
 impl MassChanges {
     pub(in crate::engine) fn new(limit: Option<usize>, settings: &BTreeMap<String, Vec<u8>>) -> Self {
-        let setting = |name| settings.get(name).map_or(&[][..], Vec::as_slice);
-        let mut stored = tracker::decode(setting(BURSTS));
-        stored.extend(decode_legacy(setting(LEGACY)));
+        let stored = STORED.map(|name| settings.get(name).cloned());
         Self {
             limit,
             stored,
-            has_legacy_setting: settings.contains_key(LEGACY),
             ..Self::default()
         }
     }
 
     /// Sets the number of changes that is always allowed; `None` allows all, including those that are held.
     pub(in crate::engine) const fn set_limit(&mut self, limit: Option<usize>) {
-        self.limit = limit;
-        self.selection_changed = true;
+        (self.limit, self.selection_changed) = (limit, true);
     }
 
     /// Drops everything that belongs to the group that was left.
     pub(in crate::engine) fn clear(&mut self, cx: &mut Context<'_>) {
-        if let Some(run) = &self.restoring {
-            run.reply(Err(CommandError::NoGroup), cx);
+        let old = std::mem::take(self);
+        (self.limit, self.is_recovered) = (old.limit, true);
+        let refetches = old.refetches.iter().map(|run| run.command);
+        for id in refetches.chain(old.restoring.and_then(|run| run.command)) {
+            cx.reply(id, Err(CommandError::NoGroup));
         }
-        for run in &self.refetches {
-            cx.emit(Output::Reply {
-                id: run.command,
-                reply: Err(CommandError::NoGroup),
-            });
-        }
-        *self = Self {
-            limit: self.limit,
-            is_recovered: true,
-            ..Self::default()
-        };
     }
 
     /// Rebuilds the bursts of the previous run, unless that is done.
-    pub(in crate::engine) fn recover(&mut self, merge: &Merge, cx: &mut Context<'_>) {
+    pub(in crate::engine) fn recover(&mut self, merge: &Merge, cx: &Context<'_>) {
         if std::mem::replace(&mut self.is_recovered, true) {
             return;
         }
-        for (name, bounds) in &self.stored {
-            if let Some((log, limit)) = merge.replica.logs.get(name).zip(self.limit) {
-                self.trackers
-                    .insert(*name, Tracker::replay(bounds, log, limit, cx.store()));
+        let (env, logs) = (Env::new(self.limit, merge, cx.store()), &merge.replica.logs);
+        let [bursts, listings, legacy] = self.stored.each_ref().map(|it| it.as_deref().unwrap_or_default());
+        let legacy = rows(legacy).map(|(log, [from, _count])| (log, [from, OPEN, 0]));
+        for (name, bounds) in decode_rows(bursts).chain(legacy) {
+            if let Some(log) = logs.get(&name) {
+                self.held
+                    .trackers
+                    .entry(name)
+                    .or_default()
+                    .replay(bounds, log, env);
             }
         }
-        if std::mem::take(&mut self.has_legacy_setting) {
-            cx.pending.set_setting(LEGACY, None);
-            cx.pending.set_setting(BURSTS, tracker::encode(&self.stored));
+        for (name, (start, all)) in listing::decode(listings) {
+            let size = logs.get(&name).map_or(0, crate::ledger::LogState::size);
+            let mut listings = Listings::replay(all, name, (start, size), env);
+            listings.record(cx.now.wall_ms);
+            self.listings.insert(name, listings);
         }
         self.selection_changed = true;
     }
 
     fn save(&mut self, cx: &mut Context<'_>) {
-        let bounds = self
-            .trackers
-            .iter()
-            .map(|(log, tracker)| (*log, tracker.bounds()));
-        let bounds = bounds.filter(|(_, bounds)| !bounds.bursts.is_empty()).collect();
-        if self.stored != bounds {
-            cx.pending.set_setting(BURSTS, tracker::encode(&bounds));
-            self.stored = bounds;
+        let trackers = self.held.trackers.iter();
+        let bursts = trackers.flat_map(|(log, tracker)| tracker.bounds().map(|bounds| (*log, bounds)));
+        let values = [encode_rows(bursts), listing::encode(&self.listings), None];
+        for ((name, value), stored) in STORED.into_iter().zip(values).zip(&mut self.stored) {
+            if *stored != value {
+                stored.clone_from(&value);
+                cx.pending.set_setting(name, value);
+            }
         }
     }
 
@@ -149,11 +165,16 @@ impl MassChanges {
         let evaluate = self.evaluate_at.map(|at| (at, "evaluate a mass change"));
         let restore = self.restoring.as_ref().and_then(|run| run.wake_at);
         let refetches = self.refetches.iter().filter_map(|run| run.give_up_at);
-        evaluate
-            .into_iter()
-            .chain(refetches.map(|at| (at, "report files that did not come back")))
+        let refetches = refetches.map(|at| (at, "report files that did not come back"));
+        refetches
+            .chain(evaluate)
             .chain(restore.map(|at| (at, "continue a restore")))
             .min()
+    }
+
+    /// Returns the changes that the restore in progress undoes.
+    pub(in crate::engine) fn target(&self) -> &Losses {
+        self.undoing.as_ref().unwrap_or(&self.held)
     }
 
     /// Ends the wait of a path whose need has changed. Returns the directories that waited only for it.
@@ -176,216 +197,98 @@ impl MassChanges {
     }
 
     fn mark_dirty(&mut self, path: &RelPath) {
-        if self
-            .trackers
-            .values()
-            .any(|tracker| tracker.relocated.changes.contains_key(path))
-            || self
-                .trackers
-                .values()
-                .flat_map(Tracker::bursts)
-                .any(|burst| burst.selected.contains(path))
+        let is_moved_here = |tracker: &Tracker| tracker.relocated.changes.contains_key(path);
+        if self.held.trackers.values().any(is_moved_here)
+            || self.bursts().any(|it| it.selected.contains(path))
         {
             self.dirty.insert(path.clone());
         }
+    }
+
+    /// Returns whether it is known which changes are held.
+    pub(in crate::engine) fn is_evaluated(&self) -> bool {
+        self.held.trackers.values().all(|it| it.open.deferred() == 0)
+    }
+
+    fn bursts(&self) -> impl Iterator<Item = &Burst> {
+        self.held.trackers.values().flat_map(Tracker::bursts)
     }
 
     pub(in crate::engine::folder) fn is_waiting(&self, path: &RelPath) -> bool {
         self.waiting.contains_key(path)
     }
 
-    /// Records deletions that the user confirmed to the local guard, so that the other devices need not ask again.
-    pub(super) fn note_confirmed(&mut self, paths: BTreeSet<RelPath>, now: BootInstant) {
+    /// Records deletions by this device that the other devices need not ask about.
+    pub(in crate::engine) fn note_confirmed(&mut self, paths: BTreeSet<RelPath>, now: BootInstant) {
         self.confirmed = Some((paths, now.after(Duration::from_millis(WINDOW_MS))));
     }
 
     /// Runs the deferred evaluations.
-    pub(in crate::engine) fn evaluate(&mut self, store: Store<'_>) {
+    pub(in crate::engine) fn evaluate(&mut self, merge: &Merge, cx: &mut Context<'_>) {
         self.evaluate_at = None;
-        let Some(limit) = self.limit else { return };
-        for tracker in self.trackers.values_mut() {
-            self.selection_changed |= tracker.open.evaluate(limit, store);
+        let env = Env::new(self.limit, merge, cx.store());
+        for tracker in self.held.trackers.values_mut() {
+            self.selection_changed |= tracker.open.evaluate(env);
         }
-    }
-
-    /// Returns whether a version of a path is part of an unanswered mass change.
-    fn is_mass(&self, path: &RelPath, dot: Dot) -> bool {
-        let tracker = self.trackers.get(&dot.device);
-        (tracker.and_then(|tracker| tracker.change(path))).is_some_and(|change| change.first == dot)
-    }
-
-    fn effect(&self, change: &Change, path: &RelPath, store: Store<'_>) -> Effect {
-        change.effect(path, |dot| self.is_mass(path, dot), store)
-    }
-
-    /// Returns a log's pending change of a file or directory, with the entry to restore as `before`.
-    pub(in crate::engine) fn current(
-        &self,
-        log: ShortId,
-        path: &RelPath,
-        store: Store<'_>,
-    ) -> Option<Change> {
-        let change = self.trackers.get(&log)?.change(path);
-        let mut change = change.filter(|change| self.effect(change, path, store) == Effect::Current)?;
-        let state = store.path_state(path).unwrap_or_default();
-        if let Some(edit) = change.beaten_edit(&state, |dot| self.is_mass(path, dot)) {
-            (change.before, change.before_path) = (edit, path.clone());
-        }
-        Some(change)
-    }
-
-    pub(in crate::engine) fn trackers_of(
-        &self,
-        device: DeviceId,
-        merge: &Merge,
-    ) -> impl Iterator<Item = (ShortId, &Tracker)> {
-        let logs = merge
-            .replica
-            .logs
-            .values()
-            .filter(move |log| log.author == device);
-        logs.filter_map(|log| Some((log.name, self.trackers.get(&log.name)?)))
-    }
-
-    pub(in crate::engine) fn pending_of(
-        &self,
-        device: DeviceId,
-        merge: &Merge,
-    ) -> impl Iterator<Item = (ShortId, &RelPath, Kind)> {
-        self.trackers_of(device, merge).flat_map(|(log, _)| {
-            let files = self.pending.get(&log).into_iter().flatten();
-            files.map(move |(path, kind)| (log, path, *kind))
-        })
+        self.listings
+            .values_mut()
+            .for_each(|it| it.evaluate(cx.now.wall_ms, env));
+        self.save(cx);
     }
 
     /// Returns whether a file's change is pending, or follows a mass change and has not been evaluated yet.
     fn holds(&self, path: &RelPath) -> bool {
-        self.pending.values().any(|files| files.contains_key(path))
-            || self
-                .trackers
-                .values()
-                .flat_map(Tracker::bursts)
-                .any(|burst| burst.unevaluated.contains(path))
-    }
-
-    /// Returns whether a pending rewrite was moved to a path, while this device still holds the former file at the old one.
-    fn holds_source_of(&self, path: &RelPath, store: Store<'_>) -> bool {
-        let mut moved = (self.trackers.values()).filter_map(|tracker| tracker.relocated.changes.get(path));
-        moved.any(|change| {
-            let held = store.installed(&change.before_path);
-            held.is_some_and(|held| held.entry.node == change.before.node)
-        })
-    }
-
-    /// Returns whether an unanswered mass change replaced this file's content at some path.
-    fn endangers(&self, have: &Installed) -> bool {
-        let logs = self.pending.iter().filter(|(_, files)| !files.is_empty());
-        let mut bursts = logs
-            .filter_map(|(log, _)| self.trackers.get(log))
-            .flat_map(Tracker::bursts);
-        have.entry
-            .node
-            .content()
-            .is_some_and(|content| bursts.any(|burst| burst.lost.contains(&content)))
+        self.held.pending.values().any(|files| files.contains_key(path))
+            || self.bursts().any(|burst| burst.unevaluated.contains(path))
     }
 
     /// Returns whether a file's rewrite awaits an answer, as of the last applied event.
     pub(super) fn is_rewrite_pending(&self, path: &RelPath, store: Store<'_>) -> bool {
-        let mut changes = self
-            .trackers
-            .keys()
-            .filter_map(|log| self.current(*log, path, store));
+        let logs = self.held.trackers.keys();
+        let mut changes = logs.filter_map(|log| self.held.current(*log, path, store));
         changes.any(|change| change.kind == Kind::Rewrite && !change.before.node.is_dir())
     }
 
     /// Returns whether the change of a path is part of a mass change that no user has answered, or may turn out to be.
     pub(super) fn is_unanswered(&self, path: &RelPath) -> bool {
-        self.holds(path)
-            || self
-                .trackers
-                .values()
-                .any(|tracker| tracker.change(path).is_some())
-    }
-
-    fn update_pending(&mut self, path: &RelPath, store: Store<'_>) {
-        for log in self.trackers.keys() {
-            let change = self
-                .current(*log, path, store)
-                .filter(|change| !change.before.node.is_dir());
-            let files = self.pending.entry(*log).or_default();
-            match change {
-                Some(change) => files.insert(path.clone(), change.kind),
-                None => files.remove(path),
-            };
-        }
-    }
-
-    /// Recomputes all pending changes, and drops the closed bursts that have none.
-    fn rebuild_pending(&mut self, store: Store<'_>) {
-        if self.limit.is_none() {
-            self.trackers.clear();
-        }
-        self.pending.clear();
-        let bursts = self.trackers.values().flat_map(Tracker::bursts);
-        let relocated = self
-            .trackers
-            .values()
-            .flat_map(|tracker| tracker.relocated.changes.keys());
-        let paths: Vec<RelPath> = bursts
-            .flat_map(|burst| &burst.selected)
-            .chain(relocated)
-            .cloned()
-            .collect();
-        for path in &paths {
-            self.update_pending(path, store);
-        }
-        // A restore in progress still needs the directories of its bursts.
-        for (log, tracker) in self.trackers.iter_mut().filter(|_| self.restoring.is_none()) {
-            let is_pending = |path: &RelPath| {
-                self.pending
-                    .get(log)
-                    .is_some_and(|files| files.contains_key(path))
-            };
-            if !tracker.relocated.changes.keys().any(is_pending) {
-                tracker
-                    .closed
-                    .retain(|(burst, _)| burst.selected.iter().any(is_pending));
-            }
-        }
+        self.holds(path) || self.held.trackers.values().any(|it| it.change(path).is_some())
     }
 }
 
 impl Folder {
     /// Updates the pending changes, and resumes the installs that are no longer held.
     pub(in crate::engine) fn update_holds(&mut self, merge: &Merge, cx: &mut Context<'_>) {
-        let dirty = std::mem::take(&mut self.mass.dirty);
-        if std::mem::take(&mut self.mass.selection_changed) {
-            relocate(
-                &mut self.mass.trackers,
-                &self.local.dir_moves,
-                &merge.replica,
-                cx.store(),
-            );
-            self.mass.rebuild_pending(cx.store());
-            self.mass.save(cx);
+        let mass = &mut self.mass;
+        let (dirty, questions) = (std::mem::take(&mut mass.dirty), mass.held.pending.len());
+        if std::mem::take(&mut mass.selection_changed) {
+            mass.held.trackers.retain(|_, _| mass.limit.is_some());
+            mass.held.rebuild(&self.local.dir_moves, merge, cx.store());
+            // A restore in progress still needs the directories of its bursts.
+            for (log, tracker) in mass.held.trackers.iter_mut().filter(|_| mass.restoring.is_none()) {
+                let is_pending = |path| mass.held.pending.get(log).is_some_and(|it| it.contains_key(path));
+                if !tracker.relocated.changes.keys().any(is_pending) {
+                    let files = mass.held.pending.get(log);
+                    tracker.closed.retain(|(burst, _)| {
+                        files.is_some_and(|it| burst.selected.iter().any(|path| it.contains_key(path)))
+                    });
+                }
+            }
+            mass.save(cx);
         } else {
-            let questions =
-                |mass: &MassChanges| mass.pending.values().filter(|files| !files.is_empty()).count();
-            let before = questions(&self.mass);
             for path in dirty {
-                self.mass.update_pending(&path, cx.store());
-                if self.mass.is_waiting(&path) {
-                    for path in self.mass.stop_waiting(&path).into_iter().chain([path]) {
+                mass.held.update(&path, cx.store());
+                if mass.is_waiting(&path) {
+                    for path in mass.stop_waiting(&path).into_iter().chain([path]) {
                         self.work.let_go(&path);
                     }
                 }
             }
-            if questions(&self.mass) == before {
+            if mass.held.pending.len() == questions {
                 return;
             }
         }
         // The scheduler holds again whatever is still pending.
-        for path in std::mem::take(&mut self.mass.waiting).into_keys() {
+        for path in std::mem::take(&mut mass.waiting).into_keys() {
             self.work.let_go(&path);
         }
     }
@@ -397,17 +300,27 @@ impl Folder {
         have: Option<&Installed>,
         store: Store<'_>,
     ) -> bool {
+        let mass = &self.mass;
         let is_guarded = match have {
+            // The former content may still be at the path from which the file was moved.
             None => {
-                self.mass.holds(path)
-                    && (!self.local.dir_moves.vacated(path, store).is_empty()
-                        || self.mass.holds_source_of(path, store))
+                let mut contents = mass
+                    .held
+                    .pending
+                    .values()
+                    .filter_map(|files| files.get(path)?.content);
+                contents.any(|content| store.view.path_with_content(&content).is_some())
+                    || (mass.holds(path) && !self.local.dir_moves.vacated(path, store).is_empty())
             }
             Some(have) if have.copy_of.is_some() => false,
-            Some(have) if have.entry.node.is_dir() => below(&self.mass.waiting, path).next().is_some(),
-            // A file in a moved directory may be the last copy of one whose change is pending under the new name.
+            Some(have) if have.entry.node.is_dir() => below(&mass.waiting, path).next().is_some(),
             Some(have) => {
-                self.mass.holds(path) || (self.local.dir_moves.covers(path) && self.mass.endangers(have))
+                mass.holds(path)
+                    || have
+                        .entry
+                        .node
+                        .content()
+                        .is_some_and(|it| mass.held.contents.contains(&it))
             }
         };
         let is_held = is_guarded && {
@@ -423,8 +336,7 @@ impl Folder {
 
     /// Returns the mass changes that await an answer.
     pub(in crate::engine) fn mass_changes(&self, merge: &Merge) -> Vec<MassChange> {
-        let changes = self.mass.pending.iter().filter(|(_, files)| !files.is_empty());
-        let changes = changes.filter_map(|(log, files)| {
+        let changes = self.mass.held.pending.iter().filter_map(|(log, files)| {
             Some(MassChange {
                 device: merge.replica.logs.get(log)?.author,
                 count: files.len() as u64,
@@ -442,50 +354,52 @@ impl Folder {
         merge: &Merge,
         cx: &mut Context<'_>,
     ) {
-        let Some(limit) = self.mass.limit else {
-            return;
-        };
-        let group = merge.replica.group.as_ref();
+        let (group, header, now) = (merge.replica.group.as_ref(), &event.header, cx.now);
         let is_alone = group.is_none_or(|group| group.members().count() < 2);
         // The history from before a device joined may contain mass changes that nobody was asked about.
         let is_history = self.phase == Phase::CatchingUp
             && self.installed_count == 0
             && merge.replica.rebuild.is_none()
-            && (cx.now.wall_ms.saturating_sub(event.header.hlc.wall_ms()) > RECENT_MS
-                || group.is_none_or(|group| !group.had_second_device(event.header.hlc)));
+            && (now.wall_ms.saturating_sub(header.hlc.wall_ms()) > LISTED_MS
+                || group.is_none_or(|group| !group.had_second_device(header.hlc)));
         let mass = &mut self.mass;
-        if mass.trackers.contains_key(&log) || !(is_alone || is_history) {
-            let tracker = mass.trackers.entry(log).or_default();
-            let changed = tracker.add(event, log, limit, cx.store());
-            let is_deferred = !tracker.open.unevaluated.is_empty();
-            if is_deferred {
-                let count = u32::try_from(tracker.open.changes.len()).unwrap_or(u32::MAX);
+        let env = Env::new(mass.limit, merge, cx.store());
+        if mass.listings.contains_key(&log)
+            || mass.held.trackers.contains_key(&log)
+            || !(is_alone || is_history)
+        {
+            let listings = mass.listings.entry(log);
+            let listings = listings.or_insert_with(|| Listings::replay(Vec::new(), log, (0, 0), env));
+            listings.add(event, log, now.wall_ms, env);
+            let mut deferred = listings.window.deferred();
+            if mass.limit.is_some() {
+                let tracker = mass.held.trackers.entry(log).or_default();
+                mass.selection_changed |= tracker.add(event, log, env);
+                let open = &tracker.open;
+                deferred = deferred.max(open.deferred());
+                if open
+                    .last_selected
+                    .is_some_and(|(_, seq)| open.deferred() > 0 || seq == header.seq)
+                {
+                    mass.grew_at = Some(now.boot);
+                }
+            }
+            if deferred as usize > env.limit || mass.grew_at == Some(now.boot) {
                 mass.evaluate_at
-                    .get_or_insert(cx.now.boot.after(DELAY_PER_CHANGE * count));
+                    .get_or_insert(now.boot.after(DELAY_PER_CHANGE * deferred));
             }
-            if tracker
-                .open
-                .last_selected
-                .is_some_and(|(_, seq)| is_deferred || seq == event.header.seq)
-            {
-                mass.grew_at = Some(cx.now.boot);
-            }
-            mass.selection_changed |= changed;
         }
-        event
-            .body
-            .items
-            .iter()
-            .filter_map(Item::path)
-            .for_each(|path| mass.mark_dirty(path));
-        let is_relocated = |path: &RelPath| {
-            let mut trackers = mass.trackers.values();
-            trackers.any(|tracker| tracker.relocated.old_paths.contains(path))
+        let paths = || event.body.items.iter().filter_map(Item::path);
+        paths().for_each(|path| mass.mark_dirty(path));
+        let is_relocated = |path| {
+            mass.held
+                .trackers
+                .values()
+                .any(|it| it.relocated.old_paths.contains(path))
         };
-        let mut paths = event.body.items.iter().filter_map(Item::path);
         mass.selection_changed |=
-            !mass.pending.is_empty() && (!event.dir_moves().is_empty() || paths.any(is_relocated));
-        self.apply_answers(event, log, limit, merge, cx);
-        self.mass.save(cx);
+            !mass.held.pending.is_empty() && (!event.dir_moves().is_empty() || paths().any(is_relocated));
+        mass.apply_answers(event, log, merge, cx.store());
+        mass.save(cx);
     }
 }

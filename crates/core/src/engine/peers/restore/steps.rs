@@ -36,7 +36,10 @@ impl Peers {
             run.wake_at.take_if(|at| *at <= cx.now.boot);
             if let Err(error) = folder.check_may_answer(true, merge) {
                 folder.release_fetched(&mut run);
-                run.reply(Err(error), cx);
+                folder.mass.undoing = None;
+                if let Some(id) = run.command {
+                    cx.reply(id, Err(error));
+                }
             } else {
                 return Some(run);
             }
@@ -98,7 +101,7 @@ impl Peers {
                 Some(None) => drop(run.queue.insert((log, path))),
                 Some(Some(Err(failure))) => run.fail(path, failure),
                 None | Some(Some(Ok(()))) => {
-                    if let Some(change) = folder.mass.current(log, &path, store) {
+                    if let Some(change) = folder.mass.target().current(log, &path, store) {
                         change.report_restored(&path, &mut run.report);
                     }
                     lapsed.extend(merge.open_lock_of_other(&path, store).map(|lease| lease.place));

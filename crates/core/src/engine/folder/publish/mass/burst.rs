@@ -1,11 +1,12 @@
-//! The deletions and rewrites in a stretch of one log. A burst reads only the ledger, never this device's folder or clock.
+//! The contents that a stretch of one log removed from the tree. A burst reads only the ledger, never this device's folder or clock.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use super::Env;
 use super::change::{Change, Kind, content_of};
+use super::excuse::Excuses;
 use super::selection::select;
 use crate::engine::context::Store;
-use crate::engine::context::path_map::below;
 use crate::fold::Version;
 use crate::ids::{ContentHash, Dot, ShortId};
 use crate::ledger::{DirMove, Item, Put, VerifiedEvent};
@@ -13,34 +14,32 @@ use crate::rel_path::RelPath;
 use crate::time::Hlc;
 use crate::tree::Node;
 
-/// The time within which the changes of one device count together.
-pub(super) const WINDOW_MS: u64 = 10 * 60 * 1_000;
-/// After a pause of this length a program is taken to have finished. Until then, even a restored burst continues.
+pub(super) const HOUR_MS: u64 = 3_600_000;
+/// The time within which the changes of one device count together for a question.
+pub(super) const WINDOW_MS: u64 = HOUR_MS / 6;
+/// After a pause of this length a program is taken to have finished.
 pub(super) const PAUSE_MS: u64 = 10_000;
-/// Programs rewrite their own files again and again; a user's file is rarely written twice in this time.
-const OWN_WORK_MS: u64 = 24 * 3_600 * 1_000;
 /// Larger bursts are evaluated only when they have grown by an eighth, which keeps the total cost linear.
 const EVALUATE_EACH: usize = 1_000;
-/// The number of recent writes that are remembered to recognise a copy followed by a deletion.
+/// The number of recent writes that are remembered.
 const MAX_WRITES: usize = 1 << 15;
-/// The number of events whose directory moves are cached.
-const MAX_CACHED: usize = 1_024;
 
 /// A file that the log wrote recently and has not replaced since.
 #[derive(Debug)]
 struct Written {
     content: ContentHash,
     hlc: Hlc,
-    /// Whether the content was created in this burst, rather than moved from an older file.
+    /// Whether the device created the content at this path. A merge contains other devices' work.
     is_new: bool,
+    /// The first path that the file was moved from, and the deletion there.
+    source: Option<(RelPath, Dot)>,
 }
-
-/// Paths with the time and number of their event, oldest first.
-type Timeline = VecDeque<(Hlc, u64, RelPath)>;
 
 /// A sliding window over a log, which stops sliding once it contains a mass change.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Burst {
+    /// Whether every change counts, as for a listing.
+    pub(super) counts_all: bool,
     pub(in crate::engine) changes: BTreeMap<RelPath, Change>,
     /// The paths of the changes that form a mass change.
     pub(super) selected: BTreeSet<RelPath>,
@@ -48,16 +47,33 @@ pub(in crate::engine) struct Burst {
     pub(super) last_selected: Option<(Hlc, u64)>,
     /// The paths that changed since the last evaluation.
     pub(super) unevaluated: BTreeSet<RelPath>,
-    change_order: Timeline,
+    /// The paths of `changes`, with the time and number of their event, oldest first; the same for `written`.
+    change_order: VecDeque<(Hlc, u64, RelPath)>,
+    write_order: VecDeque<(Hlc, u64, RelPath)>,
     written: BTreeMap<RelPath, Written>,
-    write_order: Timeline,
-    /// The contents that the selected changes replaced.
-    pub(super) lost: BTreeSet<ContentHash>,
-    /// Cache of the directory moves in events of this log, and of whether each event is a restore.
-    dir_moves: BTreeMap<u64, (Vec<DirMove>, bool)>,
+    /// The contents that the held changes of this and of earlier bursts wrote. They are nobody's work.
+    pub(super) tainted: BTreeSet<ContentHash>,
+    last_event: Hlc,
 }
 
 impl Burst {
+    pub(super) fn counting_all() -> Self {
+        Self {
+            counts_all: true,
+            ..Self::default()
+        }
+    }
+
+    /// Records the time of the next event; returns whether it follows a pause.
+    pub(super) fn pauses_at(&mut self, now: Hlc) -> bool {
+        elapsed_ms(std::mem::replace(&mut self.last_event, now), now) > PAUSE_MS
+    }
+
+    /// Returns the number of changes if an evaluation is outstanding, and otherwise 0.
+    pub(super) fn deferred(&self) -> u32 {
+        u32::try_from(self.changes.len()).unwrap_or(u32::MAX) * u32::from(!self.unevaluated.is_empty())
+    }
+
     /// Returns the event from which a replay rebuilds this burst.
     pub(super) fn start(&self) -> Option<u64> {
         let fronts = [self.change_order.front(), self.write_order.front()];
@@ -65,334 +81,319 @@ impl Burst {
     }
 
     /// Drops everything older than the window.
-    pub(super) fn slide(&mut self, now: Hlc) {
-        let is_old = |(hlc, ..): &mut (Hlc, u64, RelPath)| elapsed_ms(*hlc, now) > WINDOW_MS;
+    pub(super) fn slide(&mut self, now: Hlc, window_ms: u64) {
+        let is_old = |(hlc, ..): &mut (Hlc, u64, RelPath)| elapsed_ms(*hlc, now) > window_ms;
         while let Some((hlc, _, path)) = self.change_order.pop_front_if(is_old) {
             if self.changes.get(&path).is_some_and(|change| change.hlc == hlc) {
                 self.changes.remove(&path);
             }
         }
-        while self.write_order.front_mut().is_some_and(is_old) {
-            self.forget_oldest_write();
+        self.forget_writes(
+            self.write_order
+                .partition_point(|(hlc, ..)| elapsed_ms(*hlc, now) > window_ms),
+        );
+    }
+
+    fn forget_writes(&mut self, count: usize) {
+        for (hlc, _, path) in self.write_order.drain(..count) {
+            if self.written.get(&path).is_some_and(|written| written.hlc == hlc) {
+                self.written.remove(&path);
+            }
         }
     }
 
-    fn forget_oldest_write(&mut self) {
-        if let Some((hlc, _, path)) = self.write_order.pop_front()
-            && self.written.get(&path).is_some_and(|written| written.hlc == hlc)
-        {
-            self.written.remove(&path);
-        }
+    pub(super) fn selection(&self) -> impl Iterator<Item = &Change> {
+        self.selected.iter().filter_map(|path| self.changes.get(path))
     }
 
     /// Returns whether an event changes a selected file again after it was restored, which makes it a new operation.
     pub(super) fn is_repeated_by(&self, event: &VerifiedEvent, log: ShortId, store: Store<'_>) -> bool {
-        items(event, log).any(|(dot, path, _)| {
-            let change = self.changes.get(path).filter(|_| self.selected.contains(path));
-            change.is_some_and(|change| {
-                let base = store
-                    .write_with_base(path, dot)
-                    .map(|(_, base)| base)
-                    .unwrap_or_default();
-                base.iter()
-                    .any(|version| version.node() == Some(&change.before.node))
-            })
+        let mut again = items(event, log).filter(|(_, path, _)| self.selected.contains(*path));
+        again.any(|(dot, path, _)| {
+            let mut base = store
+                .write_with_base(path, dot)
+                .into_iter()
+                .flat_map(|(_, base)| base);
+            base.any(|version| version.node() == self.changes.get(path).map(|change| &change.before.node))
         })
     }
 
-    /// Adds an event that has been applied to the fold.
-    pub(in crate::engine) fn add(&mut self, event: &VerifiedEvent, log: ShortId, store: Store<'_>) {
+    /// Adds an event that has been applied to the fold; returns whether an evaluation is cheap enough to do now.
+    pub(super) fn add(&mut self, event: &VerifiedEvent, log: ShortId, env: Env<'_>) -> bool {
+        let (hlc, seq, excuses) = (event.header.hlc, event.header.seq, &mut Excuses::new(event, env));
         let discards = items(event, log).filter(|(.., item)| matches!(item, Item::Discard { .. }));
         let discarded: BTreeSet<&RelPath> = discards.map(|(_, path, _)| path).collect();
         let merges: BTreeSet<u32> = event.merge_notes().into_iter().map(|(put, _)| put).collect();
-        let is_restore = event.restore().is_some();
-        let dir_moves = event.dir_moves();
-        let mut moves = Vec::new();
+        let (is_restore, dir_moves) = (event.restore().is_some(), event.dir_moves());
+        let is_in_moved_dir = |path: &RelPath| dir_moves.iter().any(|moved| path.is_within(&moved.from));
         let sources = sources(event, log, &dir_moves);
         let successors: BTreeSet<Dot> = sources.values().map(|(dot, _)| *dot).collect();
-        // Puts come first: they look up the files that they were moved from.
-        for (dot, path, item) in items(event, log) {
-            let Item::Put(put) = item else { continue };
-            let is_new = self.add_write(put, event);
-            // A merge contains other devices' work, so it is no temporary file if it is moved over another one.
-            if let Some(written) = self.written.get_mut(path).filter(|_| merges.contains(&dot.item)) {
-                written.is_new = false;
-            }
-            moves.extend(put.moved_from.as_ref().map(|from| (from, &put.entry.node)));
-            if let Some(source) = sources.get(path).filter(|_| put.base.is_empty()) {
-                self.add_moved_rewrite((dot, put), *source, store);
+        let is_touch = |item: &Item| matches!(item, Item::Put(put) if put.flags.metadata);
+        let replaced = items(event, log).filter(|(.., item)| !is_touch(item));
+        let old: BTreeMap<_, _> = replaced
+            .filter_map(|(_, path, _)| self.written.remove_entry(path))
+            .collect();
+        let puts = items(event, log).filter_map(|(dot, _, item)| match item {
+            Item::Put(put) => Some((dot, put)),
+            _ => None,
+        });
+        let puts: Vec<_> = puts.collect();
+        // Programs replace a file by renaming a new one over it.
+        let is_temporary = |from: &RelPath, put: &Put| {
+            let is_new = |new: &Written| new.is_new && Some(new.content) == content_of(&put.entry);
+            from.parent() == put.path.parent()
+                && old
+                    .get(from)
+                    .is_some_and(|new| is_new(new) && elapsed_ms(new.hlc, hlc) <= PAUSE_MS)
+        };
+        for (dot, put) in puts.iter().copied() {
+            let path = &put.path;
+            if let Some(&(del, from)) = sources.get(path).filter(|_| put.base.is_empty()) {
+                self.add_moved_rewrite((dot, put), (del, from), excuses);
             } else if !put.base.is_empty() && !successors.contains(&dot) {
                 // Together with a Discard, a Put resolves a conflict.
                 let is_lossless = is_restore || discarded.contains(path) || merges.contains(&dot.item);
-                self.add_change(path, dot, is_lossless, !is_new, store);
+                let moved_here = put
+                    .moved_from
+                    .as_ref()
+                    .is_some_and(|from| !is_temporary(from, put));
+                self.add_change((path, dot), (is_lossless, moved_here), old.get(path), excuses);
             }
         }
         for (dot, path, item) in items(event, log) {
             let Item::Del { moved_to, .. } = item else {
                 continue;
             };
-            self.written.remove(path);
             if moved_to.is_none() || self.changes.contains_key(path) {
-                self.add_change(path, dot, moved_to.is_some(), false, store);
+                self.add_change((path, dot), (moved_to.is_some(), false), old.get(path), excuses);
             }
-            if dir_moves.iter().any(|moved| path.is_within(&moved.from)) {
-                moves.push((path, &Node::Dir));
-            } else if let Some(change) = self.changes.get_mut(path).filter(|change| change.last == dot) {
-                // A file that is overwritten and then renamed is published either in two steps or as one deletion.
+            let change = self.changes.get_mut(path).filter(|change| change.last == dot);
+            // A file that is overwritten and then renamed is published either in two steps or as one deletion.
+            if let Some(change) = change.filter(|_| !is_in_moved_dir(path)) {
                 change.kind = Kind::Deletion;
                 change.set_keep_both(false);
                 self.unevaluated.insert(path.clone());
-            }
-        }
-        let ended: BTreeSet<&RelPath> = sources.into_values().map(|(_, from)| from).collect();
-        self.note_left(&dir_moves, &ended);
-        for (from, node) in moves {
-            if self
+            } else if self
                 .changes
-                .get(from)
-                .is_some_and(|change| change.before.node == *node)
+                .get(path)
+                .is_some_and(|change| change.before.node.is_dir())
             {
-                self.changes.remove(from);
-                self.unevaluated.insert(from.clone());
+                self.changes.remove(path);
             }
         }
+        if !dir_moves.is_empty() {
+            let ended: BTreeSet<&RelPath> = sources.values().map(|(_, from)| *from).collect();
+            for (path, change) in self.changes.iter_mut().filter(|(path, _)| is_in_moved_dir(path)) {
+                change.has_left |= change.kind == Kind::Deletion || ended.contains(path);
+            }
+        }
+        for (dot, put) in puts.iter().filter(|(_, put)| !put.flags.metadata) {
+            let has_content = |path: &RelPath| {
+                self.changes
+                    .get(path)
+                    .is_some_and(|change| change.before.node == put.entry.node)
+            };
+            let content = content_of(&put.entry).filter(|_| !has_content(&put.path));
+            let mut source = None;
+            if let Some(from) = &put.moved_from {
+                // The deletion at the old path may have been published earlier.
+                let cancelled = has_content(from).then(|| self.changes.remove(from)).flatten();
+                self.unevaluated.extend(cancelled.as_ref().map(|_| from.clone()));
+                let del = cancelled
+                    .map(|change| change.first)
+                    .or_else(|| Some(sources.get(&put.path)?.0));
+                let first = old
+                    .get(from)
+                    .and_then(|old| old.source.clone())
+                    .or_else(|| Some((from.clone(), del?)));
+                source = first.filter(|_| !is_in_moved_dir(from) && !is_temporary(from, put));
+            }
+            if let Some(content) = content {
+                let is_new =
+                    !merges.contains(&dot.item) && put.moved_from.iter().all(|from| is_temporary(from, put));
+                self.written.insert(
+                    put.path.clone(),
+                    Written {
+                        content,
+                        hlc,
+                        is_new,
+                        source,
+                    },
+                );
+                self.write_order.push_back((hlc, seq, put.path.clone()));
+                // It may be a copy of a lost content.
+                self.unevaluated
+                    .extend(self.last_selected.map(|_| put.path.clone()));
+            }
+        }
+        self.forget_writes(self.write_order.len().saturating_sub(MAX_WRITES));
         for path in discarded {
-            if let Some(change) = self.changes.get_mut(path) {
-                change.lost_copy = true;
-            }
+            self.changes
+                .entry(path.clone())
+                .and_modify(|change| change.lost_copy = true);
         }
-    }
-
-    /// Marks the changes that belong to moved directories: the deletions in them, and the rewrites of the files in `ended`.
-    fn note_left(&mut self, dir_moves: &[DirMove], ended: &BTreeSet<&RelPath>) {
-        for moved in dir_moves {
-            let paths: Vec<RelPath> = below(&self.changes, &moved.from)
-                .map(|(path, _)| path.clone())
-                .collect();
-            for path in paths {
-                if let Some(change) = self.changes.get_mut(&path) {
-                    change.has_left |= change.kind == Kind::Deletion || ended.contains(&path);
-                }
-            }
-        }
-    }
-
-    /// Records a written file; returns `false` if it is an older file that was moved.
-    fn add_write(&mut self, put: &Put, event: &VerifiedEvent) -> bool {
-        let content = content_of(&put.entry);
-        // Programs replace a file by renaming a new one over it.
-        let is_new = put.moved_from.as_ref().is_none_or(|from| {
-            let source = self.written.get(from);
-            from.parent() == put.path.parent()
-                && source.is_some_and(|source| source.is_new && Some(source.content) == content)
-        });
-        let is_revert = self
-            .changes
-            .get(&put.path)
-            .is_some_and(|change| change.before.node == put.entry.node);
-        match content {
-            _ if put.flags.metadata => {}
-            Some(content) if !is_revert => {
-                let hlc = event.header.hlc;
-                self.written
-                    .insert(put.path.clone(), Written { content, hlc, is_new });
-                self.write_order
-                    .push_back((hlc, event.header.seq, put.path.clone()));
-                if self.write_order.len() > MAX_WRITES {
-                    self.forget_oldest_write();
-                }
-                if self.lost.contains(&content) {
-                    self.unevaluated.insert(put.path.clone());
-                }
-            }
-            _ => drop(self.written.remove(&put.path)),
-        }
-        is_new
+        self.changes.len() <= EVALUATE_EACH || self.unevaluated.len() >= self.changes.len() / 8
     }
 
     /// Records a version that replaces another. A lossless one, such as a move away, can only continue an earlier change.
     fn add_change(
         &mut self,
-        path: &RelPath,
-        dot: Dot,
-        is_lossless: bool,
-        moved_here: bool,
-        store: Store<'_>,
+        (path, dot): (&RelPath, Dot),
+        (is_lossless, moved_here): (bool, bool),
+        old: Option<&Written>,
+        excuses: &mut Excuses<'_>,
     ) {
-        let Some((version, base)) = store.write_with_base(path, dot) else {
+        let Some((version, base)) = excuses.env.store.write_with_base(path, dot) else {
             return;
         };
-        let entries = || {
-            base.iter()
-                .filter_map(|version| Some((version, version.entry.as_ref()?)))
-        };
-        let replaced = entries().max_by_key(|(version, _)| version.order());
-        let is_merge =
-            entries().any(|(_, entry)| replaced.is_some_and(|(_, other)| other.node != entry.node));
+        let entries = || base.iter().filter(|version| version.entry.is_some());
+        let replaced = entries().max_by_key(|version| version.order());
+        let is_merge = entries().any(|other| other.node() != replaced.and_then(Version::node));
         if version.entry.is_some() && (is_lossless || is_merge) {
             return;
         }
-        let after = version.entry.as_ref().and_then(content_of);
-        if let Some(change) = self.changes.get_mut(path).filter(|change| change.has_left) {
-            change.has_left = version.entry.is_none() || version.node() != change.written.as_ref();
-            if change.has_left && self.selected.contains(path) {
+        let replaced = replaced.filter(|_| !is_lossless);
+        let source = old.and_then(|old| old.source.as_ref());
+        let is_traced = replaced
+            .zip(source)
+            .is_some_and(|(before, source)| self.add_traced(source, (path, before), &version, excuses));
+        let is_selected = self.selected.contains(path);
+        if let Some(change) = self.changes.get_mut(path) {
+            change.has_left &= version.entry.is_none() || version.node() != change.written.as_ref();
+            let is_result = |base: &Version| change.led_to(base) && base.node() != Some(&change.before.node);
+            let is_second_write = change.is_step(version.hlc) && version.entry.is_some() && !change.keep_both;
+            if change.has_left && is_selected {
                 return;
+            } else if !change.has_left
+                && base.iter().any(is_result)
+                && (is_second_write || is_lossless || change.is_void || is_selected || is_traced)
+            {
+                change.continue_with(&version, moved_here, is_lossless);
+                return self.unevaluated.extend(change.saved_again.map(|_| path.clone()));
             }
         }
-        let earlier = self.changes.get_mut(path).filter(|change| {
-            let is_result =
-                |version: &Version| change.led_to(version) && version.node() != Some(&change.before.node);
-            !change.has_left && base.iter().any(is_result)
-        });
-        let continues_counted = earlier.as_ref().is_some_and(|change| !change.is_routine);
-        if let Some(change) = earlier {
-            let is_second_write = change.is_step(version.hlc)
-                && version.entry.is_some()
-                && !change.is_routine
-                && !change.keep_both;
-            if is_second_write || is_lossless || change.after.is_none() || self.selected.contains(path) {
-                if let Some(node) = version.node() {
-                    change.continue_with(node, version.hlc, moved_here);
-                    self.unevaluated.extend(change.saved_again.map(|_| path.clone()));
-                } else if !is_lossless {
-                    change.set_keep_both(false);
-                }
-                (change.last, change.after) = (dot, after);
-                return;
-            }
+        if let Some(before) = replaced.filter(|_| !is_traced) {
+            // A counted change stays counted if its result is rewritten.
+            let is_counted = (self.changes.get(path))
+                .is_some_and(|change| change.excuse.is_none() && change.led_to(before))
+                || before
+                    .node()
+                    .and_then(Node::content)
+                    .is_some_and(|it| self.tainted.contains(&it));
+            let excuse = excuses.find(path, before, &version).filter(|_| !is_counted);
+            let change = Change::new(&version, (path, before), excuse);
+            self.insert(
+                path,
+                change.map(|change| Change {
+                    keep_both: moved_here,
+                    ..change
+                }),
+            );
         }
-        let Some((before, _)) = replaced.filter(|_| !is_lossless) else {
-            return;
-        };
-        let is_routine = version.entry.is_some()
-            && !continues_counted
-            && (self.is_own_work(path, before, &version, store) || store.is_revert(path, &version));
-        self.begin_change(path, &version, (path, before), is_routine, moved_here);
+    }
+
+    /// Records the loss of a file that was moved first as a deletion at its former path, unless that is in use again.
+    fn add_traced(
+        &mut self,
+        (from, del): &(RelPath, Dot),
+        (path, before): (&RelPath, &Version),
+        version: &Version,
+        excuses: &mut Excuses<'_>,
+    ) -> bool {
+        let versions = excuses.env.store.versions_of(from).into_values();
+        let last = versions
+            .filter(|other| other.hlc <= version.hlc)
+            .max_by_key(Version::order);
+        let end = last.and_then(|last| excuses.env.store.write_with_base(from, last.dot));
+        let change = end
+            .filter(|(end, _)| end.dot == *del && end.entry.is_none())
+            .and_then(|(end, base)| {
+                let original = base.iter().find(|base| base.node() == before.node())?;
+                let change = Change::new(&end, (from, original), excuses.find(path, before, version))?;
+                Some(Change {
+                    hlc: version.hlc,
+                    seq: version.dot.seq,
+                    lost_at: Some(path.clone()),
+                    ..change
+                })
+            });
+        self.unevaluated.insert(path.clone());
+        self.insert(from, change)
     }
 
     /// Records a moved file whose content is not the one that left the old path: it was rewritten before the move was published.
-    fn add_moved_rewrite(&mut self, (dot, put): (Dot, &Put), (del, from): (Dot, &RelPath), store: Store<'_>) {
-        let Some((end, base)) = store.write_with_base(from, del) else {
-            return;
-        };
+    fn add_moved_rewrite(
+        &mut self,
+        (dot, put): (Dot, &Put),
+        (del, from): (Dot, &RelPath),
+        excuses: &mut Excuses<'_>,
+    ) -> Option<()> {
+        let (_, base) = excuses.env.store.write_with_base(from, del)?;
         if base.iter().any(|before| before.node() == Some(&put.entry.node)) {
-            return;
+            return None;
         }
-        if let Some(change) = self
-            .changes
-            .get_mut(from)
-            .filter(|_| self.selected.contains(from))
+        let (version, _) = excuses.env.store.write_with_base(&put.path, dot)?;
+        if let Some(change) = self.changes.get_mut(from)
+            && self.selected.contains(from)
             && base.iter().any(|before| change.led_to(before))
             && put.path.parent() != from.parent()
         {
-            return change.continue_with(&put.entry.node, end.hlc, false);
+            change.continue_with(
+                &Version {
+                    dot: change.last,
+                    ..version
+                },
+                false,
+                false,
+            );
+            return None;
         }
         let files = base
             .iter()
             .filter(|before| before.node().is_some_and(|node| !node.is_dir()));
-        if let Some(before) = files.max_by_key(|before| before.order())
-            && let Some((version, _)) = store.write_with_base(&put.path, dot)
-        {
-            let is_routine = self.is_own_work(from, before, &version, store);
-            self.begin_change(&put.path, &version, (from, before), is_routine, false);
-        }
+        let before = files.max_by_key(|before| before.order())?;
+        let excuse = excuses.find(from, before, &version);
+        self.insert(&put.path, Change::new(&version, (from, before), excuse))
+            .then_some(())
     }
 
-    /// Records that a version replaced the entry `before`, which was at `before_path`.
-    fn begin_change(
-        &mut self,
-        path: &RelPath,
-        version: &Version,
-        (before_path, before): (&RelPath, &Version),
-        is_routine: bool,
-        keep_both: bool,
-    ) {
-        let Some(entry) = &before.entry else { return };
-        let change = Change {
-            kind: if version.entry.is_some() {
-                Kind::Rewrite
-            } else {
-                Kind::Deletion
-            },
-            first: version.dot,
-            last: version.dot,
-            hlc: version.hlc,
-            before: entry.clone(),
-            before_path: before_path.clone(),
-            before_hlc: before.hlc,
-            after: version.entry.as_ref().and_then(content_of),
-            written: version.node().cloned(),
-            is_routine,
-            keep_both,
-            saved_again: None,
-            lost_copy: false,
-            has_left: false,
-        };
-        self.changes.insert(path.clone(), change);
+    fn insert(&mut self, path: &RelPath, change: Option<Change>) -> bool {
+        let Some(change) = change else { return false };
         self.change_order
-            .push_back((version.hlc, version.dot.seq, path.clone()));
-        if !is_routine || !self.selected.is_empty() {
-            self.unevaluated.insert(path.clone());
-        }
-    }
-
-    /// Returns whether a rewrite replaces its author's recent work. Restoring a file, or moving its directory, is not such work.
-    fn is_own_work(&mut self, path: &RelPath, before: &Version, version: &Version, store: Store<'_>) -> bool {
-        let Dot { device, seq, .. } = before.dot;
-        if device != version.dot.device
-            || elapsed_ms(before.hlc, version.hlc) >= OWN_WORK_MS
-            || store.is_revert(path, before)
-        {
-            return false;
-        }
-        if self.dir_moves.len() >= MAX_CACHED {
-            self.dir_moves.clear();
-        }
-        let read = || {
-            let event = store.event_of(before.dot)?;
-            Some((event.dir_moves(), event.restore().is_some()))
-        };
-        let (moves, is_restore) = self
-            .dir_moves
-            .entry(seq)
-            .or_insert_with(|| read().unwrap_or_default());
-        !*is_restore && !moves.iter().any(|moved| path.is_below(&moved.to))
-    }
-
-    /// Returns whether an evaluation is cheap compared with the changes since the last one.
-    pub(super) fn is_due(&self) -> bool {
-        self.changes.len() <= EVALUATE_EACH || self.unevaluated.len() >= self.changes.len() / 8
+            .push_back((change.hlc, change.seq, path.clone()));
+        self.changes.insert(path.clone(), change);
+        self.unevaluated.insert(path.clone());
+        true
     }
 
     /// Selects the mass change again; returns whether there was one before or is one now.
-    pub(in crate::engine) fn evaluate(&mut self, limit: usize, store: Store<'_>) -> bool {
-        let had_some = !self.selected.is_empty();
+    pub(super) fn evaluate(&mut self, env: Env<'_>) -> bool {
+        let (limit, had_some) = (env.limit, !self.selected.is_empty());
         if std::mem::take(&mut self.unevaluated).is_empty() || (self.changes.len() <= limit && !had_some) {
             return false;
         }
         let copied = self.find_copies();
-        self.find_second_passes(limit);
-        let writes = self.written.values().map(|written| written.hlc).collect();
-        self.selected = select(&self.changes, &copied, &writes, limit, store);
-        let selected = || self.selected.iter().filter_map(|path| self.changes.get(path));
-        self.last_selected = selected().map(|change| (change.hlc, change.first.seq)).max();
-        self.lost = selected()
-            .filter_map(|change| content_of(&change.before))
-            .collect();
-        had_some || !self.selected.is_empty()
-    }
-
-    /// Tells later saves by a user from another pass of a program over as many files, which is undone with the first.
-    fn find_second_passes(&mut self, limit: usize) {
-        let saved = self.changes.values_mut();
-        let mut saved: Vec<_> = saved
-            .filter_map(|change| Some((change.saved_again?, change)))
-            .collect();
+        // Another pass of a program over as many files is undone with the first; a user's later saves are not.
+        let saved = self
+            .changes
+            .values_mut()
+            .filter_map(|change| Some((change.saved_again?, change)));
+        let mut saved: Vec<_> = saved.collect();
         saved.sort_by_key(|(hlc, _)| *hlc);
-        for run in saved.chunk_by_mut(|a, b| elapsed_ms(a.0, b.0) <= PAUSE_MS) {
+        let pause_ms = if self.counts_all { WINDOW_MS } else { PAUSE_MS };
+        for run in saved.chunk_by_mut(|a, b| elapsed_ms(a.0, b.0) <= pause_ms) {
             let is_pass = run.len() > limit;
             run.iter_mut().for_each(|(_, change)| change.keep_both = !is_pass);
         }
+        let writes = self.written.values().map(|written| written.hlc).collect();
+        self.selected = select(self, &copied, &writes, env);
+        self.last_selected = self.selection().map(|change| (change.hlc, change.seq)).max();
+        let results = self.selection().filter(|_| !self.counts_all);
+        let results: Vec<_> = results
+            .filter_map(|change| change.written.as_ref()?.content())
+            .collect();
+        self.tainted.extend(results);
+        had_some || !self.selected.is_empty()
     }
 
     /// Returns the changed paths whose former content was written elsewhere, and protects those copies from being undone.
@@ -411,9 +412,9 @@ impl Burst {
         });
         let (sources, targets): (BTreeSet<RelPath>, Vec<&RelPath>) = pairs.unzip();
         for target in targets {
-            if let Some(change) = self.changes.get_mut(target) {
-                change.set_keep_both(true);
-            }
+            self.changes
+                .entry(target.clone())
+                .and_modify(|change| change.set_keep_both(true));
         }
         sources
     }
@@ -424,13 +425,9 @@ impl Burst {
 fn sources<'e>(
     event: &'e VerifiedEvent,
     log: ShortId,
-    dir_moves: &[DirMove],
+    moves: &[DirMove],
 ) -> BTreeMap<RelPath, (Dot, &'e RelPath)> {
-    let new_path = |path: &RelPath| {
-        dir_moves
-            .iter()
-            .find_map(|moved| path.rebased(&moved.from, &moved.to))
-    };
+    let new_path = |path: &RelPath| moves.iter().find_map(|it| path.rebased(&it.from, &it.to));
     let ends = items(event, log).filter_map(|(dot, path, item)| {
         let to = match item {
             Item::Del { moved_to, .. } => moved_to.clone()?,
@@ -443,20 +440,11 @@ fn sources<'e>(
 }
 
 /// Returns the items of an event that have a path.
-fn items(event: &VerifiedEvent, log: ShortId) -> impl Iterator<Item = (Dot, &RelPath, &Item)> {
+fn items(event: &VerifiedEvent, device: ShortId) -> impl Iterator<Item = (Dot, &RelPath, &Item)> {
     let seq = event.header.seq;
-    let numbered = event.body.items.iter().zip(0..);
-    numbered.filter_map(move |(item, number)| {
-        Some((
-            Dot {
-                device: log,
-                seq,
-                item: number,
-            },
-            item.path()?,
-            item,
-        ))
-    })
+    let dots = (0..).map(move |item| Dot { device, seq, item });
+    let numbered = event.body.items.iter().zip(dots);
+    numbered.filter_map(|(item, dot)| Some((dot, item.path()?, item)))
 }
 
 pub(super) fn elapsed_ms(from: Hlc, to: Hlc) -> u64 {

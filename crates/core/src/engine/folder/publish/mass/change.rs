@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::burst::elapsed_ms;
+use super::excuse::Excuse;
 use crate::engine::context::Store;
+use crate::engine::io::{RestoreFailure, RestoreOutcome, RestoreReport};
 use crate::fold::{PathState, Version};
 use crate::ids::{ContentHash, Dot};
-use crate::ledger::{Put, PutFlags};
+use crate::ledger::{Item, Put, PutFlags};
 use crate::rel_path::RelPath;
 use crate::time::Hlc;
 use crate::tree::{Entry, Node};
@@ -28,20 +30,22 @@ pub(in crate::engine) struct Change {
     pub(super) kind: Kind,
     pub(in crate::engine) first: Dot,
     pub(super) last: Dot,
-    /// The time of `first`.
+    /// The time and event at which the content was lost.
     pub(super) hlc: Hlc,
+    pub(in crate::engine) seq: u64,
+    /// The path at which it was lost, if `first` only moved it there.
+    pub(super) lost_at: Option<RelPath>,
     /// The replaced entry.
     pub(in crate::engine) before: Entry,
     /// The path of the replaced entry; the change itself may follow a rename.
     pub(super) before_path: RelPath,
     /// The time at which the replaced entry was written.
     pub(super) before_hlc: Hlc,
-    /// The content of `last`, unless it is empty.
-    pub(super) after: Option<ContentHash>,
+    /// Whether `last` has no content.
+    pub(super) is_void: bool,
     /// The last entry that the change wrote, even if it was moved away since.
     pub(super) written: Option<Node>,
-    /// Whether this is ordinary work, which does not count towards the limit.
-    pub(super) is_routine: bool,
+    pub(super) excuse: Option<Excuse>,
     /// Whether `last` may be a user's work: a later save, or a file that was moved here.
     pub(super) keep_both: bool,
     /// The time of the last later save, if nothing else made it `keep_both`.
@@ -64,13 +68,58 @@ pub(super) enum Effect {
 }
 
 impl Change {
-    /// Records that the author replaced the result of this change with `node`.
-    pub(super) fn continue_with(&mut self, node: &Node, hlc: Hlc, moved_here: bool) {
-        let is_later = !self.is_step(hlc);
-        let was_moved = moved_here || (self.keep_both && self.saved_again.is_none());
-        self.saved_again = (is_later && !was_moved).then_some(hlc);
-        self.keep_both |= moved_here || is_later;
-        self.written = Some(node.clone());
+    /// Returns the change by which a version replaced the entry `before`, which was at `path`.
+    pub(super) fn new(
+        version: &Version,
+        (path, before): (&RelPath, &Version),
+        excuse: Option<Excuse>,
+    ) -> Option<Self> {
+        Some(Self {
+            kind: version.node().map_or(Kind::Deletion, |_| Kind::Rewrite),
+            first: version.dot,
+            last: version.dot,
+            hlc: version.hlc,
+            seq: version.dot.seq,
+            lost_at: None,
+            before: before.entry.clone()?,
+            before_path: path.clone(),
+            before_hlc: before.hlc,
+            is_void: version.entry.as_ref().and_then(content_of).is_none(),
+            written: version.node().cloned(),
+            excuse,
+            keep_both: false,
+            saved_again: None,
+            lost_copy: false,
+            has_left: false,
+        })
+    }
+
+    /// Records that the author replaced, deleted or moved away the result of this change.
+    pub(super) fn continue_with(&mut self, version: &Version, moved_here: bool, moved_away: bool) {
+        if let Some(node) = version.node() {
+            let is_later = !self.is_step(version.hlc);
+            let was_moved = moved_here || (self.keep_both && self.saved_again.is_none());
+            self.saved_again = (is_later && !was_moved).then_some(version.hlc);
+            self.keep_both |= moved_here || is_later;
+            self.written = Some(node.clone());
+        } else if !moved_away {
+            self.set_keep_both(false);
+        }
+        (self.last, self.is_void) = (version.dot, version.entry.as_ref().and_then(content_of).is_none());
+    }
+
+    /// Returns to the first result of this change if the file has it again, because later changes were undone.
+    pub(super) fn rewind(&mut self, path: &RelPath, store: Store<'_>) {
+        let first = store.version(path, self.first).and_then(|first| first.entry);
+        let heads = first
+            .zip(store.path_state(path))
+            .map(|(first, state)| state.heads_with(Some(&first.node)));
+        if let Some(head) = heads
+            .and_then(|mut heads| heads.pop())
+            .filter(|head| *head != self.last)
+        {
+            (self.last, self.keep_both) = (head, false);
+        }
     }
 
     /// Combines this change with an earlier one whose result it replaced, unless that may be a user's work.
@@ -80,7 +129,6 @@ impl Change {
         }
         Self {
             last: self.last,
-            after: self.after,
             written: self.written,
             keep_both: self.keep_both,
             ..earlier.clone()
@@ -188,6 +236,29 @@ impl Change {
         versions
             .values()
             .any(|version| version.node() == Some(&self.before.node))
+    }
+
+    /// Returns the path to which the replaced content was moved.
+    pub(super) fn moved_to(&self, path: &RelPath, store: Store<'_>) -> Option<RelPath> {
+        let deletions = store.path_state(path)?.heads_with(None);
+        deletions.into_iter().find_map(|dot| match store.item_at(dot)? {
+            Item::Del { moved_to, .. } => {
+                moved_to.filter(|to| !store.versions_with(to, &self.before.node).is_empty())
+            }
+            _ => None,
+        })
+    }
+
+    pub(in crate::engine) fn report_restored(&self, path: &RelPath, report: &mut RestoreReport) {
+        let outcome = match self.kind {
+            _ if self.keep_both => RestoreOutcome::KeptBoth,
+            Kind::Deletion => RestoreOutcome::Undeleted,
+            Kind::Rewrite => RestoreOutcome::Reverted,
+        };
+        let copy = self
+            .lost_copy
+            .then_some(RestoreOutcome::Failed(RestoreFailure::ConflictCopy));
+        report.extend([outcome].into_iter().chain(copy).map(|it| (path.clone(), it)));
     }
 
     /// Returns the item that undoes a change whose effect is [`Effect::Current`].

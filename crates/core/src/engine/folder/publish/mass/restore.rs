@@ -6,11 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use super::MassChanges;
 use super::change::content_of;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
 use crate::engine::io::{
-    CommandError, CommandId, FetchFailure, InstallOutcome, Output, Reply, RestoreFailure, RestoreOutcome,
+    CommandError, CommandId, FetchFailure, InstallOutcome, Reply, RestoreFailure, RestoreOutcome,
     RestoreReport,
 };
 use crate::engine::merge::Merge;
@@ -21,6 +22,9 @@ use crate::time::BootInstant;
 
 /// How long a restore waits for the mass change to stop growing and for other devices' leases to end or lapse.
 const MAX_WAIT: Duration = Duration::from_secs(65);
+
+/// The number of reports that are kept for callers.
+const MAX_REPORTS: usize = 4;
 
 /// A path, and the log that changed it.
 pub(in crate::engine) type Target = (ShortId, RelPath);
@@ -75,14 +79,28 @@ impl Restoring {
         }
     }
 
-    pub(in crate::engine) fn reply(&self, reply: Result<Reply, CommandError>, cx: &mut Context<'_>) {
-        if let Some(id) = self.command {
-            cx.emit(Output::Reply { id, reply });
-        }
-    }
-
     pub(in crate::engine) fn fail(&mut self, path: RelPath, failure: RestoreFailure) {
         self.report.push((path, RestoreOutcome::Failed(failure)));
+    }
+}
+
+impl MassChanges {
+    pub(in crate::engine) fn reply_with_report(
+        &mut self,
+        id: CommandId,
+        mut report: RestoreReport,
+        cx: &mut Context<'_>,
+    ) {
+        let has_failed = report
+            .iter()
+            .any(|(_, it)| matches!(it, RestoreOutcome::Failed(_)));
+        let error = CommandError::Invalid("Some files could not be restored");
+        cx.reply(id, if has_failed { Err(error) } else { Ok(Reply::Done) });
+        report.sort_by(|a, b| a.0.cmp(&b.0));
+        if self.reports.len() >= MAX_REPORTS {
+            self.reports.pop_first();
+        }
+        self.reports.insert(id, report);
     }
 }
 
@@ -155,7 +173,7 @@ impl Folder {
         merge: &Merge,
         store: Store<'_>,
     ) -> Option<(RelPath, Put)> {
-        let change = self.mass.current(log, dir, store);
+        let change = self.mass.target().current(log, dir, store);
         let put = change
             .filter(|change| change.before.node.is_dir() && !store.is_live(dir))?
             .inverse(dir, store);

@@ -2,119 +2,159 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::burst::{PAUSE_MS, elapsed_ms};
+use super::Env;
+use super::burst::{Burst, PAUSE_MS, WINDOW_MS, elapsed_ms};
 use super::change::{Change, Kind};
-use super::generated::Generated;
+use super::excuse::{Excuse, destroyed_repository};
 use crate::engine::context::Store;
-use crate::engine::context::path_map::first_below;
 use crate::file_set::sqlite::{Sidecar, is_database_size};
-use crate::fold::Version;
 use crate::rel_path::RelPath;
 use crate::time::Hlc;
 
 /// A change at most this long before or after a bulk operation may be part of it.
 const ADJACENT_MS: u64 = 2_000;
 
-/// A directory; `None` is the top of the folder.
-type Dir = Option<RelPath>;
-
 type Changed<'c> = (&'c RelPath, &'c Change);
-
-/// A directory in which most files changed.
-struct Swept<'c> {
-    dir: Dir,
-    changes: Vec<Changed<'c>>,
-    untouched: usize,
-}
 
 /// Returns the paths of the changes that form a mass change. `copied` are paths whose former content exists elsewhere, and
 /// `writes` are the times at which files were written.
 pub(super) fn select(
-    changes: &BTreeMap<RelPath, Change>,
+    burst: &Burst,
     copied: &BTreeSet<RelPath>,
     writes: &BTreeSet<Hlc>,
-    limit: usize,
-    store: Store<'_>,
+    env: Env<'_>,
 ) -> BTreeSet<RelPath> {
-    let mut generated = Generated::new(changes, store);
-    let (counted, mut incidental): (Vec<Changed<'_>>, Vec<Changed<'_>>) = changes
-        .iter()
-        .filter(|(path, _)| !generated.covers(path))
-        .partition(|(path, change)| {
-            !change.is_routine && !change.before.node.is_dir() && !copied.contains(*path)
+    let (changes, limit) = (&burst.changes, env.limit);
+    let is_deleted = |path: &RelPath| changes.get(path).is_some_and(|it| it.kind == Kind::Deletion);
+    let destroyed = changes
+        .keys()
+        .filter_map(|path| destroyed_repository(path, is_deleted(path), env));
+    let destroyed: BTreeSet<_> = destroyed.map(|git| git.work_tree()).collect();
+    let is_at_risk = |(path, change): &Changed<'_>| {
+        let is_void = || directories_of(path).any(|dir| destroyed.contains(&dir));
+        burst.counts_all || change.excuse != Some(Excuse::Dispensable) || is_void()
+    };
+    let (mut counted, incidental): (Vec<_>, Vec<_>) =
+        changes.iter().filter(is_at_risk).partition(|(path, change)| {
+            let is_lost = !change.before.node.is_dir() && !copied.contains(*path);
+            is_lost && (burst.counts_all || change.excuse != Some(Excuse::OwnWork))
         });
-    let swept = swept_directories(&counted, limit, store);
-    // Moving a file over another deletes that one, and restoring it takes nothing away.
-    incidental.extend(counted.iter().copied().filter(|(_, change)| change.keep_both));
-    let mut selected = BTreeSet::<RelPath>::new();
+    let work_end = prelude(counted.iter().map(|(_, it)| it.hlc).collect(), WINDOW_MS, limit).pop();
+    counted.retain(|(_, change)| Some(change.hlc) > work_end);
+    let mut by_dir = BTreeMap::<Option<RelPath>, Vec<Changed<'_>>>::new();
+    for changed in counted.iter().filter(|_| counted.len() > limit) {
+        directories_of(changed.0).for_each(|dir| by_dir.entry(dir).or_default().push(*changed));
+    }
+    let unsaved = env.store.paths_under_way();
+    let untouched = |dir: &Option<RelPath>, changes: &[Changed<'_>]| {
+        let files = untouched_files(dir.as_ref(), changes, &unsaved, env.store);
+        files
+            .take(if burst.counts_all { 0 } else { changes.len() })
+            .count()
+    };
+    if !by_dir
+        .iter()
+        .any(|(dir, it)| it.len() > limit && untouched(dir, it) < it.len())
+    {
+        return BTreeSet::new();
+    }
+    let swept = by_dir.iter().rev().map(|(dir, it)| (dir, it, untouched(dir, it)));
+    let swept: Vec<_> = swept
+        .filter(|(_, changes, untouched)| *untouched < changes.len())
+        .collect();
+    let mut selected = BTreeSet::<&RelPath>::new();
     for kind in [Kind::Deletion, Kind::Rewrite] {
         // A few edits beside a mass deletion are unrelated, and so are a few deletions beside a mass rewrite.
         let count = counted.iter().filter(|(_, change)| change.kind == kind).count();
-        if count > limit || count * 4 >= counted.len() {
-            selected.extend(select_kind(kind, &swept, &incidental, limit).into_keys().cloned());
+        if count <= limit && count * 4 < counted.len() {
+            continue;
         }
+        // Each group of changes belongs to the deepest directory that explains it, so it does not implicate its neighbours.
+        let (mut times, mut scopes) = (BTreeSet::new(), BTreeSet::new());
+        for is_adjacent in [false, true] {
+            for (dir, changes, untouched) in &swept {
+                let mut rest: Vec<_> = changes
+                    .iter()
+                    .filter(|(path, it)| it.kind == kind && !selected.contains(path))
+                    .collect();
+                rest.retain(|(_, change)| !is_adjacent || is_near(&times, change.hlc));
+                if rest.len() > if is_adjacent { *untouched } else { limit / 10 } {
+                    selected.extend(rest.iter().map(|(path, _)| *path));
+                    times.extend(rest.iter().filter(|_| !is_adjacent).map(|(_, it)| it.hlc));
+                    scopes.extend((!is_adjacent).then_some(*dir));
+                }
+            }
+        }
+        let is_along = |(path, change): &&Changed<'_>| {
+            (change.kind == kind || change.keep_both)
+                && is_near(&times, change.hlc)
+                && directories_of(path).any(|dir| scopes.contains(&dir))
+        };
+        // Moving a file over another deletes that one, and restoring it takes nothing away.
+        let replaced = counted.iter().filter(|(_, change)| change.keep_both);
+        selected.extend(
+            replaced
+                .chain(&incidental)
+                .filter(is_along)
+                .map(|(path, _)| *path),
+        );
     }
     // `rm -r photos notes.txt` is one operation: deletions in the same event belong together.
-    let deletions = || counted.iter().filter(|(_, change)| change.kind == Kind::Deletion);
-    let events: BTreeSet<Hlc> = deletions()
-        .filter(|(path, _)| selected.contains(*path))
-        .map(|(_, change)| change.hlc)
+    counted.retain(|(_, change)| change.kind == Kind::Deletion);
+    let events: BTreeSet<Hlc> = counted
+        .iter()
+        .filter(|(path, _)| selected.contains(path))
+        .map(|(_, it)| it.hlc)
         .collect();
     selected.extend(
-        deletions()
-            .filter(|(_, change)| events.contains(&change.hlc))
-            .map(|(path, _)| (*path).clone()),
+        counted
+            .iter()
+            .filter(|(_, it)| events.contains(&it.hlc))
+            .map(|(path, _)| *path),
     );
-    if let Some(last) =
-        end_of_earlier_deletions(deletions().map(|(_, change)| change.hlc).collect(), writes, limit)
+    // Earlier deletions are separate, unless files were written with them: a program that encrypts pauses at each large file.
+    let earlier = prelude(counted.iter().map(|(_, it)| it.hlc).collect(), PAUSE_MS, limit);
+    if let Some(last) = earlier
+        .last()
+        .filter(|_| !earlier.iter().any(|hlc| is_near(writes, *hlc)))
     {
-        let is_earlier =
-            |change: &Change| change.kind == Kind::Deletion && elapsed_ms(last, change.hlc) <= ADJACENT_MS;
-        selected.retain(|path| !changes.get(path).is_some_and(is_earlier));
+        selected.retain(|path| !is_deleted(path) || elapsed_ms(*last, changes[*path].hlc) > ADJACENT_MS);
     }
     // A deleted directory comes back whole, with its generated files and empty subdirectories.
-    let is_deleted = |path: &RelPath| {
-        changes
-            .get(path)
-            .is_some_and(|change| change.kind == Kind::Deletion)
-    };
-    let deleted_dirs: BTreeSet<RelPath> = selected
+    let dirs: BTreeSet<RelPath> = selected
         .iter()
-        .flat_map(RelPath::ancestors)
+        .flat_map(|path| path.ancestors())
         .filter(is_deleted)
         .collect();
-    if !deleted_dirs.is_empty() {
-        let is_inside = |path: &RelPath| path.ancestors().any(|dir| deleted_dirs.contains(&dir));
-        selected.extend(
-            changes
-                .keys()
-                .filter(|path| is_deleted(path) && is_inside(path))
-                .cloned(),
-        );
-        selected.extend(deleted_dirs);
-    }
+    let is_inside = |path: &RelPath| dirs.contains(path) || path.ancestors().any(|dir| dirs.contains(&dir));
+    selected.extend(changes.keys().filter(|path| is_deleted(path) && is_inside(path)));
     // Older releases publish SQLite's logs. Restored without its database, a log would be applied to a later state.
-    let is_stale_log = |path: &&RelPath| {
+    let is_stale_log = |path: &RelPath| {
         Sidecar::by_name(path).is_some_and(|(_, database)| {
-            let mut versions = store.versions_of(&database).into_values();
+            let mut versions = env.store.versions_of(&database).into_values();
             !selected.contains(&database)
-                && versions.any(|version| version.node().is_some_and(|node| is_database_size(node.size())))
+                && versions.any(|it| it.node().is_some_and(|node| is_database_size(node.size())))
         })
     };
-    let stale: BTreeSet<RelPath> = selected.iter().filter(is_stale_log).cloned().collect();
-    selected.retain(|path| !stale.contains(path));
     selected
+        .iter()
+        .copied()
+        .filter(|path| !is_stale_log(path))
+        .cloned()
+        .collect()
 }
 
-/// Returns the time of the last of a few deletions that a pause separates from a later mass deletion. They are not separate if
-/// files were written along with them: a program that encrypts files to new names pauses at each large one.
-fn end_of_earlier_deletions(mut times: Vec<Hlc>, writes: &BTreeSet<Hlc>, limit: usize) -> Option<Hlc> {
+/// Returns the times of the few changes that a pause separates from a later run of more than `limit`.
+fn prelude(mut times: Vec<Hlc>, pause_ms: u64, limit: usize) -> Vec<Hlc> {
     times.sort_unstable();
-    let runs = times.chunk_by(|a, b| elapsed_ms(*a, *b) <= PAUSE_MS);
+    let runs = times.chunk_by(|a, b| elapsed_ms(*a, *b) <= pause_ms);
     let count: usize = runs.map(<[_]>::len).take_while(|len| *len <= limit).sum();
-    let (earlier, mass) = times.split_at(count);
-    let is_separate = !mass.is_empty() && count <= limit && !earlier.iter().any(|hlc| is_near(writes, *hlc));
-    earlier.last().copied().filter(|_| is_separate)
+    times.truncate(if count < times.len() && count <= limit {
+        count
+    } else {
+        0
+    });
+    times
 }
 
 /// Returns whether one of these times is adjacent to another.
@@ -124,107 +164,40 @@ fn is_near(times: &BTreeSet<Hlc>, hlc: Hlc) -> bool {
     before.into_iter().chain(after).any(|gap| gap <= ADJACENT_MS)
 }
 
-/// Returns the swept directories, children before parents; none unless one of them has more changes than the limit.
-fn swept_directories<'c>(counted: &[Changed<'c>], limit: usize, store: Store<'_>) -> Vec<Swept<'c>> {
-    if counted.len() <= limit {
-        return Vec::new();
-    }
-    let mut by_dir = BTreeMap::<Dir, Vec<Changed<'c>>>::new();
-    for changed in counted {
-        for dir in directories_of(changed.0) {
-            by_dir.entry(dir).or_default().push(*changed);
-        }
-    }
-    let unsaved = store.paths_under_way();
-    let sweep = |(dir, changes): (Dir, Vec<Changed<'c>>)| {
-        let untouched = count_untouched(dir.as_ref(), &changes, &unsaved, store);
-        (untouched < changes.len()).then_some(Swept {
-            dir,
-            changes,
-            untouched,
-        })
-    };
-    let large = by_dir.extract_if(.., |_, changes| changes.len() > limit);
-    let mut swept: Vec<Swept<'c>> = large.filter_map(sweep).collect();
-    if !swept.is_empty() {
-        swept.extend(by_dir.into_iter().filter_map(sweep));
-        swept.sort_by(|a, b| b.dir.cmp(&a.dir));
-    }
-    swept
-}
-
-/// Counts the unchanged files below a directory, up to the number of `changes`, which are sorted by path. Files created after
-/// half of the changes are left out: they may be encrypted replacements, and the count must not grow with later events.
-fn count_untouched(
+/// Returns the unchanged files below a directory. Files created after half of the changes are left out: they may be encrypted
+/// replacements, and the count must not grow with later events.
+fn untouched_files(
     dir: Option<&RelPath>,
     changes: &[Changed<'_>],
     unsaved: &BTreeSet<RelPath>,
     store: Store<'_>,
-) -> usize {
+) -> impl Iterator<Item = RelPath> {
     let mut times: Vec<Hlc> = changes.iter().map(|(_, change)| change.hlc).collect();
     let median = *times.select_nth_unstable(changes.len() / 2).1;
-    let is_older = |version: &Version| version.hlc < median;
-    let is_untouched = |path: &RelPath| {
-        changes.binary_search_by_key(&path, |(path, _)| *path).is_err() && {
-            let state = store.path_state(path).unwrap_or_default();
-            let file = state
-                .winner()
-                .filter(|winner| winner.node().is_some_and(|node| !node.is_dir()));
-            file.is_some_and(|file| is_older(file) || store.versions_of(path).values().any(is_older))
-        }
-    };
-    let next = |after: Option<&RelPath>| store.ask(|view| view.next_live_below(dir, after));
-    let saved =
-        std::iter::successors(next(None), |path| next(Some(path))).filter(|path| !unsaved.contains(path));
-    let first = dir.and_then(first_below);
-    let candidates = first.map_or_else(|| unsaved.range::<RelPath, _>(..), |first| unsaved.range(first..));
-    let below = candidates.take_while(|path| dir.is_none_or(|dir| path.is_below(dir)));
-    saved
-        .chain(below.cloned())
-        .filter(is_untouched)
-        .take(changes.len())
-        .count()
+    let touched: BTreeSet<&RelPath> = changes
+        .iter()
+        .map(|(path, it)| it.lost_at.as_ref().unwrap_or(path))
+        .collect();
+    let next = move |after: Option<&RelPath>| store.ask(|view| view.next_live_below(dir, after));
+    let saved = std::iter::successors(next(None), move |path| next(Some(path)))
+        .filter(|path| !unsaved.contains(path));
+    let unsaved = unsaved
+        .iter()
+        .filter(move |path| dir.is_none_or(|dir| path.is_below(dir)));
+    saved.chain(unsaved.cloned()).filter(move |path| {
+        let state = store
+            .path_state(path)
+            .filter(|_| !touched.contains(path))
+            .unwrap_or_default();
+        let file = state
+            .winner()
+            .filter(|it| it.node().is_some_and(|node| !node.is_dir()));
+        file.is_some_and(|file| {
+            file.hlc < median || store.versions_of(path).values().any(|it| it.hlc < median)
+        })
+    })
 }
 
-/// Returns the changes of one kind that belong to the mass change.
-fn select_kind<'c>(
-    kind: Kind,
-    swept: &[Swept<'c>],
-    incidental: &[Changed<'c>],
-    limit: usize,
-) -> BTreeMap<&'c RelPath, &'c Change> {
-    let remaining = |swept: &Swept<'c>, selected: &BTreeMap<&RelPath, &Change>| -> Vec<Changed<'c>> {
-        let changes = swept.changes.iter().copied();
-        changes
-            .filter(|(path, change)| change.kind == kind && !selected.contains_key(path))
-            .collect()
-    };
-    // Each group of changes belongs to the deepest directory that explains it, so it does not implicate its neighbours.
-    let mut selected = BTreeMap::new();
-    let mut scopes = BTreeSet::new();
-    for swept in swept {
-        let changes = remaining(swept, &selected);
-        if changes.len() > limit / 10 {
-            selected.extend(changes);
-            scopes.insert(&swept.dir);
-        }
-    }
-    let times: BTreeSet<Hlc> = selected.values().map(|change| change.hlc).collect();
-    let is_adjacent = |(_, change): &Changed<'_>| is_near(&times, change.hlc);
-    for swept in swept {
-        let mut changes = remaining(swept, &selected);
-        changes.retain(is_adjacent);
-        if changes.len() > swept.untouched {
-            selected.extend(changes);
-        }
-    }
-    let is_in_scope = |(path, change): &Changed<'_>| {
-        (change.kind == kind || change.keep_both) && directories_of(path).any(|dir| scopes.contains(&dir))
-    };
-    selected.extend(incidental.iter().copied().filter(is_adjacent).filter(is_in_scope));
-    selected
-}
-
-fn directories_of(path: &RelPath) -> impl Iterator<Item = Dir> {
+fn directories_of(path: &RelPath) -> impl Iterator<Item = Option<RelPath>> {
     path.ancestors().map(Some).chain([None])
 }

@@ -1,31 +1,19 @@
-//! Splits one log into bursts, and rebuilds them from the ledger after a restart or an answer.
-//!
-//! Only the bounds of each burst are stored. The setting is a version byte, 1, followed by rows of the log's name and three
-//! little-endian numbers, 8 bytes each: the first event, the end (all ones while the burst is open), and the number of answered
-//! events.
+//! Splits one log into the bursts that are worth a question, and rebuilds them after a restart or an answer.
 
-use std::collections::BTreeMap;
-
+use super::Env;
 use super::burst::{Burst, PAUSE_MS, WINDOW_MS, elapsed_ms};
 use super::change::Change;
 use super::relocation::Relocated;
-use crate::engine::context::Store;
 use crate::ids::ShortId;
 use crate::ledger::{EventKind, LogState, VerifiedEvent};
 use crate::rel_path::RelPath;
-use crate::time::Hlc;
 
 const FORMAT: u8 = 1;
 /// The end of a burst that is still open.
-const OPEN: u64 = u64::MAX;
+pub(super) const OPEN: u64 = u64::MAX;
 
-/// The stored state of a [`Tracker`].
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Bounds {
-    /// The first event and the end of each burst.
-    pub(super) bursts: Vec<(u64, u64)>,
-    pub(super) answered: u64,
-}
+/// The stored state of a burst: its first event, its end, and the number of the log's events that answers cover.
+pub(super) type Bounds = [u64; 3];
 
 /// The bursts of one log.
 #[derive(Debug, Default)]
@@ -34,98 +22,75 @@ pub(in crate::engine) struct Tracker {
     /// Finished bursts with a mass change, each with its end.
     pub(super) closed: Vec<(Burst, u64)>,
     /// The number of events that answers cover.
-    answered: u64,
-    last_event: Hlc,
+    pub(super) answered: u64,
     pub(super) relocated: Relocated,
 }
 
 impl Tracker {
-    /// Rebuilds a tracker from the stored events.
-    pub(super) fn replay(bounds: &Bounds, log: &LogState, limit: usize, store: Store<'_>) -> Self {
-        let mut tracker = Self {
-            answered: bounds.answered,
-            ..Self::default()
-        };
-        for &(from, end) in bounds.bursts.iter().filter(|(_, end)| *end > bounds.answered) {
-            let events = (from..end.min(log.size()))
-                .filter_map(|seq| store.event(log.name, seq)?.event.read_stored().ok());
-            for event in events.filter(|event| event.header.kind == EventKind::Work) {
-                tracker.add(&event, log.name, limit, store);
+    /// Adds a stored burst, unless it is answered.
+    pub(super) fn replay(&mut self, [from, end, answered]: Bounds, log: &LogState, env: Env<'_>) {
+        self.answered = answered;
+        if end > answered {
+            for event in work_events(log.name, from..end.min(log.size()), env) {
+                self.add(&event, log.name, env);
             }
-            tracker.open.evaluate(limit, store);
-            if end != OPEN {
-                tracker.close(end);
-            }
+            self.close(end, env);
         }
-        tracker
     }
 
-    pub(super) fn bounds(&self) -> Bounds {
+    pub(super) fn bounds(&self) -> impl Iterator<Item = Bounds> {
         let closed = self.closed.iter().map(|(burst, end)| (burst, *end));
         let bursts = closed.chain([(&self.open, OPEN)]);
-        Bounds {
-            bursts: bursts
-                .filter_map(|(burst, end)| Some((burst.start()?, end)))
-                .collect(),
-            answered: self.answered,
-        }
+        bursts.filter_map(|(burst, end)| Some([burst.start()?, end, self.answered]))
     }
 
     /// Adds the log's next work event; returns whether the selected changes may differ now.
-    pub(in crate::engine) fn add(
-        &mut self,
-        event: &VerifiedEvent,
-        log: ShortId,
-        limit: usize,
-        store: Store<'_>,
-    ) -> bool {
+    pub(super) fn add(&mut self, event: &VerifiedEvent, log: ShortId, env: Env<'_>) -> bool {
         let now = event.header.hlc;
-        let paused = elapsed_ms(std::mem::replace(&mut self.last_event, now), now) > PAUSE_MS;
-        let mut changed = paused && self.open.evaluate(limit, store);
+        let mut changed = self.open.pauses_at(now) && self.open.evaluate(env);
         if let Some((last, seq)) = self.open.last_selected {
             let is_answered = seq < self.answered && event.header.seq >= self.answered;
             let timeout = if is_answered { PAUSE_MS } else { WINDOW_MS };
-            if elapsed_ms(last, now) > timeout || self.open.is_repeated_by(event, log, store) {
-                self.open.evaluate(limit, store);
-                self.close(event.header.seq);
+            if elapsed_ms(last, now) > timeout || self.open.is_repeated_by(event, log, env.store) {
+                self.close(event.header.seq, env);
                 changed = true;
             }
         } else {
-            self.open.slide(now);
+            self.open.slide(now, WINDOW_MS);
         }
-        self.open.add(event, log, store);
-        (self.open.is_due() && self.open.evaluate(limit, store)) || changed
+        (self.open.add(event, log, env) && self.open.evaluate(env)) || changed
     }
 
-    fn close(&mut self, end: u64) {
-        let burst = std::mem::take(&mut self.open);
-        if !burst.selected.is_empty() {
-            self.closed.push((burst, end));
+    fn close(&mut self, end: u64, env: Env<'_>) {
+        self.open.evaluate(env);
+        if end != OPEN {
+            let mut burst = std::mem::take(&mut self.open);
+            self.open.tainted = std::mem::take(&mut burst.tainted);
+            self.closed
+                .extend((!burst.selected.is_empty()).then_some((burst, end)));
         }
     }
 
     /// Returns the bursts with a mass change, newest first.
     pub(in crate::engine) fn bursts(&self) -> impl Iterator<Item = &Burst> {
         let closed = self.closed.iter().rev().map(|(burst, _)| burst);
-        std::iter::once(&self.open)
-            .chain(closed)
-            .filter(|burst| !burst.selected.is_empty())
+        let all = std::iter::once(&self.open).chain(closed);
+        all.filter(|burst| !burst.selected.is_empty())
     }
 
-    pub(super) const fn is_unanswered(&self, change: &Change) -> bool {
-        change.first.seq >= self.answered
+    /// Returns the paths that may have a pending change.
+    pub(super) fn paths(&self) -> impl Iterator<Item = &RelPath> {
+        let selected = self.bursts().flat_map(|burst| &burst.selected);
+        selected.chain(self.relocated.changes.keys())
     }
 
     /// Returns the unanswered mass change of a path. Consecutive ones, such as a rewrite and a later deletion, count as one.
     pub(super) fn change(&self, path: &RelPath) -> Option<Change> {
-        if self.relocated.old_paths.contains(path) {
-            return self.relocated.changes.get(path).cloned();
-        }
-        let bursts = self.bursts().filter(|burst| burst.selected.contains(path));
-        let mut changes = bursts
-            .filter_map(|burst| burst.changes.get(path))
-            .filter(|change| self.is_unanswered(change));
         let moved_here = self.relocated.changes.get(path);
+        let is_here = !self.relocated.old_paths.contains(path);
+        let bursts = self.bursts().filter(|it| is_here && it.selected.contains(path));
+        let changes = bursts.filter_map(|burst| burst.changes.get(path));
+        let mut changes = changes.filter(|change| change.seq >= self.answered);
         let Some(mut change) = changes.next().cloned() else {
             return moved_here.cloned();
         };
@@ -134,73 +99,45 @@ impl Tracker {
                 change = change.after_earlier(earlier);
             }
         }
-        if let Some(earlier) = moved_here.filter(|moved| moved.written.as_ref() == Some(&change.before.node))
-        {
-            change = change.after_earlier(earlier);
-        }
-        Some(change)
+        Some(match moved_here {
+            Some(moved) if moved.written.as_ref() == Some(&change.before.node) => change.after_earlier(moved),
+            _ => change,
+        })
     }
 }
 
-pub(super) fn encode(logs: &BTreeMap<ShortId, Bounds>) -> Option<Vec<u8>> {
+pub(super) fn work_events(
+    log: ShortId,
+    seqs: impl Iterator<Item = u64>,
+    env: Env<'_>,
+) -> impl Iterator<Item = VerifiedEvent> {
+    let events = seqs.filter_map(move |seq| env.store.event(log, seq)?.event.read_stored().ok());
+    events.filter(|event| event.header.kind == EventKind::Work)
+}
+
+/// Encodes a setting: a version byte, then rows of a log's name and `N` little-endian numbers, 8 bytes each.
+pub(super) fn encode_rows<const N: usize>(
+    rows: impl Iterator<Item = (ShortId, [u64; N])>,
+) -> Option<Vec<u8>> {
     let mut bytes = vec![FORMAT];
-    for (log, bounds) in logs {
-        for (from, end) in &bounds.bursts {
-            bytes.extend(log.as_bytes());
-            bytes.extend([*from, *end, bounds.answered].map(u64::to_le_bytes).concat());
-        }
+    for (log, numbers) in rows {
+        bytes.extend(log.as_bytes());
+        bytes.extend(numbers.map(u64::to_le_bytes).concat());
     }
     (bytes.len() > 1).then_some(bytes)
 }
 
-pub(super) fn decode(bytes: &[u8]) -> BTreeMap<ShortId, Bounds> {
-    let words = bytes
-        .strip_prefix(&[FORMAT])
-        .unwrap_or_default()
-        .as_chunks::<8>()
-        .0;
-    let mut logs = BTreeMap::<ShortId, Bounds>::new();
-    for &[log, from, end, answered] in words.as_chunks::<4>().0 {
-        let bounds = logs.entry(ShortId::new(log)).or_default();
-        bounds
-            .bursts
-            .push((u64::from_le_bytes(from), u64::from_le_bytes(end)));
-        bounds.answered = u64::from_le_bytes(answered);
-    }
-    logs
+pub(super) fn decode_rows<const N: usize>(bytes: &[u8]) -> impl Iterator<Item = (ShortId, [u64; N])> {
+    rows(bytes.strip_prefix(&[FORMAT]).unwrap_or_default())
 }
 
-/// Decodes the setting of release a19c34f: rows of a log, its first held event, and a count.
-pub(super) fn decode_legacy(bytes: &[u8]) -> impl Iterator<Item = (ShortId, Bounds)> {
-    let rows = bytes.as_chunks::<8>().0.as_chunks::<3>().0.iter();
-    rows.map(|&[log, from, _]| {
+/// Decodes rows without a version byte.
+pub(super) fn rows<const N: usize>(bytes: &[u8]) -> impl Iterator<Item = (ShortId, [u64; N])> {
+    let rows = bytes.as_chunks::<8>().0.chunks_exact(N + 1);
+    rows.map(|row| {
         (
-            ShortId::new(log),
-            Bounds {
-                bursts: vec![(u64::from_le_bytes(from), OPEN)],
-                answered: 0,
-            },
+            ShortId::new(row[0]),
+            std::array::from_fn(|at| u64::from_le_bytes(row[at + 1])),
         )
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn bounds_round_trip() {
-        let bounds = Bounds {
-            bursts: vec![(3, 7), (9, OPEN)],
-            answered: 5,
-        };
-        let logs = BTreeMap::from([(ShortId::new([1; 8]), bounds)]);
-        let bytes = encode(&logs).expect("two rows");
-        assert_eq!(
-            (bytes.len(), bytes[0], bytes[9], bytes[17], bytes[25]),
-            (65, 1, 3, 7, 5)
-        );
-        assert_eq!(decode(&bytes), logs);
-        assert_eq!(decode(&bytes[..20]), BTreeMap::new());
-    }
 }

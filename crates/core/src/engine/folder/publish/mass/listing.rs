@@ -1,0 +1,211 @@
+//! Lists every mass change, whether or not it is worth a question.
+//!
+//! A listing is only a range of events and some counts. An undo reads the events again.
+
+use std::collections::BTreeMap;
+
+use super::Env;
+use super::burst::{Burst, HOUR_MS, WINDOW_MS, elapsed_ms};
+use super::change::Kind;
+use super::tracker::{decode_rows, encode_rows, work_events};
+use crate::ids::ShortId;
+use crate::ledger::{Item, VerifiedEvent};
+
+/// The time within which the changes of one device count together.
+const DAY_MS: u64 = 24 * HOUR_MS;
+/// The time for which a mass change is listed, and for which a joining device takes it over.
+pub(super) const LISTED_MS: u64 = 7 * DAY_MS;
+
+/// One mass change.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(in crate::engine) struct Listing {
+    /// The events from which it was selected.
+    start: u64,
+    end: u64,
+    /// The events with selected changes.
+    pub(in crate::engine) from: u64,
+    pub(in crate::engine) to: u64,
+    /// When this device last saw it grow.
+    pub(in crate::engine) seen_ms: u64,
+    /// The pause that ends it; 0 once it has ended.
+    pause_ms: u64,
+    pub(in crate::engine) deletions: u64,
+    pub(in crate::engine) rewrites: u64,
+    /// The number of changes that have no excuse, until a user answers.
+    pub(in crate::engine) unexpected: u64,
+    pub(in crate::engine) restored: u64,
+}
+
+/// The listings of one log, oldest first, and its last day.
+#[derive(Debug)]
+pub(in crate::engine) struct Listings {
+    pub(in crate::engine) all: Vec<Listing>,
+    pub(super) window: Burst,
+    /// The number of events that were added.
+    size: u64,
+}
+
+impl Listing {
+    pub(in crate::engine) const fn is_listed(&self, wall_ms: u64) -> bool {
+        wall_ms.saturating_sub(self.seen_ms) < LISTED_MS
+    }
+
+    /// Returns the fields in their stored order.
+    const fn fields(&mut self) -> [&mut u64; 10] {
+        [
+            &mut self.start,
+            &mut self.end,
+            &mut self.from,
+            &mut self.to,
+            &mut self.seen_ms,
+            &mut self.pause_ms,
+            &mut self.deletions,
+            &mut self.rewrites,
+            &mut self.unexpected,
+            &mut self.restored,
+        ]
+    }
+
+    const fn contains(&self, seq: u64) -> bool {
+        self.from <= seq && seq < self.to
+    }
+}
+
+impl Listings {
+    /// Reads these events of a log, except for those of the listings that have ended.
+    pub(super) fn replay(all: Vec<Listing>, log: ShortId, (start, size): (u64, u64), env: Env<'_>) -> Self {
+        let mut window = Burst::counting_all();
+        let is_taken = |seq| all.iter().any(|it| it.pause_ms == 0 && it.contains(seq));
+        for event in work_events(log, (start..size).filter(|seq| !is_taken(*seq)), env) {
+            window.add(&event, log, env);
+        }
+        window.evaluate(env);
+        Self { all, window, size }
+    }
+
+    /// Adds the log's next work event.
+    pub(super) fn add(&mut self, event: &VerifiedEvent, log: ShortId, wall_ms: u64, env: Env<'_>) {
+        let now = event.header.hlc;
+        if self.window.pauses_at(now) {
+            self.evaluate(wall_ms, env);
+        }
+        let open = self.all.last_mut().filter(|open| open.pause_ms > 0);
+        if let Some((open, (last, _))) = open.zip(self.window.last_selected) {
+            if elapsed_ms(last, now) > open.pause_ms || self.window.is_repeated_by(event, log, env.store) {
+                self.evaluate(wall_ms, env);
+                // The other changes keep counting, so that a fast mass change does not hide a slow one.
+                if let Some(open) = self.all.last_mut().filter(|open| open.pause_ms > 0) {
+                    open.pause_ms = 0;
+                    self.window.changes.retain(|_, change| !open.contains(change.seq));
+                }
+                (self.window.selected, self.window.last_selected) = Default::default();
+            }
+        } else {
+            self.window.slide(now, DAY_MS);
+            self.all.retain(|listing| listing.is_listed(wall_ms));
+        }
+        self.window.add(event, log, env);
+        self.size = event.header.seq + 1;
+    }
+
+    pub(super) fn evaluate(&mut self, wall_ms: u64, env: Env<'_>) {
+        if self.window.evaluate(env) {
+            self.record(wall_ms);
+        }
+    }
+
+    /// Makes the window's selection the last listing.
+    pub(super) fn record(&mut self, wall_ms: u64) {
+        let old = self.all.pop_if(|open| open.pause_ms > 0).unwrap_or_default();
+        let mut new = Listing {
+            from: u64::MAX,
+            ..Listing::default()
+        };
+        let mut times = Vec::new();
+        for change in self.window.selection() {
+            (new.from, new.to) = (
+                new.from.min(change.first.seq),
+                new.to.max(change.seq.max(change.last.seq) + 1),
+            );
+            times.push(change.hlc);
+            if !change.before.node.is_dir() && change.written.as_ref() != Some(&change.before.node) {
+                new.deletions += u64::from(change.kind == Kind::Deletion);
+                new.rewrites += u64::from(change.kind == Kind::Rewrite);
+                new.unexpected += u64::from(change.excuse.is_none());
+            }
+        }
+        times.sort_unstable();
+        let longest = times.windows(2).map(|pair| elapsed_ms(pair[0], pair[1])).max();
+        new.pause_ms = longest
+            .unwrap_or_default()
+            .saturating_mul(2)
+            .clamp(WINDOW_MS, DAY_MS / 4);
+        (new.seen_ms, new.restored) = (wall_ms, old.restored);
+        if (new.to, new.deletions, new.rewrites) == (old.to, old.deletions, old.rewrites) {
+            new = old;
+        }
+        (new.start, new.end) = (self.window.start().unwrap_or(new.from), self.size);
+        self.all.extend((!times.is_empty()).then_some(new));
+    }
+
+    /// Returns the position of the innermost listing that contains an event.
+    pub(super) fn find(&self, seq: u64) -> Option<usize> {
+        let around = self.all.iter().enumerate().filter(|(_, it)| it.contains(seq));
+        Some(around.min_by_key(|(_, it)| it.to - it.from)?.0)
+    }
+
+    /// Counts the files that an event restores, from the changes that begin with the event `from` of this log.
+    pub(super) fn note_restore(&mut self, from: u64, event: &VerifiedEvent) {
+        let is_file = |item: &&Item| matches!(item, Item::Put(put) if !put.entry.node.is_dir());
+        if let Some(at) = self.find(from) {
+            self.all[at].restored += event.body.items.iter().filter(is_file).count() as u64;
+        }
+    }
+
+    /// Rebuilds the listing at a position, with all that the log has done to its files since.
+    pub(super) fn load(&self, at: usize, log: ShortId, env: Env<'_>) -> Burst {
+        let listing = self.all[at];
+        let mut burst = Self::replay(self.all[..at].to_vec(), log, (listing.start, listing.end), env).window;
+        burst
+            .selected
+            .retain(|path| listing.contains(burst.changes[path].seq));
+        let selected = burst.selected.clone();
+        for event in work_events(log, listing.end..self.size, env) {
+            burst.add(&event, log, env);
+        }
+        burst.evaluate(env);
+        burst
+            .changes
+            .retain(|_, change| (listing.from..listing.end).contains(&change.seq));
+        burst.selected = selected;
+        for (path, change) in &mut burst.changes {
+            change.rewind(path, env.store);
+        }
+        burst
+    }
+}
+
+/// Encodes the listings. The first row of each log has only the start of its window.
+pub(super) fn encode(logs: &BTreeMap<ShortId, Listings>) -> Option<Vec<u8>> {
+    encode_rows(logs.iter().flat_map(|(log, listings)| {
+        let start = listings.window.start().unwrap_or(u64::MAX);
+        let window = Listing {
+            start,
+            ..Listing::default()
+        };
+        let rows = std::iter::once(window).chain(listings.all.iter().copied());
+        rows.map(|mut row| (*log, row.fields().map(|field| *field)))
+    }))
+}
+
+/// Returns the start of each log's window, and its listings.
+pub(super) fn decode(bytes: &[u8]) -> BTreeMap<ShortId, (u64, Vec<Listing>)> {
+    let mut logs = BTreeMap::<ShortId, (u64, Vec<Listing>)>::new();
+    for (log, row) in decode_rows::<10>(bytes) {
+        let mut listing = Listing::default();
+        std::iter::zip(listing.fields(), row).for_each(|(field, value)| *field = value);
+        let (_, all) = logs.entry(log).or_insert((listing.start, Vec::new()));
+        all.extend((listing.end > 0).then_some(listing));
+    }
+    logs
+}
