@@ -64,6 +64,7 @@ struct FolderJson {
     join: Option<JoinCountsJson>,
     rejected: u64,
     mass_changes: Vec<MassChangeJson>,
+    applied_mass_changes: Vec<MassChangeJson>,
     left_out: Vec<JsonPath>,
     #[serde(skip_serializing_if = "Option::is_none")]
     paused_until: Option<String>,
@@ -77,6 +78,26 @@ struct MassChangeJson {
     device: String,
     count: u64,
     examples: Vec<JsonPath>,
+    deletions: u64,
+    rewrites: u64,
+    held: u64,
+    change: Option<u64>,
+    time: Option<String>,
+}
+
+impl MassChangeJson {
+    fn new(change: v1::MassChange) -> Self {
+        Self {
+            device: change.device.unwrap_or_default().id,
+            count: change.count,
+            examples: change.examples.iter().map(|path| JsonPath::new(path)).collect(),
+            deletions: change.deletions,
+            rewrites: change.rewrites,
+            held: change.held,
+            change: change.change,
+            time: change.time.map(|time| time.to_string()),
+        }
+    }
 }
 
 #[derive(Debug, Serialize)]
@@ -188,14 +209,11 @@ impl From<v1::FolderStatus> for FolderJson {
             conflicts: folder.conflicts,
             join_held: folder.join_held,
             deletions_held: folder.deletions_held,
-            mass_changes: folder
-                .mass_changes
+            mass_changes: folder.mass_changes.into_iter().map(MassChangeJson::new).collect(),
+            applied_mass_changes: folder
+                .applied_mass_changes
                 .into_iter()
-                .map(|change| MassChangeJson {
-                    device: change.device.unwrap_or_default().id,
-                    count: change.count,
-                    examples: change.examples.iter().map(|path| JsonPath::new(path)).collect(),
-                })
+                .map(MassChangeJson::new)
                 .collect(),
             left_out: folder.left_out.iter().map(|dir| JsonPath::new(dir)).collect(),
             stuck: folder.stuck.into_iter().map(StuckJson::from).collect(),

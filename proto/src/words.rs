@@ -172,6 +172,12 @@ pub fn state(status: &v1::Status) -> String {
             "{state}: this device is no longer a member; its files were kept; to rejoin: syncctl join TICKET"
         ),
         _ if !folder.failure.is_empty() => format!("{state}: {}", escape_line(folder.failure.as_bytes())),
+        FolderState::InSync | FolderState::Syncing if !folder.mass_changes.is_empty() => {
+            format!(
+                "waiting for your decision: {}",
+                held_changes(&folder.mass_changes)
+            )
+        }
         FolderState::InSync if peers.total == 0 => {
             "not shared yet; to add a device: syncctl invite create".to_owned()
         }
@@ -180,6 +186,68 @@ pub fn state(status: &v1::Status) -> String {
         }
         _ => state,
     }
+}
+
+/// Returns how much of these mass changes is applied on this device, and how much is held.
+#[must_use]
+pub fn held_changes(changes: &[v1::MassChange]) -> String {
+    let sum = |count: fn(&v1::MassChange) -> u64| changes.iter().map(count).sum::<u64>();
+    let (all, held, verb) = (
+        sum(|it| it.count),
+        sum(|it| it.held),
+        changed(sum(|it| it.deletions), sum(|it| it.rewrites)),
+    );
+    match (all.saturating_sub(held), held) {
+        (0, held) => format!("{} held", number(held)),
+        (applied, 0) => format!("{} {verb} (restorable)", number(applied)),
+        (applied, held) => format!("{} {verb} (restorable), {} held", number(applied), number(held)),
+    }
+}
+
+const fn changed(deletions: u64, rewrites: u64) -> &'static str {
+    match (deletions, rewrites) {
+        (1.., 0) => "deleted",
+        (0, 1..) => "rewritten",
+        _ => "deleted or rewritten",
+    }
+}
+
+/// Returns who did what in a mass change, such as `ben deleted 150 files in scans`.
+#[must_use]
+pub fn mass_change(change: &v1::MassChange) -> String {
+    let files = counted(change.count, "file", "files");
+    let what = match (change.deletions, change.rewrites) {
+        (_, 0) => format!("deleted {files}"),
+        (0, _) => format!("rewrote {files}"),
+        (deletions, rewrites) => format!(
+            "deleted {} and rewrote {} files",
+            number(deletions),
+            number(rewrites)
+        ),
+    };
+    let place = (!change.directory.is_empty()).then(|| format!(" in {}", escape(&change.directory)));
+    format!(
+        "{} {what}{}",
+        device_text(&change.device.clone().unwrap_or_default()),
+        place.unwrap_or_default()
+    )
+}
+
+/// Returns a device's name if it is safe to paste into a shell, and otherwise its id.
+#[must_use]
+pub fn typed_device(name: &str, id: &str) -> String {
+    let is_plain = name
+        .chars()
+        .all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
+    let is_word = is_plain && name.starts_with(|c: char| c.is_ascii_alphanumeric());
+    if is_word { name } else { id }.to_owned()
+}
+
+/// Returns the command that undoes a device's held changes, or one of its listed ones.
+#[must_use]
+pub fn undo_command(device: &str, listed: Option<u64>) -> String {
+    let change = listed.map(|id| format!("@{id}")).unwrap_or_default();
+    format!("syncctl confirm-deletes {device}{change} --restore")
 }
 
 /// Returns the remaining files and bytes.

@@ -1,5 +1,6 @@
 //! Unobserved deletions, missing folders, pausing, leaving a group, and `syncctl why`.
 
+mod listed;
 mod undo;
 
 use std::fs;

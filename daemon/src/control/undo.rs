@@ -1,5 +1,7 @@
 //! The RPCs that undo changes: the restore of a mass change, and the override of a send-only folder.
 
+use std::time::{Duration, UNIX_EPOCH};
+
 use p2p_sync_core::engine::{RestoreOutcome, RestoreReport};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::rel_path::RelPath;
@@ -26,8 +28,7 @@ impl GuardService for Rpcs {
         request: Request<v1::RestoreChangesRequest>,
     ) -> Result<Response<Self::RestoreChangesStream>, Status> {
         let request = request.into_inner();
-        let device = self.questioned_device(&request.device).await?;
-        let report = self.undo(device, request.dry_run).await?;
+        let (device, report) = self.undo_named(&request.device, request.dry_run).await?;
         let device = device.map(|device| named(device, &self.backend.status.borrow()));
         let count = report.len().div_ceil(FILES_PER_MESSAGE).max(1);
         let mut files = report.into_iter().map(to_proto);
@@ -63,6 +64,65 @@ impl Rpcs {
         } else {
             naming::device(name, &self.members().await?).map(Some)
         }
+    }
+
+    /// Adds the details of the held mass changes, and the applied ones.
+    pub(super) fn add_mass_changes(&self, status: &mut v1::Status) {
+        let (Some(folder), Ok(versions)) = (&mut status.folder, self.versions_backend()) else {
+            return;
+        };
+        for report in versions.mass_changes() {
+            let change = v1::MassChange {
+                device: Some(named(report.device, &self.backend.status.borrow())),
+                count: report.counts.deletions + report.counts.rewrites,
+                examples: Vec::new(),
+                deletions: report.counts.deletions,
+                rewrites: report.counts.rewrites,
+                held: report.held,
+                directory: report
+                    .directory
+                    .map(|dir| dir.as_bytes().to_vec())
+                    .unwrap_or_default(),
+                change: report.listed.map(|(id, _)| id),
+                time: report
+                    .listed
+                    .and_then(|(_, ms)| UNIX_EPOCH.checked_add(Duration::from_millis(ms)))
+                    .map(Into::into),
+            };
+            if report.listed.is_some() {
+                folder.applied_mass_changes.push(change);
+            } else if let Some(held) = folder
+                .mass_changes
+                .iter_mut()
+                .find(|it| it.device == change.device)
+            {
+                *held = v1::MassChange {
+                    examples: std::mem::take(&mut held.examples),
+                    ..change
+                };
+            }
+        }
+    }
+
+    /// Previews or runs the restore of a device's held changes, or of the listed change `DEVICE@NUMBER`.
+    pub(super) async fn undo_named(
+        &self,
+        name: &str,
+        dry_run: bool,
+    ) -> Result<(Option<DeviceId>, RestoreReport), Status> {
+        let listed = name
+            .rsplit_once('@')
+            .and_then(|(device, id)| Some((device, id.parse().ok()?)));
+        let Some((device, id)) = listed else {
+            let device = self.questioned_device(name).await?;
+            return Ok((device, self.undo(device, dry_run).await?));
+        };
+        let device = naming::device(device, &self.members().await?)?;
+        let (reply, report) = tokio::sync::oneshot::channel();
+        self.versions_backend()?.undo_listed((device, id), dry_run, reply);
+        let report = report.await.unwrap_or_else(|_| Err(self.no_answer()));
+        let report = report.map_err(|error| Requirement::write().status(&error, self.own_role()))?;
+        Ok((Some(device), report))
     }
 
     /// Previews or runs a restore. There is no time limit, because it includes the transfer of the files.

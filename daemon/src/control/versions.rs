@@ -133,7 +133,7 @@ impl Rpcs {
         ))
     }
 
-    fn versions_backend(&self) -> Result<Arc<dyn VersionsBackend>, Status> {
+    pub(super) fn versions_backend(&self) -> Result<Arc<dyn VersionsBackend>, Status> {
         self.versions
             .as_ref()
             .and_then(Weak::upgrade)

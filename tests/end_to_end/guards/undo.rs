@@ -9,10 +9,9 @@ use p2p_sync_tests::harness::{Device, PATIENCE, settle, wait_until};
 
 use super::wait_status;
 
-/// anna with 150 photos and two texts, and nas in this role.
+/// anna with 150 photos and two texts, and nas, which joins in this role.
 fn pair(role: &str) -> Result<(Device, Device)> {
-    let mut devices = crate::roles::group(&[("nas", role)])?;
-    let (anna, nas) = (devices.remove(0), devices.remove(0));
+    let (anna, nas) = (Device::started("anna")?, Device::started("nas")?);
     fs::create_dir_all(anna.path("photos/empty"))?;
     fs::set_permissions(anna.path("photos"), fs::Permissions::from_mode(0o700))?;
     for number in 0..150 {
@@ -20,6 +19,13 @@ fn pair(role: &str) -> Result<(Device, Device)> {
     }
     anna.write("letter.txt", "old letter")?;
     anna.write("thesis.txt", "old thesis")?;
+    wait_until("the files to be published", PATIENCE, || {
+        let total = anna.status()?.folder("files_total");
+        Ok((total == Some(154))
+            .then_some(())
+            .ok_or_else(|| format!("{total:?}")))
+    })?;
+    nas.join(&crate::roles::ticket(&anna, &["--role", role])?)?;
     settle(&[&anna, &nas])?;
     Ok((anna, nas))
 }
@@ -159,10 +165,10 @@ fn the_web_ui_refuses_an_outdated_answer_and_reports_the_restore() -> Result<()>
     let dated = nas.ctl(["restore", "--before", "0s", "letter.txt"])?;
     ensure!(dated.stderr.contains(advice), "{dated:?}");
     let pending = browser.get("/questions")?;
-    ensure!(pending.contains("may already be applied"), "{pending}");
+    ensure!(pending.contains("Waiting for your decision"), "{pending}");
     let page = browser.answer("/mass", "device=anna&count=120&answer=delete")?;
     ensure!(
-        page.contains("answer again") && page.contains("150 files from anna"),
+        page.contains("answer again") && page.contains("anna deleted 150 files"),
         "{page}"
     );
     let page = browser.answer("/mass", "device=anna&count=150&answer=restore")?;

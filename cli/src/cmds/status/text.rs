@@ -6,6 +6,7 @@ use std::time::SystemTime;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::{FolderState, Progress};
 pub(crate) use p2p_sync_proto::words::state;
+use p2p_sync_proto::words::{mass_change, typed_device, undo_command};
 
 use crate::cmds::limit::speed as speed_limit;
 use crate::cmds::progress::{counted, lack, left, speed, standing};
@@ -18,7 +19,7 @@ use crate::when;
 const NAME: usize = 10;
 /// Warnings, and causes of stuck paths, that are shown; the rest is counted.
 const MAX_ROWS: usize = 5;
-/// Recent merges that are shown.
+/// Recent merges, and mass changes, that are shown.
 const MAX_MERGES: usize = 3;
 /// Addresses that are shown.
 const MAX_ADDRESSES: usize = 3;
@@ -64,6 +65,7 @@ pub(super) fn render(status: &v1::Status, Rest { progress, peers }: &Rest<'_>, n
     rows.add("Limit", &limit(status.limits).into_iter().collect::<Vec<_>>());
     rows.add("Warning", &warnings(status));
     rows.add("Stuck", &stuck(&folder));
+    rows.add("Changed", &applied(&folder.applied_mass_changes));
     rows.add("Merged", &merges(&status.merges));
     let mut place = escape(&folder.path);
     if is_loaded(status) {
@@ -109,6 +111,22 @@ fn merges(merges: &[v1::Merge]) -> Vec<String> {
     lines
 }
 
+/// Returns the mass changes that were applied, each with its undo command.
+fn applied(changes: &[v1::MassChange]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for change in changes.iter().take(MAX_MERGES) {
+        let device = change.device.clone().unwrap_or_default();
+        let typed = typed_device(&device.name, short(&device.id));
+        let time = change.time.map(when::local).unwrap_or_default();
+        lines.push(format!("{}, {time}", mass_change(change)));
+        lines.push(format!("to undo: {}", undo_command(&typed, change.change)));
+    }
+    if changes.len() > MAX_MERGES {
+        lines.push("for earlier changes see: syncctl status --json".to_owned());
+    }
+    lines
+}
+
 /// Returns what this device lacks, and how fast it comes.
 fn to_go(folder: &v1::FolderStatus, progress: Option<&Progress>) -> Vec<String> {
     if folder.files_needed == 0 {
@@ -116,6 +134,10 @@ fn to_go(folder: &v1::FolderStatus, progress: Option<&Progress>) -> Vec<String> 
     }
     let amount = progress.and_then(|progress| progress.folder);
     let amount = amount.filter(|amount| amount.files_to_go > 0);
+    // The paths that wait for a decision are needed, but are not being downloaded.
+    if amount.is_none() && !folder.mass_changes.is_empty() {
+        return Vec::new();
+    }
     vec![match amount {
         Some(amount) => {
             let speed = speed(amount.bytes_per_second, amount.time_left);

@@ -81,6 +81,7 @@ pub(super) fn folder(snapshot: &StatusSnapshot) -> v1::FolderStatus {
         join: engine.join.map(why::join_counts),
         rejected: engine.rejected,
         mass_changes: mass_changes(snapshot),
+        applied_mass_changes: Vec::new(),
         left_out: snapshot
             .left_out
             .iter()
@@ -136,6 +137,7 @@ fn mass_changes(snapshot: &StatusSnapshot) -> Vec<v1::MassChange> {
             .iter()
             .map(|path| path.as_bytes().to_vec())
             .collect(),
+        ..v1::MassChange::default()
     });
     message.collect()
 }

@@ -45,6 +45,7 @@ const TAG_MERGE: u64 = 26;
 const TAG_RESTORE: u64 = 27;
 const TAG_PURGE: u64 = 29;
 const TAG_PURGE_DONE: u64 = 30;
+const TAG_CIRCUMSTANCES: u64 = 33;
 
 /// Returns the items to show, and how many there would be without a limit.
 pub(super) fn of(judged: &JudgedEvent, shown: &Shown, names: &StatusSnapshot) -> (Vec<v1::EventItem>, usize) {
@@ -55,7 +56,15 @@ pub(super) fn of(judged: &JudgedEvent, shown: &Shown, names: &StatusSnapshot) ->
     let merged = MergeRecord::all_in(read, read.header.author.short());
     // A byline is shown as the event's author and time, and a merge note as part of its Put.
     let mut items: Vec<(u32, &Item)> = (0..).zip(&read.body.items).collect();
-    items.retain(|(_, item)| !matches!(item, Item::Byline(_) | Item::Unknown { tag: TAG_MERGE }));
+    items.retain(|(_, item)| {
+        !matches!(
+            item,
+            Item::Byline(_)
+                | Item::Unknown {
+                    tag: TAG_MERGE | TAG_CIRCUMSTANCES
+                }
+        )
+    });
     let mut total = items.len();
     items.retain(|(_, item)| shown.path.is_none() || item.path() == shown.path.as_ref());
     if let Some(leases) = &shown.brief {

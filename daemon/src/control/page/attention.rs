@@ -13,9 +13,12 @@ use crate::control::doctor::split_advice;
 /// Returns the view in which a warning can be resolved, and the label of its button.
 pub(super) fn remedy(code: &str) -> Option<(&'static str, &'static str)> {
     Some(match code {
-        "JOIN_REQUESTED" | "DELETIONS_HELD" | "MASS_CHANGES" | "JOIN_HELD" | "CONFLICTS" => {
-            (QUESTIONS, "Review")
-        }
+        "JOIN_REQUESTED"
+        | "DELETIONS_HELD"
+        | "MASS_CHANGES"
+        | "MASS_CHANGE_APPLIED"
+        | "JOIN_HELD"
+        | "CONFLICTS" => (QUESTIONS, "Review"),
         "SEND_ONLY_DIFFERS" => ("/override", "Review"),
         "RECOVERY_UNREAD" => ("/recovery", "Back up"),
         "LONE_OWNER" | "ALL_PEERS_OFFLINE" | "DEVICE_ABSENT" | "RELAY_DOWN" => (MEMBERS, "Members"),

@@ -1,15 +1,16 @@
-//! The web UI's question about a mass change.
+//! The web UI's question about a mass change, and its list of applied ones.
 
 use maud::{Markup, html};
 use p2p_sync_core::engine::{RestoreOutcome, RestoreReport};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::control_service_server::ControlService as _;
-use p2p_sync_proto::words::{counted, device_text, escape};
+use p2p_sync_proto::words::{counted, escape, held_changes, mass_change};
 use tonic::{Request, Status};
 
-use super::Site;
+use super::frame::QUESTIONS;
 use super::query::Query;
 use super::sessions::Visitor;
+use super::{Site, time, ui};
 
 /// The number of failed files that are named.
 const MAX_NAMED: usize = 20;
@@ -19,24 +20,69 @@ pub(super) fn question(visitor: &Visitor, change: &v1::MassChange) -> Markup {
     let more = change.count.saturating_sub(change.examples.len() as u64);
     html! {
         section {
-            h2 { "Changes to " (counted(change.count, "file", "files")) " from " (device_text(&device)) " await confirmation" }
+            h2 { (mass_change(change)) }
             p {
-                "These files were deleted or rewritten within minutes. The first changes may already be applied on the other "
-                "devices; the rest are held until you answer. Restoring brings back all of the files. "
-                "Your answer applies only to these files; all other work keeps syncing."
+                "Waiting for your decision: " (held_changes(std::slice::from_ref(change))) ". "
+                "Restoring brings back all of the files. Your answer applies only to these files; all other work keeps syncing."
             }
             ul.effects {
                 @for path in &change.examples { li { (escape(path)) } }
-                @if more > 0 { li { "and " (more) " more" } }
+                @if more > 0 { li { "and " (more) " more: " (all_files(visitor, change)) } }
             }
             (visitor.form("/mass", &html! {
                 input type="hidden" name="device" value=(device.id);
                 input type="hidden" name="count" value=(change.count);
                 button name="answer" value="restore" { "Restore the files" }
-                button.quiet.danger name="answer" value="delete" { "Apply the changes everywhere" }
+                button.quiet.danger name="answer" value="delete" {
+                    @if change.rewrites == 0 { "Delete on all devices" } @else { "Apply the changes everywhere" }
+                }
             }))
         }
     }
+}
+
+/// Returns the applied mass changes. `may_accept`: whether to offer an end to the warning about them.
+pub(super) fn applied(visitor: &Visitor, changes: &[v1::MassChange], may_accept: bool) -> Markup {
+    html! {
+        @for change in changes {
+            section {
+                h2 { (mass_change(change)) }
+                p {
+                    (change.time.map(time::local).unwrap_or_default())
+                    ". These changes were applied, and can be undone for a week. " (all_files(visitor, change))
+                }
+                (visitor.form("/mass", &html! {
+                    input type="hidden" name="device" value=(change.device.clone().unwrap_or_default().id);
+                    input type="hidden" name="change" value=(change.change());
+                    button.quiet name="answer" value="restore" { "Undo" }
+                    @if may_accept { button.quiet name="answer" value="delete" { "Accept" } }
+                }))
+            }
+        }
+    }
+}
+
+fn all_files(visitor: &Visitor, change: &v1::MassChange) -> Markup {
+    let device = change.device.clone().unwrap_or_default().id;
+    let listed = change
+        .change
+        .map(|id| format!("&change={id}"))
+        .unwrap_or_default();
+    html! { a href=(visitor.at(&format!("{QUESTIONS}?device={device}{listed}"))) { "Show all files" } }
+}
+
+/// Returns the files that the restore of a mass change would bring back.
+pub(super) async fn files(site: &Site, query: &Query) -> Result<Markup, Status> {
+    let (_, mut report) = site.rpcs.undo_named(&target(query), true).await?;
+    report.retain(|(_, outcome)| *outcome != RestoreOutcome::Unrelated);
+    Ok(html! {
+        (ui::heading(&counted(report.len() as u64, "changed file", "changed files"), "", &html! {}))
+        section { ul.effects {
+            @for (path, outcome) in &report {
+                li { (escape(path.as_bytes())) @if let RestoreOutcome::Failed(why) = outcome { " (cannot be restored: " (why) ")" } }
+            }
+        } }
+    })
 }
 
 pub(super) async fn answer(site: &Site, form: &Query, restore: bool) -> Result<String, Status> {
@@ -54,7 +100,7 @@ pub(super) async fn answer(site: &Site, form: &Query, restore: bool) -> Result<S
         ));
     }
     if restore && rpcs.requests.is_some() {
-        return summary(&rpcs.undo(device, false).await?);
+        return summary(&rpcs.undo_named(&target(form), false).await?.1);
     }
     rpcs.confirm_deletes(Request::new(v1::ConfirmDeletesRequest {
         restore,
@@ -67,6 +113,14 @@ pub(super) async fn answer(site: &Site, form: &Query, restore: bool) -> Result<S
         "The changes are being applied on all devices."
     }
     .to_owned())
+}
+
+/// Returns the device in a form, with the number of its listed change if there is one.
+fn target(form: &Query) -> String {
+    match (form.text("device"), form.text("change")) {
+        (device, change) if change.is_empty() => device,
+        (device, change) => format!("{device}@{change}"),
+    }
 }
 
 fn summary(report: &RestoreReport) -> Result<String, Status> {

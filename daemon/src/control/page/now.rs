@@ -96,6 +96,7 @@ impl Now {
             FolderState::Failed => (Mood::Bad, "Sync stopped".to_owned()),
             FolderState::Removed => (Mood::Bad, "Removed from the group".to_owned()),
             FolderState::Paused => (Mood::Look, "Paused".to_owned()),
+            _ if !folder.mass_changes.is_empty() => (Mood::Look, "Waiting for your decision".to_owned()),
             _ if concerns > 0 => {
                 let things = counted(concerns, "issue needs attention", "issues need attention");
                 (Mood::Look, things)

@@ -92,6 +92,12 @@ fn explanation(now: &Now) -> String {
         (FolderState::Removed, _) => "This device is no longer a member. Its files were kept.",
         _ if !folder.failure.is_empty() => return escape(folder.failure.as_bytes()),
         (FolderState::Paused, _) => "No changes are sent or received.",
+        _ if !folder.mass_changes.is_empty() => {
+            return format!(
+                "{}. Other files keep syncing.",
+                p2p_sync_proto::words::held_changes(&folder.mass_changes)
+            );
+        }
         (FolderState::Scanning, _) => "Looking for changes in the folder.",
         (FolderState::Syncing, _) => "Changes are being sent or received.",
         (FolderState::InSync, _) if !now.warnings(false).is_empty() => "Other files keep syncing.",

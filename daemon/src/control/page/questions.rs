@@ -16,6 +16,7 @@ use super::{Site, conflicts, frame, invites, mass_change, ui};
 
 pub(super) const LIVE: &str = "/questions/now";
 
+const APPLIED: &str = "MASS_CHANGE_APPLIED";
 /// Missing files that are named; the rest is counted.
 const MAX_NAMED: usize = 10;
 
@@ -29,7 +30,10 @@ pub(super) fn count(site: &Site) -> usize {
 }
 
 /// Returns the view.
-pub(super) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
+pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Status> {
+    if !query.text("device").is_empty() {
+        return mass_change::files(site, query).await;
+    }
     let state = state(site).await?;
     Ok(html! { div data-live=(visitor.at(LIVE)) { (list(site, visitor, &state).await?) } })
 }
@@ -48,18 +52,35 @@ pub(super) async fn update(site: &Site, visitor: &Visitor, query: &Query) -> Res
 /// Returns a fingerprint of what is pending.
 async fn state(site: &Site) -> Result<String, Status> {
     // This refreshes the snapshot.
-    site.rpcs
+    let shown = site
+        .rpcs
         .get_status(Request::new(v1::GetStatusRequest {}))
         .await?;
+    let folder = shown
+        .into_inner()
+        .status
+        .and_then(|it| it.folder)
+        .unwrap_or_default();
     let status = site.rpcs.backend.status.borrow();
     let (engine, mut hasher) = (&status.engine, DefaultHasher::new());
     (engine.deletions_held, engine.join_held, engine.conflicts).hash(&mut hasher);
     for request in &engine.join_requests {
         request.device.short().to_hex().hash(&mut hasher);
     }
-    for change in &engine.mass_changes {
-        (change.device.short().to_hex(), change.count).hash(&mut hasher);
+    for change in folder.mass_changes.iter().chain(&folder.applied_mass_changes) {
+        (
+            change.device.as_ref().map(|it| &it.id),
+            change.count,
+            change.held,
+            change.change,
+        )
+            .hash(&mut hasher);
     }
+    status
+        .warnings
+        .iter()
+        .any(|it| it.code == APPLIED)
+        .hash(&mut hasher);
     Ok(hasher.finish().to_string())
 }
 
@@ -74,7 +95,16 @@ async fn list(site: &Site, visitor: &Visitor, state: &str) -> Result<Markup, Sta
     let request = Request::new(v1::ListJoinRequestsRequest {});
     let requests = rpcs.list_join_requests(request).await?.into_inner().requests;
     let waiting = folder.deletions_held + folder.join_held + folder.conflicts;
-    let is_nothing = requests.is_empty() && folder.mass_changes.is_empty() && waiting == 0;
+    // Accepting would also confirm the device's held changes.
+    let may_accept = folder.mass_changes.is_empty()
+        && rpcs
+            .backend
+            .status
+            .borrow()
+            .warnings
+            .iter()
+            .any(|it| it.code == APPLIED);
+    let is_nothing = !may_accept && requests.is_empty() && folder.mass_changes.is_empty() && waiting == 0;
     Ok(html! {
         span hidden data-state=(state) {}
         (ui::heading("Pending", "", &html! {}))
@@ -86,6 +116,7 @@ async fn list(site: &Site, visitor: &Visitor, state: &str) -> Result<Markup, Sta
         @if folder.deletions_held > 0 { (deletions(site, visitor, folder.deletions_held).await) }
         @if folder.join_held > 0 { (held(visitor, &folder)) }
         @if folder.conflicts > 0 { (conflicts::view(site, visitor).await?) }
+        (mass_change::applied(visitor, &folder.applied_mass_changes, may_accept))
     })
 }
 

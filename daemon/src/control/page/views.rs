@@ -74,7 +74,7 @@ async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
         path if files::VIEWS.contains(&path) => return files::look(site, call).await,
         log::EXPORT => return Ok(Reply::Raw(log::export(site, query).await?)),
         questions::LIVE => return Ok(Reply::Raw(questions::update(site, visitor, query).await?)),
-        QUESTIONS => ("Pending", QUESTIONS, questions::view(site, visitor).await?),
+        QUESTIONS => ("Pending", QUESTIONS, questions::view(site, visitor, query).await?),
         "/log" => ("Log", "/log", log::view(site, visitor, query).await?),
         _ => return admin::look(site, call).await,
     };

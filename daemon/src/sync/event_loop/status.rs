@@ -6,7 +6,7 @@ mod upgrades;
 use std::sync::Arc;
 use std::time::Duration;
 
-use p2p_sync_core::engine::{FolderState, Input, StateView as _};
+use p2p_sync_core::engine::{FolderState, Input, Lacks, StateView as _};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::clock;
 use p2p_sync_folder::file_set::is_unsent_database;
@@ -40,6 +40,7 @@ pub(super) struct Measured {
     newest: Arc<Progress>,
     /// Looks at what changed in the folder: the newest that began, and the newest that is over.
     looks: (u64, u64),
+    pub(super) committed: super::undo::committed::Committed,
 }
 
 impl Measured {
@@ -65,6 +66,11 @@ impl EventLoop {
         self.note_locks();
         self.cancel_abandoned_leave();
         self.publish_merges();
+        let wall_ms = clock::now().wall_ms;
+        let reports = self.engine.mass_reports(wall_ms);
+        self.services
+            .versions
+            .set_mass_changes(self.engine.listed_events(wall_ms), reports.clone());
         self.services
             .versions
             .set_frozen(self.fatal.is_some() || self.engine.needs_all_versions());
@@ -132,8 +138,7 @@ impl EventLoop {
             limits: self.services.limits.limiter.now(),
             ..StatusSnapshot::clone(&self.services.status.borrow())
         };
-        let questions =
-            crate::sync::api::mass_change_warnings(&next, |device| self.engine.mass_counts(device));
+        let questions = crate::sync::api::mass_change_warnings(&next, &reports);
         next.warnings.splice(..0, questions);
         self.services.status.send_if_modified(|current| {
             let changed = **current != next;
@@ -182,6 +187,7 @@ impl EventLoop {
         stats.keep_coming(|content| self.engine.paths_lacking(content).next().is_some());
         let parts = stats.coming().into_iter().map(|(content, it)| (content, it.here));
         self.input(Input::Parts(parts.collect()))?;
+        self.confirm_moves_to_other_folders()?;
         let sample = self.sample();
         let progress = self.progress.tracker.take(sample);
         stats.keep_going(|(device, content)| self.progress.tracker.is_going(*device, *content));
@@ -205,7 +211,7 @@ impl EventLoop {
             at: clock::now().boot,
             is_known: self.failure.is_none()
                 && matches!(status.state, FolderState::Syncing | FolderState::InSync),
-            lacks: self.engine.lacking(),
+            lacks: self.to_download(),
             content_in: self.services.stats.content_in(),
             unpublished: self.engine.local_backlog() as u64,
             is_looking: self.is_looking() || self.engine.has_unpublished_files(),
@@ -219,6 +225,13 @@ impl EventLoop {
             files: self.files_under_way(),
             devices: devices.collect(),
         }
+    }
+
+    /// Returns what this device lacks, without the changes that wait for an answer.
+    fn to_download(&self) -> Lacks {
+        let mut lacks = self.engine.lacking();
+        lacks.paths = lacks.paths.saturating_sub(self.engine.installs_held() as u64);
+        if lacks.paths == 0 { Lacks::default() } else { lacks }
     }
 
     fn files_under_way(&self) -> Vec<FileSample> {

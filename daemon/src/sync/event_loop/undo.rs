@@ -1,7 +1,12 @@
-//! Passes restores of mass changes to the engine, and their reports back.
+//! Passes restores of mass changes to the engine, and their reports back; also what only the daemon knows about a change.
+
+pub(super) mod committed;
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use p2p_sync_core::engine::{
-    Command, CommandError, CommandId, Input, Reply, RestoreFailure, RestoreOutcome, RestoreReport,
+    Command, CommandError, CommandId, Input, LocalChange, Reply, RestoreFailure, RestoreOutcome,
+    RestoreReport, StateView as _,
 };
 use p2p_sync_core::ids::DeviceId;
 
@@ -15,7 +20,7 @@ impl EventLoop {
                 device,
                 dry_run,
                 reply,
-            } => self.undo_mass_change(device, dry_run, reply),
+            } => self.undo_mass_change(device, None, dry_run, reply),
             UndoCommand::Override { dry_run, reply } => self.override_group(dry_run, reply),
             UndoCommand::Mode(reply) => {
                 let _ = reply.send(Ok(self.engine.mode()));
@@ -24,19 +29,24 @@ impl EventLoop {
         }
     }
 
-    fn undo_mass_change(
+    /// Previews or restores a device's held changes, or one of its listed ones.
+    pub(super) fn undo_mass_change(
         &mut self,
         device: Option<DeviceId>,
+        change: Option<u64>,
         dry_run: bool,
         reply: ReplyTo<RestoreReport>,
     ) -> Result<(), LoopError> {
         if dry_run {
-            self.preview_undo(device, reply);
+            self.preview_undo(device, change, reply);
             return Ok(());
         }
         self.next_command += 1;
         let id = CommandId(self.next_command);
         self.waiting.insert(id, Waiting::Undo(reply));
+        if let Some(change) = device.zip(change) {
+            return self.with_engine(|engine, now, view| engine.restore_listed(id, change, now, view));
+        }
         if let Some(device) = device {
             let command = Command::ReviewChanges {
                 device,
@@ -48,8 +58,14 @@ impl EventLoop {
     }
 
     /// Replies with the expected outcomes, once the connected members have said which contents they have.
-    fn preview_undo(&self, device: Option<DeviceId>, reply: ReplyTo<RestoreReport>) {
+    fn preview_undo(&self, device: Option<DeviceId>, change: Option<u64>, reply: ReplyTo<RestoreReport>) {
         let (mut report, contents) = self.services.view.together(|view| {
+            if let Some(change) = device.zip(change) {
+                return match self.engine.preview_listed(change, view) {
+                    Ok((report, contents)) => (Ok(report), contents),
+                    Err(error) => (Err(error), BTreeMap::new()),
+                };
+            }
             let report = match &device {
                 Some(device) => self.engine.preview_restore(device, view),
                 None => self.engine.preview_held_deletions(view),
@@ -76,6 +92,42 @@ impl EventLoop {
             }
             let _ = reply.send(report.map_err(ControlError::from));
         });
+    }
+
+    /// Tells the engine which of the files that these changes replace git can recreate.
+    pub(super) fn note_committed(&mut self, changes: &[LocalChange]) {
+        let replaces = |change: &&LocalChange| {
+            let after = change.after.as_ref().map(|after| &after.entry.node);
+            (self.services.view.installed(&change.path)).is_some_and(|row| Some(&row.entry.node) != after)
+        };
+        let paths: Vec<_> = changes
+            .iter()
+            .filter(replaces)
+            .map(|change| &change.path)
+            .collect();
+        let folder = self.services.status.borrow().folder.clone();
+        for (path, is_committed) in paths.iter().zip(self.progress.committed.check(&folder, &paths)) {
+            self.engine.note_tracked(path, is_committed);
+        }
+    }
+
+    /// Confirms this device's mass deletion if all of its contents are in the device's other folders.
+    pub(super) fn confirm_moves_to_other_folders(&mut self) -> Result<(), LoopError> {
+        let others = self.services.versions.siblings(self.engine.device());
+        if others.is_empty() {
+            return Ok(());
+        }
+        let moved = self.engine.own_held_deletions().map(|(path, content)| {
+            let is_moved = content.is_none_or(|it| others.iter().any(|other| other.is_in_folder(&it)));
+            is_moved.then(|| path.clone())
+        });
+        let Some(paths) = moved
+            .collect::<Option<BTreeSet<_>>>()
+            .filter(|paths| !paths.is_empty())
+        else {
+            return Ok(());
+        };
+        self.with_engine(|engine, now, view| engine.note_moved_out(paths, now, view))
     }
 
     pub(super) fn answer_undo(

@@ -32,6 +32,7 @@ const WORTH: &[&str] = &[
     "LOCK_BROKEN",
     DEVICE_ABSENT,
     "MASS_CHANGES",
+    "MASS_CHANGE_APPLIED",
     "PURGES_HELD",
     "PATH_STUCK",
 ];

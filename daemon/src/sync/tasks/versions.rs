@@ -3,17 +3,19 @@
 //! A pass runs hourly, after files were replaced, and when a write was refused for lack of disk space.
 
 use std::io;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::Receiver;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::task::Waker;
 use std::time::{Duration, Instant, SystemTime};
 
-use p2p_sync_core::engine::StateView as _;
 use p2p_sync_core::engine::purging::{PurgeJob, PurgeOutcome};
-use p2p_sync_core::ids::ContentHash;
+use p2p_sync_core::engine::{MassReport, RestoreReport, StateView as _};
+use p2p_sync_core::fold::Version;
+use p2p_sync_core::ids::{ContentHash, DeviceId, ShortId};
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::tree::Node;
 use p2p_sync_folder::free_space::SharedReserve;
 use p2p_sync_folder::installer::{Installer, Maintenance, Prune, Purged, Retention, Usage};
 use tokio::sync::mpsc::UnboundedSender;
@@ -21,7 +23,7 @@ use tracing::{info, warn};
 
 use crate::store::StoreView;
 use crate::support::worker::{self, Job, Sender, Worker};
-use crate::sync::api::{ControlError, PurgeCommand, VersionsBackend};
+use crate::sync::api::{ControlError, PurgeCommand, ReplyTo, VersionsBackend};
 use crate::sync::history::{Ask, LastTexts};
 
 /// The maximum time between two passes.
@@ -42,6 +44,9 @@ pub(crate) struct OldVersions {
     reserve: SharedReserve,
     asks: UnboundedSender<Ask>,
     settings: Mutex<Maintenance>,
+    /// The events of the listed mass changes.
+    listed: Mutex<Vec<(ShortId, Range<u64>)>>,
+    reports: Mutex<Vec<MassReport>>,
     stop: AtomicBool,
     waker: OnceLock<Waker>,
 }
@@ -88,6 +93,8 @@ impl OldVersions {
             reserve,
             asks,
             settings: Mutex::default(),
+            listed: Mutex::default(),
+            reports: Mutex::default(),
             stop: AtomicBool::new(false),
             waker: OnceLock::new(),
         }
@@ -125,6 +132,29 @@ impl OldVersions {
         if let Some(waker) = self.waker.get().filter(|_| was_frozen != is_frozen) {
             waker.wake_by_ref();
         }
+    }
+
+    /// Sets the mass changes, and the events whose replaced versions are kept like the last copies of deleted files.
+    pub(crate) fn set_mass_changes(&self, events: Vec<(ShortId, Range<u64>)>, reports: Vec<MassReport>) {
+        *self.listed.lock().unwrap_or_else(PoisonError::into_inner) = events;
+        *self.reports.lock().unwrap_or_else(PoisonError::into_inner) = reports;
+    }
+
+    /// Registers this as a folder of a device, and returns the device's other running folders.
+    pub(crate) fn siblings(self: &Arc<Self>, device: DeviceId) -> Vec<Arc<Self>> {
+        static FOLDERS: Mutex<Vec<(DeviceId, Weak<OldVersions>)>> = Mutex::new(Vec::new());
+        let mut all = FOLDERS.lock().unwrap_or_else(PoisonError::into_inner);
+        all.retain(|(_, it)| it.strong_count() > 0 && it.as_ptr() != Arc::as_ptr(self));
+        let others = all.iter().filter(|(of, _)| *of == device);
+        let others = others.filter_map(|(_, it)| it.upgrade()).collect();
+        all.push((device, Arc::downgrade(self)));
+        others
+    }
+
+    /// Returns whether a file in the folder has this content.
+    pub(crate) fn is_in_folder(&self, content: &ContentHash) -> bool {
+        self.read(|view| view.path_with_content(content).is_some())
+            .unwrap_or(false)
     }
 
     /// Carries out a purge in the background and reports to the engine.
@@ -192,7 +222,8 @@ impl OldVersions {
     fn history(&self, path: &RelPath) -> io::Result<Vec<Option<ContentHash>>> {
         let mut versions = self.read(|view| view.versions_of(path))?;
         versions.sort_by_key(|version| (version.order(), version.dot));
-        Ok(versions.iter().map(|version| version.node()?.content()).collect())
+        let listed = self.listed.lock().unwrap_or_else(PoisonError::into_inner);
+        Ok(contents(&versions, &listed))
     }
 
     fn read<T>(&self, read: impl FnOnce(&StoreView) -> T) -> io::Result<T> {
@@ -214,6 +245,22 @@ impl OldVersions {
             source,
         }
     }
+}
+
+/// Returns the contents of a path's versions. Its first and last write in a listed mass change also count as a deletion.
+fn contents(versions: &[Version], listed: &[(ShortId, Range<u64>)]) -> Vec<Option<ContentHash>> {
+    let mut losses = Vec::new();
+    for (log, events) in listed {
+        let is_write =
+            |it: &&Version| it.dot.device == *log && events.contains(&it.dot.seq) && it.origins.is_empty();
+        let mut writes = versions.iter().filter(is_write).map(|it| it.dot);
+        losses.extend(writes.next().into_iter().chain(writes.next_back()));
+    }
+    let contents = versions.iter().flat_map(|version| {
+        let loss = losses.contains(&version.dot).then_some(None);
+        loss.into_iter().chain([version.node().and_then(Node::content)])
+    });
+    contents.collect()
 }
 
 /// Decides when a pass runs.
@@ -292,6 +339,21 @@ impl VersionsBackend for OldVersions {
     fn prune(&self, prune: &Prune) -> Result<Purged, ControlError> {
         let pruned = self.installer.kept().prune(prune, &|path| self.history(path));
         pruned.map_err(|error| self.error(error))
+    }
+
+    fn mass_changes(&self) -> Vec<MassReport> {
+        self.reports
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+    }
+
+    fn undo_listed(&self, change: (DeviceId, u64), dry_run: bool, reply: ReplyTo<RestoreReport>) {
+        let _ = self.asks.send(Ask::UndoListed {
+            change,
+            dry_run,
+            reply,
+        });
     }
 
     fn send(&self, command: PurgeCommand) {

@@ -1,44 +1,58 @@
-//! Warnings about mass changes that await confirmation.
+//! Warnings about mass changes: those that await confirmation, and unexpected ones that were applied.
 
-use p2p_sync_core::engine::MassCounts;
+use p2p_sync_core::engine::MassReport;
 use p2p_sync_core::ids::DeviceId;
-use p2p_sync_proto::words::counted;
+use p2p_sync_proto::words::{counted, typed_device, undo_command};
 
 use crate::sync::api::{StatusSnapshot, Warning};
 
-/// Returns a warning for each device that made mass changes.
-pub(crate) fn warnings(snapshot: &StatusSnapshot, counts: impl Fn(&DeviceId) -> MassCounts) -> Vec<Warning> {
-    snapshot.engine.mass_changes.iter().map(|change| {
-        let known = snapshot.engine.peers.iter().find(|peer| peer.device == change.device);
-        let name = known.map(|peer| peer.name.clone()).unwrap_or_default();
-        let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-        let is_word = name.chars().all(is_plain) && name.starts_with(|c: char| c.is_ascii_alphanumeric());
-        let typed = if is_word { name } else { change.device.short().to_hex() };
-        let counts = counts(&change.device);
-        let deletions = counted(counts.deletions, "deletion", "deletions");
-        let rewrites = counted(counts.rewrites, "rewrite", "rewrites");
-        let changes = match (counts.deletions, counts.rewrites) {
-            (_, 0) => deletions,
-            (0, _) => rewrites,
-            _ => format!("{deletions} and {rewrites}"),
-        };
-        let verb = if change.count == 1 { "awaits" } else { "await" };
-        Warning {
-            code: "MASS_CHANGES",
-            message: format!(
-                "{changes} from {typed} {verb} confirmation. To restore the files: syncctl confirm-deletes \
-                 {typed} --restore (preview with --dry-run). To apply the changes everywhere: syncctl \
-                 confirm-deletes {typed}"
-            ),
-        }
-    }).collect()
+/// Returns a warning for each mass change that needs attention.
+pub(crate) fn warnings(snapshot: &StatusSnapshot, reports: &[MassReport]) -> Vec<Warning> {
+    let urgent = reports
+        .iter()
+        .filter(|it| it.listed.is_none() || it.is_unexpected);
+    let files = urgent.map(|it| (it.device, (it.counts.deletions, it.counts.rewrites), it.listed));
+    files
+        .map(|(device, counts, listed)| warning(snapshot, device, counts, listed.map(|(id, _)| id)))
+        .collect()
+}
+
+fn warning(snapshot: &StatusSnapshot, device: DeviceId, counts: (u64, u64), listed: Option<u64>) -> Warning {
+    let known = snapshot.engine.peers.iter().find(|peer| peer.device == device);
+    let typed = typed_device(known.map_or("", |peer| &peer.name), &device.short().to_hex());
+    let deletions = counted(counts.0, "deletion", "deletions");
+    let rewrites = counted(counts.1, "rewrite", "rewrites");
+    let changes = match counts {
+        (_, 0) => deletions,
+        (0, _) => rewrites,
+        _ => format!("{deletions} and {rewrites}"),
+    };
+    let (code, state, accept) = match listed {
+        Some(_) => ("MASS_CHANGE_APPLIED", "were applied", "accept the changes"),
+        None if counts.0 + counts.1 == 1 => (
+            "MASS_CHANGES",
+            "awaits confirmation",
+            "apply the change everywhere",
+        ),
+        None => (
+            "MASS_CHANGES",
+            "await confirmation",
+            "apply the changes everywhere",
+        ),
+    };
+    let undo = undo_command(&typed, listed);
+    let message = format!(
+        "{changes} from {typed} {state}. To restore the files: {undo} (preview with --dry-run). To {accept}: \
+         syncctl confirm-deletes {typed}"
+    );
+    Warning { code, message }
 }
 
 #[cfg(test)]
 mod tests {
     use std::time::SystemTime;
 
-    use p2p_sync_core::engine::{MassChange, PeerStatus};
+    use p2p_sync_core::engine::PeerStatus;
 
     use super::*;
 
@@ -46,21 +60,7 @@ mod tests {
     fn the_warning_has_a_command_that_is_safe_to_paste() {
         let mut snapshot = StatusSnapshot::starting("atlas".into(), "/srv".into(), SystemTime::UNIX_EPOCH);
         let [me, other] = [1, 2].map(|seed| DeviceId::new([seed; 32]));
-        let change = |device| MassChange {
-            device,
-            count: 300,
-            examples: Vec::new(),
-        };
-        snapshot.engine.device = Some(me);
-        snapshot.engine.mass_changes = vec![change(other)];
-        let mut counts = MassCounts::default();
-        counts.deletions = 300;
-        let text = |snapshot: &StatusSnapshot| {
-            warnings(snapshot, |_| counts)
-                .into_iter()
-                .map(|it| it.message)
-                .collect::<String>()
-        };
+        let text = |snapshot: &StatusSnapshot| warning(snapshot, other, (300, 0), None).message;
         // A name that a shell would take apart is not typed.
         assert!(
             text(&snapshot).contains("confirm-deletes 02020202"),
@@ -79,7 +79,10 @@ mod tests {
             leaves_out: false,
         }];
         assert!(text(&snapshot).starts_with("300 deletions from laptop await confirmation. To restore"));
-        snapshot.engine.mass_changes.push(change(me));
-        assert!(text(&snapshot).contains("300 deletions from 01010101"));
+        let own = warning(&snapshot, me, (300, 0), Some(7)).message;
+        assert!(
+            own.starts_with("300 deletions from 01010101") && own.contains("01010101@7 --restore"),
+            "{own}"
+        );
     }
 }
