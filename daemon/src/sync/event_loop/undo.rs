@@ -1,7 +1,5 @@
 //! Passes restores of mass changes to the engine, and their reports back; also what only the daemon knows about a change.
 
-pub(super) mod committed;
-
 use std::collections::{BTreeMap, BTreeSet};
 
 use p2p_sync_core::engine::{

@@ -2,6 +2,7 @@
 //!
 //! Conflict copies are removed last, so a repair that a crash interrupts is computed again at the next start.
 
+pub(crate) mod committed;
 mod objects;
 mod stacks;
 mod survey;

@@ -96,7 +96,7 @@ impl ObjectStore<'_> {
         }
     }
 
-    fn output(&self, args: &[&str], input: &[&str]) -> io::Result<Vec<u8>> {
+    pub(super) fn output(&self, args: &[&str], input: &[&str]) -> io::Result<Vec<u8>> {
         match self.run(&[&NO_CACHES, args].concat(), input)? {
             0 => self.read("output"),
             _ => Err(io::Error::other(format!(

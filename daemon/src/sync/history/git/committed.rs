@@ -1,15 +1,17 @@
 //! Finds the files that git can recreate: those in a work tree's current commit, and in the one before `HEAD` last moved.
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io::{Read as _, Seek as _, SeekFrom};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_platform::ext::OsStrExt as _;
+
+use super::objects::ObjectStore;
 
 /// The longest wait for git. Without an answer, no file counts as committed.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -18,11 +20,11 @@ const MAX_CACHED: usize = 8;
 
 /// A cache of the file names in commits.
 #[derive(Debug, Default)]
-pub(in crate::sync::event_loop) struct Committed(BTreeMap<(PathBuf, String), BTreeSet<Vec<u8>>>);
+pub(crate) struct Committed(BTreeMap<(PathBuf, String), BTreeSet<Vec<u8>>>);
 
 impl Committed {
     /// Returns for each path in a folder whether it is committed.
-    pub(super) fn check(&mut self, folder: &Path, paths: &[&RelPath]) -> Vec<bool> {
+    pub(crate) fn check(&mut self, folder: &Path, paths: &[&RelPath]) -> Vec<bool> {
         let mut heads = BTreeMap::new();
         let is_committed = |path: &&RelPath| {
             let file = folder.join(OsStr::from_bytes(path.as_bytes()));
@@ -45,43 +47,20 @@ impl Committed {
             self.0.clear();
         }
         self.0.entry(commit.clone()).or_insert_with_key(|(objects, id)| {
-            let names = list(objects, id).unwrap_or_default();
+            let end = Instant::now() + PATIENCE;
+            let store = ObjectStore {
+                objects: objects.clone(),
+                is_sha256: id.len() == 64,
+                shallow: None,
+                is_stopping: &|| Instant::now() > end,
+                scratch: OnceCell::new(),
+            };
+            let names = store
+                .output(&["ls-tree", "-rz", "--name-only", id.as_str()], &[])
+                .unwrap_or_default();
             names.split(|byte| *byte == 0).map(<[u8]>::to_vec).collect()
         })
     }
-}
-
-/// Lists a commit. Git runs in an empty repository, because the configuration of a synced one comes from other devices.
-fn list(objects: &Path, id: &str) -> Option<Vec<u8>> {
-    let dir = tempfile::tempdir().ok()?;
-    let file = |name| dir.path().join(name);
-    fs::create_dir(file("refs")).ok()?;
-    fs::write(file("HEAD"), "ref: refs/heads/main\n").ok()?;
-    if id.len() == 64 {
-        let config = "[core]\nrepositoryformatversion = 1\n[extensions]\nobjectformat = sha256\n";
-        fs::write(file("config"), config).ok()?;
-    }
-    let mut output = tempfile::tempfile().ok()?;
-    let mut git = Command::new("git");
-    git.args(["ls-tree", "-rz", "--name-only", id]).current_dir(&dir);
-    git.env_clear()
-        .envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
-    git.envs([("GIT_DIR", "."), ("GIT_CONFIG_NOSYSTEM", "1")]);
-    git.env("GIT_OBJECT_DIRECTORY", std::path::absolute(objects).ok()?);
-    git.stdin(Stdio::null())
-        .stdout(output.try_clone().ok()?)
-        .stderr(Stdio::null());
-    let (mut child, end) = (git.spawn().ok()?, Instant::now() + PATIENCE);
-    while matches!(child.try_wait(), Ok(None)) && (Instant::now() < end || child.kill().is_err()) {
-        std::thread::sleep(Duration::from_millis(2));
-    }
-    child.wait().ok().filter(std::process::ExitStatus::success)?;
-    let mut names = Vec::new();
-    output
-        .rewind()
-        .and_then(|()| output.read_to_end(&mut names))
-        .ok()?;
-    Some(names)
 }
 
 /// Returns the two commits in the last line of a work tree's reflog, newest first, each with the directory of its objects.
