@@ -17,6 +17,7 @@ pub mod root_dir;
 pub mod saved_text;
 pub mod scanner;
 pub mod scrub;
+pub mod stignore;
 pub mod vfs;
 pub mod volume;
 pub mod word_file;

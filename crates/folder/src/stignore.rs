@@ -1,0 +1,218 @@
+//! Translates Syncthing's `.stignore` into this device's own ignore patterns (docs/syncthing.md).
+//!
+//! The result ignores every file that Syncthing would ignore. Where no pattern is exact, it ignores more, and a note names the
+//! line. It is a block at the top of [`IGNORE_FILE`], so the user's own patterns override it:
+//!
+//! ```text
+//! # Translated from .stignore (HASH)
+//! # Note: .stignore:3: …
+//! PATTERNS
+//! # End of .stignore
+//! ```
+//!
+//! `HASH` identifies the translation, so that edits of the block survive until `.stignore` itself changes.
+
+mod glob;
+mod order;
+mod syntax;
+
+use std::collections::BTreeSet;
+use std::fs::{self, File, Permissions};
+use std::io::{self, Read as _};
+use std::path::{Path, PathBuf};
+
+use p2p_sync_platform::ext::PermissionsExt as _;
+
+use self::order::{Budget, Line};
+use crate::ignore_rules::IGNORE_FILE;
+use crate::{saved_text, word_file};
+
+const STIGNORE: &str = ".stignore";
+const HEADER: &str = "# Translated from .stignore";
+const NOTE: &str = "# Note: ";
+const FOOTER: &str = "# End of .stignore";
+/// The files that Syncthing never syncs, whatever its patterns say.
+const SYNCTHING_FILES: [&str; 5] = [
+    "/.stignore",
+    "/.stfolder",
+    "/.stversions",
+    ".syncthing.*",
+    "~syncthing~*",
+];
+/// The maximum size of a file that is read.
+const MAX_FILE: u64 = 1 << 20;
+/// The maximum number of files, including `.stignore`.
+const MAX_FILES: usize = 64;
+/// The maximum number of notes; a further one counts the rest.
+const MAX_NOTES: usize = 20;
+/// What the block and the user's own lines may take together. The rest of the rules' limits is left for the other sources and
+/// for the notes.
+const BUDGET: Budget = Budget {
+    patterns: 800,
+    bytes: 48 << 10,
+};
+
+/// Adds the translation of the folder's `.stignore`, if there is one, to this device's patterns. `.p2p-sync` must exist.
+///
+/// # Errors
+/// [`IGNORE_FILE`] cannot be read or written. A `.stignore` that cannot be read is no error: everything is ignored.
+pub fn import(folder: &Path) -> io::Result<()> {
+    match folder.join(STIGNORE).symlink_metadata() {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        _ => {}
+    }
+    let path = folder.join(IGNORE_FILE);
+    let old = match fs::read(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+        read => saved_text::to_utf8(read?),
+    };
+    let (header, own) = without_block(&old);
+    let budget = Budget {
+        patterns: BUDGET.patterns.saturating_sub(own.len()),
+        bytes: BUDGET.bytes.saturating_sub(own.concat().len()),
+    };
+    let mut reader = Reader {
+        folder: folder.canonicalize()?,
+        files: BTreeSet::new(),
+        lines: Vec::new(),
+    };
+    reader.include(Path::new(STIGNORE), STIGNORE);
+    let hash = blake3::hash(format!("{:?}", reader.lines).as_bytes()).to_hex();
+    let new_header = format!("{HEADER} ({})", &hash[..12]);
+    if header == Some(new_header.as_bytes()) {
+        return Ok(());
+    }
+    let (patterns, mut notes) = order::translate(reader.lines, budget);
+    if notes.len() > MAX_NOTES {
+        let more = notes.split_off(MAX_NOTES).len();
+        notes.push(format!(
+            "{STIGNORE}: {more} more lines were not translated exactly"
+        ));
+    }
+    tracing::info!(
+        patterns = patterns.len(),
+        "Translated {STIGNORE} into {IGNORE_FILE}"
+    );
+    let mut block = vec![new_header];
+    for note in notes {
+        tracing::warn!("{note}");
+        block.push(format!("{NOTE}{note}"));
+    }
+    block.extend(patterns);
+    block.extend(SYNCTHING_FILES.into_iter().chain([FOOTER, ""]).map(str::to_owned));
+    word_file::write(&path, [block.join("\n").into_bytes(), own.concat()].concat())?;
+    let _unsupported = fs::set_permissions(&path, Permissions::from_mode(0o644));
+    Ok(())
+}
+
+/// Returns the notes that are still in this device's patterns; `None` if those contain no translation.
+#[must_use]
+pub fn imported(folder: &Path) -> Option<Vec<String>> {
+    let text = saved_text::to_utf8(read_file(&folder.join(IGNORE_FILE)).ok()?);
+    let text = String::from_utf8_lossy(&text);
+    let mut lines = text.lines();
+    lines.find(|line| line.starts_with(HEADER))?;
+    let block = lines.take_while(|line| *line != FOOTER);
+    let notes = block.filter_map(|line| line.strip_prefix(NOTE));
+    Some(notes.take(MAX_NOTES + 1).map(str::to_owned).collect())
+}
+
+/// Returns the header of the block, and the lines outside it. A block without its footer counts as the user's own.
+fn without_block(text: &[u8]) -> (Option<&[u8]>, Vec<&[u8]>) {
+    let mut lines: Vec<&[u8]> = text.split_inclusive(|byte| *byte == b'\n').collect();
+    let Some(start) = lines.iter().position(|line| line.starts_with(HEADER.as_bytes())) else {
+        return (None, lines);
+    };
+    let header = lines[start].trim_ascii_end();
+    let is_footer = |line: &&[u8]| line.trim_ascii_end() == FOOTER.as_bytes();
+    if let Some(length) = lines[start..].iter().position(is_footer) {
+        lines.drain(start..=start + length);
+    }
+    (Some(header), lines)
+}
+
+fn read_file(path: &Path) -> io::Result<Vec<u8>> {
+    if !path.metadata()?.is_file() {
+        return Err(io::Error::other("it is not a regular file"));
+    }
+    let mut bytes = Vec::new();
+    File::open(path)?.take(MAX_FILE + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > MAX_FILE {
+        return Err(io::Error::other("it is larger than 1 MiB"));
+    }
+    Ok(bytes)
+}
+
+/// Collects the lines of `.stignore` and the files that it includes, in Syncthing's order.
+struct Reader {
+    /// The real path.
+    folder: PathBuf,
+    files: BTreeSet<PathBuf>,
+    lines: Vec<Line>,
+}
+
+impl Reader {
+    /// Adds a file, given relative to the folder. `place` is the line that names it.
+    fn include(&mut self, file: &Path, place: &str) {
+        let name = shortened(&file.to_string_lossy());
+        match self.read(file) {
+            Ok(text) => self.add_lines(&text, file, &name),
+            Err(error) => {
+                let why = format!("cannot read {name}: {error}");
+                self.lines.push(Line::everything(place, &why));
+            }
+        }
+    }
+
+    /// Returns no text for a file that was included before, since its lines have matched already.
+    fn read(&mut self, file: &Path) -> io::Result<String> {
+        let path = self.folder.join(file).canonicalize()?;
+        // Whoever can write to the folder must not get a copy of any other file that the daemon can read.
+        if !path.starts_with(&self.folder) {
+            return Err(io::Error::other("it is outside the folder"));
+        }
+        if self.files.len() >= MAX_FILES {
+            return Err(io::Error::other("too many files are included"));
+        }
+        let bytes = read_file(&path)?;
+        let text = self.files.insert(path).then(|| saved_text::to_utf8(bytes));
+        Ok(String::from_utf8_lossy(&text.unwrap_or_default()).into_owned())
+    }
+
+    fn add_lines(&mut self, text: &str, file: &Path, name: &str) {
+        let mut escape = '\\';
+        for (index, line) in text.lines().enumerate() {
+            // Files that were concatenated have byte-order marks inside.
+            let line = line.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
+            let place = format!("{name}:{}", index + 1);
+            if line.is_empty() || line.starts_with("//") {
+                continue;
+            }
+            if let Some(included) = line.strip_prefix("#include") {
+                let dir = file.parent().unwrap_or(Path::new(""));
+                let included = included.trim().replace('\\', "/");
+                self.include(&dir.join(included.trim_start_matches('/')), &place);
+            } else if let Some(rest) = line.strip_prefix("#escape") {
+                let value = rest.trim().strip_prefix('=').map(str::trim);
+                match value.and_then(|value| value.parse().ok()) {
+                    Some(character) => escape = character,
+                    None => self
+                        .lines
+                        .push(Line::everything(&place, "#escape needs one character")),
+                }
+            } else {
+                let place = format!("{place}: {}", shortened(line));
+                self.lines.push(syntax::parse(line, escape, place));
+            }
+        }
+    }
+}
+
+/// Returns the start of a text, without control characters, for a note.
+fn shortened(text: &str) -> String {
+    let printable = text.chars().map(|c| if c.is_control() { '?' } else { c });
+    printable.take(60).collect()
+}
+
+#[cfg(test)]
+mod tests;
