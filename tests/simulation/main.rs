@@ -4,6 +4,7 @@
 //! Regression cases are stored in `kept/` as `simulate --shrink SEED` prints them, because changing the
 //! simulator changes the run that a seed produces.
 
+mod absence;
 mod asking;
 mod dating;
 mod departing;

@@ -40,6 +40,7 @@ use std::collections::BTreeSet;
 
 pub use api::recovery::{OwnLogNotes, Rebuilder};
 pub use folder::answers::{MassReport, RestorePreview};
+pub use folder::publish::gap::GAP;
 pub use folder::publish::local_only::LOCAL_ONLY;
 pub use folder::publish::overriding::{OverrideOutcome, OverrideReport};
 pub use folder::reconcile::fetching::FetchChanges;

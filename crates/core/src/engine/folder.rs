@@ -94,7 +94,7 @@ impl Folder {
                 settings.contains_key(DELETIONS_HELD),
                 settings.get(JOIN_COUNTS),
             )
-            .with_moves(settings),
+            .with_stored(settings),
             mass: MassChanges::new(config.delete_guard, settings),
             work: Work::new(recovered.needs.clone()),
             ignoring: Ignoring::recover(settings),

@@ -27,6 +27,7 @@ use self::pairing::requests::Requests;
 use self::removal::shown_before;
 use crate::engine::context::Context;
 use crate::engine::context::pending::Pending;
+use crate::engine::folder::publish::gap::GAP;
 use crate::engine::folder::{Folder, Phase};
 use crate::engine::io::{
     CommandError, CommandId, EngineConfig, Output, RecoverySecret, Redeem, Reply, Request,
@@ -66,6 +67,9 @@ pub(super) struct Joining {
     pub(super) must_compare: bool,
     /// Whether the folder can be compared at once, because the ledger is already complete.
     pub(super) compare_now: bool,
+    /// Whether this run began after a gap and has not joined since. The device may have been removed meanwhile, so a ticket for
+    /// its own group must be redeemed.
+    pub(super) is_resumed: bool,
     pub(super) dial: Vec<String>,
     /// Devices of the local network that are willing to share a group, with their groups and the times of their last
     /// announcements.
@@ -118,6 +122,7 @@ impl Joining {
             dial: dial.unwrap_or_default(),
             must_compare: settings.contains_key(COMPARE),
             compare_now: settings.get(COMPARE).is_some_and(|value| value == COMPARE_NOW),
+            is_resumed: settings.contains_key(GAP),
             removed: shown_before(settings),
             recovery: settings
                 .get(RECOVERY)
@@ -202,6 +207,7 @@ impl Joining {
                 // A device without a role was admitted by a Grant that no longer counts, and needs another.
                 if let Some(role) = group.role(&merge.replica.me)
                     && folder.phase != Phase::Removed
+                    && !(self.is_resumed && group.members().count() > 1)
                 {
                     let group = group.id;
                     return Err(Ok(Reply::Joined { group, role }));

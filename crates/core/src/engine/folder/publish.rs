@@ -9,6 +9,7 @@ mod blocked;
 mod claim;
 mod dates;
 pub(in crate::engine) mod follow;
+pub(in crate::engine) mod gap;
 mod gone;
 pub(super) mod guard;
 mod hidden;
@@ -113,8 +114,9 @@ impl Local {
         }
     }
 
-    /// Restores what is stored about moves.
-    pub(super) fn with_moves(self, settings: &BTreeMap<String, Vec<u8>>) -> Self {
+    /// Restores what is stored about moves and a gap.
+    pub(super) fn with_stored(mut self, settings: &BTreeMap<String, Vec<u8>>) -> Self {
+        self.guard.recover_gap(settings);
         Self {
             dir_moves: DirMoves::recover(settings),
             vanished: Vanished::recover(settings),

@@ -330,6 +330,14 @@ impl Joining {
             .as_ref()
             .filter(|group| group.id == ticket.group);
         let removed = folder.phase == Phase::Removed;
+        let is_other_group = here.is_none();
+        self.is_resumed = false;
+        if removed && !is_other_group {
+            self.admitted_again(merge, folder, cx);
+        }
+        if !is_other_group {
+            folder.rejoined(merge, cx);
+        }
         if here.is_some_and(|group| group.is_member(&merge.replica.me)) && !removed {
             // The ledger has meanwhile arrived from another member, and the comparison of the folder is done or in progress.
             if let Some(id) = reply {
@@ -338,10 +346,6 @@ impl Joining {
                 cx.emit(Output::Reply { id, reply });
             }
             return None;
-        }
-        let is_other_group = here.is_none();
-        if removed && !is_other_group {
-            self.admitted_again(merge, folder, cx);
         }
         Some(Entry {
             role,

@@ -42,6 +42,7 @@ impl Joining {
         self.keep_join_settings(cx.pending, merge);
         // These observations refer to the earlier state of the ledger, and may include held deletions.
         folder.local.forget_seen();
+        folder.note_gap(cx);
     }
 }
 

@@ -4,7 +4,8 @@
 //! the same one any more, as after an unmount. Such deletions wait for the end of the scan. Those that are renames are published,
 //! since the same entry was found elsewhere. If the others are many, and more than half of the entries in the folder, they are
 //! **held**: nothing is published for them, and nothing is installed at their paths, until the user answers or the files come
-//! back. Once some are held, all deletions that scans find are held until the answer, however few they are by then.
+//! back. Once some are held, all deletions that scans find are held until the answer, however few they are by then. So
+//! are all that the first scan after a [gap](super::gap) finds.
 //!
 //! A directory is held together with its entries: if its deletion were published while they are still wanted, it would be created
 //! again.
@@ -17,6 +18,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
+use super::gap::Gap;
 use super::{Change, Local};
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::{Folder, Phase};
@@ -56,6 +58,8 @@ pub(super) struct Guard {
     limit: Option<usize>,
     /// Whether held deletions wait for an answer; durable.
     unanswered: bool,
+    /// Durable.
+    pub(super) gap: Option<Gap>,
     /// Paths that the current scan found missing, and when it looked.
     found: BTreeMap<RelPath, BootInstant>,
     /// The number of entries in the folder when the current scan sent its first report.
@@ -78,6 +82,12 @@ impl Guard {
             unanswered: unanswered && limit.is_some(),
             ..Self::default()
         }
+    }
+
+    /// Restores the stored gap. Its question stays open even if the guard is disabled.
+    pub(super) fn recover_gap(&mut self, settings: &BTreeMap<String, Vec<u8>>) {
+        self.gap = Gap::recover(settings);
+        self.unanswered |= self.gap.is_some() && settings.contains_key(DELETIONS_HELD);
     }
 
     /// Drops the reports of the current scan; held deletions stay held.
@@ -169,7 +179,7 @@ impl Folder {
         if found_by == FoundBy::Scan {
             self.local.guard.before.get_or_insert(self.installed_count);
         }
-        if self.local.guard.limit.is_none() {
+        if self.local.guard.limit.is_none() && self.local.guard.gap.is_none() {
             return Some(change);
         }
         let Some(after) = &change.after else {
@@ -201,7 +211,10 @@ impl Folder {
         local.guard.in_place.remove(path);
         let seen = local.queue.get(path).is_some_and(|queued| queued.after.is_none());
         let target = local.moves.target(path);
-        if target.is_some() || seen || found_by == FoundBy::Watcher {
+        let is_first_scan = matches!(self.phase, Phase::Scanning { .. });
+        // The watcher also runs while this device is not a member.
+        let is_witnessed = found_by == FoundBy::Watcher && !(is_first_scan && local.guard.gap.is_some());
+        if target.is_some() || seen || is_witnessed {
             if let Some(target) = target {
                 local.guard.arrived.remove(target);
             }
@@ -209,7 +222,6 @@ impl Folder {
             return Some(change);
         }
         // No deletion was observed while the daemon was down, however the first scan comes to look at the path.
-        let is_first_scan = matches!(self.phase, Phase::Scanning { .. });
         if found_by == FoundBy::Look && !is_first_scan && !local.guard.covers_at_or_below(path) {
             return Some(change);
         }
@@ -281,7 +293,9 @@ impl Folder {
         let many = limit.is_some_and(|limit| count > limit) && count as u64 * 2 > before;
         // While any deletion is unsettled, a question that was asked stays open.
         let any = count > 0 || !unsettled.is_empty();
-        let hold = (count > 0 && many) || (any && self.local.guard.unanswered);
+        // Without other members there are no copies to protect, and none to download.
+        let is_after_gap = self.local.guard.gap.is_some() && merge.replica.other_members().next().is_some();
+        let hold = (count > 0 && many) || (any && (self.local.guard.unanswered || is_after_gap));
         if hold {
             // A rescan by name would count as an observed deletion, so these paths are marked as unsettled.
             self.look_again_at(&unsettled, cx);
@@ -292,6 +306,7 @@ impl Folder {
         } else {
             sure.append(&mut doubtful);
             sure.append(&mut unsettled);
+            self.set_gap(None, cx);
         }
         // A device that may not write publishes nothing, which is no answer to the question: it may get the right back.
         if hold || self.writes_anywhere(&merge.replica) {
@@ -311,6 +326,7 @@ impl Folder {
         for path in touched {
             self.update_need(&path, merge, cx);
         }
+        self.download_after_gap(merge, cx);
     }
 
     /// Returns whether a path was scanned while an install was changing it, so that it has to be scanned again.
@@ -425,6 +441,7 @@ impl Folder {
             Err(CommandError::Invalid("No deletions await confirmation"))
         } else {
             self.set_unanswered(false, cx);
+            self.set_gap(None, cx);
             if restore {
                 for path in held {
                     self.record_installed(&path, None, cx);
