@@ -90,6 +90,8 @@ const MIGRATIONS: &[&str] = &[
         SELECT author, sum(length(sig) + length(header) + length(body)) FROM events GROUP BY author;
 ", "
     -- The rows of versions and paths may say how they stand to locks: no table changes, but daemons before cannot read them.
+", "
+    -- No table changes. Earlier releases would disregard a folder's mode, a gap and the entries kept back, and publish them.
 "];
 
 /// Opens a connection to an existing file.
