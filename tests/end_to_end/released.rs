@@ -3,7 +3,8 @@
 //! `released/COMMIT.tar.gz` holds the folders and state directories of three stopped devices, with times to the nanosecond:
 //! versions of docs/plan.txt and a lock on it, a conflict copy, a policy, a removed member, a link, an empty directory and a
 //! name that is not UTF-8. f20f8cf adds a person; a19c34f adds three voters, ignore rules, an excluded directory and a
-//! bandwidth limit. `released/COMMIT.json` holds what the devices reported, without values that change by themselves.
+//! bandwidth limit; 9e5bcf7 has the same as a19c34f. `released/COMMIT.json` holds what the devices reported, without values
+//! that change by themselves.
 //! Archives are never regenerated: a release that stores something new adds one.
 
 use std::fs;
@@ -12,6 +13,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use flate2::read::GzDecoder;
+use p2p_sync_folder::word_file;
 use p2p_sync_tests::harness::{Device, PATIENCE, Tree, wait_until};
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps};
 use serde_json::Value;
@@ -28,19 +30,28 @@ fn what_f20f8cf_stored_opens_whole() -> Result<()> {
 
 #[test]
 fn what_a19c34f_stored_opens_whole() -> Result<()> {
+    let said = include_str!("released/a19c34f.json");
+    opens_with_settings(include_bytes!("released/a19c34f.tar.gz"), said, 3)
+}
+
+#[test]
+fn what_9e5bcf7_stored_opens_whole() -> Result<()> {
+    let said = include_str!("released/9e5bcf7.json");
+    opens_with_settings(include_bytes!("released/9e5bcf7.tar.gz"), said, 0)
+}
+
+/// Checks an archive with ignore rules and an excluded directory. `outdated` devices must advertise new capabilities.
+fn opens_with_settings(archive: &[u8], said: &str, outdated: u64) -> Result<()> {
     const STORED_EVENTS: u64 = 30;
-    let said: Value = serde_json::from_str(include_str!("released/a19c34f.json"))?;
-    let devices = open(
-        include_bytes!("released/a19c34f.tar.gz"),
-        NAMES.map(|name| &said[name]),
-    )?;
+    let said: Value = serde_json::from_str(said)?;
+    let devices = open(archive, NAMES.map(|name| &said[name]))?;
     // Unpacking creates new directories, whose dates each device may publish in one more event.
     let events = devices[0]
         .status()?
         .events()
         .context("The status counts events")?;
     ensure!(
-        (STORED_EVENTS + 3..=STORED_EVENTS + 6).contains(&events),
+        (STORED_EVENTS + outdated..=STORED_EVENTS + 6).contains(&events),
         "Each device adds only its capabilities and dates: {events} events"
     );
     devices[0].write("video/new", "excluded on laptop")?;
@@ -52,7 +63,7 @@ fn what_a19c34f_stored_opens_whole() -> Result<()> {
     )?;
     old_versions_come_back(&devices, &said["atlas"]["history"]["versions"])?;
     ensure!(!devices[1].path("video").exists() && !devices[2].path("ignored.o").exists());
-    let patterns = fs::read_to_string(devices[1].path(".p2p-sync/ignore"))?;
+    let patterns = word_file::read(&devices[1].path(".p2p-sync/ignore"))?.unwrap_or_default();
     ensure!(
         patterns == "/video/\n",
         "The upgrade changed a pattern: {patterns}"
