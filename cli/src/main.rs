@@ -344,7 +344,7 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
                     .await
                 }
                 None if exclude_all => {
-                    cmds::join::excluding_all(session, ticket.unwrap_or_default(), choice).await
+                    cmds::join::excluding_all(session, ticket.unwrap_or_default(), choice, false).await
                 }
                 None => cmds::join::run(session, ticket, choice, dry_run).await,
             }

@@ -79,8 +79,13 @@ impl Device {
         rebind: bool,
         is_service: bool,
     ) -> Result<Arc<Self>, DaemonError> {
-        let registry = Registry::open(settings.folders.registry.clone())?;
+        let mut registry = Registry::open(settings.folders.registry.clone())?;
         let plans = Plan::all(&settings, &registry)?;
+        // A full disk must not keep the other folders from starting.
+        if let Err(error) = plan::note_declared(&plans, &mut registry) {
+            let error = p2p_sync_folder::error_chain(&error);
+            tracing::warn!(error, "Cannot record the declared folders");
+        }
         let home = registry
             .primary_state(&settings.folder)
             .unwrap_or(&settings.state_dir);

@@ -1,6 +1,7 @@
 //! Real daemons and the real `syncctl` on loopback: short versions of what users do. Every scenario ends with equal
 //! trees, nothing temporary left, and no conflict copy that it did not expect.
 
+mod absence;
 mod changes;
 mod choosing;
 mod cloned;
@@ -56,6 +57,7 @@ mod scheduling;
 mod scrubbing;
 mod selecting;
 mod speed_limits;
+mod stignore;
 mod switching_off;
 mod three_devices;
 mod waiting;

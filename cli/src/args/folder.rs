@@ -40,6 +40,9 @@ Examples:
         after_help = "This device stays a member, and adding the folder again resumes syncing. To end
 the membership, first run `syncctl --folder NAME leave`.
 
+Files that you delete meanwhile are not deleted on other devices: `folder add`
+asks about them, and `join` downloads them again.
+
 Example:
   syncctl folder remove work"
     )]

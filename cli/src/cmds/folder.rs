@@ -86,7 +86,11 @@ pub(crate) async fn run(session: &mut Session<'_>, command: Option<FolderCommand
             let folder = added.folder.unwrap_or_default();
             let (name, path) = (&folder.name, escape(&folder.path));
             show(session, &folder, || match added.is_resumed {
-                true => format!("Resumed syncing {path} as {name} ({})", mode_name(folder.mode())),
+                true => format!(
+                    "Resumed syncing {path} as {name} ({})\n\
+                     If files are missing, their deletion waits for your decision: syncctl --folder {name} status",
+                    mode_name(folder.mode())
+                ),
                 false => format!(
                     "Syncing {path} as {name}\n\n\
                      Share it with a new device:    syncctl --folder {name} invite create\n\
@@ -181,7 +185,7 @@ fn show(session: &mut Session<'_>, folder: &v1::Folder, text: impl FnOnce() -> S
 
 /// Adds a folder. `join` is the ticket or device name with which it will join a group.
 async fn add(
-    session: &Session<'_>,
+    session: &mut Session<'_>,
     directory: &Path,
     new: NewFolder,
     join: Option<&str>,
@@ -195,10 +199,17 @@ async fn add(
         ticket: ticket.unwrap_or_default().to_owned(),
         for_join: join.is_some(),
     };
-    call(session, CHANGE_TIMEOUT, async |mut client| {
+    let added = call(session, CHANGE_TIMEOUT, async |mut client| {
         client.add_folder(request).await
     })
-    .await
+    .await?;
+    if added.has_stignore && !session.out.json {
+        session.note("The patterns of .stignore apply on this device; see: syncctl ignore list");
+    }
+    for problem in &added.stignore_problems {
+        session.warn(&prose(problem));
+    }
+    Ok(added)
 }
 
 async fn remove(session: &Session<'_>, name: String) -> Result<v1::Folder, Failure> {
@@ -242,9 +253,9 @@ pub(crate) async fn join_at(
     session.global.folder = Some(folder.name.clone());
     session.out.folder = Some(folder.name.clone());
     let joined = if exclude_all {
-        join::excluding_all(session, ticket, choice).await
+        join::excluding_all(session, ticket, choice, is_added).await
     } else {
-        join::run(session, Some(ticket), choice, false).await
+        join::redeem(session, Some(ticket), choice, false, is_added).await
     };
     // After a time-out the daemon may still be joining.
     if is_added && matches!(&joined, Err(Stop::Failed(failure)) if failure.grpc.is_some()) {

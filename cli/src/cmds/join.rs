@@ -53,6 +53,17 @@ pub(crate) async fn run(
     choice: v1::JoinChoice,
     dry_run: bool,
 ) -> Result<(), Stop> {
+    redeem(session, ticket, choice, dry_run, false).await
+}
+
+/// Like [`run`]. `is_added`: whether the folder was added for this join.
+pub(super) async fn redeem(
+    session: &mut Session<'_>,
+    ticket: Option<String>,
+    choice: v1::JoinChoice,
+    dry_run: bool,
+    is_added: bool,
+) -> Result<(), Stop> {
     if let Some(name) = ticket.as_deref().and_then(pairing::lan_name) {
         return match name {
             _ if dry_run => pairing::list_lan(session).await,
@@ -68,11 +79,13 @@ pub(crate) async fn run(
         choice: choice.into(),
         dry_run,
     };
-    let joined = session
+    let mut joined = session
         .call(JOIN_TIMEOUT, async |mut client: Client| {
             client.join(request).await
         })
         .await?;
+    // A removed folder is still a member, but its user has just joined it again.
+    joined.already_member &= !is_added;
     show(session, &joined, dry_run)
 }
 
@@ -81,12 +94,13 @@ pub(crate) async fn excluding_all(
     session: &mut Session<'_>,
     ticket: String,
     choice: v1::JoinChoice,
+    is_added: bool,
 ) -> Result<(), Stop> {
     if pairing::lan_name(&ticket) == Some("") {
         return pairing::list_lan(session).await;
     }
     let is_changed = choose::set_opt_in(session, true).await?;
-    let joined = run(session, Some(ticket), choice, false).await;
+    let joined = redeem(session, Some(ticket), choice, false, is_added).await;
     match &joined {
         // After a time-out the daemon may still be joining.
         Err(Stop::Failed(failure)) if is_changed && failure.grpc.is_some() => {

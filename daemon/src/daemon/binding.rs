@@ -18,11 +18,15 @@
 //! A store that is older than the folder's journal is also rebound ([`engine`]). If the store is missing, the
 //! journal still names the group: with its old key the device rejoins it, and with a new key `status` reports
 //! the problem.
+//!
+//! A folder that was taken out of the daemon, a copied folder or state, and a state from an earlier run keep their records. The
+//! engine is told of the [`GAP`], so that it publishes no missing file as deleted.
 
 use std::path::{Path, PathBuf};
 
-use p2p_sync_core::engine::{EngineConfig, OwnLogSize, SyncEngine};
-use p2p_sync_folder::journal::{FolderStamp, JournalService, OwnLog};
+use p2p_sync_core::engine::{EngineConfig, GAP, OwnLogSize, SyncEngine, Write};
+use p2p_sync_folder::journal::{Age, FolderStamp, JournalService, OwnLog};
+use p2p_sync_folder::stignore;
 use p2p_sync_folder::vfs::{ROOT_ID, Root};
 use p2p_sync_folder::word_file::{read, write};
 use tracing::warn;
@@ -90,6 +94,17 @@ pub(super) fn bind(
     }
     if options.rebind || is_old || is_bare {
         store.forget_folder(Compare::Now)?;
+    }
+    let is_unsynced = states::is_unsynced(&options.state_dir);
+    if is_unsynced
+        || stamp.age()? == Some(Age::Newer)
+        || states::was_copied(&options.state_dir, &options.folder)
+    {
+        store.write(&[Write::Setting(GAP, Some(Vec::new()))])?;
+    }
+    // Before the state stops looking new, so that a crash cannot skip it.
+    if is_unsynced || known.as_deref() != Some(root_id) {
+        stignore::import(&options.folder).map_err(DaemonError::Stignore)?;
     }
     if known.as_deref() != Some(root_id) {
         let path = place(options);

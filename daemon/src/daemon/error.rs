@@ -105,6 +105,9 @@ pub enum DaemonError {
     /// The ignore patterns are unreadable.
     #[error("Cannot use the ignore patterns")]
     Ignore(#[from] IgnoreError),
+    /// The translation of Syncthing's ignore file cannot be stored.
+    #[error("Cannot add the patterns of .stignore to .p2p-sync/ignore")]
+    Stignore(#[source] std::io::Error),
     /// The folder cannot be scanned.
     #[error("Cannot scan the folder")]
     Scan(#[from] ScanError),

@@ -69,6 +69,8 @@ impl Device {
         let _changing = self.begin_change().await?;
         let (plan, rebind) = block_in_place(|| self.plan_addition(addition))?;
         let (entry, is_resumed) = (plan.entry(), states::id_of_state(plan.state_dir()).is_some());
+        // Another daemon or an earlier release may have stopped syncing it.
+        block_in_place(|| plan::mark_unsynced(plan.state_dir()))?;
         let folder = self.start_folder(plan, rebind).await?;
         let stored = self.change_registry(|contents| {
             contents
@@ -160,12 +162,20 @@ impl Device {
             .or_else(|| own.clone());
         let rebind = state_dir != own;
         plan::prepare(&path)?;
-        let mode = addition.mode.or_else(|| plan::last_mode(state_dir.as_deref()?));
+        let mode = match (addition.mode, &state_dir) {
+            (None, Some(state_dir)) => plan::last_mode(state_dir).ok_or_else(|| {
+                let place = path.display();
+                FolderError::Refused(format!(
+                    "The mode in which {place} was last synced is unknown to this release; choose one with --mode"
+                ))
+            })?,
+            (mode, _) => mode.unwrap_or_default(),
+        };
         let entry = Entry {
             name,
             state_dir: state_dir.unwrap_or_else(|| states::unused(&settings.folders.states, &path)),
             path,
-            mode: mode.unwrap_or_default().to_string(),
+            mode: mode.to_string(),
             is_primary: false,
         };
         Ok((Plan::added(&settings, &entry, false), rebind))
@@ -183,6 +193,8 @@ impl Device {
         });
         let is_loaded = folder.current().is_some_and(|run| run.live.is_some());
         let unshared = (is_loaded && !is_shared).then(|| plan.state_dir().to_owned());
+        // Adding it again marks it too, so a failing disk need not prevent the removal.
+        let _unwritable = block_in_place(|| plan::mark_unsynced(plan.state_dir()));
         self.change_registry(|contents| {
             forget(contents, plan);
             contents.removed.extend(removed);

@@ -111,17 +111,39 @@ impl Plan {
 /// must not start to sync in both directions.
 const MODE_FILE: &str = "mode";
 
+/// Returns `None` if the record is damaged or from a later release.
 pub(super) fn last_mode(state_dir: &Path) -> Option<FolderMode> {
-    let line = word_file::read(&state_dir.join(MODE_FILE)).ok()??;
-    line.strip_prefix("1 ")?.parse().ok()
+    match word_file::read(&state_dir.join(MODE_FILE)).ok()? {
+        Some(line) => line.strip_prefix("1 ")?.parse().ok(),
+        None => Some(FolderMode::default()),
+    }
 }
 
 pub(super) fn record_mode(plan: &Plan) -> Result<(), DaemonError> {
     let (mode, path) = (plan.settings.folders.mode, plan.state_dir().join(MODE_FILE));
-    if last_mode(plan.state_dir()).unwrap_or_default() == mode {
+    if last_mode(plan.state_dir()) == Some(mode) {
         return Ok(());
     }
     word_file::write(&path, format!("1 {mode}")).map_err(|source| DaemonError::MakeDir { path, source })
+}
+
+pub(super) fn mark_unsynced(state_dir: &Path) -> Result<(), DaemonError> {
+    states::mark_unsynced(state_dir).map_err(|source| DaemonError::MakeDir {
+        path: state_dir.to_owned(),
+        source,
+    })
+}
+
+/// Marks the folders that the configuration no longer declares as unsynced, and records those that it does.
+pub(super) fn note_declared(plans: &[Plan], registry: &mut Registry) -> Result<(), DaemonError> {
+    let is_planned = |state: &Path| plans.iter().any(|plan| plan.state_dir() == state);
+    for state in &registry.contents().declared {
+        if !is_planned(state) {
+            mark_unsynced(state)?;
+        }
+    }
+    let declared = plans.iter().filter(|plan| plan.origin == Origin::Declared);
+    registry.change(|contents| contents.declared = declared.map(|plan| plan.state_dir().to_owned()).collect())
 }
 
 /// Appends a number to a name if that is needed to make it unique.

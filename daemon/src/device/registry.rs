@@ -1,6 +1,7 @@
 //! The folders that were added, moved or removed by command, and the offers of other devices.
 //!
-//! The file is JSON with a `version`, and is replaced atomically. It exists only once such a command was used.
+//! The file is JSON with a `version`, and is replaced atomically. It exists only once such a command was used or a
+//! folder was declared.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -29,6 +30,9 @@ pub(super) struct Contents {
     /// The states of removed folders that had no other members.
     #[serde(default)]
     pub(super) unshared: BTreeSet<PathBuf>,
+    /// The states of the folders that the configuration last declared.
+    #[serde(default)]
+    pub(super) declared: BTreeSet<PathBuf>,
     pub(super) offers: Vec<StoredOffer>,
 }
 

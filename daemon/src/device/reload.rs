@@ -6,7 +6,7 @@ use std::time::Duration;
 use p2p_sync_folder::error_chain;
 use tokio::time::timeout;
 
-use super::plan::{Origin, Plan};
+use super::plan::{Origin, Plan, note_declared};
 use super::{Device, Folder, locked};
 use crate::config::Settings;
 use crate::daemon::Changeable;
@@ -40,8 +40,8 @@ impl Device {
                 None => ended.push(folder),
             }
         }
-        let is_new = |plan: &Plan| !kept.iter().any(|(_, folder)| continues(&folder.plan, plan));
-        let new: Vec<Plan> = plans.into_iter().filter(is_new).collect();
+        let is_new = |plan: &&Plan| !kept.iter().any(|(_, folder)| continues(&folder.plan, plan));
+        let new: Vec<Plan> = plans.iter().filter(is_new).cloned().collect();
         for plan in new.iter().filter(|plan| plan.origin == Origin::Declared) {
             changeable(&plan.settings)?;
         }
@@ -59,6 +59,8 @@ impl Device {
         for folder in ended {
             problems.extend(self.stop_folder(&folder).await.err());
         }
+        let noted = tokio::task::block_in_place(|| note_declared(&plans, &mut locked(&self.registry)));
+        problems.extend(noted.err().map(Into::into));
         problems.extend(new.into_iter().filter_map(|plan| self.start_declared(plan).err()));
         for problem in problems {
             tracing::error!(error = error_chain(&problem), "Cannot apply the list of folders");

@@ -7,7 +7,8 @@ use std::sync::{Arc, Weak};
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::FolderMode;
 use p2p_sync_core::ticket::Ticket;
-use p2p_sync_folder::error_chain;
+use p2p_sync_folder::{error_chain, stignore};
+use p2p_sync_item_messages::role_to_proto;
 use p2p_sync_platform::ext::{OsStrExt as _, OsStringExt as _};
 use p2p_sync_proto::v1::folder_service_server::FolderService;
 use p2p_sync_proto::{reason, v1};
@@ -146,8 +147,13 @@ impl FolderService for FolderRpcs {
         };
         let (device, adding) = (self.device()?, self.device()?);
         let (folder, is_resumed) = detached(async move { adding.add(addition).await }).await?;
-        let folder = Some(self.describe(&device, &folder, Some(&*folder.status().await)));
-        Ok(Response::new(v1::AddFolderResponse { folder, is_resumed }))
+        let imported = tokio::task::block_in_place(|| stignore::imported(folder.plan.path()));
+        Ok(Response::new(v1::AddFolderResponse {
+            folder: Some(self.describe(&device, &folder, Some(&*folder.status().await))),
+            is_resumed,
+            has_stignore: imported.is_some(),
+            stignore_problems: imported.unwrap_or_default(),
+        }))
     }
 
     async fn remove_folder(
@@ -180,20 +186,20 @@ impl FolderService for FolderRpcs {
         let (device, request) = (self.device()?, request.into_inner());
         let folder = device.folder(&request.name)?;
         let is_send_only = folder.plan.settings.folders.mode == FolderMode::SendOnly;
-        let (role, shown) = match v1::Role::try_from(request.role) {
-            Ok(v1::Role::Unspecified) if is_send_only => (Role::Viewer, v1::Role::Viewer),
-            Ok(v1::Role::Viewer) => (Role::Viewer, v1::Role::Viewer),
-            Ok(v1::Role::Unspecified | v1::Role::Editor) => (Role::Editor, v1::Role::Editor),
-            Ok(v1::Role::Admin) => (Role::Admin, v1::Role::Admin),
+        let role = match v1::Role::try_from(request.role) {
+            Ok(v1::Role::Unspecified) if is_send_only => Role::Viewer,
+            Ok(v1::Role::Viewer) => Role::Viewer,
+            Ok(v1::Role::Unspecified | v1::Role::Editor) => Role::Editor,
+            Ok(v1::Role::Admin) => Role::Admin,
             _ => return Err(invalid("The role must be viewer, editor or admin")),
         };
-        let peer = device.share(&folder, &request.device, role).await?;
+        let (peer, role) = device.share(&folder, &request.device, role).await?;
         let device = Some(v1::Device {
             id: peer.device.to_hex(),
             name: peer.name,
             ..v1::Device::default()
         });
-        let role = shown.into();
+        let role = role_to_proto(role).into();
         Ok(Response::new(v1::ShareFolderResponse { device, role }))
     }
 

@@ -8,7 +8,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime};
 
 use p2p_sync_core::access::{Role, Scopes};
-use p2p_sync_core::engine::PeerStatus;
+use p2p_sync_core::engine::{FolderState, PeerStatus};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::ticket::Ticket;
 use p2p_sync_folder::clock;
@@ -75,21 +75,28 @@ impl Device {
         })
     }
 
-    /// Returns the device that has stored the offer.
+    /// Returns the device that has stored the offer, and the role that it will have.
     pub(super) async fn share(
         &self,
         folder: &Folder,
         device: &str,
         role: Role,
-    ) -> Result<PeerStatus, FolderError> {
+    ) -> Result<(PeerStatus, Role), FolderError> {
         futures::future::join_all(self.folders().iter().map(|folder| folder.status())).await;
         let (peer, common) = self.find_device(device)?;
         let (name, peer_name) = (&folder.plan.name, escape(peer.name.as_bytes()));
         let refuse = |why: &str| FolderError::Refused(format!("Cannot share {name} with {peer_name}: {why}"));
-        let is_member = |known: &PeerStatus| known.device == peer.device && known.role.is_some();
-        if folder.last_status().engine.peers.iter().any(is_member) {
+        let status = folder.last_status();
+        let member = other_members(&status.engine).find(|known| known.device == peer.device);
+        if member.is_some_and(|member| member.connected) {
             return Err(refuse("it is already a member"));
         }
+        // A member that has removed the folder keeps its role. Members can redeem an expired invite, so it gets one that cannot
+        // admit it again after a removal.
+        let (role, valid_for) = match member.and_then(|member| member.role) {
+            Some(kept) => (kept, Duration::ZERO),
+            None => (role, VALID_FOR),
+        };
         let ticket_instead = format!("send it a ticket instead: syncctl --folder {name} invite create");
         let live = common
             .current()
@@ -98,8 +105,8 @@ impl Device {
         let (_, opener) =
             live.ok_or_else(|| refuse(&format!("it is offline; try again later, or {ticket_instead}")))?;
         let invite = |reply| ControlCommand::CreateInvite {
-            role,
-            expires: Some(SystemTime::now() + VALID_FOR),
+            role: if member.is_some() { Role::Viewer } else { role },
+            expires: Some(SystemTime::now() + valid_for),
             max_uses: 1,
             scopes: Scopes::whole(),
             person: None,
@@ -117,7 +124,7 @@ impl Device {
                 "it did not take the offer, and may run an older release; {ticket_instead}"
             ))
         })?;
-        Ok(peer)
+        Ok((peer, role))
     }
 
     /// Returns the offers that have neither expired nor been accepted.
@@ -125,7 +132,9 @@ impl Device {
         let groups: Vec<_> = self
             .folders()
             .iter()
-            .map(|folder| folder.last_status().engine.group)
+            .map(|folder| folder.last_status())
+            .filter(|status| status.engine.state != FolderState::Removed)
+            .map(|status| status.engine.group)
             .collect();
         let stored = locked(&self.registry).contents().offers.clone();
         let (offers, closed): (Vec<_>, Vec<_>) = stored.into_iter().partition(|offer| {

@@ -29,6 +29,7 @@ mod rules;
 mod scrubbing;
 mod services;
 mod status;
+mod stignore;
 mod time_zone;
 mod transfers;
 mod undo;
@@ -141,6 +142,8 @@ pub(crate) struct EventLoop {
     rule_problems: Vec<String>,
     /// The error of the last attempt to reload the ignore patterns.
     rules_failed: Option<String>,
+    /// The lines of `.stignore` that were not translated exactly.
+    stignore_problems: Vec<String>,
     /// The ignore patterns that hold.
     rules: Option<Arc<Rules>>,
     rule_feed: rules::RuleFeed,
@@ -166,6 +169,7 @@ impl EventLoop {
         let own_log = engine.own_log_name();
         let listening = Listening::new(services.peer_id.clone());
         Self {
+            stignore_problems: stignore::problems(&services),
             engine,
             services,
             waiting: BTreeMap::new(),

@@ -50,9 +50,14 @@ impl FolderStamp {
 
     /// Returns whether the folder is in a state from before the last use of the state directory.
     pub fn is_older(&self) -> Result<bool, StampError> {
+        Ok(self.age()? == Some(Age::Older))
+    }
+
+    /// Returns the folder's age relative to the last use of the state directory; `None` if that has no stamp.
+    pub fn age(&self) -> Result<Option<Age>, StampError> {
         let known = read(&self.path).map_err(|source| self.error(source))?;
         let known = known.as_deref().and_then(Stamp::from_hex);
-        Ok(known.is_some_and(|known| self.journal.age(known) == Age::Older))
+        Ok(known.map(|known| self.journal.age(known)))
     }
 
     /// Stores the newest stamp in the state directory.

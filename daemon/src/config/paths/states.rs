@@ -12,6 +12,10 @@ use p2p_sync_proto::socket_path::folder_hash;
 
 /// The file that identifies the folder's directory.
 const DIRECTORY: &str = "folder-directory";
+/// The file that identifies the state directory itself.
+const OWN_DIRECTORY: &str = "state-directory";
+/// The empty file that exists from the time a folder is taken out of the daemon until it runs again.
+const UNSYNCED: &str = "unsynced";
 /// The file with the folder's last path.
 const LAST_PATH: &str = "folder-path";
 
@@ -37,17 +41,47 @@ pub(crate) fn is_same_directory(state_dir: &Path, folder: &Path) -> bool {
     known.is_some() && known == directory_of(folder)
 }
 
+/// Returns whether the folder or the state is a copy of the directory that was last used. Only birth times are compared,
+/// because some file systems renumber their inodes at each mount.
+pub(crate) fn was_copied(state_dir: &Path, folder: &Path) -> bool {
+    let birth = |directory: String| Some(directory.split_once(' ')?.1.to_owned());
+    let differs = |(file, dir): (&str, &Path)| {
+        let known = word_file::read(&state_dir.join(file)).ok().flatten();
+        let births = known.and_then(birth).zip(directory_of(dir).and_then(birth));
+        births.is_some_and(|(known, found)| known != found)
+    };
+    differs((DIRECTORY, folder)) || differs((OWN_DIRECTORY, state_dir))
+}
+
+/// Records that the folder of a state, if that exists, is not being synced.
+pub(crate) fn mark_unsynced(state_dir: &Path) -> std::io::Result<()> {
+    match id_of_state(state_dir) {
+        Some(_) => word_file::write(&state_dir.join(UNSYNCED), ""),
+        None => Ok(()),
+    }
+}
+
+pub(crate) fn is_unsynced(state_dir: &Path) -> bool {
+    state_dir.join(UNSYNCED).exists()
+}
+
 pub(crate) fn last_path(state_dir: &Path) -> Option<PathBuf> {
     let bytes = std::fs::read(state_dir.join(LAST_PATH)).ok()?;
     Some(std::ffi::OsStr::from_bytes(&bytes).into())
 }
 
-/// Records where the folder is now.
+/// Records where the folder is now, and that it is being synced.
 pub(crate) fn record(state_dir: &Path, folder: &Path) -> std::io::Result<()> {
-    if !is_same_directory(state_dir, folder)
-        && let Some(directory) = directory_of(folder)
-    {
-        word_file::write(&state_dir.join(DIRECTORY), directory)?;
+    for (file, dir) in [(DIRECTORY, folder), (OWN_DIRECTORY, state_dir)] {
+        let path = state_dir.join(file);
+        if let Some(directory) = directory_of(dir)
+            && word_file::read(&path).ok().flatten().as_ref() != Some(&directory)
+        {
+            word_file::write(&path, directory)?;
+        }
+    }
+    if is_unsynced(state_dir) {
+        std::fs::remove_file(state_dir.join(UNSYNCED))?;
     }
     if last_path(state_dir).as_deref() != Some(folder) {
         word_file::write(&state_dir.join(LAST_PATH), folder.as_os_str().as_bytes())?;

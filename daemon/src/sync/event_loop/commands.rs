@@ -71,6 +71,9 @@ impl EventLoop {
             self.let_users_join()?;
             self.give_up_joins(true)?;
         }
+        let Some(command) = self.prepare_stignore(command) else {
+            return Ok(());
+        };
         let (command, waiting) = match command {
             ControlCommand::Refresh { reply } => return self.refresh(reply),
             ControlCommand::GetJournal { reply } => {

@@ -100,6 +100,7 @@ impl EventLoop {
             .chain(self.withheld_warning())
             .chain(self.mode_warning(&engine))
             .chain(self.local_only_warning())
+            .chain(self.stignore_warnings())
             .chain(self.repositories.warnings())
             .chain(self.displaced_warnings())
             .chain(self.purge_warning())

@@ -1,0 +1,57 @@
+//! Translates a `.stignore` that has appeared between the folder's start and its first join, and reports inexact lines.
+
+use p2p_sync_folder::ignore_rules::IGNORE_FILE;
+use p2p_sync_folder::stignore;
+
+use super::EventLoop;
+use crate::sync::api::{ControlCommand, ControlError, PairingCommand, Warning, other_members};
+
+impl EventLoop {
+    /// Runs before each command. Returns `None` after refusing a join whose patterns cannot be stored.
+    pub(super) fn prepare_stignore(&mut self, command: ControlCommand) -> Option<ControlCommand> {
+        match &command {
+            ControlCommand::Join { .. } | ControlCommand::Pairing(PairingCommand::Join { .. }) => {}
+            ControlCommand::Rescan { .. } => {
+                self.read_stignore_problems();
+                return Some(command);
+            }
+            _ => return Some(command),
+        }
+        // In a shared folder, the file may come from another device.
+        if other_members(&self.engine.status()).next().is_some() {
+            return Some(command);
+        }
+        let folder = self.services.status.borrow().folder.clone();
+        let Err(source) = stignore::import(&folder) else {
+            self.read_stignore_problems();
+            self.reload_rules();
+            return Some(command);
+        };
+        let path = folder.join(IGNORE_FILE);
+        let error = ControlError::Write { path, source };
+        match command {
+            ControlCommand::Join { reply, .. } => drop(reply.send(Err(error))),
+            ControlCommand::Pairing(PairingCommand::Join { steps, .. }) => drop(steps.try_send(Err(error))),
+            _ => {}
+        }
+        None
+    }
+
+    fn read_stignore_problems(&mut self) {
+        self.stignore_problems = problems(&self.services);
+    }
+
+    pub(super) fn stignore_warnings(&self) -> impl Iterator<Item = Warning> {
+        self.stignore_problems.iter().map(|problem| Warning {
+            code: "STIGNORE_INEXACT",
+            message: format!(
+                "{problem}. Check the patterns in {IGNORE_FILE}, delete this note there, and run: syncctl rescan"
+            ),
+        })
+    }
+}
+
+pub(super) fn problems(services: &super::Services) -> Vec<String> {
+    let folder = services.status.borrow().folder.clone();
+    stignore::imported(&folder).unwrap_or_default()
+}
