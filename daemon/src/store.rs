@@ -42,7 +42,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use p2p_sync_core::engine::{BatchNo, Recovered};
+use p2p_sync_core::engine::{BatchNo, Recovered, is_known_setting};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_platform::ext::{OpenOptionsExt, PermissionsExt};
 use rusqlite::Connection;
@@ -210,6 +210,12 @@ impl Store {
     /// [`StoreError::Read`].
     pub fn load(&self) -> Result<Recovered, StoreError> {
         load::recovered(&self.connection)
+    }
+
+    /// Returns the name of a setting that this release does not know.
+    pub(crate) fn unknown_setting(&self) -> Result<Option<String>, StoreError> {
+        let names = load::setting_names(&self.connection)?;
+        Ok(names.into_iter().find(|name| !is_known_setting(name)))
     }
 
     /// Starts the writer; there is to be one. `on_persisted` is called on its thread, once for each transaction that

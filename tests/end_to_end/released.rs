@@ -95,6 +95,26 @@ fn migrating_an_exclusion_publishes_no_file_that_was_ignored() -> Result<()> {
     Ok(())
 }
 
+#[test]
+fn a_setting_of_a_later_release_is_refused_and_nothing_is_lost() -> Result<()> {
+    let mut anna = Device::started("anna")?;
+    let group = anna.status()?.0["group"].clone();
+    anna.stop()?;
+    let store = anna.state().join("store.sqlite");
+    let run = |sql: &str| rusqlite::Connection::open(&store)?.execute_batch(sql);
+    // The version by which the releases before this check refuse the store.
+    let version = |row: &rusqlite::Row<'_>| row.get::<_, u32>(0);
+    ensure!(rusqlite::Connection::open(&store)?.pragma_query_value(None, "user_version", version)? > 6);
+    run("INSERT INTO settings VALUES ('from_the_future', x'01')")?;
+    anna.write("diary", "secret")?;
+    ensure!(anna.start().is_err());
+    ensure!(anna.log_tail().contains("from_the_future"), "{}", anna.log_tail());
+    run("DELETE FROM settings WHERE name = 'from_the_future'")?;
+    anna.start()?;
+    ensure!(anna.status()?.0["group"] == group && fs::read(anna.path("diary"))? == b"secret");
+    Ok(())
+}
+
 /// Starts the devices of an archive, and checks that each keeps its files and reports what it did before.
 fn open(archive: &[u8], said: [&Value; 3]) -> Result<Vec<Device>> {
     let mut devices = Vec::new();

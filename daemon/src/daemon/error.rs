@@ -69,6 +69,16 @@ pub enum DaemonError {
         /// The state.
         state_dir: PathBuf,
     },
+    /// A later release has stored a setting that this one would disregard.
+    #[error("The state in {} has the setting {setting:?} of a later release, which this one would disregard. Your files \
+        are unchanged. Install the later release again, or see \"Going back to an earlier release\" in its manual",
+        state_dir.display())]
+    LaterRelease {
+        /// The state.
+        state_dir: PathBuf,
+        /// The name of the setting.
+        setting: String,
+    },
     /// The list of added folders cannot be read or written.
     #[error("Cannot use the list of folders {}", path.display())]
     Registry {

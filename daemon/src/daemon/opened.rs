@@ -45,6 +45,10 @@ impl Opened {
             .with_in_use(in_use.clone());
         let installer = Arc::new(installer);
         let mut store = Store::open(&options.state_dir.join(STORE))?;
+        if let Some(setting) = store.unknown_setting()? {
+            let state_dir = options.state_dir.clone();
+            return Err(DaemonError::LaterRelease { state_dir, setting });
+        }
         let stamp = FolderStamp::new(&options.state_dir, journal.clone());
         let bound = binding::bind(options, installer.root_id(), &stamp, &mut store)?;
         installer.set_believed(Box::new(StoreBeliefs(Mutex::new(store.pooled_view()))));

@@ -38,6 +38,12 @@ pub(super) fn counts(c: &Connection) -> rusqlite::Result<Counts> {
     })
 }
 
+pub(super) fn setting_names(c: &Connection) -> Result<Vec<String>, StoreError> {
+    let what = "settings";
+    all(c, "SELECT name FROM settings", |row| Ok(row.get::<_, String>(0)?))
+        .map_err(|source| StoreError::Read { what, source })
+}
+
 /// Reads all that the engine wants at its start.
 pub(super) fn recovered(c: &Connection) -> Result<Recovered, StoreError> {
     let read = |what| move |source: RowError| StoreError::Read { what, source };

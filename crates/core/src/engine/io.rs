@@ -6,6 +6,7 @@ mod members;
 mod message;
 mod mode;
 mod pairing;
+mod settings;
 mod status;
 pub(super) mod view;
 
@@ -24,6 +25,7 @@ pub use self::message::{
 };
 pub use self::mode::{FolderMode, ParseModeError, RECEIVE_ONLY_LOCAL, SEND_ONLY_DIFFERS};
 pub use self::pairing::{JoinRequest, LanDevice, PairCode, PairCommand, PairError, PairReply};
+pub use self::settings::is_known_setting;
 pub use self::status::{
     Cause, FolderState, JoinCounts, MassChange, MassCounts, PeerStatus, RestoreFailure, RestoreOutcome,
     RestoreReport, Status, WhyReport,

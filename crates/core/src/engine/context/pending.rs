@@ -9,7 +9,7 @@ use std::sync::Arc;
 use super::path_map::{OrderedPathMap, PathMap};
 use super::row_cache::Recent;
 use crate::content::Manifest;
-use crate::engine::io::{Batch, BatchNo, StateView, StoredEvent, Write};
+use crate::engine::io::{Batch, BatchNo, StateView, StoredEvent, Write, is_known_setting};
 use crate::fold::{PathState, Version, WriteOrder};
 use crate::ids::{Dot, ShortId};
 use crate::ledger::LogState;
@@ -145,6 +145,7 @@ impl Pending {
     }
 
     pub(in crate::engine) fn set_setting(&mut self, name: &'static str, value: Option<Vec<u8>>) {
+        debug_assert!(is_known_setting(name), "Add {name} to engine/io/settings.rs");
         self.touched.push(Key::Setting(name));
         self.settings.insert(name, value);
     }
