@@ -6,7 +6,7 @@
 mod chunks;
 
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use p2p_sync_proto::v1;
@@ -24,13 +24,15 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 type Client = TreeServiceClient<Channel>;
 
-/// The group's tree of one folder. It connects again if the daemon restarts.
+/// The group's tree of one folder. It connects again if the daemon restarts, and never shows another group.
 pub(crate) struct Tree {
     pub(crate) folder: PathBuf,
     global: Global,
     environment: Environment,
     timeout: Duration,
     channel: Mutex<Option<Channel>>,
+    /// The group that the daemon named first. Older daemons name none.
+    group: OnceLock<String>,
 }
 
 impl Tree {
@@ -49,6 +51,7 @@ impl Tree {
             environment,
             timeout,
             channel: Mutex::new(Some(channel)),
+            group: OnceLock::new(),
         })
     }
 
@@ -62,10 +65,47 @@ impl Tree {
             path,
             before: before.map(Into::into),
             follow_renames,
+            with_purge_mark: false,
         };
+        Ok(self.get_entry(request).await?.entry.unwrap_or_default())
+    }
+
+    /// Returns a number that changes whenever cached content may have been purged.
+    async fn purge_mark(&self) -> Result<u64, Failure> {
+        let request = v1::GetEntryRequest {
+            with_purge_mark: true,
+            ..Default::default()
+        };
+        Ok(self.get_entry(request).await?.purge_mark)
+    }
+
+    async fn get_entry(&self, request: v1::GetEntryRequest) -> Result<v1::GetEntryResponse, Failure> {
         let call =
             |mut client: Client, request: v1::GetEntryRequest| async move { client.get_entry(request).await };
-        Ok(self.call(request, call).await?.entry.unwrap_or_default())
+        let response = self.call(request, call).await?;
+        self.check_group(&response.group_id)?;
+        Ok(response)
+    }
+
+    /// Fails if an answer comes from another group, which has taken over the folder's name or path.
+    fn check_group(&self, group: &str) -> Result<(), Failure> {
+        if !group.is_empty() {
+            self.group.get_or_init(|| group.to_owned());
+        }
+        if self.group.get().is_none_or(|first| first == group) {
+            return Ok(());
+        }
+        // The next call looks for the folder by its path.
+        *lock(&self.channel) = None;
+        let text = format!(
+            "{} is no longer synced with the same group",
+            self.folder.display()
+        );
+        Err(Failure::new(
+            Exit::NoInput,
+            p2p_sync_proto::reason::NO_SUCH_FOLDER,
+            text,
+        ))
     }
 
     pub(crate) async fn list(
@@ -77,10 +117,9 @@ impl Tree {
         let call = |mut client: Client, request: v1::ListDirectoryRequest| async move {
             client.list_directory(request).await
         };
-        Ok(self
-            .call(v1::ListDirectoryRequest { path, before }, call)
-            .await?
-            .entries)
+        let response = self.call(v1::ListDirectoryRequest { path, before }, call).await?;
+        self.check_group(&response.group_id)?;
+        Ok(response.entries)
     }
 
     async fn chunk(&self, request: v1::ReadChunkRequest) -> Result<Vec<u8>, Failure> {
@@ -105,7 +144,10 @@ impl Tree {
                 },
                 () = self.until_silent(client) => time_is_up(self.timeout),
             };
-            if failure.exit != Exit::Unavailable || !std::mem::take(&mut may_retry) {
+            // The folder may have been added again under another name.
+            let is_gone =
+                failure.exit == Exit::Unavailable || failure.reason == p2p_sync_proto::reason::NO_SUCH_FOLDER;
+            if !is_gone || !std::mem::take(&mut may_retry) {
                 return Err(failure);
             }
             *lock(&self.channel) = None;

@@ -55,11 +55,12 @@ pub(crate) async fn run(session: &mut Session<'_>, directory: &Path) -> Result<(
     let mut hangup = hangup.transpose()?;
 
     let (warn, mut warnings) = mpsc::channel(MAX_WARNINGS);
-    let mut fuse =
-        fuser::Session::new(View::new(Chunks::new(tree), warn), &dir, &config()).map_err(|error| {
-            failed("mount on", error)
-                .hint("install fuse3 and check access to /dev/fuse, or use: syncctl cat PATH")
-        })?;
+    let view = View::new(Chunks::new(tree), warn);
+    let mut fuse = fuser::Session::new(view.clone(), &dir, &config()).map_err(|error| {
+        failed("mount on", error)
+            .hint("install fuse3 and check access to /dev/fuse, or use: syncctl cat PATH")
+    })?;
+    tokio::spawn(view.follow_purges(fuse.notifier()));
     let mut unmounter = fuse.unmount_callable();
     let (end, mut ended) = oneshot::channel();
     let serve = std::thread::Builder::new().spawn(move || end.send(fuse.run()));

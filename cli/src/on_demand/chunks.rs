@@ -1,4 +1,4 @@
-//! The cache of chunks, and read-ahead. Chunks are identified by content, so none is ever outdated.
+//! The cache of chunks, and read-ahead. Chunks are identified by content, so only a purge outdates them.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -33,6 +33,8 @@ pub(crate) struct Chunks {
     pub(crate) tree: Tree,
     /// Most recently used last.
     slots: Mutex<VecDeque<(v1::ReadChunkRequest, Slot)>>,
+    /// The purge mark under which the slots were filled.
+    purge_mark: Mutex<Option<u64>>,
     calls: Semaphore,
     /// Each sequential reader holds a clone.
     sequential: Arc<()>,
@@ -43,9 +45,20 @@ impl Chunks {
         Arc::new(Self {
             tree,
             slots: Mutex::default(),
+            purge_mark: Mutex::default(),
             calls: Semaphore::new(MAX_CALLS),
             sequential: Arc::default(),
         })
+    }
+
+    /// Empties the cache if a purge has made progress since the last call. Returns the purge mark.
+    pub(crate) async fn drop_purged(&self) -> Result<u64, Failure> {
+        let mark = self.tree.purge_mark().await?;
+        let mut known = lock(&self.purge_mark);
+        if known.replace(mark) != Some(mark) {
+            lock(&self.slots).clear();
+        }
+        Ok(mark)
     }
 
     /// Opens one version of a file. Nothing at or after the offset `end` is read.

@@ -38,7 +38,16 @@ impl TreeService for Rpcs {
                 to_proto(self.ask_loop(|reply| LoopRequest::Files(command(reply))).await?)
             }
         };
-        Ok(Response::new(v1::GetEntryResponse { entry: Some(entry) }))
+        let purge_mark = if request.with_purge_mark {
+            self.ask_loop(LoopRequest::PurgeMark).await?
+        } else {
+            0
+        };
+        Ok(Response::new(v1::GetEntryResponse {
+            entry: Some(entry),
+            group_id: self.group_id(),
+            purge_mark,
+        }))
     }
 
     async fn list_directory(
@@ -49,7 +58,10 @@ impl TreeService for Rpcs {
         let (dir, before) = (convert::rel_path(request.path)?, time(request.before)?);
         let children = self.ask_loop(|reply| LoopRequest::Files(FilesCommand::Children(dir, before, reply)));
         let entries = children.await?.into_iter().map(to_proto).collect();
-        Ok(Response::new(v1::ListDirectoryResponse { entries }))
+        Ok(Response::new(v1::ListDirectoryResponse {
+            entries,
+            group_id: self.group_id(),
+        }))
     }
 
     async fn read_chunk(
@@ -71,6 +83,11 @@ impl TreeService for Rpcs {
 }
 
 impl Rpcs {
+    fn group_id(&self) -> String {
+        let group = self.backend.status.borrow().engine.group;
+        group.map(|group| group.to_hex()).unwrap_or_default()
+    }
+
     pub(super) async fn ask_loop<T>(
         &self,
         request: impl FnOnce(ReplyTo<T>) -> LoopRequest,

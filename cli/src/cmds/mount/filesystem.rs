@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 use fuser::{
-    Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo, LockOwner, OpenFlags,
-    ReplyAttr, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, Request,
+    Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo, LockOwner, Notifier,
+    OpenFlags, ReplyAttr, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, Request,
 };
 use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::{reason, v1};
@@ -35,6 +35,7 @@ type Listing = Vec<(u64, FileType, Vec<u8>)>;
 /// An open file and its path.
 type NamedFile = Arc<(OpenFile, Vec<u8>)>;
 
+#[derive(Clone)]
 pub(super) struct View {
     state: Arc<State>,
     runtime: Handle,
@@ -65,6 +66,29 @@ impl View {
         Self {
             state: Arc::new(state),
             runtime: Handle::current(),
+        }
+    }
+
+    /// Drops all cached content after each purge, also that of open files. It never ends.
+    pub(super) async fn follow_purges(self, kernel: Notifier) {
+        let (mut applied, kernel) = (None, Arc::new(kernel));
+        loop {
+            tokio::time::sleep(TTL).await;
+            // Reads report that the daemon is unavailable.
+            let Ok(mark) = self.state.chunks.drop_purged().await else {
+                continue;
+            };
+            if applied.replace(mark) == Some(mark) {
+                continue;
+            }
+            let (inodes, kernel) = (lock(&self.state.inodes).cached_before(mark), Arc::clone(&kernel));
+            // The kernel waits for reads in progress, which this runtime answers.
+            tokio::task::spawn_blocking(move || {
+                for number in inodes {
+                    // It may have forgotten the inode, and its content with it.
+                    let _ = kernel.inval_inode(INodeNo(number), 0, 0);
+                }
+            });
         }
     }
 }
@@ -117,6 +141,24 @@ impl State {
         let entries = (entries.into_iter())
             .map(|entry| (inodes.number(number.0, &entry), file_type(&entry), entry.name));
         Ok(dots.into_iter().chain(entries).collect())
+    }
+
+    /// Opens a file. Neither this process nor the kernel may serve it from what they cached before a purge.
+    async fn open(&self, number: INodeNo) -> Result<(FileHandle, FopenFlags), Errno> {
+        let inode = self.inode(number)?;
+        let Place::Tree(path, _) = inode.place else {
+            return Err(Errno::ESTALE);
+        };
+        let mark = self.chunks.drop_purged().await;
+        let mark = mark.map_err(|failure| self.io_error(&path, &failure))?;
+        let flags = if lock(&self.inodes).open(number.0, mark) {
+            FopenFlags::FOPEN_KEEP_CACHE
+        } else {
+            FopenFlags::empty()
+        };
+        let (handle, file) = (self.new_handle(), self.chunks.open(&inode.entry, u64::MAX));
+        lock(&self.files).insert(handle, Arc::new((file, path)));
+        Ok((FileHandle(handle), flags))
     }
 
     /// Answers with all bytes of the range up to the end of the file, or with an error: the kernel takes fewer for the end.
@@ -232,17 +274,13 @@ impl Filesystem for View {
     }
 
     fn open(&self, _: &Request, ino: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
-        let Ok(Inode {
-            place: Place::Tree(path, _),
-            entry,
-            ..
-        }) = self.state.inode(ino)
-        else {
-            return reply.error(Errno::ESTALE);
-        };
-        let (handle, file) = (self.state.new_handle(), self.state.chunks.open(&entry, u64::MAX));
-        lock(&self.state.files).insert(handle, Arc::new((file, path)));
-        reply.opened(FileHandle(handle), FopenFlags::FOPEN_KEEP_CACHE);
+        let state = Arc::clone(&self.state);
+        self.runtime.spawn(async move {
+            match state.open(ino).await {
+                Ok((handle, flags)) => reply.opened(handle, flags),
+                Err(errno) => reply.error(errno),
+            }
+        });
     }
 
     fn read(

@@ -27,6 +27,8 @@ pub(super) struct Inode {
     pub(super) parent: u64,
     pub(super) place: Place,
     pub(super) entry: v1::TreeEntry,
+    /// The purge mark under which the kernel may have cached its content.
+    cached_under: Option<u64>,
     /// The kernel's references.
     lookups: u64,
 }
@@ -62,6 +64,7 @@ impl Inodes {
             parent: ROOT,
             place: Place::Root,
             entry: directory(b""),
+            cached_under: None,
             lookups: 1,
         };
         Self {
@@ -96,10 +99,24 @@ impl Inodes {
             parent,
             place,
             entry,
+            cached_under: self.get(number).and_then(|known| known.cached_under),
             lookups,
         };
         self.known.insert(number, inode);
         number
+    }
+
+    /// Notes that a file is opened under a purge mark; returns whether the kernel may keep what it has cached of it.
+    pub(super) fn open(&mut self, number: u64, mark: u64) -> bool {
+        let inode = self.known.get_mut(&number);
+        inode.is_some_and(|inode| inode.cached_under.replace(mark) == Some(mark))
+    }
+
+    /// Returns the files that the kernel may have cached under another purge mark.
+    pub(super) fn cached_before(&self, mark: u64) -> Vec<u64> {
+        let outdated =
+            (self.known.iter()).filter(|(_, inode)| inode.cached_under.is_some_and(|it| it != mark));
+        outdated.map(|(number, _)| *number).collect()
     }
 
     pub(super) fn forget(&mut self, number: u64, lookups: u64) {

@@ -26,6 +26,8 @@ pub(crate) enum LoopRequest {
     Scrub(ScrubCommand),
     Files(FilesCommand),
     Rules(RulesCommand),
+    /// Report a number that changes whenever a purge makes progress on any device.
+    PurgeMark(ReplyTo<u64>),
     /// Pause until this time, in milliseconds since 1970.
     PauseUntil(u64, ReplyTo<()>),
     /// Report the end of a timed pause.

@@ -1,5 +1,6 @@
 //! Passes purges between the control service, the engine and the old versions.
 
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::{Arc, Weak};
 
 use p2p_sync_core::engine::CommandId;
@@ -46,6 +47,15 @@ impl EventLoop {
         let id = CommandId(self.next_command);
         self.waiting.insert(id, Waiting::Done(reply));
         id
+    }
+
+    /// Returns a number that changes whenever a purge is ordered, or carried out on any device.
+    pub(super) fn purge_mark(&self) -> u64 {
+        let mut hasher = DefaultHasher::new();
+        for purge in self.engine.purges() {
+            (purge.id.as_bytes(), purge.stage as u8, purge.confirmed.len()).hash(&mut hasher);
+        }
+        hasher.finish()
     }
 
     pub(super) fn purge_warning(&self) -> Option<Warning> {
