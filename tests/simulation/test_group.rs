@@ -107,6 +107,8 @@ pub(crate) struct TestGroup {
     pub(crate) answers: BTreeMap<InboundId, Response>,
     /// While set, nothing that is asked for is fetched.
     pub(crate) holds_fetches: bool,
+    /// While set, no file is hashed.
+    pub(crate) holds_scrubs: bool,
     /// While set, no full scan that is asked for is made.
     pub(crate) holds_scans: bool,
     /// While set, installs that are asked for wait for [`TestGroup::let_install`].
@@ -141,6 +143,7 @@ impl TestGroup {
             near: true,
             answers: BTreeMap::new(),
             holds_fetches: false,
+            holds_scrubs: false,
             holds_scans: false,
             holds_installs: false,
             held_installs: Vec::new(),
@@ -405,6 +408,9 @@ impl TestGroup {
             self.take(index, output);
         }
         self.deliver_summaries(index);
+        if self.hash_files(index) {
+            self.drain(index);
+        }
     }
 
     fn take(&mut self, index: usize, output: Output) {

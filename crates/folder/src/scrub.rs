@@ -12,6 +12,7 @@ use p2p_sync_core::tree::{Entry, Installed, Node};
 use p2p_sync_platform::Errno;
 use p2p_sync_platform::ext::FileExt as _;
 
+use crate::file_set::snapshots::open_snapshot;
 use crate::vfs::{Handle, Root};
 
 /// `statfs` numbers of tmpfs and ramfs. They never write pages back, so they miss writes through a mapping.
@@ -56,8 +57,19 @@ fn try_check(
     let (recorded, fingerprint) = (row.fingerprint, file.stat()?.fingerprint());
     let is_same = (recorded.ino, recorded.size, recorded.mtime_ns)
         == (fingerprint.ino, fingerprint.size, fingerprint.mtime_ns);
-    // Without a change time, the row is that of a file that was being written, or of a database with its log.
-    if !is_same || recorded.ctime_ns == 0 {
+    // Without a change time, the row is that of a file that was just written, or of a database with its log, whose content is
+    // in a snapshot. A difference is then no sign of damage.
+    if let (0, Node::File { content, size }) = (recorded.ctime_ns, &row.entry.node) {
+        let is_intact = [Some(file), open_snapshot(root, content)]
+            .iter()
+            .flatten()
+            .any(|file| {
+                file.stat().is_ok_and(|stat| stat.size == *size)
+                    && hash(file, *size, may_go_on).is_ok_and(|manifest| manifest.content() == *content)
+            });
+        return Ok(if is_intact { Check::Intact } else { Check::Changed });
+    }
+    if !is_same {
         return Ok(Check::Changed);
     }
     let hashed = hash(&file, fingerprint.size, may_go_on);

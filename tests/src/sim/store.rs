@@ -137,6 +137,11 @@ impl MemoryStore {
         self.pending.len()
     }
 
+    /// Returns the batches that are not durable yet.
+    pub fn pending(&self) -> impl Iterator<Item = &Batch> {
+        self.pending.iter()
+    }
+
     /// Returns what a starting engine is given.
     #[must_use]
     pub fn recover(&self) -> Recovered {

@@ -1,5 +1,6 @@
 //! The simulator's event queue and main loop.
 
+mod copies;
 mod daemon;
 mod disks;
 mod faults;
@@ -33,6 +34,7 @@ use super::plan::{Draw, Plan};
 use super::rng::Rng;
 use super::trace::{Sink, Trace};
 use super::users::Users;
+pub use copies::{Claims, Reliance};
 pub use links::StrangerSaw;
 use links::{Links, Message};
 pub use locks::HeldLock;
@@ -113,6 +115,7 @@ enum Event {
         id: RequestId,
     },
     Heal,
+    Departed(usize),
     LookEverywhere,
     Respell(usize),
     /// Users give up waiting for own events that nobody brings back.
@@ -165,6 +168,8 @@ pub struct World {
     pub users: Users,
     /// The locks that users were told they have.
     pub locks: Vec<HeldLock>,
+    /// The commands that rely on other devices' copies.
+    pub claims: Claims,
     /// What the stranger was told.
     pub stranger: StrangerSaw,
     /// When something was last changed, sent or installed, milliseconds.
@@ -219,6 +224,7 @@ impl World {
             devices,
             users: Users::default(),
             locks: Vec::new(),
+            claims: Claims::default(),
             stranger: StrangerSaw::default(),
             last_activity_ms: 0,
             scrub_interval: None,
@@ -264,6 +270,7 @@ impl World {
                 self.exchange_all()?;
             }
         }
+        self.scrub_everything()?;
         self.unignore_everything()?;
         self.run_to_rest()?;
         self.include_everything()?;
@@ -453,6 +460,7 @@ impl World {
                 message,
             } => self.deliver(epoch, from, to, message),
             Event::RequestFails { device, run, id } => self.request_fails(device, run, id),
+            Event::Departed(device) => self.kill_departed(device),
             Event::Heal => self.heal(),
             Event::LookEverywhere => self.look_everywhere(),
             Event::Respell(device) => self.respell(device),

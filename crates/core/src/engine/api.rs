@@ -1,5 +1,6 @@
 //! The methods of [`SyncEngine`](crate::engine::SyncEngine) beyond inputs and outputs, by feature.
 
+mod copies;
 mod folder;
 mod locks;
 mod mass_changes;

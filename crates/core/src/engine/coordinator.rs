@@ -257,7 +257,7 @@ impl Parts {
         self.publish_followers(cx);
         self.settle_mass_changes(cx);
         self.folder.resume_scan(cx);
-        self.peers.evict(&self.merge, &mut self.folder, cx);
+        self.peers.settle_copies(&self.merge, &mut self.folder, cx);
         self.peers.schedule_work(&self.merge, &mut self.folder, cx);
         self.settle_purges(cx);
         self.folder.finish_refetches(cx);

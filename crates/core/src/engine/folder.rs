@@ -2,6 +2,7 @@
 
 pub(super) mod answers;
 mod births;
+mod copies;
 mod dir_inodes;
 pub(super) mod drafts;
 pub(super) mod events;

@@ -1,6 +1,7 @@
 //! The contract with the shell: inputs and outputs here; commands, peer messages, reports and the stored state in the submodules.
 
 mod command;
+mod copies;
 pub(super) mod locks;
 mod members;
 mod message;
@@ -14,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub use self::command::{Command, CommandError, Holders, JoinChoice, RefusedBy, Reply, Vouch};
+pub use self::copies::{CopyDepth, CopyReport, CopyState};
 pub use self::locks::{LockCommand, LockReply, LockReport, VoterReport, VotersError, VotersReport};
 pub use self::members::{
     Cut, InviteReport, LeaveError, LeaveReport, MemberReport, MembersCommand, MembersReply, Membership,

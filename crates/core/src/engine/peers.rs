@@ -9,7 +9,7 @@ mod drafts;
 pub(super) mod exchange;
 mod fetch;
 mod heads;
-mod holders;
+pub(super) mod holders;
 mod lacking;
 mod limits;
 pub(super) mod members;
@@ -22,7 +22,7 @@ mod waiting;
 
 use std::collections::BTreeMap;
 
-use self::holders::Questions;
+use self::holders::{Answers, Checks};
 use self::lacking::LackReports;
 use self::limits::Limits;
 use self::members::ChoiceNo;
@@ -119,7 +119,8 @@ pub(super) struct Peers {
     summaries: Summaries,
     limits: Limits,
     pub(super) lack_reports: LackReports,
-    questions: Questions,
+    checks: Checks,
+    answers: Answers,
     /// Whether the peers were last told that this device leaves out whole directories.
     told_leaves_out: bool,
 }
@@ -176,7 +177,8 @@ impl Peers {
     /// Resets what was exchanged about a group that this device leaves; the connections stay until the network closes them.
     pub(super) fn forget_group(&mut self) {
         self.requests.clear();
-        self.questions = Questions::default();
+        self.checks = Checks::default();
+        self.answers = Answers::default();
         self.summaries = Summaries::default();
         for peer in self.map.values_mut() {
             peer.pulling = false;
@@ -212,6 +214,7 @@ impl Peers {
         self.requests
             .retain(|_, (to, asked)| *to != device || !matches!(asked, Asked::Hello | Asked::Redeem));
         self.summaries.disconnected(&device);
+        self.answers.disconnected(&device);
         if self.map.remove(&device).is_some() && merge.replica.is_member(&device) {
             cx.notify(Notification::PeerDisconnected { device });
         }

@@ -46,6 +46,12 @@ pub fn find_snapshot(versions: &Path, content: &ContentHash) -> Option<RelPath> 
     RelPath::parse(format!("{}/{DIR}/{name}", String::from_utf8_lossy(OWN_DIR))).ok()
 }
 
+/// Opens the snapshot with a content, if there is one.
+pub(crate) fn open_snapshot(root: &Root, content: &ContentHash) -> Option<Handle> {
+    let path = format!("{}/{DIR}/{}", String::from_utf8_lossy(OWN_DIR), content.to_hex());
+    root.open_file(&RelPath::parse(path).ok()?).ok()
+}
+
 /// The newest snapshot of a database.
 #[derive(Debug)]
 struct Snapshot {

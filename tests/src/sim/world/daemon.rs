@@ -75,7 +75,11 @@ impl World {
     pub(super) fn drain(&mut self, device: usize) -> Result<(), String> {
         for _ in 0..OUTPUTS_MAX {
             let engine = self.devices[device].engine.as_mut();
-            let Some(output) = engine.and_then(|engine| engine.poll_output()) else {
+            let output = engine.and_then(|engine| engine.poll_output());
+            if !self.check_claims(device, output.as_ref())? {
+                return Ok(());
+            }
+            let Some(output) = output else {
                 self.poll_cancellations(device);
                 self.poll_merges(device);
                 self.poll_scrubs(device);

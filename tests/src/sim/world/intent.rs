@@ -41,6 +41,12 @@ pub(in crate::sim) const ACTIONS: &[(&str, u64, Perform)] = &[
     ("exclude", 6, World::exclude_some),
     ("include", 3, World::include_some),
     ("put-excluded", 6, World::put_into_excluded),
+    ("wait-for-others", 4, World::wait_some),
+    ("leave", 2, World::leave_some),
+    ("rot", 2, |world, device, rng| {
+        world.rot_some(device, rng);
+        Ok(())
+    }),
     ("ignore", 4, World::ignore_some),
     ("unignore", 2, World::unignore_some),
     ("save-secret", 4, World::save_secret),
@@ -60,7 +66,9 @@ impl World {
     pub(super) fn perform_action(&mut self, device: usize, action: &str, seed: u64) -> Result<(), String> {
         let known = ACTIONS.iter().find(|(name, ..)| *name == action);
         let (.., perform) = known.ok_or_else(|| format!("Unknown action {action}"))?;
-        self.watch_private_saves(device, |world| perform(world, device, &mut Rng::new(seed)))
+        self.watch_private_saves(device, |world| perform(world, device, &mut Rng::new(seed)))?;
+        self.observe_copies();
+        Ok(())
     }
 
     /// Lets a user change files, and the watcher report it.

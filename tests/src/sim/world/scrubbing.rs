@@ -45,6 +45,7 @@ impl World {
     }
 
     pub(super) fn run_scrub(&mut self, device: usize, job: ScrubJob) -> Result<(), String> {
+        self.observe_copies();
         let root = self.scrub_root(device)?;
         let checks = job
             .files

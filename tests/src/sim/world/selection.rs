@@ -3,10 +3,10 @@
 //! When the group has come to rest, every device includes everything again. The usual invariants then show that no eviction
 //! became a deletion or removed a last copy.
 
-use p2p_sync_core::engine::{CommandId, ExcludeRequest};
+use p2p_sync_core::engine::ExcludeRequest;
 use p2p_sync_core::rel_path::RelPath;
 
-use super::World;
+use super::{Reliance, World};
 use crate::sim::actions::is_copy;
 use crate::sim::disk::Kind;
 use crate::sim::rng::Rng;
@@ -17,8 +17,10 @@ impl World {
     /// # Errors
     /// What an observer found in the outputs.
     pub fn exclude(&mut self, device: usize, dir: &RelPath) -> Result<(), String> {
-        self.next_command += 1;
-        let (id, mut request) = (CommandId(self.next_command), ExcludeRequest::default());
+        let (id, mut request) = (
+            self.begin_claim(Reliance::Exclude, device),
+            ExcludeRequest::default(),
+        );
         request.dirs.push(dir.clone());
         let here = &mut self.devices[device];
         let now = here.now(self.time_ms);
@@ -30,6 +32,9 @@ impl World {
             "{:>8} {device} excludes {dir}: {result:?}",
             self.time_ms
         ));
+        if result != Some(Ok(())) {
+            self.cancel_claim(id);
+        }
         self.drain(device)
     }
 
@@ -74,6 +79,7 @@ impl World {
     pub(super) fn exclude_some(&mut self, device: usize, rng: &mut Rng) -> Result<(), String> {
         let dirs = self.with_hand(device, |hand| hand.paths(|kind| *kind == Kind::Dir));
         let Some(dir) = rng.pick(&dirs) else { return Ok(()) };
+        self.rot_elsewhere(device, rng);
         self.exclude(device, dir)?;
         if rng.percent(20) {
             // Two devices must not rely on each other's copies.

@@ -36,6 +36,7 @@ impl SyncEngine {
     /// it did.
     pub fn cancel_leave(&mut self, id: CommandId) -> bool {
         let may_cancel = !self.parts.merge.replica.has_departed();
+        self.parts.peers.cancel_check(id);
         let attempt = &mut self.parts.leaving.attempt;
         attempt
             .take_if(|attempt| may_cancel && attempt.command == id)

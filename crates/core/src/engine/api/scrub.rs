@@ -92,7 +92,7 @@ impl SyncEngine {
         self.parts.folder.scrub.runs.remove(&id);
     }
 
-    /// Returns the next files to hash. Each scrub has one job at a time.
+    /// Returns the next files to hash. Each scrub has one job at a time; members that check for copies cause jobs too.
     pub fn poll_scrub(&mut self) -> Option<ScrubJob> {
         self.parts.folder.scrub.jobs.pop_front()
     }
@@ -100,7 +100,14 @@ impl SyncEngine {
     /// Handles the results of a job, in the order of its files.
     pub fn scrubbed(&mut self, job: ScrubJob, checks: Vec<Check>, now: Now, view: &dyn StateView) {
         self.with(now, view, |parts, cx| {
-            parts.folder.take_checks(job, checks, &parts.merge, cx);
+            if parts.peers.copies_hashed(&job, &checks) {
+                let report = &mut ScrubReport::default();
+                parts
+                    .folder
+                    .act_on_checks(job.files, checks, report, &parts.merge, cx);
+            } else {
+                parts.folder.take_checks(job, checks, &parts.merge, cx);
+            }
         });
     }
 

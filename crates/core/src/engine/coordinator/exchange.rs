@@ -42,7 +42,10 @@ impl Parts {
                 cx.respond(id, Response::Ack);
                 self.peers.note_lacks(&from, lacks);
             }
-            Request::Holds { files, .. } => self.folder.vouch(id, &files, &self.merge, cx),
+            Request::Holds { digest, files } => {
+                self.peers
+                    .copies_asked((from, id), digest, files, &self.merge, &self.folder, cx);
+            }
             Request::Lock(request) => {
                 let voted = self.voting.vote(&from, &request, &self.merge, &self.folder, cx);
                 cx.respond(id, Response::Lock(voted));
@@ -95,7 +98,7 @@ impl Parts {
         match asked {
             // The outcome of a recall is visible in the ledger; that of a report has no effect.
             Asked::Recall | Asked::Lacking => {}
-            Asked::Holds(command) => self.peers.holders_answered(command, result, &mut self.folder, cx),
+            Asked::Holds(command) => self.peers.holders_answered(command, from, result, cx),
             Asked::Heads => {
                 if self
                     .peers

@@ -46,6 +46,7 @@ impl Parts {
         ) else {
             return;
         };
+        let command = attempt.command;
         let waiting = match step {
             Ok(Step::Wait(reason)) => Ok(reason),
             Ok(Step::HandOver(successor)) => {
@@ -72,7 +73,10 @@ impl Parts {
         };
         match waiting {
             Ok(reason) => self.leaving.wait(attempt, reason, cx),
-            Err(error) => self.leaving.finish(attempt.command, Err(error), cx),
+            Err(error) => self.leaving.finish(command, Err(error), cx),
+        }
+        if !self.leaving.is_active() {
+            self.peers.cancel_check(command);
         }
     }
 

@@ -1,15 +1,12 @@
-//! Reports on single paths: why one is not in sync, and whether this device can vouch for its content.
+//! Reports why a path is not in sync.
 
 use super::Folder;
 use super::publish::local_only::LOCAL_ONLY;
-use crate::engine::context::{Context, Store};
-use crate::engine::io::{
-    Cause, CommandId, FileAt, Holders, InboundId, Output, RECEIVE_ONLY_LOCAL, Reply, RestoreFailure, Vouch,
-};
+use crate::engine::context::Store;
+use crate::engine::io::{Cause, RECEIVE_ONLY_LOCAL, RestoreFailure};
 use crate::engine::merge::Merge;
 use crate::rel_path::RelPath;
 use crate::time::Now;
-use crate::tree::Fingerprint;
 
 /// Why a path keeps its entry that is among the mass changes of a device.
 const MASS_HELD: &str =
@@ -75,43 +72,5 @@ impl Folder {
         } else {
             Cause::Unknown
         }
-    }
-
-    /// Returns the fingerprint of a file if it is here and stays as it is.
-    pub(in crate::engine) fn held(
-        &self,
-        file: &FileAt,
-        merge: &Merge,
-        cx: &Context<'_>,
-    ) -> Option<Fingerprint> {
-        let have = cx.store().installed(&file.path)?;
-        let is_it = have.entry.node.content() == Some(file.content) && !have.is_set_aside();
-        let settled = || self.cause_of(&file.path, cx.now, merge, cx.store()) == Cause::InSync;
-        let stays = !self.selection.excludes(&file.path) && !self.work.is_busy(&file.path);
-        let holds = is_it && stays && !self.is_ignored(&file.path, None, Some(&have)) && settled();
-        holds.then_some(have.fingerprint)
-    }
-
-    pub(in crate::engine) fn holders_known(&mut self, id: CommandId, holders: Holders, cx: &mut Context<'_>) {
-        if !self.selection.take_holders(id, &holders) {
-            let reply = Ok(Reply::Holders(holders));
-            cx.emit(Output::Reply { id, reply });
-        }
-    }
-
-    /// Answers a member which files are here.
-    pub(in crate::engine) fn vouch(
-        &self,
-        id: InboundId,
-        files: &[FileAt],
-        merge: &Merge,
-        cx: &mut Context<'_>,
-    ) {
-        let held = |file: &FileAt| {
-            let fingerprint = self.held(file, merge, cx)?;
-            Some((file.path.clone(), fingerprint))
-        };
-        let files = files.iter().map(held).collect();
-        cx.emit(Output::Vouch(Vouch { id, files }));
     }
 }

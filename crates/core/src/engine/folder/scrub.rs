@@ -198,9 +198,21 @@ impl Folder {
             return;
         };
         run.is_reading = false;
-        let report = &mut run.report;
+        self.act_on_checks(job.files, checks, &mut run.report, merge, cx);
+        self.scrub.runs.insert(job.id, run);
+    }
+
+    /// Counts the results of a job, and has damaged files repaired.
+    pub(in crate::engine) fn act_on_checks(
+        &mut self,
+        files: Vec<(RelPath, Installed)>,
+        checks: Vec<Check>,
+        report: &mut ScrubReport,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
         let (mut changes, mut rescan) = (Vec::new(), Vec::new());
-        for ((path, row), check) in job.files.into_iter().zip(checks) {
+        for ((path, row), check) in files.into_iter().zip(checks) {
             let is_row = |now: Installed| now.fingerprint == row.fingerprint && now.entry == row.entry;
             let is_current = cx.store().installed(&path).is_some_and(is_row)
                 && !self.work.is_busy(&path)
@@ -232,7 +244,6 @@ impl Folder {
             report.files += 1;
             report.bytes += row.entry.node.size();
         }
-        self.scrub.runs.insert(job.id, run);
         if !changes.is_empty() {
             self.screened_changes(changes, &|_| None, cx);
         }

@@ -209,8 +209,10 @@ pub struct LeaveReport {
     pub new_voters: Vec<String>,
     /// The number of explicit locks that were released.
     pub released_locks: u64,
-    /// The name of the member that has this device's changes, if it excludes or ignores directories.
+    /// Always `None`: a device no longer leaves while the members lack one of its files.
     pub partial_copy_on: Option<String>,
+    /// Why some of this device's files may have no intact copy elsewhere; `None` if members have verified all.
+    pub unverified: Option<String>,
 }
 
 impl LeaveReport {
@@ -223,6 +225,7 @@ impl LeaveReport {
             new_voters: Vec::new(),
             released_locks: 0,
             partial_copy_on: None,
+            unverified: None,
         }
     }
 }
@@ -263,6 +266,9 @@ pub enum LeaveError {
         .0.join(", ")
     )]
     Undelivered(Vec<String>),
+    /// No connected member has some files; the text names them.
+    #[error("Cannot leave: this device may have the only copy of {0}")]
+    OnlyCopy(String),
     /// Without this device, the connected voters are not a majority.
     #[error(
         "Cannot leave: this device is a lock voter, and too few others are online to replace it. Bring {} online",

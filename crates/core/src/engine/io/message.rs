@@ -46,9 +46,9 @@ pub enum Request {
         lacks: Lacks,
     },
     /// Asks which of these files the recipient has in its folder; answered by [`Response::Holds`]. Daemons that do not know this
-    /// request read it as [`Request::Heads`], and the digest is the same. Members only.
+    /// request read it as [`Request::Heads`]. Members only.
     Holds {
-        /// The digest.
+        /// From older releases, the digest of the heads; otherwise the kind and id of the question (`peers/holders/wire.rs`).
         digest: [u8; 32],
         /// From one to [`MAX_FILES_ASKED`] files.
         files: Vec<FileAt>,
@@ -195,7 +195,7 @@ pub enum Response {
     Ack,
     /// A voter's answer.
     Lock(lock::Voted),
-    /// Which of the files the responder has in its folder, in the order of the request.
+    /// Which of the files the responder has in its folder, in the order of the request (`peers/holders/wire.rs`).
     Holds(Vec<bool>),
     /// The names of the responder and its group.
     Here(Here),

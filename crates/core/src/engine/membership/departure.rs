@@ -1,8 +1,8 @@
 //! Leaves a group without harming it (docs/internals/roles.md, "Leaving").
 //!
 //! **A device deletes its copy of the ledger only after a member has its changes and its departure, and the group keeps an
-//! owner and a majority of its voters.** It scans the folder, waits until a member is in sync, and hands over its vote. Then it
-//! releases its locks, appoints its successor and records the departure in one batch, and waits for a member to confirm.
+//! owner and a majority of its voters.** It scans the folder, waits until a member is in sync, has the members verify their
+//! copies of its files, and hands over its vote. Then it releases its locks, appoints its successor and records the departure in one batch, and waits for a member to confirm.
 //!
 //! A crash or a refusal before that batch leaves an ordinary member. After it, the device has stopped syncing, and repeating
 //! the command only waits for the confirmation.
@@ -17,12 +17,13 @@ use std::time::Duration;
 use crate::access::Role;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::{Folder, Phase};
-use crate::engine::io::{CommandError, CommandId, LeaveError, LeaveReport, Output, Reply};
+use crate::engine::io::{CommandError, CommandId, CopyDepth, LeaveError, LeaveReport, Output, Reply};
 use crate::engine::membership::Joining;
 use crate::engine::membership::elsewhere::Elsewhere;
 use crate::engine::membership::leaving::{Attempt, INTRODUCTIONS, Leaving, Step};
 use crate::engine::merge::Merge;
 use crate::engine::peers::Peers;
+use crate::engine::peers::holders::{Scope, VerifiedFiles};
 use crate::ids::{DeviceId, Dot, GroupId};
 use crate::ledger::Item;
 use crate::lock::quorum;
@@ -31,6 +32,7 @@ use crate::lock::quorum;
 const PATIENCE: Duration = Duration::from_secs(20);
 /// The time between two checks of the progress, and between two requests for a confirmation.
 const POLL: Duration = Duration::from_secs(1);
+const NOT_ASKED: &str = "this device could not ask the members for their copies";
 
 impl Leaving {
     /// Begins an attempt to leave. Returns the report if there is nothing to wait for, and the group's state can be deleted.
@@ -71,6 +73,7 @@ impl Leaving {
                 let is_still_listed = has_others && folder.phase != Phase::Removed;
                 let report = LeaveReport {
                     is_still_listed,
+                    unverified: has_others.then(|| NOT_ASKED.to_owned()),
                     ..report
                 };
                 return Ok(Some(report));
@@ -86,6 +89,8 @@ impl Leaving {
             successor,
             is_scanning,
             has_tried_handover: false,
+            checked: None,
+            verified: Some(VerifiedFiles::default()),
             backlog: 0,
             poll_at: cx.now.boot,
             until: cx.now.boot.after(PATIENCE),
@@ -133,10 +138,11 @@ impl Leaving {
         is_choosing: bool,
         merge: &Merge,
         folder: &Folder,
-        peers: &Peers,
+        peers: &mut Peers,
         cx: &mut Context<'_>,
     ) -> Result<Step, LeaveError> {
         if folder.phase == Phase::Removed {
+            attempt.report.unverified = Some(NOT_ASKED.to_owned());
             return Ok(Step::Done);
         }
         let successor = merge
@@ -148,7 +154,8 @@ impl Leaving {
             sum.saturating_add(lacks.bytes).saturating_add(lacks.paths)
         });
         let has_shrunk = backlog < std::mem::replace(&mut attempt.backlog, backlog);
-        if has_shrunk || attempt.is_scanning || is_choosing {
+        let is_checking = peers.is_checking(attempt.command);
+        if has_shrunk || attempt.is_scanning || is_choosing || is_checking {
             attempt.until = cx.now.boot.after(PATIENCE);
         }
         if attempt.is_scanning || peers.connect_deadline.is_some() && online.is_empty() {
@@ -161,15 +168,17 @@ impl Leaving {
             }
             return Ok(Step::Wait(LeaveError::Unpublished));
         }
-        let delivery = (self.delivered).filter(|known| known.size == merge.replica.own_seq());
-        let is_delivered = delivery.is_some() || !may_write;
-        let partial = delivery.and_then(|delivery| delivery.partial);
-        attempt.report.partial_copy_on = partial.map(|device| merge.replica.display_name(&device));
+        let is_delivered = self.delivered == Some(merge.replica.own_seq()) || !may_write;
         if online.is_empty() {
-            attempt.report.is_still_listed = true;
-            return merge
-                .duty(is_delivered, cx)
-                .map_or(Ok(Step::Done), |duty| Err(LeaveError::Alone(duty)));
+            if let Some(duty) = merge.duty(is_delivered, cx) {
+                return Err(LeaveError::Alone(duty));
+            }
+            attempt.report.is_still_listed = attempt.has_copies(merge, folder, peers, cx)?;
+            return Ok(if attempt.report.is_still_listed {
+                Step::Done
+            } else {
+                Step::Wait(LeaveError::Alone("may have the only copy of some files"))
+            });
         }
         if let Some(device) = successor.filter(|device| !online.contains(device)) {
             return Err(LeaveError::SuccessorOffline(merge.replica.display_name(&device)));
@@ -181,6 +190,11 @@ impl Leaving {
         }
         if is_choosing {
             return Ok(Step::Wait(LeaveError::StillVoter));
+        }
+        if !attempt.has_copies(merge, folder, peers, cx)? {
+            return Ok(Step::Wait(LeaveError::Undelivered(
+                merge.replica.display_names(&online),
+            )));
         }
         if attempt.must_hand_over(merge, peers)? {
             return Ok(Step::HandOver(successor.or(attempt.successor)));
@@ -197,6 +211,41 @@ impl Leaving {
 }
 
 impl Attempt {
+    /// Returns whether members have all of this device's files; `false` while that is being checked. After further events of this
+    /// device the check is repeated for the files that are not verified yet.
+    fn has_copies(
+        &mut self,
+        merge: &Merge,
+        folder: &Folder,
+        peers: &mut Peers,
+        cx: &mut Context<'_>,
+    ) -> Result<bool, LeaveError> {
+        let size = Some(merge.replica.own_seq());
+        loop {
+            if let Some((Scope::Folder(verified), report)) = peers.take_check(self.command) {
+                if let Some(files) = report.describe_lacking() {
+                    return Err(LeaveError::OnlyCopy(files));
+                }
+                self.verified = verified;
+                self.until = cx.now.boot.after(PATIENCE);
+                let older: Vec<DeviceId> = report.unverified_on.into_iter().collect();
+                let older = merge.replica.display_names(&older).join(", ");
+                self.report.unverified = if folder.local.has_local_only() {
+                    Some("this device may not publish some of its files".to_owned())
+                } else {
+                    (!older.is_empty())
+                        .then(|| format!("an older release on {older} cannot verify its copies"))
+                };
+            }
+            let Some(verified) = self.verified.take_if(|_| self.checked != size) else {
+                return Ok(self.verified.is_some());
+            };
+            self.checked = size;
+            let scope = Scope::Folder(Some(verified));
+            peers.start_check(self.command, scope, CopyDepth::Bytes, merge, folder, cx);
+        }
+    }
+
     /// Returns whether the voters must be changed before locks can be granted without this device.
     fn must_hand_over(&mut self, merge: &Merge, peers: &Peers) -> Result<bool, LeaveError> {
         let (me, voters) = (merge.replica.me, merge.electorate().voters);

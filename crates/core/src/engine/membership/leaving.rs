@@ -7,6 +7,7 @@ use crate::engine::io::{
     CommandError, CommandId, LeaveError, LeaveReport, Output, Reply, RequestFailed, Response,
 };
 use crate::engine::merge::Merge;
+use crate::engine::peers::holders::VerifiedFiles;
 use crate::engine::peers::{Asked, Peers};
 use crate::ids::DeviceId;
 use crate::time::BootInstant;
@@ -20,8 +21,8 @@ pub(in crate::engine) const INTRODUCTIONS: Duration = Duration::from_secs(8);
 pub(in crate::engine) struct Leaving {
     pub(in crate::engine) attempt: Option<Attempt>,
     pub(in crate::engine) outcome: Option<(CommandId, Result<LeaveReport, LeaveError>)>,
-    /// The latest delivery in this run.
-    pub(in crate::engine) delivered: Option<Delivery>,
+    /// The size of this device's log when a member was last in sync with it, in this run.
+    pub(in crate::engine) delivered: Option<u64>,
     /// When the latest connection's addresses will have been passed on.
     pub(in crate::engine) introduced_at: BootInstant,
 }
@@ -33,6 +34,10 @@ pub(in crate::engine) struct Attempt {
     pub(in crate::engine) successor: Option<DeviceId>,
     pub(in crate::engine) is_scanning: bool,
     pub(in crate::engine) has_tried_handover: bool,
+    /// The size of this device's log when the last check for copies began.
+    pub(in crate::engine) checked: Option<u64>,
+    /// The files that members have verified; `None` while a check has them.
+    pub(in crate::engine) verified: Option<VerifiedFiles>,
     /// A measure of the unpublished and undelivered work at the last check.
     pub(in crate::engine) backlog: u64,
     pub(in crate::engine) poll_at: BootInstant,
@@ -50,15 +55,6 @@ pub(in crate::engine) enum Step {
     Depart(Option<DeviceId>),
     /// The group's state can be deleted.
     Done,
-}
-
-/// Proof that a member has this device's events and the contents that they name.
-#[derive(Debug, Clone, Copy)]
-pub(in crate::engine) struct Delivery {
-    /// The size of this device's log.
-    pub(in crate::engine) size: u64,
-    /// The member, if it leaves out directories.
-    pub(in crate::engine) partial: Option<DeviceId>,
 }
 
 impl Leaving {
@@ -105,29 +101,18 @@ impl Leaving {
         cx.emit(Output::Reply { id, reply });
     }
 
-    /// Records that a member is in sync with this device. One that leaves out directories counts only if no other is connected.
+    /// Records that a member is in sync with this device.
     pub(in crate::engine) fn note_delivery(&mut self, merge: &Merge, peers: &mut Peers) {
-        let size = merge.replica.own_seq();
-        let is_known = |known: Delivery| known.size == size && known.partial.is_none();
-        if self.delivered.is_some_and(is_known) {
+        let size = Some(merge.replica.own_seq());
+        if self.delivered == size {
             return;
         }
         if self.is_active() {
             peers.digest(merge);
         }
-        let members = || {
-            peers
-                .connected()
-                .filter(|(device, _)| peers.is_online(device, merge))
-        };
-        let delivery = members()
-            .filter(|(_, peer)| peers.holds_all(peer))
-            .find(|(_, peer)| !peer.leaves_out || members().all(|(_, peer)| peer.leaves_out))
-            .map(|(device, peer)| Delivery {
-                size,
-                partial: peer.leaves_out.then_some(*device),
-            });
-        self.delivered = delivery.or(self.delivered);
+        if (peers.connected()).any(|(device, peer)| peers.holds_all(peer) && peers.is_online(device, merge)) {
+            self.delivered = size;
+        }
     }
 
     /// Checks whether a response proves that its sender has stored this device's departure. An older release shows that in its

@@ -1,115 +1,214 @@
-//! Confirms that another member has a file before this device evicts its own copy.
+//! Finds out whether other members have this device's files (docs/internals/copies.md).
 //!
-//! [`Request::InSync`] is not sufficient: a device that ignores a file is in sync without having it. So each
-//! file is queried by path and content, and the responder checks its disk first.
+//! **Another device has a file only if it neither ignores nor excludes the path, and has hashed its bytes after it was asked.**
+//! `exclude`, `leave`, `wait --for others` and `why` all use this check. [`Request::InSync`] is not sufficient: a device that
+//! ignores a file, or whose disk has damaged it, is in sync without having it.
 //!
-//! Two devices that evict the same file concurrently must not rely on each other. Each excludes the path
-//! before it asks, and never confirms an excluded path, so the later request is refused.
+//! Two devices that evict the same file concurrently must not rely on each other. Each excludes the path before it asks, and never
+//! confirms an excluded path, so the later request is refused.
+
+mod answering;
+mod check;
+mod wire;
 
 use std::collections::BTreeMap;
 
+pub(super) use self::answering::Answers;
+use self::check::CopyCheck;
+pub(in crate::engine) use self::check::{Scope, VerifiedFiles};
 use super::{Asked, Peers};
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
-use crate::engine::io::{CommandId, FileAt, Holders, Output, Reply, Request, RequestFailed, Response};
+use crate::engine::io::{
+    CommandId, CopyDepth, CopyReport, CopyState, FileAt, Holders, RefuseReason, Reply, Request,
+    RequestFailed, Response,
+};
 use crate::engine::merge::Merge;
 use crate::ids::DeviceId;
+use crate::time::BootInstant;
 
-/// Questions that members have not all answered, by the command that asked.
+/// The checks that have not been collected, by the command that started them.
 #[derive(Debug, Default)]
-pub(super) struct Questions(BTreeMap<CommandId, Question>);
+pub(super) struct Checks {
+    running: BTreeMap<CommandId, CopyCheck>,
+    /// The files of each [`Command::WhoHolds`](crate::engine::Command::WhoHolds).
+    who_holds: BTreeMap<CommandId, Vec<FileAt>>,
+}
 
-#[derive(Debug)]
-struct Question {
-    waiting: usize,
-    known: Holders,
+impl Checks {
+    pub(super) fn deadline(&self) -> Option<(BootInstant, &'static str)> {
+        let first = self.running.values().filter_map(|check| check.wake_at).min()?;
+        Some((first, "continue a check for copies"))
+    }
 }
 
 impl Peers {
-    /// Finds out who has these files; the reply follows when all connected members have answered.
+    /// Starts a check, whose result [`Self::take_check`] returns.
+    pub(in crate::engine) fn start_check(
+        &mut self,
+        id: CommandId,
+        scope: Scope,
+        depth: CopyDepth,
+        merge: &Merge,
+        folder: &Folder,
+        cx: &mut Context<'_>,
+    ) {
+        self.advance_check(id, CopyCheck::new(scope, depth, folder, cx), merge, folder, cx);
+    }
+
+    /// Returns what a check has found so far; `None` if there is no such check.
+    pub(in crate::engine) fn check_progress(&self, id: CommandId) -> Option<&CopyReport> {
+        self.checks.running.get(&id).map(|check| &check.report)
+    }
+
+    pub(in crate::engine) fn is_checking(&self, id: CommandId) -> bool {
+        self.checks.running.get(&id).is_some_and(|check| !check.is_done)
+    }
+
+    /// Removes a check that has ended, and returns its scope and result.
+    pub(in crate::engine) fn take_check(&mut self, id: CommandId) -> Option<(Scope, CopyReport)> {
+        self.checks.running.get(&id).filter(|check| check.is_done)?;
+        let check = self.checks.running.remove(&id)?;
+        Some((check.scope, check.report))
+    }
+
+    pub(in crate::engine) fn cancel_check(&mut self, id: CommandId) {
+        self.checks.running.remove(&id);
+        self.requests.retain(|_, (_, asked)| *asked != Asked::Holds(id));
+    }
+
+    fn advance_check(
+        &mut self,
+        id: CommandId,
+        mut check: CopyCheck,
+        merge: &Merge,
+        folder: &Folder,
+        cx: &mut Context<'_>,
+    ) {
+        let members = || {
+            let mut members = self.online_members(merge);
+            members.sort_by_key(|device| {
+                (self.get(device)).map(|peer| (self.holds_all(peer), !peer.leaves_out, peer.near))
+            });
+            members
+        };
+        for device in check.advance(&members, folder, cx) {
+            self.send_question(id, &check, device, cx);
+        }
+        self.checks.running.insert(id, check);
+    }
+
+    fn send_question(&mut self, id: CommandId, check: &CopyCheck, device: DeviceId, cx: &mut Context<'_>) {
+        if let Some(question) = check.questions.get(&device) {
+            let (digest, files) = (question.digest, question.files.clone());
+            self.ask(device, Asked::Holds(id), Request::Holds { digest, files }, cx);
+        }
+    }
+
+    /// Handles a member's answer to a question of a check.
+    pub(in crate::engine) fn holders_answered(
+        &mut self,
+        id: CommandId,
+        from: DeviceId,
+        result: Result<Response, RequestFailed>,
+        cx: &mut Context<'_>,
+    ) {
+        let Some(mut check) = self.checks.running.remove(&id) else {
+            return;
+        };
+        if result == Ok(Response::Refused(RefuseReason::Busy)) {
+            self.send_question(id, &check, from, cx);
+        } else if let Some(question) = check.questions.remove(&from) {
+            let (count, in_sync) = (
+                question.files.len(),
+                self.get(&from).filter(|it| self.holds_all(it)),
+            );
+            let absent = in_sync.map_or(CopyState::Missing, |_| CopyState::LeftOut);
+            let states = match result {
+                Ok(Response::Holds(flags)) => wire::states(&flags, count, check.depth, absent),
+                // A release that does not know the question can only have reported that it is in sync.
+                Ok(Response::Heads(_)) => in_sync.map(|_| vec![CopyState::Unverified; count]),
+                _ => None,
+            };
+            let states = states.unwrap_or_else(|| vec![CopyState::NoAnswer; count]);
+            check.answered(from, &question.files, &states);
+        }
+        self.checks.running.insert(id, check);
+    }
+
+    /// Starts a [`Command::WhoHolds`](crate::engine::Command::WhoHolds).
     pub(in crate::engine) fn ask_holders(
         &mut self,
         id: CommandId,
         files: Vec<FileAt>,
         merge: &Merge,
-        folder: &mut Folder,
+        folder: &Folder,
         cx: &mut Context<'_>,
     ) {
-        let here = files.iter().map(|file| folder.held(file, merge, cx).is_some());
-        let here = here.collect();
-        let connected = self.map.keys().copied();
-        let members: Vec<DeviceId> = connected
-            .filter(|device| merge.replica.is_member(device))
-            .collect();
-        let known = Holders {
-            here,
-            elsewhere: vec![false; files.len()],
-            asked: members.len(),
-        };
-        if members.is_empty() || files.is_empty() {
-            folder.holders_known(id, known, cx);
-            return;
-        }
-        let waiting = members.len();
-        self.questions.0.insert(id, Question { waiting, known });
-        let digest = self.digest(merge);
-        for device in members {
-            let files = files.clone();
-            self.ask(device, Asked::Holds(id), Request::Holds { digest, files }, cx);
-        }
+        let scope = Scope::Poll(files.iter().map(|file| (file.clone(), 0)).collect());
+        self.start_check(id, scope, CopyDepth::Bytes, merge, folder, cx);
+        self.checks.who_holds.insert(id, files);
     }
 
-    /// Takes a member's answer. One that failed, or that comes from a daemon that does not know the question, says nothing.
-    pub(in crate::engine) fn holders_answered(
+    /// Advances this device's checks, and its answers to those of the members.
+    pub(in crate::engine) fn settle_copies(
         &mut self,
-        id: CommandId,
-        result: Result<Response, RequestFailed>,
+        merge: &Merge,
         folder: &mut Folder,
         cx: &mut Context<'_>,
     ) {
-        let questions = &mut self.questions.0;
-        let Some(question) = questions.get_mut(&id) else {
-            return;
-        };
-        question.waiting -= 1;
-        let elsewhere = &mut question.known.elsewhere;
-        if let Ok(Response::Holds(held)) = result
-            && held.len() == elsewhere.len()
-        {
-            elsewhere
-                .iter_mut()
-                .zip(held)
-                .for_each(|(known, held)| *known |= held);
+        self.answers.settle(merge, folder, cx);
+        for (id, check) in std::mem::take(&mut self.checks.running) {
+            self.advance_check(id, check, merge, folder, cx);
         }
-        if question.waiting == 0
-            && let Some(question) = questions.remove(&id)
-        {
-            folder.holders_known(id, question.known, cx);
+        for (id, files) in std::mem::take(&mut self.checks.who_holds) {
+            let Some((_, report)) = self.take_check(id) else {
+                self.checks.who_holds.insert(id, files);
+                continue;
+            };
+            let holders = Holders {
+                here: (files.iter().map(|file| folder.own_copy(file, merge, cx).is_ok())).collect(),
+                elsewhere: (files.iter().map(|file| !report.lacking.contains_key(&file.path))).collect(),
+                asked: report.devices.len(),
+            };
+            cx.reply(id, Ok(Reply::Holders(holders)));
         }
+        self.evict(merge, folder, cx);
     }
 
     /// Advances the eviction in progress. It runs between two groups of installs, so that it sees every downloaded file.
-    pub(in crate::engine) fn evict(&mut self, merge: &Merge, folder: &mut Folder, cx: &mut Context<'_>) {
+    fn evict(&mut self, merge: &Merge, folder: &mut Folder, cx: &mut Context<'_>) {
         while !folder.work.is_installing()
             && !folder.stopping
-            && let Some(mut eviction) = folder.selection.eviction.take_if(|it| it.asking.is_empty())
+            && let Some(id) = folder.selection.eviction.as_ref().map(|eviction| eviction.id)
         {
-            folder.check_evictable(&mut eviction, merge, cx);
-            let (id, files) = (eviction.id, eviction.asking.clone());
+            if let Some((_, report)) = self.take_check(id) {
+                let lacking = report.lacking.into_iter();
+                let obstacles = lacking.map(|(path, state)| (path, state.reason()));
+                folder.selection.report.obstacles.extend(obstacles);
+            }
+            let is_asking = self.is_checking(id);
+            let Some(mut eviction) = folder.selection.eviction.take_if(|_| !is_asking) else {
+                return;
+            };
+            let files = folder.check_evictable(&mut eviction, merge, cx);
             let is_refused = !folder.selection.report.obstacles.is_empty();
             if !files.is_empty() {
                 folder.selection.eviction = Some(eviction);
-                self.ask_holders(id, files, merge, folder, cx);
+                // After a refusal the other obstacles are only listed, which is not worth reading any file.
+                let (scope, depth) = if is_refused {
+                    (Scope::Poll(files), CopyDepth::Records)
+                } else {
+                    (Scope::Removal(files), CopyDepth::Bytes)
+                };
+                self.start_check(id, scope, depth, merge, folder, cx);
             } else if !is_refused && folder.evict_batch(&mut eviction, cx) {
                 folder.selection.eviction = Some(eviction);
             } else {
                 if is_refused {
                     folder.remove_exclusions(&eviction.added, cx);
                 }
-                cx.emit(Output::Reply {
-                    id,
-                    reply: Ok(Reply::Done),
-                });
+                cx.reply(id, Ok(Reply::Done));
             }
         }
     }

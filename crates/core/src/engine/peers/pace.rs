@@ -69,6 +69,8 @@ impl Peers {
             .chain(quiet)
             .chain(self.lack_reports.deadline())
             .chain(self.summaries.deadline())
+            .chain(self.checks.deadline())
+            .chain(self.answers.deadline())
             .min()
     }
 

@@ -7,7 +7,8 @@
 
 use std::time::Duration;
 
-use super::Peers;
+use super::{Asked, Peers};
+use crate::engine::context::Context;
 use crate::engine::merge::Merge;
 use crate::ids::DeviceId;
 use crate::time::BootInstant;
@@ -28,6 +29,17 @@ impl Peers {
     pub(in crate::engine) fn wait_for(&mut self, device: &DeviceId, now: BootInstant) {
         if let Some(peer) = self.get_mut(device) {
             peer.answer_deadline = Some(now.after(ANSWER_TIMEOUT));
+        }
+    }
+
+    /// Compares heads with the connected members, and waits for their answers.
+    pub(in crate::engine) fn compare_now(&mut self, merge: &Merge, cx: &mut Context<'_>) {
+        for device in self.online_members(merge) {
+            // The answer to an earlier request may predate the member's latest event.
+            self.requests
+                .retain(|_, request| *request != (device, Asked::Heads));
+            self.wait_for(&device, cx.now.boot);
+            self.ask_heads(device, merge, cx);
         }
     }
 

@@ -23,6 +23,10 @@ impl Local {
         files.map(|(path, _)| path).chain(self.held.keys())
     }
 
+    pub(in crate::engine) fn has_local_only(&self) -> bool {
+        !self.refused.is_empty()
+    }
+
     pub(in crate::engine::folder) fn is_local_only(&self, path: &RelPath) -> bool {
         self.refused.contains_key(path)
     }

@@ -2,7 +2,7 @@
 //!
 //! 1. The exclusion is stored. From then on this device downloads nothing there and vouches for none of these files, so two
 //!    devices that exclude a directory at the same time do not rely on each other.
-//! 2. Each file must be the group's current version, and a connected member must confirm that it is on its disk. Otherwise
+//! 2. Each file must be the group's current version, and a connected member must have hashed its copy. Otherwise
 //!    the exclusion is withdrawn and nothing is removed.
 //! 3. The files are removed by ordinary installs: journaled, only if unchanged, and never mistaken for the user's deletions.
 //!
@@ -13,17 +13,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{MAX_EXCLUDED, Selection, SelectionError};
 use crate::engine::context::Context;
 use crate::engine::folder::{Folder, Phase};
-use crate::engine::io::{Cause, CommandError, CommandId, FileAt, Holders, MAX_FILES_ASKED, Output};
+use crate::engine::io::{Cause, CommandError, CommandId, CopyState, FileAt, Output};
 use crate::engine::merge::Merge;
 use crate::rel_path::RelPath;
 use crate::tree::{Fingerprint, Node};
 
-/// The number of entries that one group of installs removes.
+/// The number of files that are checked together, and of entries that one group of installs removes.
 const BATCH: usize = 256;
-const CHANGED: &str = "it has local changes that are not synced yet";
 const OUTDATED: &str = "it is not up to date yet";
-const ONLY_HERE: &str = "no other connected device has it";
-const NOBODY: &str = "no other member is online to confirm that it has a copy";
 
 /// Directories to exclude, with facts about the disk that the scanner has not reported.
 #[derive(Debug, Clone, Default)]
@@ -60,8 +57,6 @@ pub(in crate::engine) struct Eviction {
     cursor: Option<RelPath>,
     /// Paths to check that the listing of the store does not yield.
     unchecked: BTreeSet<RelPath>,
-    /// The files about which members are being asked.
-    pub(in crate::engine) asking: Vec<FileAt>,
     removable: BTreeMap<RelPath, (Node, Fingerprint)>,
     removing: Vec<(RelPath, Node, Fingerprint)>,
 }
@@ -84,20 +79,6 @@ impl Eviction {
 }
 
 impl Selection {
-    /// Takes the members' answers if the eviction asked the question; returns whether it did.
-    pub(in crate::engine::folder) fn take_holders(&mut self, id: CommandId, holders: &Holders) -> bool {
-        let Some(eviction) = self.eviction.as_mut().filter(|eviction| eviction.id == id) else {
-            return false;
-        };
-        let reason = if holders.asked == 0 { NOBODY } else { ONLY_HERE };
-        let answers = eviction.asking.drain(..).zip(&holders.elsewhere);
-        let missing = answers.filter(|(_, is_held)| !**is_held);
-        self.report
-            .obstacles
-            .extend(missing.map(|(file, _)| (file.path, reason)));
-        true
-    }
-
     /// Returns whether the installs in progress are those of an eviction.
     pub(in crate::engine::folder) fn is_removing(&self) -> bool {
         self.eviction
@@ -160,7 +141,7 @@ impl Folder {
             obstacles: unpublished
                 .cloned()
                 .chain(changed)
-                .map(|path| (path, CHANGED))
+                .map(|path| (path, CopyState::Unpublished.reason()))
                 .collect(),
         };
         self.selection.eviction = Some(Eviction {
@@ -171,7 +152,6 @@ impl Folder {
             unlisted: dirs.clone(),
             cursor: None,
             unchecked: BTreeSet::new(),
-            asking: Vec::new(),
             removable: BTreeMap::new(),
             removing: Vec::new(),
         });
@@ -179,14 +159,15 @@ impl Folder {
         Ok(())
     }
 
-    /// Checks installed entries until a question to the members is full or none is left.
+    /// Checks the next installed entries. Returns the files, with their sizes, that members must have; none after the last.
     pub(in crate::engine) fn check_evictable(
         &mut self,
         eviction: &mut Eviction,
         merge: &Merge,
         cx: &Context<'_>,
-    ) {
-        while eviction.asking.len() < MAX_FILES_ASKED
+    ) -> Vec<(FileAt, u64)> {
+        let mut files = Vec::new();
+        while files.len() < BATCH
             && let Some(path) = eviction.next_path(cx)
         {
             let Some(have) = cx.store().installed(&path) else {
@@ -202,12 +183,13 @@ impl Folder {
                 continue;
             }
             // Directories and links need no holder: the ledger has all of them.
-            eviction.asking.extend(node.content().map(|content| FileAt {
-                path: path.clone(),
-                content,
-            }));
+            if let Some(content) = node.content() {
+                let path = path.clone();
+                files.push((FileAt { path, content }, node.size()));
+            }
             eviction.removable.insert(path, (node, fingerprint));
         }
+        files
     }
 
     /// Records the last group of removals and starts the next, deepest paths first; returns `false` if nothing is left.

@@ -1,0 +1,55 @@
+//! Checks whether other devices have this device's files, and whether they have news for it.
+
+use crate::engine::SyncEngine;
+use crate::engine::io::{CommandId, CopyDepth, CopyReport, FolderState, StateView};
+use crate::engine::peers::holders::Scope;
+use crate::rel_path::RelPath;
+use crate::time::Now;
+
+impl SyncEngine {
+    /// Starts to check that a connected member has each synced file of this device or, with a `path`, what each of them has of
+    /// that file. No reply follows: poll [`take_copy_report`](Self::take_copy_report).
+    pub fn check_copies(
+        &mut self,
+        id: CommandId,
+        path: Option<&RelPath>,
+        depth: CopyDepth,
+        now: Now,
+        view: &dyn StateView,
+    ) {
+        self.with(now, view, |parts, cx| {
+            let scope = path.map_or(Scope::Folder(None), |path| {
+                Scope::Poll(parts.folder.file_to_keep(path, cx).into_iter().collect())
+            });
+            (parts.peers).start_check(id, scope, depth, &parts.merge, &parts.folder, cx);
+        });
+    }
+
+    /// Returns what a check has found so far; `None` if it was collected or cancelled, or this device has left the group.
+    #[must_use]
+    pub fn copy_progress(&self, id: CommandId) -> Option<&CopyReport> {
+        self.parts.peers.check_progress(id)
+    }
+
+    /// Returns the result of a check that has ended, once.
+    pub fn take_copy_report(&mut self, id: CommandId) -> Option<CopyReport> {
+        self.parts.peers.take_check(id).map(|(_, report)| report)
+    }
+
+    /// Abandons a check.
+    pub fn cancel_copy_check(&mut self, id: CommandId) {
+        self.parts.peers.cancel_check(id);
+    }
+
+    /// Asks the connected members for events that this device lacks. It is not in sync until they have answered.
+    pub fn compare_with_members(&mut self, now: Now, view: &dyn StateView) {
+        self.with(now, view, |parts, cx| parts.peers.compare_now(&parts.merge, cx));
+    }
+
+    /// Returns whether the folder's state is scanning or syncing; cheaper than [`status`](Self::status).
+    #[must_use]
+    pub fn is_syncing(&self) -> bool {
+        let state = (self.parts.peers).folder_state(false, &self.parts.merge, &self.parts.folder);
+        matches!(state, FolderState::Scanning | FolderState::Syncing)
+    }
+}

@@ -1,0 +1,87 @@
+//! This device's side of a check for copies: which of its files need a copy elsewhere, and which it has for others.
+
+use super::Folder;
+use crate::engine::context::Context;
+use crate::engine::io::{Cause, CopyState, FileAt, InboundId, Output, Vouch};
+use crate::engine::merge::Merge;
+use crate::engine::scrub::{ScrubId, ScrubJob};
+use crate::rel_path::RelPath;
+use crate::tree::Installed;
+
+impl Folder {
+    /// Returns the synced file at a path and its size, unless a newer version of the group is about to replace it.
+    pub(in crate::engine) fn file_to_keep(&self, path: &RelPath, cx: &Context<'_>) -> Option<(FileAt, u64)> {
+        let have = cx.store().installed(path)?;
+        // A held mass change may never be accepted, and then this file is the one that counts.
+        let is_outdated = self.work.needs(path) && !self.mass.is_waiting(path);
+        let is_ignored = have.is_set_aside() || self.is_ignored(path, None, Some(&have));
+        let content = have
+            .entry
+            .node
+            .content()
+            .filter(|_| !is_outdated && !is_ignored)?;
+        let path = path.clone();
+        Some((FileAt { path, content }, have.entry.node.size()))
+    }
+
+    /// Returns the row of a file if, by the records, it is here and stays as it is; otherwise the reason.
+    pub(in crate::engine) fn own_copy(
+        &self,
+        file: &FileAt,
+        merge: &Merge,
+        cx: &Context<'_>,
+    ) -> Result<Installed, CopyState> {
+        let (path, have) = (&file.path, cx.store().installed(&file.path));
+        let want = have.is_none().then(|| merge.want(path, cx.store())).flatten();
+        let origin = want.as_ref().and_then(|want| want.copy_of.as_ref());
+        let is_excluded =
+            self.selection.excludes(path) || origin.is_some_and(|it| self.selection.excludes(it));
+        if is_excluded || self.is_ignored(path, want.as_ref(), have.as_ref()) {
+            return Err(CopyState::LeftOut);
+        }
+        if self.scrub.findings.pending(path).is_some() && self.work.needs(path) {
+            return Err(CopyState::Damaged);
+        }
+        let is_it =
+            |have: &Installed| have.entry.node.content() == Some(file.content) && !have.is_set_aside();
+        let stays =
+            !self.work.is_busy(path) && self.cause_of(path, cx.now, merge, cx.store()) == Cause::InSync;
+        have.filter(|have| is_it(have) && stays).ok_or(CopyState::Missing)
+    }
+
+    /// Starts a scrub job for those of these files that are here; `None` if there are none.
+    pub(in crate::engine) fn hash_own_copies(
+        &mut self,
+        files: &[FileAt],
+        merge: &Merge,
+        cx: &Context<'_>,
+    ) -> Option<ScrubId> {
+        let row = |file: &FileAt| Some((file.path.clone(), self.own_copy(file, merge, cx).ok()?));
+        let files: Vec<_> = files.iter().filter_map(row).collect();
+        if files.is_empty() {
+            return None;
+        }
+        self.scrub.last_id += 1;
+        let id = ScrubId(self.scrub.last_id);
+        self.scrub.jobs.push_back(ScrubJob { id, files });
+        Some(id)
+    }
+
+    /// Answers a member that runs an older release, which cannot wait for files to be hashed.
+    pub(in crate::engine) fn vouch(
+        &self,
+        id: InboundId,
+        files: &[FileAt],
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        let held = |file: &FileAt| {
+            Some((
+                file.path.clone(),
+                self.own_copy(file, merge, cx).ok()?.fingerprint,
+            ))
+        };
+        let files = files.iter().map(held).collect();
+        cx.emit(Output::Vouch(Vouch { id, files }));
+    }
+}
