@@ -170,6 +170,9 @@ Examples:
         /// Condition to wait for
         #[arg(long = "for", value_name = "STATE")]
         condition: Awaited,
+        /// With --for others: do not make the other devices read their copies
+        #[arg(long)]
+        quick: bool,
     },
     /// Create, list or revoke invites
     Invite {

@@ -287,9 +287,9 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
             let timeout = session.global.timeout;
             within(timeout, cmds::watch::run(session)).await
         }
-        Some(Command::Wait { condition }) => {
+        Some(Command::Wait { condition, quick }) => {
             let deadline = session.global.timeout.map(|t| Instant::now() + t);
-            cmds::wait::run(session, condition, deadline).await
+            cmds::wait::run(session, condition, quick, deadline).await
         }
         Some(Command::Invite {
             command: InviteCommand::Create(wanted),

@@ -46,6 +46,7 @@ mod transfers;
 mod tree;
 mod undo;
 mod versions;
+mod waiting;
 mod watch;
 
 pub(crate) use caller::require_own_user;

@@ -174,6 +174,16 @@ impl FileWatcher {
         true
     }
 
+    /// Stops postponing the paths that wait to be hinted at, because a caller waits for them.
+    pub(crate) fn hurry(&self) {
+        self.shared.lock().coalescer.hurry(Instant::now());
+    }
+
+    /// Returns whether one of those paths still waits.
+    pub(crate) fn is_hurrying(&self) -> bool {
+        self.shared.lock().coalescer.is_hurrying()
+    }
+
     /// Returns how many paths wait to be hinted at; lost hints count as one.
     #[must_use]
     pub fn waiting(&self) -> usize {

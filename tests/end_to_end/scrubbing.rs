@@ -13,7 +13,7 @@ use crate::settle_as_left;
 
 /// Returns a pair that shares a file of several chunks, and its bytes. The system's temporary directory may be a tmpfs,
 /// where corruption cannot be distinguished from an edit.
-fn pair() -> Result<(Group, Vec<u8>)> {
+pub(crate) fn pair() -> Result<(Group, Vec<u8>)> {
     let options = DeviceOptions {
         below: Some(env!("CARGO_TARGET_TMPDIR").into()),
         ..DeviceOptions::default()
@@ -26,18 +26,26 @@ fn pair() -> Result<(Group, Vec<u8>)> {
 }
 
 /// Changes a byte of the file on a stopped device. The new change time is written into the database, so nothing shows a write.
-fn rot(device: &Device) -> Result<Vec<u8>> {
-    let file = File::options().write(true).open(device.path("photo"))?;
+pub(crate) fn rot(device: &Device) -> Result<Vec<u8>> {
+    rot_at(device, "photo")
+}
+
+/// Like [`rot`], after the folder's only file was moved.
+pub(crate) fn rot_at(device: &Device, name: &str) -> Result<Vec<u8>> {
+    let file = File::options().write(true).open(device.path(name))?;
     let ctime = |meta: &fs::Metadata| (meta.ctime() * 1_000_000_000 + meta.ctime_nsec()).to_be_bytes();
     let before = file.metadata()?;
     file.write_all_at(&[255], 3_000_000)?;
     file.set_modified(before.modified()?)?;
     let store = Connection::open(device.state().join("store.sqlite"))?;
-    let mut row: Vec<u8> = store.query_row("SELECT data FROM installed", [], |row| row.get(0))?;
+    let mut row: Vec<u8> =
+        store.query_row("SELECT data FROM installed WHERE content NOT NULL", [], |row| {
+            row.get(0)
+        })?;
     let at = row.windows(8).rposition(|bytes| bytes == ctime(&before));
     row[at.context("The row has another change time")?..][..8].copy_from_slice(&ctime(&file.metadata()?));
-    store.execute("UPDATE installed SET data = ?1", [row])?;
-    Ok(fs::read(device.path("photo"))?)
+    store.execute("UPDATE installed SET data = ?1 WHERE content NOT NULL", [row])?;
+    Ok(fs::read(device.path(name))?)
 }
 
 fn scrub(device: &Device, code: i32) -> Result<Value> {

@@ -1,5 +1,7 @@
 //! Before shutting a device down, a user can wait until the other devices have all its data.
 
+mod copies;
+
 use std::fs;
 use std::time::Duration;
 

@@ -78,9 +78,13 @@ Examples:
 pub(super) const WAIT: &str = "\
 Waits indefinitely unless --timeout is given. A timeout exits with code 75.
 
+With --for others, another device reads and hashes each file of this one, which
+takes a while in a large folder. --quick relies on its records instead. Either
+way, a file that the connected devices ignore or exclude fails the command.
+
 Examples:
   syncctl wait --for connected --timeout 30s
-  syncctl wait --for others && systemctl suspend
+  syncctl wait --for others --quick && systemctl suspend
   syncctl wait --for in-sync --timeout 5m && tar cf backup.tar sync_folder";
 
 pub(super) const MEMBER: &str = "\

@@ -5,11 +5,11 @@ use clap::ValueEnum;
 /// What `wait` waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Awaited {
-    /// This device has applied all changes it knows of
+    /// This device has synced all changes made so far
     InSync,
     /// At least one other member is connected
     Connected,
-    /// All connected devices are up to date, so this one can be shut down
+    /// Connected devices are up to date and have intact copies
     Others,
 }
 

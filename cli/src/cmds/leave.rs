@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use crate::cmds::confirm::confirm;
 use crate::cmds::{status, voters};
-use crate::output::{Stop, escape, or_null, short};
+use crate::output::{Stop, escape, or_null, prose, short};
 use crate::{Client, Session};
 
 /// The daemon fails the command when the handover stalls, so this only bounds a transfer that keeps making progress.
@@ -27,6 +27,8 @@ struct LeaveJson<'a> {
     released_locks: u64,
     #[serde(serialize_with = "or_null")]
     partial_copy_on: &'a str,
+    #[serde(serialize_with = "or_null")]
+    unverified: &'a str,
 }
 
 pub(crate) async fn run(
@@ -53,7 +55,9 @@ pub(crate) async fn run(
         voters::require_handover(session).await?;
     }
     if !force && !session.out.json && session.err_width().is_some() {
-        session.note("Waiting until another member has this device's changes; Ctrl-C cancels");
+        session.note(
+            "Waiting until other members have verified their copies of this device's files; Ctrl-C cancels",
+        );
     }
     let request = v1::LeaveRequest {
         force,
@@ -70,6 +74,12 @@ pub(crate) async fn run(
             "{name} excludes or ignores some directories; check that another device has them before you delete this copy"
         ));
     }
+    if !left.unverified.is_empty() {
+        let reason = prose(&left.unverified);
+        session.warn(&format!(
+            "keep this folder until you have checked another copy: {reason}"
+        ));
+    }
     let json = LeaveJson {
         schema: "p2psync.leave/1",
         group: &left.group_id,
@@ -79,6 +89,7 @@ pub(crate) async fn run(
         new_voters: &left.new_voters,
         released_locks: left.released_locks,
         partial_copy_on: &left.partial_copy_on,
+        unverified: &left.unverified,
     };
     session.out.answer(&json, || render(&left))
 }

@@ -1,5 +1,6 @@
 //! `syncctl wait`. Shows live progress while waiting if stderr is a terminal.
 
+mod daemon;
 mod others;
 mod state;
 
@@ -32,17 +33,36 @@ struct Json {
     condition: &'static str,
     met: bool,
     waited_ms: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    verified: Option<bool>,
+}
+
+/// A condition that was met.
+struct Met {
+    /// The answer for people.
+    text: String,
+    /// For `--for others`, whether other devices have hashed all files.
+    verified: Option<bool>,
 }
 
 pub(crate) async fn run(
     session: &mut Session<'_>,
     awaited: Awaited,
+    quick: bool,
     deadline: Option<Instant>,
 ) -> Result<(), Stop> {
+    if quick && awaited != Awaited::Others {
+        return Err(Failure::new(
+            Exit::Usage,
+            "INVALID_ARGUMENT",
+            "--quick applies only to --for others",
+        )
+        .into());
+    }
     // Only the program itself has a pipe, and so the process's stderr.
     let is_seen = session.out.pipe.is_some() && !session.out.json && io::stderr().is_terminal() && can_move();
     if !is_seen {
-        return until(session, awaited, deadline).await;
+        return until(session, awaited, quick, deadline).await;
     }
     // Its output follows once the live lines are erased; these show the missing condition.
     let (mut out, mut err) = (Vec::<u8>::new(), io::sink());
@@ -66,7 +86,7 @@ pub(crate) async fn run(
     };
     let mut block = Block::default();
     let result = tokio::select! {
-        result = until(&mut inner, awaited, deadline) => result,
+        result = until(&mut inner, awaited, quick, deadline) => result,
         never = show(&session.global, session.environment, &mut block) => match never {},
     };
     let _ = io::stderr().write_all(block.clear().as_bytes());
@@ -75,12 +95,18 @@ pub(crate) async fn run(
 }
 
 /// Waits; a daemon that is not there yet, or restarts meanwhile, is waited for as well if there is a deadline.
-async fn until(session: &mut Session<'_>, awaited: Awaited, deadline: Option<Instant>) -> Result<(), Stop> {
+async fn until(
+    session: &mut Session<'_>,
+    awaited: Awaited,
+    quick: bool,
+    deadline: Option<Instant>,
+) -> Result<(), Stop> {
     let start = Instant::now();
     let wait = Wait {
         global: &session.global,
         environment: session.environment,
         awaited,
+        quick,
         deadline,
         missing: RefCell::default(),
     };
@@ -99,8 +125,9 @@ async fn until(session: &mut Session<'_>, awaited: Awaited, deadline: Option<Ins
         condition: awaited.as_str(),
         met: true,
         waited_ms: u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX),
+        verified: answer.verified,
     };
-    session.out.answer(&json, || answer)
+    session.out.answer(&json, || answer.text)
 }
 
 /// What is waited for, and where.
@@ -108,14 +135,14 @@ struct Wait<'s> {
     global: &'s Global,
     environment: &'s Environment,
     awaited: Awaited,
+    quick: bool,
     deadline: Option<Instant>,
     /// What it hangs on now, for people.
     missing: RefCell<String>,
 }
 
 impl Wait<'_> {
-    /// Returns the answer for people.
-    async fn until_over(&self, start: Instant) -> Result<String, Failure> {
+    async fn until_over(&self, start: Instant) -> Result<Met, Failure> {
         let met = self.until_met();
         let Some(deadline) = self.deadline else {
             return met.await;
@@ -146,7 +173,7 @@ impl Wait<'_> {
         }
     }
 
-    async fn until_met(&self) -> Result<String, Failure> {
+    async fn until_met(&self) -> Result<Met, Failure> {
         loop {
             let failure = match self.watch().await {
                 Ok(answer) => return Ok(answer),
@@ -161,7 +188,7 @@ impl Wait<'_> {
         }
     }
 
-    async fn watch(&self) -> Result<String, Failure> {
+    async fn watch(&self) -> Result<Met, Failure> {
         // Anew each time: the daemon that is waited for may make another of the sockets that are looked for.
         let patience = self.deadline.map_or(client::CONNECT_PATIENCE, |_| Duration::ZERO);
         let channel = client::reach(
@@ -171,12 +198,19 @@ impl Wait<'_> {
             patience,
         )
         .await?;
-        let met = match self.awaited {
-            Awaited::InSync => state::watch(channel, Condition::InSync, &self.missing).await?,
-            Awaited::Connected => state::watch(channel, Condition::Connected, &self.missing).await?,
-            Awaited::Others => others::watch(channel, &self.missing).await?,
+        let condition = match self.awaited {
+            Awaited::Others => return others::wait(channel, self.quick, &self.missing).await,
+            Awaited::Connected => Condition::Connected,
+            Awaited::InSync => {
+                // The state does not show changes that the watcher or a member has yet to deliver.
+                state::watch(channel.clone(), Condition::InSync, &self.missing).await?;
+                daemon::settle(channel.clone(), true, &self.missing).await?;
+                Condition::InSync
+            }
         };
-        met.ok_or_else(Failure::stream_ended)
+        let text = state::watch(channel, condition, &self.missing).await?;
+        let text = text.ok_or_else(Failure::stream_ended)?;
+        Ok(Met { text, verified: None })
     }
 
     /// Says what was waited for in vain: if nobody answers even then, that it is the daemon.

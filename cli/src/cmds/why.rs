@@ -35,12 +35,49 @@ struct Json {
     blockers: Vec<JsonPath>,
     behind: Vec<DeviceJson>,
     offline: Vec<DeviceJson>,
+    holders: Vec<HolderJson>,
     locks: Vec<OneJson>,
     needs_lock: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     merge: Option<MergeJson>,
     #[serde(skip_serializing_if = "String::is_empty")]
     failure: String,
+}
+
+#[derive(Debug, Serialize)]
+struct HolderJson {
+    device: Option<DeviceJson>,
+    state: &'static str,
+}
+
+/// Each state of a member's copy, with its name in JSON and the label and remark of its line of text.
+const COPY_STATES: [(v1::CopyState, &str, &str, &str); 6] = [
+    (v1::CopyState::Verified, "verified", "also on", "verified"),
+    (v1::CopyState::Unverified, "unverified", "also on", "not verified"),
+    (v1::CopyState::Damaged, "damaged", "not on", "its copy is damaged"),
+    (
+        v1::CopyState::LeftOut,
+        "left_out",
+        "not on",
+        "ignored or excluded there",
+    ),
+    (
+        v1::CopyState::Missing,
+        "missing",
+        "not on",
+        "not synced there yet",
+    ),
+    (v1::CopyState::Unspecified, "no_answer", "unknown", "no answer"),
+];
+
+impl From<v1::DeviceCopy> for HolderJson {
+    fn from(copy: v1::DeviceCopy) -> Self {
+        let known = COPY_STATES.iter().find(|(state, ..)| *state == copy.state());
+        Self {
+            state: known.map_or("no_answer", |(_, name, ..)| name),
+            device: copy.device.map(DeviceJson::from),
+        }
+    }
 }
 
 pub(crate) async fn run(session: &mut Session<'_>, path: OsString) -> Result<(), Stop> {
@@ -91,6 +128,7 @@ impl From<v1::WhyResponse> for Json {
             from: devices(answer.from),
             behind: devices(answer.behind),
             offline: devices(answer.offline),
+            holders: answer.holders.into_iter().map(HolderJson::from).collect(),
         }
     }
 }
@@ -134,7 +172,13 @@ fn cause_text(answer: &v1::WhyResponse) -> (String, &str) {
     let look = "see: syncctl watch";
     let peers = "see: syncctl peers";
     let is_unconfirmed = !answer.behind.is_empty() || !answer.offline.is_empty();
+    let lacks_it =
+        |copy: &v1::DeviceCopy| matches!(copy.state(), v1::CopyState::LeftOut | v1::CopyState::Damaged);
     match answer.cause() {
+        v1::PathCause::InSync if !answer.holders.is_empty() && answer.holders.iter().all(lacks_it) => (
+            "in sync here, but no other connected device has it".to_owned(),
+            "",
+        ),
         v1::PathCause::Unspecified | v1::PathCause::Unknown => (
             "not found in the sync index".to_owned(),
             "if the file exists: syncctl rescan PATH",
@@ -245,6 +289,13 @@ fn render(answer: &v1::WhyResponse, again: &str) -> String {
     for copy in &answer.copies {
         line("copy", escape(copy));
     }
+    for (state, _, label, remark) in COPY_STATES {
+        let copies = answer.holders.iter().filter(|copy| copy.state() == state);
+        let devices: Vec<v1::Device> = copies.filter_map(|copy| copy.device.clone()).collect();
+        if !devices.is_empty() {
+            line(label, format!("{}: {remark}", names(&devices)));
+        }
+    }
     if !answer.behind.is_empty() {
         line("behind", names(&answer.behind));
     }
@@ -344,7 +395,7 @@ a b: not available on any connected device (1.5 KiB)
         let json = serde_json::to_string(&Json::from(v1::WhyResponse::default())).unwrap();
         assert_eq!(
             json,
-            r#"{"schema":"p2psync.why/1","path":"","path_hex":null,"cause":"unknown","settled":false,"reason":null,"removal":false,"present":false,"paused":false,"author":null,"from":[],"bytes_needed":0,"retry_in_ms":null,"copies":[],"copy_of":null,"blockers":[],"behind":[],"offline":[],"locks":[],"needs_lock":false}"#
+            r#"{"schema":"p2psync.why/1","path":"","path_hex":null,"cause":"unknown","settled":false,"reason":null,"removal":false,"present":false,"paused":false,"author":null,"from":[],"bytes_needed":0,"retry_in_ms":null,"copies":[],"copy_of":null,"blockers":[],"behind":[],"offline":[],"holders":[],"locks":[],"needs_lock":false}"#
         );
     }
 }

@@ -56,6 +56,11 @@ impl Rpcs {
             return Ok(v1::LeaveResponse {
                 group_id: group.to_hex(),
                 still_listed,
+                unverified: if still_listed {
+                    "a forced leave checks nothing".to_owned()
+                } else {
+                    String::new()
+                },
                 ..Default::default()
             });
         }
@@ -70,6 +75,7 @@ impl Rpcs {
                 new_owner: report.new_owner.unwrap_or_default(),
                 new_voters: report.new_voters,
                 released_locks: report.released_locks,
+                unverified: report.unverified.unwrap_or_default(),
                 partial_copy_on: report.partial_copy_on.unwrap_or_default(),
             }),
             Err(LeaveError::Command(error)) => {

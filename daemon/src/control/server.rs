@@ -34,6 +34,7 @@ use p2p_sync_proto::v1::selection_service_server::SelectionServiceServer;
 use p2p_sync_proto::v1::transfer_service_server::TransferServiceServer;
 use p2p_sync_proto::v1::tree_service_server::TreeServiceServer;
 use p2p_sync_proto::v1::version_service_server::VersionServiceServer;
+use p2p_sync_proto::v1::wait_service_server::WaitServiceServer;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::UnixStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch as latest};
@@ -207,6 +208,7 @@ impl ControlService {
             .add_service(TransferServiceServer::new(rpcs.clone()))
             .add_service(TreeServiceServer::new(rpcs.clone()))
             .add_service(VersionServiceServer::new(rpcs.clone()))
+            .add_service(WaitServiceServer::new(rpcs.clone()))
             .add_service(RecoveryServiceServer::new(rpcs.clone()))
             .add_service(health);
         Served {
@@ -299,6 +301,7 @@ async fn set_health(reporter: &HealthReporter, failed: bool) {
         <TransferServiceServer<Rpcs> as NamedService>::NAME,
         <TreeServiceServer<Rpcs> as NamedService>::NAME,
         <VersionServiceServer<Rpcs> as NamedService>::NAME,
+        <WaitServiceServer<Rpcs> as NamedService>::NAME,
         <RecoveryServiceServer<Rpcs> as NamedService>::NAME,
     ];
     for service in services {

@@ -359,9 +359,10 @@ impl ControlService for Rpcs {
             return Err(invalid(reason::BAD_PATH, "Specify a path"));
         };
         let merge = self.merges_of(path.clone()).await?.pop();
+        let holders = self.copies_of(path.clone()).await;
         let answer = self.ask(|reply| ControlCommand::Why { path, reply }).await?;
         let mut response = convert::why(answer, &self.backend.status.borrow());
-        response.merge = merge;
+        (response.merge, response.holders) = (merge, holders);
         Ok(Response::new(response))
     }
 

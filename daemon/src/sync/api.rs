@@ -11,6 +11,7 @@ pub mod ledger;
 mod request;
 pub mod selection;
 mod status;
+pub(crate) mod waiting;
 mod warnings;
 
 use tokio::sync::oneshot;

@@ -34,6 +34,7 @@ mod time_zone;
 mod transfers;
 mod undo;
 mod unfinished;
+mod waits;
 mod why;
 mod withheld;
 
@@ -119,6 +120,7 @@ pub(crate) struct EventLoop {
     waiting: BTreeMap<CommandId, Waiting>,
     scrubs: BTreeMap<ScrubId, ScrubReply<ScrubReport>>,
     refreshing: Refreshing,
+    waits: waits::Waits,
     repositories: repositories::Repositories,
     next_command: u64,
     /// Locks whose requester has gone; they are released.
@@ -175,6 +177,7 @@ impl EventLoop {
             waiting: BTreeMap::new(),
             scrubs: BTreeMap::new(),
             refreshing: Refreshing::default(),
+            waits: waits::Waits::default(),
             repositories: repositories::Repositories::default(),
             next_command: 0,
             given_back: Vec::new(),
@@ -299,6 +302,7 @@ impl EventLoop {
                     continue;
                 }
             }
+            self.advance_waits()?;
             if !std::mem::replace(&mut has_worked, true) {
                 rest.reset();
                 monitor.reset();

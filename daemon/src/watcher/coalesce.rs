@@ -95,6 +95,8 @@ impl Heat {
 pub(super) struct Coalescer {
     pending: BTreeMap<RelPath, Pending>,
     order: BTreeSet<(Instant, RelPath)>,
+    /// Pending paths for which a caller waits, with the time by which they are due however often they change.
+    hurried: BTreeMap<RelPath, Instant>,
     heat: BTreeMap<RelPath, Heat>,
     open: OpenFiles,
     /// First and last overflow that is not reported yet.
@@ -162,6 +164,19 @@ impl Coalescer {
         self.open.clear();
         self.pending.clear();
         self.order.clear();
+        self.hurried.clear();
+    }
+
+    /// Makes the paths that are pending now due within [`QUIET_MAX`].
+    pub(super) fn hurry(&mut self, now: Instant) {
+        for path in self.pending.keys() {
+            self.hurried.entry(path.clone()).or_insert(now + QUIET_MAX);
+        }
+    }
+
+    /// Returns whether a change from before the last [`hurry`](Self::hurry) may not have been handed out yet.
+    pub(super) fn is_hurrying(&self) -> bool {
+        !self.hurried.is_empty() || self.overflow.is_some()
     }
 
     /// Returns how much there is to come.
@@ -208,6 +223,7 @@ impl Coalescer {
             && let Some((_, path)) = self.order.pop_first()
         {
             self.pending.remove(&path);
+            self.hurried.remove(&path);
             self.warm(path.clone(), now);
             paths.push(path);
         }
@@ -225,6 +241,7 @@ impl Coalescer {
     }
 
     fn set_due(&mut self, path: RelPath, first: Instant, due: Instant) {
+        let due = self.hurried.get(&path).map_or(due, |latest| due.min(*latest));
         if let Some(old) = self.pending.insert(path.clone(), Pending { first, due }) {
             self.order.remove(&(old.due, path.clone()));
         }

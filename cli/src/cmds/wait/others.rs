@@ -1,22 +1,89 @@
 //! `syncctl wait --for others`: waits until this device can safely be shut down.
 //!
 //! Every connected device must have all of this device's changes, including file contents. Offline devices
-//! can later sync from them, so at least one device must be connected.
+//! can later sync from them, so at least one device must be connected. Being up to date says nothing about files that a device
+//! ignores, excludes or has damaged, so each file must then be confirmed by one of them.
 
 use std::cell::RefCell;
 use std::time::Duration;
 
 use p2p_sync_proto::v1::{Elsewhere, FolderState, Holds, Progress};
 
+use super::{Met, daemon};
 use crate::client::Channel;
 use crate::cmds::progress::{counted, follow, is_nobody_whole, lack, names};
 use crate::exit::{Exit, Failure};
+use crate::output::{escape, prose};
 
 /// How long progress must stand still before local-only files end the wait. They may have just been removed.
 const LOCAL_ONLY_GRACE: Duration = Duration::from_secs(3);
 
-/// Returns the answer for people when it is so; `None` if the daemon ends the stream before.
-pub(super) async fn watch(channel: Channel, missing: &RefCell<String>) -> Result<Option<String>, Failure> {
+/// The time between two checks for copies while files are still on their way.
+const CHECK_PAUSE: Duration = Duration::from_secs(1);
+
+pub(super) async fn wait(channel: Channel, quick: bool, missing: &RefCell<String>) -> Result<Met, Failure> {
+    until_delivered(channel.clone(), is_delivered, missing).await?;
+    loop {
+        daemon::settle(channel.clone(), false, missing).await?;
+        let progress = until_delivered(channel.clone(), is_delivered, missing).await?;
+        let Some(copies) = daemon::check_copies(channel.clone(), quick, missing).await? else {
+            let progress = until_delivered(channel, is_everywhere, missing).await?;
+            return Ok(met(&progress, Some("this device's daemon runs an older release")));
+        };
+        if copies.lacking == 0 && quick {
+            return Ok(Met {
+                text: describe(&progress),
+                verified: Some(false),
+            });
+        }
+        if copies.lacking == 0 {
+            let names: Vec<String> =
+                (copies.unverified_on.iter().map(|it| escape(it.name.as_bytes()))).collect();
+            let reason =
+                (!names.is_empty()).then(|| format!("an older release runs on {}", names.join(", ")));
+            return Ok(met(&progress, reason.as_deref()));
+        }
+        let text = format!("may have the only copy of {}", copies.lacking_text);
+        if !copies.transient {
+            let hint = "connect a device that keeps these files, or stop ignoring or excluding them on one";
+            return Err(
+                Failure::new(Exit::No, "NOT_HELD_ELSEWHERE", format!("This device {text}")).hint(hint),
+            );
+        }
+        missing.replace(prose(&format!("this device {text}")));
+        tokio::time::sleep(CHECK_PAUSE).await;
+    }
+}
+
+/// Returns the answer, with the reason if some copies could not be verified.
+fn met(progress: &Progress, unverified: Option<&str>) -> Met {
+    let remark = unverified.map(|reason| format!("\nThe copies were not verified: {reason}; keep this one"));
+    Met {
+        text: describe(progress) + &remark.unwrap_or_default(),
+        verified: Some(unverified.is_none()),
+    }
+}
+
+fn is_everywhere(progress: &Progress) -> bool {
+    progress.elsewhere() == Elsewhere::Everywhere
+}
+
+/// Returns whether all connected devices are up to date, even if each of them excludes something.
+fn is_delivered(progress: &Progress) -> bool {
+    let is_done = |holds| matches!(holds, Holds::Chosen | Holds::Away);
+    let is_sent = progress.unpublished + progress.held == 0 && progress.local_only.is_empty();
+    is_everywhere(progress)
+        || progress.elsewhere() == Elsewhere::NotYet
+            && is_sent
+            && progress.devices.iter().all(|it| is_done(it.holds()))
+}
+
+/// Returns the first progress that meets a condition.
+async fn until_delivered(
+    channel: Channel,
+    is_met: fn(&Progress) -> bool,
+    missing: &RefCell<String>,
+) -> Result<Progress, Failure> {
     let mut stream = follow(channel).await?;
     let mut local_only = String::new();
     loop {
@@ -27,13 +94,15 @@ pub(super) async fn watch(channel: Channel, missing: &RefCell<String>) -> Result
                 return Err(Failure::new(Exit::No, "LOCAL_ONLY", local_only).hint(hint));
             }
         };
-        let Some(message) = message else { return Ok(None) };
-        let progress = message.progress.unwrap_or_default();
+        let progress = message
+            .ok_or_else(Failure::stream_ended)?
+            .progress
+            .unwrap_or_default();
         if let Some(failure) = in_vain(&progress) {
             return Err(failure);
         }
-        if progress.elsewhere() == Elsewhere::Everywhere {
-            return Ok(Some(describe(&progress)));
+        if is_met(&progress) {
+            return Ok(progress);
         }
         missing.replace(what_is_missing(&progress));
         local_only = progress.local_only;
@@ -75,11 +144,12 @@ fn in_vain(progress: &Progress) -> Option<Failure> {
 
 /// Returns the answer to whether this device may be switched off.
 fn describe(progress: &Progress) -> String {
-    let have = names(progress, Holds::All).unwrap_or_default();
+    let best = names(progress, Holds::All).map_or(Holds::Chosen, |_| Holds::All);
+    let have = names(progress, best).unwrap_or_default();
     let several = |holds: Holds| progress.devices.iter().filter(|it| it.holds() == holds).count() > 1;
     let verb = |holds| if several(holds) { "are" } else { "is" };
     let mut text = match progress.differing {
-        0 => format!("{have} {} up to date", verb(Holds::All)),
+        0 => format!("{have} {} up to date", verb(best)),
         paths => format!(
             "All changes were sent to {have}, but {}; see: syncctl status",
             counted(paths, "path differs", "paths differ")
@@ -98,7 +168,7 @@ fn describe(progress: &Progress) -> String {
 fn what_is_missing(progress: &Progress) -> String {
     match progress.elsewhere() {
         Elsewhere::NobodyConnected => "no other device is connected".to_owned(),
-        _ if !progress.local_only.is_empty() => crate::output::prose(&progress.local_only),
+        _ if !progress.local_only.is_empty() => prose(&progress.local_only),
         _ if progress.unpublished > 0 => {
             let changes = counted(progress.unpublished, "change", "changes");
             format!("{changes} waiting to be sent")

@@ -56,11 +56,9 @@ pub(super) async fn leave(site: &Site, form: &Query) -> Result<String, Status> {
     if !left.new_owner.is_empty() {
         lines.push(format!("{} is now an owner.", escape(left.new_owner.as_bytes())));
     }
-    if !left.partial_copy_on.is_empty() {
-        let name = escape(left.partial_copy_on.as_bytes());
-        lines.push(format!(
-            "{name} excludes or ignores directories, so some files may exist only here."
-        ));
+    if !left.unverified.is_empty() {
+        let reason = escape(left.unverified.as_bytes());
+        lines.push(format!("Some files may be intact only here: {reason}."));
     }
     if left.still_listed {
         lines.push("The other devices were not told. Remove this device on one of them.".to_owned());

@@ -16,6 +16,7 @@ use tokio::sync::oneshot;
 
 use super::ReplyTo;
 use super::files::FilesCommand;
+use super::waiting::WaitCommand;
 use crate::transfer::ChunkId;
 
 /// A request to the event loop that is not part of the public [`ControlCommand`](super::ControlCommand).
@@ -26,6 +27,7 @@ pub(crate) enum LoopRequest {
     Scrub(ScrubCommand),
     Files(FilesCommand),
     Rules(RulesCommand),
+    Wait(WaitCommand),
     /// Report a number that changes whenever a purge makes progress on any device.
     PurgeMark(ReplyTo<u64>),
     /// Pause until this time, in milliseconds since 1970.

@@ -95,6 +95,7 @@ impl EventLoop {
         self.waiting.clear();
         self.scrubs.clear();
         self.refreshing.clear();
+        self.waits = super::waits::Waits::default();
     }
 
     /// Answers what needs no more than the journal or the ledger as it is stored; all else is dropped, and the caller

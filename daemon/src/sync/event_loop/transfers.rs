@@ -90,6 +90,7 @@ impl EventLoop {
             LoopRequest::Device(command) => self.device_command(command)?,
             LoopRequest::Scrub(command) => self.scrub_command(command)?,
             LoopRequest::Rules(command) => self.rules_command(command)?,
+            LoopRequest::Wait(command) => self.wait_command(command)?,
             LoopRequest::PurgeMark(reply) => drop(reply.send(Ok(self.purge_mark()))),
             LoopRequest::Files(command) => self.services.history.browse(command),
             LoopRequest::ReadChunk(chunk, reply) => {

@@ -1,0 +1,30 @@
+//! Requests of callers that wait for recent changes, or for copies on other devices.
+
+use std::sync::Arc;
+
+use p2p_sync_core::engine::{CopyDepth, CopyReport};
+use p2p_sync_core::rel_path::RelPath;
+use tokio::sync::watch;
+
+use super::ReplyTo;
+
+/// A request to wait. Dropping its receiver cancels it.
+#[derive(Debug)]
+pub(crate) enum WaitCommand {
+    /// Reply when the changes that the watcher has received are scanned and, with `until_synced`, synced.
+    Settle { until_synced: bool, reply: ReplyTo<()> },
+    /// Check the copies of one file, or of all.
+    CheckCopies {
+        path: Option<RelPath>,
+        depth: CopyDepth,
+        steps: watch::Sender<CopyStep>,
+    },
+}
+
+/// The progress or the result of a check for copies.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct CopyStep {
+    /// Until the check is done, this omits the lacking files.
+    pub(crate) report: Arc<CopyReport>,
+    pub(crate) is_done: bool,
+}

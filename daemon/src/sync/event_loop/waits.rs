@@ -1,0 +1,119 @@
+//! Serves callers that wait for recent changes to be synced, or for a check for copies.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use p2p_sync_core::engine::{BatchNo, CommandId, CopyDepth, CopyReport, StateView as _};
+use tokio::sync::watch;
+
+use super::{EventLoop, LoopError};
+use crate::sync::api::ReplyTo;
+use crate::sync::api::waiting::{CopyStep, WaitCommand};
+use crate::watcher::Hint;
+
+/// A check of one file reads no more than this on each member, so that `why` answers at once.
+const MAX_POLLED_BYTES: u64 = 64 << 20;
+
+/// The callers that wait.
+#[derive(Debug, Default)]
+pub(super) struct Waits {
+    settling: Vec<(Stage, ReplyTo<()>)>,
+    checks: BTreeMap<CommandId, watch::Sender<CopyStep>>,
+}
+
+/// What a caller waits for, in this order.
+#[derive(Debug, Clone, Copy)]
+enum Stage {
+    /// The watcher's hints about earlier changes, and the scans that they cause.
+    Scanned {
+        until_synced: bool,
+    },
+    Synced,
+    Stored(BatchNo),
+}
+
+impl EventLoop {
+    pub(super) fn wait_command(&mut self, command: WaitCommand) -> Result<(), LoopError> {
+        match command {
+            WaitCommand::Settle { until_synced, reply } => {
+                self.services.watcher.hurry();
+                if self.services.is_shared || (self.services.degraded)().is_some() {
+                    // Only a full scan finds the changes that the watcher cannot see.
+                    self.hint(Hint::Overflow)?;
+                }
+                self.waits.settling.push((Stage::Scanned { until_synced }, reply));
+                Ok(())
+            }
+            WaitCommand::CheckCopies { path, depth, steps } => {
+                let row = path.as_ref().and_then(|path| self.services.view.installed(path));
+                let is_large = row.is_some_and(|row| row.entry.node.size() > MAX_POLLED_BYTES);
+                let depth = if is_large { CopyDepth::Records } else { depth };
+                self.next_command += 1;
+                let id = CommandId(self.next_command);
+                self.waits.checks.insert(id, steps);
+                self.with_engine(|engine, now, view| engine.check_copies(id, path.as_ref(), depth, now, view))
+            }
+        }
+    }
+
+    /// Answers the callers whose wait is over. It runs after every event.
+    pub(super) fn advance_waits(&mut self) -> Result<(), LoopError> {
+        for (stage, reply) in std::mem::take(&mut self.waits.settling) {
+            if reply.is_closed() {
+                continue;
+            }
+            if let Some(stage) = self.next_stage(stage)? {
+                self.waits.settling.push((stage, reply));
+            } else {
+                let _ = reply.send(Ok(()));
+            }
+        }
+        let engine = &mut self.engine;
+        self.waits.checks.retain(|id, steps| {
+            if let Some(report) = engine.take_copy_report(*id) {
+                let (report, is_done) = (Arc::new(report), true);
+                steps.send_replace(CopyStep { report, is_done });
+                return false;
+            }
+            let Some(now) = engine.copy_progress(*id).filter(|_| !steps.is_closed()) else {
+                engine.cancel_copy_check(*id);
+                return false;
+            };
+            steps.send_if_modified(|step| {
+                let is_news = step.report.files != now.files || step.report.devices != now.devices;
+                if is_news {
+                    let mut report = CopyReport::default();
+                    (report.files, report.bytes) = (now.files, now.bytes);
+                    report.devices.clone_from(&now.devices);
+                    step.report = Arc::new(report);
+                }
+                is_news
+            });
+            true
+        });
+        Ok(())
+    }
+
+    /// Returns the stage at which a caller still waits; `None` if its wait is over.
+    fn next_stage(&mut self, mut stage: Stage) -> Result<Option<Stage>, LoopError> {
+        loop {
+            stage = match stage {
+                // The caller finds the reason in the status.
+                _ if self.failure.is_some() => return Ok(None),
+                Stage::Scanned { .. } if self.has_unscanned_changes() => return Ok(Some(stage)),
+                Stage::Scanned { until_synced: false } => return Ok(None),
+                Stage::Scanned { until_synced: true } => {
+                    self.with_engine(|engine, now, view| engine.compare_with_members(now, view))?;
+                    Stage::Synced
+                }
+                Stage::Synced if self.engine.is_syncing() => return Ok(Some(stage)),
+                Stage::Synced => Stage::Stored(self.submitted),
+                Stage::Stored(batch) => return Ok((self.durable < batch).then_some(stage)),
+            };
+        }
+    }
+
+    fn has_unscanned_changes(&self) -> bool {
+        self.services.watcher.is_hurrying() || self.echoes.is_any_waiting() || self.progress.is_looking()
+    }
+}
