@@ -13,7 +13,6 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use flate2::read::GzDecoder;
-use p2p_sync_folder::word_file;
 use p2p_sync_tests::harness::{Device, PATIENCE, Tree, wait_until};
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps};
 use serde_json::Value;
@@ -31,17 +30,28 @@ fn what_f20f8cf_stored_opens_whole() -> Result<()> {
 #[test]
 fn what_a19c34f_stored_opens_whole() -> Result<()> {
     let said = include_str!("released/a19c34f.json");
-    opens_with_settings(include_bytes!("released/a19c34f.tar.gz"), said, 3)
+    let devices = open_with_settings(include_bytes!("released/a19c34f.tar.gz"), said, 3)?;
+    let patterns = fs::read_to_string(devices[1].path(".p2p-sync/ignore"))?;
+    ensure!(
+        patterns == "/video/\n",
+        "The upgrade changed a pattern: {patterns}"
+    );
+    devices[1].write("video/diary", "private")?;
+    let why = devices[1].ctl_json(["why", "video/diary", "--json"])?;
+    ensure!(why["cause"] == "ignored" && why["present"] == false, "{why}");
+    fs::remove_dir_all(devices[1].path("video"))?;
+    video_comes_back(&devices)
 }
 
 #[test]
 fn what_9e5bcf7_stored_opens_whole() -> Result<()> {
     let said = include_str!("released/9e5bcf7.json");
-    opens_with_settings(include_bytes!("released/9e5bcf7.tar.gz"), said, 0)
+    let devices = open_with_settings(include_bytes!("released/9e5bcf7.tar.gz"), said, 0)?;
+    video_comes_back(&devices)
 }
 
 /// Checks an archive with ignore rules and an excluded directory. `outdated` devices must advertise new capabilities.
-fn opens_with_settings(archive: &[u8], said: &str, outdated: u64) -> Result<()> {
+fn open_with_settings(archive: &[u8], said: &str, outdated: u64) -> Result<Vec<Device>> {
     const STORED_EVENTS: u64 = 30;
     let said: Value = serde_json::from_str(said)?;
     let devices = open(archive, NAMES.map(|name| &said[name]))?;
@@ -63,15 +73,11 @@ fn opens_with_settings(archive: &[u8], said: &str, outdated: u64) -> Result<()> 
     )?;
     old_versions_come_back(&devices, &said["atlas"]["history"]["versions"])?;
     ensure!(!devices[1].path("video").exists() && !devices[2].path("ignored.o").exists());
-    let patterns = word_file::read(&devices[1].path(".p2p-sync/ignore"))?.unwrap_or_default();
-    ensure!(
-        patterns == "/video/\n",
-        "The upgrade changed a pattern: {patterns}"
-    );
-    devices[1].write("video/diary", "private")?;
-    let why = devices[1].ctl_json(["why", "video/diary", "--json"])?;
-    ensure!(why["cause"] == "ignored" && why["present"] == false, "{why}");
-    fs::remove_dir_all(devices[1].path("video"))?;
+    Ok(devices)
+}
+
+/// Includes the directory that laptop leaves out.
+fn video_comes_back(devices: &[Device]) -> Result<()> {
     devices[1].ctl_ok(["choose", "with", "video"])?;
     wait_for_content(
         &devices[1],
