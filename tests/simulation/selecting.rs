@@ -156,7 +156,7 @@ fn simultaneous_exclusions_keep_a_copy() {
             .find(|device| rig.files(*device) == ALL)
             .unwrap();
         assert_eq!(rig.0.excluded(keeper), []);
-        assert_eq!(rig.engine(keeper).take_eviction_report().obstacles.len(), 2);
+        assert_eq!(rig.0.claims.obstacles[&keeper].len(), 2);
     }
 }
 
@@ -168,8 +168,7 @@ fn an_unpublished_change_prevents_the_exclusion() {
         rig.rest();
         rig.start_excluding(LAPTOP);
         rig.rest();
-        let report = rig.engine(LAPTOP).take_eviction_report();
-        assert!(report.obstacles.contains_key(&path("data/archive/new")));
+        assert!(rig.0.claims.obstacles[&LAPTOP].contains(&path("data/archive/new")));
         assert_eq!((rig.files(LAPTOP).len(), rig.0.excluded(LAPTOP)), (4, Vec::new()));
     });
 }

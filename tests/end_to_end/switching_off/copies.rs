@@ -3,10 +3,9 @@
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt as _;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use p2p_sync_tests::harness::{Device, Group};
+use p2p_sync_tests::harness::{Device, Group, PATIENCE, wait_evenly};
 
 use super::WAIT;
 use crate::scrubbing::{pair, rot, rot_at};
@@ -111,9 +110,13 @@ fn waiting_for_sync_covers_every_earlier_change() -> Result<()> {
     let (log, is_done) = (File::create(anna.path("busy.log"))?, AtomicBool::new(false));
     std::thread::scope(|scope| {
         scope.spawn(|| {
-            while !is_done.load(Ordering::Relaxed) && log.write_all_at(b"x", 0).is_ok() {
-                std::thread::sleep(Duration::from_millis(20));
-            }
+            wait_evenly("the last round", PATIENCE, || {
+                log.write_all_at(b"x", 0)?;
+                Ok(is_done
+                    .load(Ordering::Relaxed)
+                    .then_some(())
+                    .ok_or_else(String::new))
+            })
         });
         let result = check();
         is_done.store(true, Ordering::Relaxed);

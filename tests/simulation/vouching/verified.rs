@@ -12,7 +12,6 @@ use p2p_sync_tests::sim::world::{Reliance, World};
 
 const ALL: [Reliance; 3] = [Reliance::Exclude, Reliance::Leave, Reliance::Wait];
 const FILE: &str = "d/film.iso";
-const GOOD: &[u8] = b"intact";
 /// The device that runs the commands.
 const ME: usize = 1;
 
@@ -24,7 +23,7 @@ fn save(world: &mut World, device: usize, name: &str) {
     let disk = &world.devices[device].disk;
     disk.create(
         &path(name),
-        Kind::File(GOOD.into()),
+        Kind::File(name.into()),
         0o644,
         1_000_000_000_000_000_001,
     );
@@ -40,7 +39,11 @@ fn rest(world: &mut World) {
 
 /// Returns a group in which every device has [`FILE`] and `d/note`.
 fn group(count: u64) -> World {
-    let mut world = World::with_plan(Plan::quiet(count), Sink::Drop, Vec::new());
+    let plan = Plan {
+        lan: true,
+        ..Plan::quiet(count)
+    };
+    let mut world = World::with_plan(plan, Sink::Drop, Vec::new());
     rest(&mut world);
     world.devices[0].disk.create(&path("d"), Kind::Dir, 0o755, 0);
     save(&mut world, 0, FILE);
@@ -62,7 +65,7 @@ fn run(world: &mut World, command: Reliance) -> Result<(), String> {
 
 fn is_intact(world: &World, device: usize, name: &str) -> bool {
     let inode = world.devices[device].disk.lstat(&path(name));
-    inode.is_some_and(|inode| inode.kind == Kind::File(GOOD.into()))
+    inode.is_some_and(|inode| inode.kind == Kind::File(name.into()))
 }
 
 #[test]

@@ -37,6 +37,8 @@ pub struct Claims {
     pub successes: BTreeMap<Reliance, u64>,
     /// The number of files that have rotted.
     pub rotted: u64,
+    /// The paths that prevented the newest exclusion on each device.
+    pub obstacles: BTreeMap<usize, Vec<RelPath>>,
     /// The result of the newest command that has ended: the reason if it failed.
     pub last: Option<Result<(), String>>,
 }
@@ -244,6 +246,9 @@ impl World {
                     let removed = report.removed.into_iter();
                     let removed = removed.filter_map(|(path, node, _)| Some((path, node.content()?)));
                     let obstacles = report.obstacles;
+                    self.claims
+                        .obstacles
+                        .insert(device, obstacles.keys().cloned().collect());
                     Some(if obstacles.is_empty() {
                         Ok(Some(removed.collect()))
                     } else {
