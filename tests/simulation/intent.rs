@@ -1,5 +1,7 @@
 //! Random intent schedules, and seeded faults that the intent check must catch.
 
+use std::collections::BTreeSet;
+
 use p2p_sync_core::access::Role;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_tests::sim::disk::Kind;
@@ -12,13 +14,21 @@ use crate::{SEEDS, invariants};
 
 #[test]
 fn intent_schedules_hold_all_invariants() {
+    let (mut successes, mut rotted) = (BTreeSet::new(), 0);
     for seed in 0..SEEDS {
         let plan = Plan::intent(seed);
         assert_eq!(plan.to_string().parse().as_ref(), Ok(&plan));
-        if let Err(reason) = invariants::run(plan, Sink::Drop) {
-            panic!("seed {seed}: {reason}\nshrink it with: simulate --intent --shrink {seed}");
-        }
+        let world = invariants::run(plan, Sink::Drop).unwrap_or_else(|reason| {
+            panic!("seed {seed}: {reason}\nshrink it with: simulate --intent --shrink {seed}")
+        });
+        let kinds = world.claims.successes.iter().filter(|(_, count)| **count > 0);
+        successes.extend(kinds.map(|(kind, _)| *kind));
+        rotted += world.claims.rotted;
     }
+    assert!(
+        successes.len() == 3 && rotted > 0,
+        "the check of copies was not exercised: {successes:?}"
+    );
 }
 
 /// Runs a group in which device 1 edits a file; returns it with the file's path.

@@ -27,6 +27,8 @@ pub struct Users {
     pub undone: BTreeSet<ContentHash>,
     /// Whether a program went on writing to a file that had been replaced or removed: the old version is no longer what it was.
     pub wrote_on: bool,
+    /// The intact bytes of files that have rotted, by their damaged bytes.
+    pub(super) rotten: BTreeMap<Vec<u8>, Vec<u8>>,
     /// The newest save on a device at a path, and when.
     pub(super) saves: BTreeMap<(usize, RelPath), (ContentHash, i64)>,
     /// Renames of files: of which content, on which device, from where and to where; a copy's name is that of its file.
@@ -41,8 +43,11 @@ impl Users {
     }
 
     pub(super) fn give_up(&mut self, bytes: &[u8]) {
-        self.last_saves.replaced(bytes);
-        self.given_up.insert(ContentHash::of(bytes));
+        // A user who replaces a rotten file replaces the version that it was.
+        for bytes in std::iter::once(bytes).chain(self.rotten.get(bytes).map(Vec::as_slice)) {
+            self.last_saves.replaced(bytes);
+            self.given_up.insert(ContentHash::of(bytes));
+        }
     }
 
     /// Says whether two users renamed a file at a time, each to the name that the other took from it, be it in several steps:

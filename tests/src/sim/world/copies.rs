@@ -14,6 +14,7 @@ use p2p_sync_core::rel_path::RelPath;
 
 use super::{Event, REST_MS, World};
 use crate::sim::device::Device;
+use crate::sim::disk::Kind;
 use crate::sim::rng::Rng;
 
 /// A command that relies on other devices' copies.
@@ -155,7 +156,14 @@ impl World {
         if let Some((path, _)) = rng.pick(&files) {
             self.trace
                 .line(format_args!("{:>8} {device} rots: {path}", self.time_ms));
-            self.devices[device].disk.rot(path);
+            let disk = &self.devices[device].disk;
+            let intact = disk.lstat(path).map(|inode| inode.kind);
+            disk.rot(path);
+            if let (Some(Kind::File(intact)), Some(Kind::File(rotten))) =
+                (intact, disk.lstat(path).map(|inode| inode.kind))
+            {
+                self.users.rotten.insert(rotten, intact);
+            }
             self.claims.rotted += 1;
         }
     }
