@@ -226,6 +226,9 @@ DEVICE is optional if nothing else awaits confirmation.
 --restore undoes only those changes. Files that cannot be restored are listed
 and stay blocked, and the exit code is 1.
 
+Mass changes that were not blocked are listed in syncctl status for a week.
+To undo one, give DEVICE@NUMBER and --restore, as shown there.
+
 Examples:
   syncctl confirm-deletes --restore          # get the files back
   syncctl confirm-deletes laptop --restore   # undo laptop's mass change

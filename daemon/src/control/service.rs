@@ -53,6 +53,7 @@ impl ControlService for Rpcs {
         self.refresh().await;
         let mut status = convert::status(&self.backend.status.borrow());
         status.merges = self.recent_merges();
+        self.add_mass_changes(&mut status);
         self.add_pause_end(&mut status).await;
         Ok(Response::new(v1::GetStatusResponse { status: Some(status) }))
     }

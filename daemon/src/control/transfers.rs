@@ -90,7 +90,6 @@ impl Rpcs {
     }
 
     pub(super) async fn add_pause_end(&self, status: &mut v1::Status) {
-        self.add_mass_changes(status);
         let paused = status
             .folder
             .as_mut()

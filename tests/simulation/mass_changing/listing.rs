@@ -292,3 +292,14 @@ fn a_file_replaces_a_held_directory_after_the_confirmation() {
     answer(&mut peers, 1, false);
     assert_everywhere(&peers, &[gone("d", 150), one("d", 1)].concat());
 }
+
+#[test]
+fn two_passes_in_one_listing_are_undone_together() {
+    let mut peers = group(&files("d", 400, 1));
+    for content in [2, 3] {
+        change(&mut peers, &files("d", 150, content));
+    }
+    assert_listed(&peers, &[150]);
+    undo(&mut peers, 1, 0);
+    assert_everywhere(&peers, &files("d", 400, 1));
+}

@@ -232,7 +232,11 @@ impl Burst {
                 .entry(path.clone())
                 .and_modify(|change| change.lost_copy = true);
         }
-        self.changes.len() <= EVALUATE_EACH || self.unevaluated.len() >= self.changes.len() / 8
+        self.changes.len() <= EVALUATE_EACH || self.has_grown()
+    }
+
+    pub(super) fn has_grown(&self) -> bool {
+        self.unevaluated.len() >= self.changes.len() / 8
     }
 
     /// Records a version that replaces another. A lossless one, such as a move away, can only continue an earlier change.

@@ -77,6 +77,10 @@ impl Listings {
         let mut window = Burst::counting_all();
         let is_taken = |seq| all.iter().any(|it| it.pause_ms == 0 && it.contains(seq));
         for event in work_events(log, (start..size).filter(|seq| !is_taken(*seq)), env) {
+            // Only a selected change is continued by a second pass.
+            if window.pauses_at(event.header.hlc) || window.has_grown() {
+                window.evaluate(env);
+            }
             window.add(&event, log, env);
         }
         window.evaluate(env);
@@ -86,7 +90,7 @@ impl Listings {
     /// Adds the log's next work event.
     pub(super) fn add(&mut self, event: &VerifiedEvent, log: ShortId, wall_ms: u64, env: Env<'_>) {
         let now = event.header.hlc;
-        if self.window.pauses_at(now) {
+        if self.window.pauses_at(now) || self.window.has_grown() {
             self.evaluate(wall_ms, env);
         }
         let open = self.all.last_mut().filter(|open| open.pause_ms > 0);
