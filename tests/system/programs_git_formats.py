@@ -49,6 +49,7 @@ def changes_to_different_refs_of_a_reftable_are_all_kept(group: Group) -> None:
         Case("switched", "git checkout -q topic", "git tag v1", 0, TOPIC, '[ "$(git branch --show-current)" = topic ]'),
         Case("large", many, "commit", 0, check='[ "$(git tag | wc -l)" = 400 ]; git rev-parse t1 t399 "t250@{0}"'),
         Case("removed", DELETE, "commit", 0, TOPIC, "git rev-parse main topic"),
+        Case("removed-packed", DELETE, "commit; git gc -q", 0, TOPIC, "git rev-parse main topic"),
         Case("tree", IN_TREE + "git checkout -q --detach; commit", IN_TREE + "git checkout -q --detach; commit", 1, WORKTREE),
     )
     work_apart(group, in_reftable(cases))

@@ -120,8 +120,22 @@ impl GitDir {
             deletions(view, former).any(|deletion| is_own(&deletion) && is_plain(view, &deletion))
                 && refs.is_some_and(|refs| deletions(view, &refs).any(|deletion| is_own(&deletion)))
         };
-        // While `refs` exists, the remaining refs may be those of a deletion in progress.
-        let is_whole = deletions(view, &self.file("refs")?).next().is_some()
+        // While `refs` exists, the remaining refs may be those of a deletion in progress, unless an interrupted restore wrote it.
+        let refs = self.file("refs")?;
+        let was_restored = || {
+            let puts = view
+                .versions_of(&path)
+                .into_iter()
+                .filter(|put| put.entry.is_some());
+            let last_put = puts.map(|put| put.order()).max();
+            view.versions_of(&refs).iter().any(|version| {
+                version.entry.is_none()
+                    && is_same_operation(version, &head)
+                    && Some(version.order()) > last_put
+            })
+        };
+        let is_whole = deletions(view, &refs).next().is_some()
+            || was_restored()
             || former_versions(view, &path).keys().any(was_deleted_as);
         is_whole.then_some(head)
     }
