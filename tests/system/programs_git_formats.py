@@ -41,6 +41,7 @@ def work_in_reftable_repositories_keeps_every_commit(group: Group) -> None:
 
 def changes_to_different_refs_of_a_reftable_are_all_kept(group: Group) -> None:
     need_reftable(group)
+    expect(group.devices[0].ctl("ignore", "add", "*.list", "*.ref").returncode, 0, "adding patterns for the work tree")
     many = "seq -f 'create refs/tags/t%g HEAD' 400 | git update-ref --create-reflog --stdin"
     cases = both_orders(
         Case("compacted", "commit; git gc -q", "git tag -am one v1", 0, check="git describe; git show-ref -d v1 | grep '{}'"),

@@ -83,7 +83,8 @@ impl Rules {
         dir.is_some_and(|dir| {
             let is_in = |name: &str| path.starts_with(dir.join(name));
             // Bare repositories keep no reflogs, and `site.git/logs` may be anything.
-            let is_history = is_in("objects") || is_in("refs") || (dir.ends_with(".git") && is_in("logs"));
+            let is_history = ["objects", "refs", "reftable", "shallow"].into_iter().any(is_in)
+                || (dir.ends_with(".git") && is_in("logs"));
             is_history && !self.matcher.matched(dir.join("HEAD"), false).is_ignore()
         })
     }
