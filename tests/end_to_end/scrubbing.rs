@@ -119,7 +119,10 @@ fn edits_that_keep_the_date_while_the_daemon_is_off_are_synced_unless_a_link_exp
     let backup = group[1].state().with_file_name("backup");
     fs::hard_link(group[1].path("photo"), backup)?;
     group[1].start()?;
-    wait_for_status(&mut group[1], &["EDIT_ASSUMED", "DAMAGE_SUSPECTED", IN_SYNC])?;
+    wait_for_status(
+        &mut group[1],
+        &["EDIT_ASSUMED", "Possible disk damage in photo", IN_SYNC],
+    )?;
     group.settle()?;
     ensure!(fs::read_dir(group[0].path("album"))?.count() == tracks.len());
     for track in &tracks {
