@@ -52,14 +52,18 @@ fn group(count: u64) -> World {
     world
 }
 
-fn run(world: &mut World, command: Reliance) -> Result<(), String> {
+fn simulate(world: &mut World, command: Reliance) -> Result<(), String> {
     match command {
         Reliance::Exclude => world.exclude(ME, &path("d")),
         Reliance::Leave => world.leave(ME, None),
         Reliance::Wait => world.wait_for_others(ME),
-    }
-    .unwrap();
-    world.pass(60_000).unwrap();
+    }?;
+    world.pass(60_000)
+}
+
+/// Returns the command's result.
+fn run(world: &mut World, command: Reliance) -> Result<(), String> {
+    simulate(world, command).unwrap();
     world.claims.last.clone().unwrap()
 }
 
@@ -76,6 +80,17 @@ fn a_rotten_copy_is_repaired_before_anything_relies_on_it() {
         assert_eq!(run(&mut world, command), Ok(()), "{command:?}");
         assert!(is_intact(&world, 0, FILE), "{command:?}");
         assert_eq!(is_intact(&world, ME, FILE), command != Reliance::Exclude);
+    }
+}
+
+#[test]
+fn the_simulator_catches_a_device_that_confirms_without_reading() {
+    for command in ALL {
+        let mut world = group(2);
+        world.devices[0].disk.rot(&path(FILE));
+        world.claims.skips_hashing = true;
+        let reason = simulate(&mut world, command).unwrap_err();
+        assert!(reason.starts_with("copies:") && reason.contains(FILE), "{reason}");
     }
 }
 

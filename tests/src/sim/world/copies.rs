@@ -36,6 +36,8 @@ pub struct Claims {
     departed: BTreeSet<usize>,
     /// The number of successes that concerned at least one file.
     pub successes: BTreeMap<Reliance, u64>,
+    /// A seeded fault: devices report files as intact without reading them.
+    pub skips_hashing: bool,
     /// The number of files that have rotted.
     pub rotted: u64,
     /// The paths that prevented the newest exclusion on each device.

@@ -1,6 +1,6 @@
 //! Runs the engine's scrub jobs with the real reader.
 
-use p2p_sync_core::engine::scrub::{ScrubError, ScrubJob};
+use p2p_sync_core::engine::scrub::{Check, ScrubError, ScrubJob};
 use p2p_sync_core::engine::{StateView, SyncEngine};
 use p2p_sync_core::time::Now;
 use p2p_sync_folder::scrub::{check, timestamps};
@@ -51,7 +51,11 @@ impl World {
             .files
             .iter()
             .map(|(path, row)| check(&root, path, row, &mut || true));
-        let checks = checks.collect();
+        let checks = if self.claims.skips_hashing {
+            vec![Check::Intact; job.files.len()]
+        } else {
+            checks.collect()
+        };
         self.with_engine(device, |engine, now, view| {
             engine.scrubbed(job, checks, now, view);
             Ok(())
