@@ -303,3 +303,36 @@ fn two_passes_in_one_listing_are_undone_together() {
     undo(&mut peers, 1, 0);
     assert_everywhere(&peers, &files("d", 400, 1));
 }
+
+#[test]
+fn files_that_are_destroyed_one_by_one_in_several_steps_get_their_first_content_back() {
+    let renamed = |number: usize| {
+        [
+            locked(files("d", 150, 2))[number].clone(),
+            gone("d", 150)[number].clone(),
+        ]
+        .to_vec()
+    };
+    for (is_renamed, untouched) in [(false, 0), (true, 0), (false, 300)] {
+        let before = files("d", 150 + untouched, 1);
+        let mut peers = group(&before);
+        for (number, junk) in files("d", 150, 2).into_iter().enumerate() {
+            let mut steps = vec![vec![junk], vec![gone("d", 150)[number].clone()]];
+            if is_renamed {
+                steps[1] = locked(steps[1].clone());
+                steps.insert(1, renamed(number));
+            }
+            for step in steps {
+                peers.witness(0, &step);
+                peers.pass(300);
+            }
+        }
+        peers.pass(MINUTE_MS);
+        if untouched == 0 {
+            answer(&mut peers, 1, true);
+        } else {
+            undo(&mut peers, 1, 0);
+        }
+        assert_everywhere(&peers, &before);
+    }
+}

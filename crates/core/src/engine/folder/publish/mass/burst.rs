@@ -304,6 +304,9 @@ impl Burst {
         version: &Version,
         excuses: &mut Excuses<'_>,
     ) -> bool {
+        if self.changes.get(from).is_some_and(|earlier| earlier.last == *del) {
+            return false;
+        }
         let versions = excuses.env.store.versions_of(from).into_values();
         let last = versions
             .filter(|other| other.hlc <= version.hlc)
@@ -362,7 +365,14 @@ impl Burst {
     }
 
     fn insert(&mut self, path: &RelPath, change: Option<Change>) -> bool {
-        let Some(change) = change else { return false };
+        let Some(mut change) = change else { return false };
+        let earlier = self.changes.remove(path).filter(|earlier| {
+            let is_result = earlier.written.as_ref() == Some(&change.before.node) && !earlier.has_left;
+            is_result
+                && elapsed_ms(earlier.hlc, change.hlc) <= WINDOW_MS
+                && (self.counts_all || earlier.excuse.is_none())
+        });
+        change.earlier = earlier.map(|mut it| it.earlier.take().unwrap_or_else(|| Box::new(it)));
         self.change_order
             .push_back((change.hlc, change.seq, path.clone()));
         self.changes.insert(path.clone(), change);
@@ -375,6 +385,19 @@ impl Burst {
         let (limit, had_some) = (env.limit, !self.selected.is_empty());
         if std::mem::take(&mut self.unevaluated).is_empty() || (self.changes.len() <= limit && !had_some) {
             return false;
+        }
+        // So many files that each changed in several steps were changed by a program, and its first step lost the content.
+        let stepwise: Vec<_> = self
+            .changes
+            .values_mut()
+            .filter(|it| it.earlier.is_some())
+            .collect();
+        let is_program = stepwise.len() > limit;
+        for change in stepwise.into_iter().filter(|_| is_program) {
+            if let Some(earlier) = &change.earlier {
+                (change.first, change.before_hlc) = (earlier.first, earlier.before_hlc);
+                (change.before, change.before_path) = (earlier.before.clone(), earlier.before_path.clone());
+            }
         }
         let copied = self.find_copies();
         // Another pass of a program over as many files is undone with the first; a user's later saves are not.

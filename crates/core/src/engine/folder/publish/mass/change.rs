@@ -54,6 +54,8 @@ pub(in crate::engine) struct Change {
     pub(super) lost_copy: bool,
     /// Whether its author has moved its directory away since. Later files at the path are unrelated to it.
     pub(super) has_left: bool,
+    /// The first of the changes shortly before whose result this one replaced.
+    pub(super) earlier: Option<Box<Self>>,
 }
 
 /// The present effect of a change.
@@ -91,6 +93,7 @@ impl Change {
             saved_again: None,
             lost_copy: false,
             has_left: false,
+            earlier: None,
         })
     }
 
