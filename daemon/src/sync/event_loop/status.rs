@@ -75,7 +75,7 @@ impl EventLoop {
             .versions
             .set_frozen(self.fatal.is_some() || self.engine.needs_all_versions());
         let mut engine = self.engine.status();
-        let has_unsent = self.scan_problems.iter().any(|(_, why)| is_unsent_database(why));
+        let has_unsent = self.unsent_databases() > 0;
         if engine.state == FolderState::InSync && (has_unsent || self.repositories.is_unchecked()) {
             engine.state = FolderState::Syncing;
         }
@@ -197,6 +197,12 @@ impl EventLoop {
         Ok(is_moving)
     }
 
+    /// Returns the number of databases that may have commits which cannot be published now.
+    fn unsent_databases(&self) -> usize {
+        let problems = self.scan_problems.iter();
+        problems.filter(|(_, why)| is_unsent_database(why)).count()
+    }
+
     fn sample(&self) -> Sample {
         let status = self.engine.status();
         let others = status.peers.iter();
@@ -214,7 +220,7 @@ impl EventLoop {
                 && matches!(status.state, FolderState::Syncing | FolderState::InSync),
             lacks: self.to_download(),
             content_in: self.services.stats.content_in(),
-            unpublished: self.engine.local_backlog() as u64,
+            unpublished: (self.engine.local_backlog() + self.unsent_databases()) as u64,
             is_looking: self.is_looking() || self.engine.has_unpublished_files(),
             has_local_only: self
                 .engine
