@@ -336,3 +336,13 @@ fn files_that_are_destroyed_one_by_one_in_several_steps_get_their_first_content_
         assert_everywhere(&peers, &before);
     }
 }
+
+#[test]
+fn a_change_soon_after_an_undo_is_listed_by_itself() {
+    let mut peers = group(&[files("a", 400, 1), files("b", 400, 2)].concat());
+    change(&mut peers, &gone("a", 150));
+    undo(&mut peers, 1, 0);
+    change(&mut peers, &gone("b", 120));
+    assert_listed(&peers, &[120]);
+    assert!(listed(&peers, 1)[0].is_unexpected);
+}

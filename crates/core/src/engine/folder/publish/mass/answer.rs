@@ -73,6 +73,7 @@ impl MassChanges {
         store: Store<'_>,
     ) {
         let (replica, restore) = (&merge.replica, event.restore());
+        let env = Env::new(self.limit, merge, store);
         let logs_of = |device| replica.logs.values().filter(move |log| log.author == device);
         if !replica
             .role_at(log, event.header.seq)
@@ -86,7 +87,7 @@ impl MassChanges {
         {
             self.listings
                 .entry(log.name)
-                .and_modify(|it| it.note_restore(restore.from, event));
+                .and_modify(|it| it.note_restore(restore.from, event, env));
         }
         for item in &event.body.items {
             let &Item::Reviewed {
@@ -102,7 +103,6 @@ impl MassChanges {
                 self.requested.insert(device, size.min(replica.log_size(device)));
                 continue;
             }
-            let env = Env::new(self.limit, merge, store);
             for log in logs_of(device) {
                 let size = size.min(log.size());
                 if let Some(listings) = self.listings.get_mut(&log.name).filter(|_| restore.is_none()) {

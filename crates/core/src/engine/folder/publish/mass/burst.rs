@@ -316,7 +316,7 @@ impl Burst {
             .filter(|(end, _)| end.dot == *del && end.entry.is_none())
             .and_then(|(end, base)| {
                 let original = base.iter().find(|base| base.node() == before.node())?;
-                let change = Change::new(&end, (from, original), excuses.find(path, before, version))?;
+                let change = Change::new(&end, (from, original), excuses.find(from, original, version))?;
                 Some(Change {
                     hlc: version.hlc,
                     seq: version.dot.seq,

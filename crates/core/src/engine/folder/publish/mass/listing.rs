@@ -96,13 +96,7 @@ impl Listings {
         let open = self.all.last_mut().filter(|open| open.pause_ms > 0);
         if let Some((open, (last, _))) = open.zip(self.window.last_selected) {
             if elapsed_ms(last, now) > open.pause_ms || self.window.is_repeated_by(event, log, env.store) {
-                self.evaluate(wall_ms, env);
-                // The other changes keep counting, so that a fast mass change does not hide a slow one.
-                if let Some(open) = self.all.last_mut().filter(|open| open.pause_ms > 0) {
-                    open.pause_ms = 0;
-                    self.window.changes.retain(|_, change| !open.contains(change.seq));
-                }
-                (self.window.selected, self.window.last_selected) = Default::default();
+                self.close(wall_ms, env);
             }
         } else {
             self.window.slide(now, DAY_MS);
@@ -116,6 +110,16 @@ impl Listings {
         if self.window.evaluate(env) {
             self.record(wall_ms);
         }
+    }
+
+    /// Ends the last listing. The other changes keep counting, so that a fast mass change does not hide a slow one.
+    fn close(&mut self, wall_ms: u64, env: Env<'_>) {
+        self.evaluate(wall_ms, env);
+        if let Some(open) = self.all.last_mut().filter(|open| open.pause_ms > 0) {
+            open.pause_ms = 0;
+            self.window.changes.retain(|_, change| !open.contains(change.seq));
+        }
+        (self.window.selected, self.window.last_selected) = Default::default();
     }
 
     /// Makes the window's selection the last listing.
@@ -144,7 +148,7 @@ impl Listings {
             .unwrap_or_default()
             .saturating_mul(2)
             .clamp(WINDOW_MS, DAY_MS / 4);
-        (new.seen_ms, new.restored) = (wall_ms, old.restored);
+        new.seen_ms = wall_ms;
         if (new.to, new.deletions, new.rewrites) == (old.to, old.deletions, old.rewrites) {
             new = old;
         }
@@ -159,8 +163,11 @@ impl Listings {
     }
 
     /// Counts the files that an event restores, from the changes that begin with the event `from` of this log.
-    pub(super) fn note_restore(&mut self, from: u64, event: &VerifiedEvent) {
+    pub(super) fn note_restore(&mut self, from: u64, event: &VerifiedEvent, env: Env<'_>) {
         let is_file = |item: &&Item| matches!(item, Item::Put(put) if !put.entry.node.is_dir());
+        if self.find(from).is_none_or(|at| self.all[at].pause_ms > 0) {
+            self.close(event.header.hlc.wall_ms(), env);
+        }
         if let Some(at) = self.find(from) {
             self.all[at].restored += event.body.items.iter().filter(is_file).count() as u64;
         }

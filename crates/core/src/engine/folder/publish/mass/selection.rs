@@ -45,9 +45,12 @@ pub(super) fn select(
     for changed in counted.iter().filter(|_| counted.len() > limit) {
         directories_of(changed.0).for_each(|dir| by_dir.entry(dir).or_default().push(*changed));
     }
-    let unsaved = env.store.paths_under_way();
+    let touched = changes
+        .iter()
+        .map(|(path, it)| it.lost_at.as_ref().unwrap_or(path));
+    let (touched, unsaved): (BTreeSet<_>, _) = (touched.collect(), env.store.paths_under_way());
     let untouched = |dir: &Option<RelPath>, changes: &[Changed<'_>]| {
-        let files = untouched_files(dir.as_ref(), changes, &unsaved, env.store);
+        let files = untouched_files(dir.as_ref(), changes, (&touched, &unsaved), env.store);
         files
             .take(if burst.counts_all { 0 } else { changes.len() })
             .count()
@@ -169,15 +172,11 @@ fn is_near(times: &BTreeSet<Hlc>, hlc: Hlc) -> bool {
 fn untouched_files(
     dir: Option<&RelPath>,
     changes: &[Changed<'_>],
-    unsaved: &BTreeSet<RelPath>,
+    (touched, unsaved): (&BTreeSet<&RelPath>, &BTreeSet<RelPath>),
     store: Store<'_>,
 ) -> impl Iterator<Item = RelPath> {
     let mut times: Vec<Hlc> = changes.iter().map(|(_, change)| change.hlc).collect();
     let median = *times.select_nth_unstable(changes.len() / 2).1;
-    let touched: BTreeSet<&RelPath> = changes
-        .iter()
-        .map(|(path, it)| it.lost_at.as_ref().unwrap_or(path))
-        .collect();
     let next = move |after: Option<&RelPath>| store.ask(|view| view.next_live_below(dir, after));
     let saved = std::iter::successors(next(None), move |path| next(Some(path)))
         .filter(|path| !unsaved.contains(path));
