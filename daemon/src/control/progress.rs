@@ -106,6 +106,7 @@ fn progress(snapshot: &StatusSnapshot) -> v1::Progress {
         unpublished: progress.unpublished,
         held: progress.held,
         differing: snapshot.differing_paths(),
+        awaiting: snapshot.engine.mass_changes.iter().map(|it| it.count).sum(),
         local_only: local_only
             .map(|warning| warning.message.clone())
             .unwrap_or_default(),

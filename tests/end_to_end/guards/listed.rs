@@ -132,6 +132,10 @@ fn a_held_deletion_reads_as_a_decision_and_untracked_files_are_not_exempt() -> R
             "{text}"
         );
     }
+    ensure!(
+        nas.ctl_ok(["progress"])?
+            .contains("Waiting for your decision about 150 files")
+    );
     let pending = browser.get("/questions")?;
     ensure!(
         pending.contains("anna deleted 150 files in photos") && pending.contains("Delete on all devices"),

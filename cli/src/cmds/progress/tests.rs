@@ -72,6 +72,7 @@ pub(crate) fn sample() -> Progress {
         elsewhere: v1::Elsewhere::NotYet.into(),
         local_only: String::new(),
         differing: 0,
+        awaiting: 0,
     }
 }
 

@@ -58,6 +58,12 @@ pub(super) fn lines(progress: &v1::Progress, style: Style) -> Vec<String> {
 
 /// Returns how things stand where nothing is under way.
 fn at_rest(progress: &v1::Progress) -> Vec<String> {
+    if progress.awaiting > 0 {
+        let files = counted(progress.awaiting, "file", "files");
+        return vec![format!(
+            "Waiting for your decision about {files}; see: syncctl status"
+        )];
+    }
     let folder = progress.folder.unwrap_or_default();
     let mut lines = Vec::new();
     match progress.elsewhere() {
