@@ -290,6 +290,7 @@ def a_database_without_space_for_a_snapshot_is_not_in_sync(group: Group) -> None
     expect(device.status()["folder"]["state"], "syncing", "the state")
     for goal in ("in-sync", "others"):
         expect(device.ctl("wait", "--for", goal, "--timeout", "2s").returncode == 0, False, f"success of wait --for {goal}")
+    expect("unpublished changes" in device.ctl("leave", "--yes", "--to", "host1").stderr, True, "a refusal to leave")
     writer.close()
     wait_for_rows(others, 200)
     wait_until_published(device)

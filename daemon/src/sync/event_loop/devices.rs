@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use p2p_sync_core::engine::{BrokenLock, CommandError, CommandId, Reply};
+use p2p_sync_core::engine::{BrokenLock, CommandError, CommandId, LeaveError, Reply};
 use p2p_sync_folder::clock;
 use p2p_sync_proto::words::escape;
 
@@ -15,6 +15,12 @@ pub(crate) const VOTER_PROBATION: Duration = Duration::from_secs(90);
 impl EventLoop {
     pub(super) fn device_command(&mut self, command: DeviceCommand) -> Result<(), LoopError> {
         match command {
+            DeviceCommand::Leave { reply, .. }
+                if self.has_unsent_database() && !self.engine.is_leave_unfinished() =>
+            {
+                let _ = reply.send(Err(LeaveError::Unpublished));
+                Ok(())
+            }
             DeviceCommand::Leave { successor, reply } => {
                 self.cancel_abandoned_leave();
                 self.let_users_join()?;

@@ -150,6 +150,11 @@ impl EventLoop {
         });
     }
 
+    /// Returns whether a database has commits that the scanner cannot read, so that the engine does not know of them.
+    pub(super) fn has_unsent_database(&self) -> bool {
+        self.scan_problems.iter().any(|(_, why)| is_unsent_database(why))
+    }
+
     pub(super) fn note_displaced(&mut self, paths: &[RelPath]) {
         self.displaced = paths
             .iter()
@@ -221,7 +226,9 @@ impl EventLoop {
             lacks: self.to_download(),
             content_in: self.services.stats.content_in(),
             unpublished: (self.engine.local_backlog() + self.unsent_databases()) as u64,
-            is_looking: self.is_looking() || self.engine.has_unpublished_files(),
+            is_looking: self.is_looking()
+                || self.engine.has_unpublished_files()
+                || self.has_unsent_database(),
             has_local_only: self
                 .engine
                 .local_only()

@@ -114,6 +114,9 @@ impl EventLoop {
     }
 
     fn has_unscanned_changes(&self) -> bool {
-        self.services.watcher.is_hurrying() || self.echoes.is_any_waiting() || self.progress.is_looking()
+        self.has_unsent_database()
+            || self.services.watcher.is_hurrying()
+            || self.echoes.is_any_waiting()
+            || self.progress.is_looking()
     }
 }
