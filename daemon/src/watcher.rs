@@ -14,6 +14,7 @@ mod catching_up;
 mod coalesce;
 mod events;
 mod evidence;
+mod former_paths;
 mod hints;
 mod open_files;
 mod polling;
@@ -89,6 +90,7 @@ struct State {
     gaps: Recent<BootInstant>,
     /// Entries that were moved away, with the time until which only the scan for that hint may report them missing.
     moved: Recent<BootInstant>,
+    former_paths: Recent<Vec<RelPath>>,
     evidence: evidence::Evidence,
     /// The time of each path's last hint.
     hinted: Recent<SystemTime>,

@@ -91,6 +91,10 @@ pub trait DirWatch: Send + Sync {
     fn moved_away(&self) -> Vec<RelPath> {
         Vec::new()
     }
+    /// Returns where each of these entries has been since this was last asked, oldest first.
+    fn take_former_paths(&self, paths: &[&RelPath]) -> Vec<Vec<RelPath>> {
+        vec![Vec::new(); paths.len()]
+    }
     /// Returns those of some missing paths whose entries may have been moved rather than deleted.
     fn may_have_moved<'p>(&self, missing: &'p [RelPath]) -> Vec<&'p RelPath> {
         missing.iter().collect()

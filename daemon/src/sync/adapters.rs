@@ -161,6 +161,10 @@ impl DirWatch for FileWatcher {
         Self::watch_ignored(self, dir, ino);
     }
 
+    fn take_former_paths(&self, paths: &[&RelPath]) -> Vec<Vec<RelPath>> {
+        Self::take_former_paths(self, paths)
+    }
+
     fn scan_begins(&self) {
         Self::scan_begins(self);
     }

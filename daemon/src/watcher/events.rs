@@ -71,6 +71,7 @@ impl State {
                 if self.gaps.get(from).is_some() {
                     self.begin_gap(from, RENAME_DELAY);
                 }
+                self.note_rename(from, to);
                 self.coalescer.renamed(from.clone(), to.clone(), now);
                 return true;
             }
@@ -88,6 +89,9 @@ impl State {
         let is_new = matches!(kind, Kind::NewFile | Kind::NewDir);
         let mut news = false;
         for path in paths {
+            if is_new {
+                self.former_paths.remove(&path);
+            }
             if self.is_in_ignored_dir(&path) {
                 // The entry is only sighted, so nothing waits for its writer.
                 if is_new || kind == Kind::Closed {

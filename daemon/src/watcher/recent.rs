@@ -41,6 +41,10 @@ impl<T> Recent<T> {
         self.new.get(path).or_else(|| self.old.get(path))
     }
 
+    pub(super) fn remove(&mut self, path: &RelPath) -> Option<T> {
+        self.new.remove(path).or_else(|| self.old.remove(path))
+    }
+
     pub(super) fn iter(&self) -> impl Iterator<Item = (&RelPath, &T)> {
         self.new.iter().chain(&self.old)
     }

@@ -102,6 +102,25 @@ fn renames_publish_only_temporary_files() -> Result<()> {
 }
 
 #[test]
+fn a_file_that_leaves_an_ignored_path_at_once_is_withheld() -> Result<()> {
+    let mut group = Group::of(2)?;
+    group[0].write("first", "m")?;
+    group[0].ctl_ok(["ignore", "add", ".env", "/private/", "*.key"])?;
+    fs::create_dir(group[0].path("private"))?;
+    group[0].ctl_ok(["wait", "--for", "in-sync"])?;
+    for (from, to) in [
+        (".env", "env2"),
+        ("private/note", "note"),
+        ("id.key", "id.key.bak"),
+    ] {
+        fs::write(group[0].path(from), "secret")?;
+        rename(&group[0], from, "passing")?;
+        rename(&group[0], "passing", to)?;
+    }
+    expect_withheld(&mut group, 0, &["env2", "id.key.bak", "note"])
+}
+
+#[test]
 fn patterns_and_withheld_files_outlast_the_loss_of_either_copy() -> Result<()> {
     let mut group = Group::of(2)?;
     group[0].ctl_ok(["ignore", "add", "/private/", ".env"])?;

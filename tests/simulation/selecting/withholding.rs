@@ -65,14 +65,14 @@ fn only_a_temporary_file_is_published_by_a_rename() {
             (".env", "env.part"),
             ("private/deep/b", "b"),
             ("private", "Private 2026"),
-            ("data/id.key", "id.key"),
+            ("data/id.key", "id.key~"),
             ("film.part", "film"),
         ] {
             rig.rename(LAPTOP, from, to);
         }
         rig.expect_published("film=film");
         rig.rename(LAPTOP, "env.part", "data/report");
-        rig.expect_withheld(&["Private 2026", "b", "data/report", "id.key"]);
+        rig.expect_withheld(&["Private 2026", "b", "data/report", "id.key~"]);
         rig.expect_published("data/report=r");
     });
 }

@@ -28,8 +28,7 @@ impl Walk<'_> {
         if self.scanner.sightings.is_none() {
             return;
         }
-        let pattern = rules.decider(path, stat.is_dir());
-        let is_built_in = pattern.is_some_and(|pattern| pattern.place == Place::BuiltIn);
+        let is_built_in = self.is_built_in(path, stat.is_dir());
         if !is_built_in || self.is_full_scan() {
             self.sight(path);
         }
@@ -51,16 +50,29 @@ impl Walk<'_> {
         }
     }
 
-    /// Delivers the sightings so far, and those of the entries that are about to be reported.
+    /// Delivers the sightings so far, and those of the entries that are about to be reported. These are also sighted at the
+    /// ignored paths that the watcher saw them leave.
     pub(super) fn send_sightings(&mut self, changes: &[LocalChange]) {
         let Some(send) = &self.scanner.sightings else {
             return;
         };
-        for LocalChange { path, after, .. } in changes {
-            let Some(after) = after else { continue };
+        let entries = changes
+            .iter()
+            .filter_map(|change| Some((&change.path, change.after.as_ref()?)));
+        let paths: Vec<&RelPath> = entries.clone().map(|(path, _)| path).collect();
+        let former = (!paths.is_empty()).then(|| self.scanner.watch.take_former_paths(&paths));
+        for ((path, after), former) in entries.zip(former.unwrap_or_default()) {
             let found = self.find(path).filter(|found| found.ino == after.fingerprint.ino);
             let as_read = || Sighting::new(path.clone(), after.entry.node.is_dir(), after.fingerprint, None);
-            self.sightings.push(found.unwrap_or_else(as_read));
+            let found = found.unwrap_or_else(as_read);
+            for path in former {
+                if self.is_below_ignored(&path, found.is_dir) && !self.is_built_in(&path, found.is_dir) {
+                    let mut earlier = found.clone();
+                    earlier.path = path;
+                    self.sightings.push(earlier);
+                }
+            }
+            self.sightings.push(found);
         }
         if !self.sightings.is_empty() {
             send(std::mem::take(&mut self.sightings));
@@ -95,6 +107,11 @@ impl Walk<'_> {
                 self.sighted_inside += 1;
             }
         }
+    }
+
+    fn is_built_in(&self, path: &RelPath, is_dir: bool) -> bool {
+        let pattern = self.scanner.rules.decider(path, is_dir);
+        pattern.is_some_and(|pattern| pattern.place == Place::BuiltIn)
     }
 
     fn watch_ignored(&self, dir: &RelPath, ino: u64) {

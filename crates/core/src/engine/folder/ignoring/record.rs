@@ -56,7 +56,7 @@ pub(super) struct Kept {
 pub(super) enum Kind {
     /// It is kept back under any name.
     Private,
-    /// A file with a temporary name. It is kept back until it gets another name.
+    /// A file with a temporary name. It is kept back while its name contains that one, as a backup's does.
     Temporary,
     /// A synced directory on whose path patterns or recorded paths depend. They follow it.
     Anchor,

@@ -229,7 +229,10 @@ impl Ignoring {
         let is_private = known.is_some_and(|known| {
             let is_private = match known.kind {
                 Kind::Private => true,
-                Kind::Temporary => known.path.file_name() == path.file_name(),
+                Kind::Temporary => {
+                    let old = known.path.file_name();
+                    path.file_name().windows(old.len()).any(|part| part == old)
+                }
                 Kind::Anchor => false,
             };
             is_private && row().is_none_or(|row| row.fingerprint.ino != found.ino)
