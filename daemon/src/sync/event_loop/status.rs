@@ -152,7 +152,7 @@ impl EventLoop {
 
     /// Returns whether a database has commits that the scanner cannot read, so that the engine does not know of them.
     pub(super) fn has_unsent_database(&self) -> bool {
-        self.scan_problems.iter().any(|(_, why)| is_unsent_database(why))
+        self.unsent_databases() > 0
     }
 
     pub(super) fn note_displaced(&mut self, paths: &[RelPath]) {
