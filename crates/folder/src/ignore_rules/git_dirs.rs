@@ -85,7 +85,10 @@ impl Rules {
             // Bare repositories keep no reflogs, and `site.git/logs` may be anything.
             let is_history = ["objects", "refs", "reftable", "shallow"].into_iter().any(is_in)
                 || (dir.ends_with(".git") && is_in("logs"));
-            is_history && !self.matcher.matched(dir.join("HEAD"), false).is_ignore()
+            let in_worktree = path.strip_prefix(dir.join("worktrees")).ok();
+            let is_worktree_stack =
+                in_worktree.and_then(|rest| rest.iter().nth(1)) == Some(OsStr::new("reftable"));
+            (is_history || is_worktree_stack) && !self.matcher.matched(dir.join("HEAD"), false).is_ignore()
         })
     }
 }
