@@ -49,7 +49,7 @@ fn exact_translations_have_no_notes() {
         (
             "*.{key,p{em,12}}\n{a/b,c}",
             "x.key x.pem x.p12 x/a/b c",
-            "x.p a/c",
+            "x.p a/d",
         ),
         ("te**st\n/x**", "test te/st q/tea/b/cst/d xy/z", "te/s q/x"),
         ("**/a\n/**b\nc/**/d", "a x/a x/yb c/x/y/d", "c/x"),
