@@ -294,6 +294,21 @@ fn a_file_replaces_a_held_directory_after_the_confirmation() {
 }
 
 #[test]
+fn the_loss_of_accepted_work_is_listed_and_undone_by_itself() {
+    for untouched in [0, 250] {
+        for loss in [files("d", 150, 3), gone("d", 150), files("d", 150, 1)] {
+            let mut peers = group(&files("d", 150 + untouched, 1));
+            change(&mut peers, &files("d", 150, 2));
+            answer(&mut peers, 1, false);
+            change(&mut peers, &loss);
+            assert_listed(&peers, &[150, 150]);
+            undo(&mut peers, 1, 0);
+            assert_everywhere(&peers, &files("d", 150, 2));
+        }
+    }
+}
+
+#[test]
 fn two_passes_in_one_listing_are_undone_together() {
     let mut peers = group(&files("d", 400, 1));
     for content in [2, 3] {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::Env;
 use super::change::{Change, Kind, content_of};
-use super::excuse::Excuses;
+use super::excuse::{Excuse, Excuses};
 use super::selection::select;
 use crate::engine::context::Store;
 use crate::fold::Version;
@@ -115,6 +115,29 @@ impl Burst {
                 .into_iter()
                 .flat_map(|(_, base)| base);
             base.any(|version| version.node() == self.changes.get(path).map(|change| &change.before.node))
+        })
+    }
+
+    /// Returns whether an event goes on to replace, delete or move a result of the selected changes, other than as a further
+    /// step of the same operation or in files that a tool can recreate.
+    pub(super) fn is_followed_by(&self, event: &VerifiedEvent, log: ShortId, env: Env<'_>) -> bool {
+        let mut excuses = None;
+        items(event, log).any(|(dot, path, _)| {
+            let change = self.changes.get(path).filter(|_| self.selected.contains(path));
+            let Some(change) = change.filter(|change| !change.is_step(event.header.hlc)) else {
+                return false;
+            };
+            env.store
+                .write_with_base(path, dot)
+                .is_some_and(|(version, base)| {
+                    let excuses = excuses.get_or_insert_with(|| Excuses::new(event, env));
+                    let result = base
+                        .iter()
+                        .find(|base| base.entry.is_some() && change.led_to(base));
+                    result.is_some_and(|result| {
+                        excuses.find(path, result, &version) != Some(Excuse::Dispensable)
+                    })
+                })
         })
     }
 

@@ -95,7 +95,11 @@ impl Listings {
         }
         let open = self.all.last_mut().filter(|open| open.pause_ms > 0);
         if let Some((open, (last, _))) = open.zip(self.window.last_selected) {
-            if elapsed_ms(last, now) > open.pause_ms || self.window.is_repeated_by(event, log, env.store) {
+            // The results of an excused or accepted change are work, so their loss is a change of its own.
+            if elapsed_ms(last, now) > open.pause_ms
+                || self.window.is_repeated_by(event, log, env.store)
+                || (open.unexpected == 0 && self.window.is_followed_by(event, log, env))
+            {
                 self.close(wall_ms, env);
             }
         } else {
