@@ -39,6 +39,7 @@ pub use self::edit::change;
 pub use self::git_dirs::register_git_dir;
 pub use self::group_versions::GroupVersions;
 pub use self::whole_dir::pattern_of;
+use crate::stignore;
 
 /// The folder's own file of patterns, relative to the folder.
 pub const IGNORE_FILE: &str = ".p2p-sync/ignore";
@@ -215,11 +216,15 @@ impl RuleSource {
         let own =
             backup::read(&self.file, self.backup.as_deref()).map_err(|source| failed(&self.file, source))?;
         let text = installed.as_deref().unwrap_or_default();
-        let others = stored.values().filter(|other| *other != text);
-        let others = others.map(|other| self.compile(other, &own));
+        let versions = stored.values().map(Vec::as_slice).filter(|other| *other != text);
+        let mut others: Vec<_> = versions.clone().map(|other| self.compile(other, &own)).collect();
+        // A `!` from `.stignore` is an exception to that file alone, so whatever is ignored without it stays ignored.
+        if let Some(own) = stignore::without_translation(&own) {
+            others.extend(versions.chain([text]).map(|version| self.compile(version, &own)));
+        }
         let mut rules = self
             .compile(text, &own)?
-            .united_with(others.collect::<Result<_, _>>()?);
+            .united_with(others.into_iter().collect::<Result<_, _>>()?);
         rules.problems.extend(
             installed
                 .err()

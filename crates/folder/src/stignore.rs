@@ -117,6 +117,15 @@ pub fn imported(folder: &Path) -> Option<Vec<String>> {
     Some(notes.take(MAX_NOTES + 1).map(str::to_owned).collect())
 }
 
+/// Returns a device's patterns without the translated ones, if those include a `!` pattern. Line numbers are kept.
+pub(crate) fn without_translation(text: &[u8]) -> Option<Vec<u8>> {
+    let exceptions = |text: &[u8]| text.windows(2).filter(|pair| pair == b"\n!").count();
+    let own = without_block(text).1;
+    let removed = text.split_inclusive(|byte| *byte == b'\n').count() - own.len();
+    let own = [vec![b'\n'; removed], own.concat()].concat();
+    (exceptions(&own) < exceptions(text)).then_some(own)
+}
+
 /// Returns the header of the block, and the lines outside it. A block without its footer counts as the user's own.
 fn without_block(text: &[u8]) -> (Option<&[u8]>, Vec<&[u8]>) {
     let mut lines: Vec<&[u8]> = text.split_inclusive(|byte| *byte == b'\n').collect();

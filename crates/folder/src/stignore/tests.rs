@@ -35,6 +35,12 @@ fn check(folder: &TempDir, ignored: &str, kept: &str) -> Vec<String> {
 }
 
 #[test]
+fn a_translated_exception_does_not_override_the_group() {
+    let folder = folder(&[(".stignore", b"!/*.md\n*"), (GROUP_FILE, b"secret.md\n!b.txt")]);
+    check(&folder, "secret.md b.txt", "a.md");
+}
+
+#[test]
 fn exact_translations_have_no_notes() {
     for (stignore, ignored, kept) in [
         ("", ".stignore .syncthing.a.tmp .stversions/a", "a sub/.stignore"),
