@@ -118,3 +118,17 @@ fn who_waits_hears_what_for_and_goes_on_when_the_daemon_is_there() -> Result<()>
     device.launch()?;
     device.wait_in_sync()
 }
+
+#[test]
+fn waiting_for_others_covers_a_write_that_causes_no_event() -> Result<()> {
+    let group = Group::of(2)?;
+    let outside = group[0].folder().with_file_name("outside");
+    std::fs::write(&outside, "old")?;
+    std::fs::hard_link(&outside, group[0].path("linked"))?;
+    for text in ["old", "newer"] {
+        std::fs::write(&outside, text)?;
+        group[0].ctl_ok(["wait", "--for", "others"])?;
+        ensure!(std::fs::read(group[1].path("linked"))? == text.as_bytes());
+    }
+    Ok(())
+}

@@ -95,7 +95,7 @@ class Group:
                 return False
             before = trees()
             for device in self.devices:
-                if device.ctl("wait", "--for", "others", "--timeout", "2s").returncode or not device.is_in_sync():
+                if device.ctl("wait", "--for", "others", "--timeout", "5s").returncode or not device.is_in_sync():
                     return False
             return all(tree == before[0] for tree in before + trees())
 

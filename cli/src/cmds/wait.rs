@@ -9,6 +9,7 @@ use std::convert::Infallible;
 use std::io::{self, IsTerminal as _, Write};
 use std::time::Duration;
 
+use p2p_sync_proto::v1;
 use serde::Serialize;
 use tokio::time::Instant;
 
@@ -204,7 +205,11 @@ impl Wait<'_> {
             Awaited::InSync => {
                 // The state does not show changes that the watcher or a member has yet to deliver.
                 state::watch(channel.clone(), Condition::InSync, &self.missing).await?;
-                daemon::settle(channel.clone(), true, &self.missing).await?;
+                let request = v1::SettleRequest {
+                    until_synced: true,
+                    scan: false,
+                };
+                daemon::settle(channel.clone(), request, &self.missing).await?;
                 Condition::InSync
             }
         };

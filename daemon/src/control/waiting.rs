@@ -28,10 +28,16 @@ impl WaitService for Rpcs {
         &self,
         request: Request<v1::SettleRequest>,
     ) -> Result<Response<v1::SettleResponse>, Status> {
-        let until_synced = request.into_inner().until_synced;
+        let v1::SettleRequest { until_synced, scan } = request.into_inner();
         self.ask(|reply| ControlCommand::Refresh { reply }).await?;
-        self.ask_loop(|reply| LoopRequest::Wait(WaitCommand::Settle { until_synced, reply }))
-            .await?;
+        self.ask_loop(|reply| {
+            LoopRequest::Wait(WaitCommand::Settle {
+                until_synced,
+                scan,
+                reply,
+            })
+        })
+        .await?;
         Ok(Response::new(v1::SettleResponse {}))
     }
 

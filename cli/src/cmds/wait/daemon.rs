@@ -27,12 +27,12 @@ fn if_known<T>(result: Result<T, Status>) -> Result<Option<T>, Failure> {
 /// Waits until the changes made so far are scanned and, with `until_synced`, synced.
 pub(super) async fn settle(
     channel: Channel,
-    until_synced: bool,
+    request: v1::SettleRequest,
     missing: &RefCell<String>,
 ) -> Result<(), Failure> {
     missing.replace("recent changes are still being synced".to_owned());
     let mut client = WaitServiceClient::new(channel);
-    if_known(client.settle(v1::SettleRequest { until_synced }).await).map(drop)
+    if_known(client.settle(request).await).map(drop)
 }
 
 /// Asks the members for their copies; `None` if the daemon cannot do that.

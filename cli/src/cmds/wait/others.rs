@@ -7,7 +7,7 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
-use p2p_sync_proto::v1::{Elsewhere, FolderState, Holds, Progress};
+use p2p_sync_proto::v1::{Elsewhere, FolderState, Holds, Progress, SettleRequest};
 
 use super::{Met, daemon};
 use crate::client::Channel;
@@ -23,8 +23,13 @@ const CHECK_PAUSE: Duration = Duration::from_secs(1);
 
 pub(super) async fn wait(channel: Channel, quick: bool, missing: &RefCell<String>) -> Result<Met, Failure> {
     until_delivered(channel.clone(), is_delivered, missing).await?;
+    let mut request = SettleRequest {
+        until_synced: false,
+        scan: !quick,
+    };
     loop {
-        daemon::settle(channel.clone(), false, missing).await?;
+        daemon::settle(channel.clone(), request, missing).await?;
+        request.scan = false;
         let progress = until_delivered(channel.clone(), is_delivered, missing).await?;
         let Some(copies) = daemon::check_copies(channel.clone(), quick, missing).await? else {
             let progress = until_delivered(channel, is_everywhere, missing).await?;

@@ -11,8 +11,13 @@ use super::ReplyTo;
 /// A request to wait. Dropping its receiver cancels it.
 #[derive(Debug)]
 pub(crate) enum WaitCommand {
-    /// Reply when the changes that the watcher has received are scanned and, with `until_synced`, synced.
-    Settle { until_synced: bool, reply: ReplyTo<()> },
+    /// Reply when the changes that the watcher has received are scanned and, with `until_synced`, synced. `scan` adds a full
+    /// scan.
+    Settle {
+        until_synced: bool,
+        scan: bool,
+        reply: ReplyTo<()>,
+    },
     /// Check the copies of one file, or of all.
     CheckCopies {
         path: Option<RelPath>,

@@ -35,9 +35,13 @@ enum Stage {
 impl EventLoop {
     pub(super) fn wait_command(&mut self, command: WaitCommand) -> Result<(), LoopError> {
         match command {
-            WaitCommand::Settle { until_synced, reply } => {
+            WaitCommand::Settle {
+                until_synced,
+                scan,
+                reply,
+            } => {
                 self.services.watcher.hurry();
-                if self.services.is_shared || (self.services.degraded)().is_some() {
+                if scan || self.services.is_shared || (self.services.degraded)().is_some() {
                     // Only a full scan finds the changes that the watcher cannot see.
                     self.hint(Hint::Overflow)?;
                 }
