@@ -236,3 +236,22 @@ fn a_folder_that_is_declared_again_or_copied_holds_what_is_missing() -> Result<(
     }
     Ok(())
 }
+
+#[test]
+fn a_missing_file_stays_held_when_its_directory_is_renamed() -> Result<()> {
+    let pair = Pair::shared()?;
+    let (anna, ben) = (&pair.anna, &pair.ben);
+    ben.ctl_ok(["folder", "remove", "work"])?;
+    fs::remove_file(pair.work.join("files/0"))?;
+    ben.ctl_ok(["folder", "add", text(&pair.work)])?;
+    until("the deletion to be held", || {
+        Ok(status(ben, "work")?["folder"]["deletions_held"] == 1)
+    })?;
+    fs::rename(pair.work.join("files"), pair.work.join("moved"))?;
+    let has = |device, names: &[&str]| names.iter().any(|name| dir(device, "work").join(name).exists());
+    until("the rename", || Ok(has(anna, &["moved/1"])))?;
+    arrives(ben, anna, "work", "later")?;
+    ensure!(has(anna, &["files/0", "moved/0"]), "{}", status(ben, "work")?);
+    ben.ctl_ok(["--folder", "work", "confirm-deletes", "--restore"])?;
+    until("the file", || Ok(has(ben, &["files/0", "moved/0"])))
+}
