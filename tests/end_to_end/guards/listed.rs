@@ -193,11 +193,16 @@ fn the_versions_that_a_listed_change_replaced_are_not_pruned() -> Result<()> {
         fill(&anna.path("work"), text)?;
         settle(&[&anna, &nas])?;
     }
-    let undo = expect_listed(&mut nas)?;
-    nas.ctl_ok(["versions", "prune"])?;
-    anna.ctl_ok(["versions", "prune"])?;
-    nas.ctl_ok(undo.iter().map(String::as_str))?;
-    settle(&[&anna, &nas])?;
+    // The passes are listed separately unless they followed each other within a second.
+    for _ in 0..2 {
+        if intact(&anna.path("work"), "draft") < COUNT {
+            let undo = expect_listed(&mut nas)?;
+            nas.ctl_ok(["versions", "prune"])?;
+            anna.ctl_ok(["versions", "prune"])?;
+            nas.ctl_ok(undo.iter().map(String::as_str))?;
+            settle(&[&anna, &nas])?;
+        }
+    }
     ensure!(intact(&anna.path("work"), "draft") == COUNT);
     Ok(())
 }
