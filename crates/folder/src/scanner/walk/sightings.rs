@@ -17,7 +17,7 @@ use crate::vfs::{Handle, Stat, lstat_at};
 const INSIDE_MAX: usize = 5_000;
 /// The same for all ignored directories of a scan.
 const INSIDE_TOTAL_MAX: usize = 50_000;
-/// The maximum number of watches for one ignored directory.
+/// The maximum number of watches for one ignored directory. Of a larger tree only the top is watched.
 const WATCHES_MAX: usize = 64;
 
 impl Walk<'_> {
@@ -81,6 +81,7 @@ impl Walk<'_> {
 
     fn sight_contents(&mut self, top: &RelPath) {
         let (root, mut dirs) = (&self.scanner.root, VecDeque::from([top.clone()]));
+        let mut watched = Vec::new();
         let limit = INSIDE_TOTAL_MAX.min(self.sighted_inside + INSIDE_MAX);
         while let Some(dir) = dirs
             .pop_front()
@@ -90,9 +91,7 @@ impl Walk<'_> {
             let Ok(fd) = root.open_dir(Some(&dir)) else {
                 continue;
             };
-            if let Ok(stat) = fd.stat() {
-                self.watch_ignored(&dir, stat.ino);
-            }
+            watched.extend(fd.stat().ok().map(|stat| (dir.clone(), stat.ino)));
             let mut names = fd.names().unwrap_or_default();
             names.sort_unstable();
             for name in names.iter().take(limit - self.sighted_inside) {
@@ -107,6 +106,12 @@ impl Walk<'_> {
                 self.sighted_inside += 1;
             }
         }
+        if watched.len() + dirs.len() > WATCHES_MAX {
+            watched.truncate(1);
+        }
+        watched
+            .iter()
+            .for_each(|(dir, ino)| self.watch_ignored(dir, *ino));
     }
 
     fn is_built_in(&self, path: &RelPath, is_dir: bool) -> bool {
