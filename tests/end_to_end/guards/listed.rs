@@ -193,12 +193,13 @@ fn the_versions_that_a_listed_change_replaced_are_not_pruned() -> Result<()> {
         fill(&anna.path("work"), text)?;
         settle(&[&anna, &nas])?;
     }
-    // The passes are listed separately unless they followed each other within a second.
-    for _ in 0..2 {
+    // The passes are listed separately unless they followed each other within a second. Only what an undo has replaced can be
+    // pruned, which needs a confirmation.
+    for prune in [&["versions", "prune"][..], &["versions", "prune", "--yes"]] {
         if intact(&anna.path("work"), "draft") < COUNT {
             let undo = expect_listed(&mut nas)?;
-            nas.ctl_ok(["versions", "prune"])?;
-            anna.ctl_ok(["versions", "prune"])?;
+            nas.ctl_ok(prune.iter().copied())?;
+            anna.ctl_ok(prune.iter().copied())?;
             nas.ctl_ok(undo.iter().map(String::as_str))?;
             settle(&[&anna, &nas])?;
         }
