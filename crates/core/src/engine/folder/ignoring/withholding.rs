@@ -155,6 +155,15 @@ impl Withholding {
         self.is_changed |= old.is_none_or(|old| (old.is_dir, old.verdict) != (kept.is_dir, verdict));
     }
 
+    /// Takes the entries below a path off the list of withheld ones, and returns their recorded paths.
+    fn unlist_below(&mut self, dir: &RelPath) -> Vec<RelPath> {
+        let paths: Vec<_> = below(&self.record.paths, dir)
+            .map(|(path, _)| path.clone())
+            .collect();
+        paths.iter().for_each(|path| self.set_withheld(path, false));
+        paths
+    }
+
     fn set_withheld(&mut self, path: &RelPath, is_withheld: bool) {
         let withheld = &mut self.record.withheld;
         let is_changed = match is_withheld {
@@ -187,6 +196,12 @@ impl Ignoring {
         let known = inodes.get(&found.ino).filter(|known| known.is(found)).cloned();
         if let Some(known) = known.as_ref().filter(|known| known.is_dir && known.path != *path) {
             self.follow_rename(&known.path, path, cx);
+            // The entries have left with their directory.
+            for old in self.withholding.unlist_below(&known.path) {
+                if !old.is_within(path) {
+                    self.withholding.record.paths.remove(&old);
+                }
+            }
         }
         let kind = match self.keep_back(found, known.as_ref(), cx) {
             None if found.is_dir && (known.is_some() || self.rules.is_anchor(path)) => Some(Kind::Anchor),
@@ -271,10 +286,7 @@ impl Ignoring {
             .is_none_or(|after| !after.entry.node.is_dir())
             && any_below(&kept.record.withheld, path)
         {
-            let gone: Vec<_> = below(&kept.record.paths, path)
-                .map(|(path, _)| path.clone())
-                .collect();
-            gone.iter().for_each(|path| kept.set_withheld(path, false));
+            kept.unlist_below(path);
         }
         let Some(after) = change
             .after
