@@ -402,14 +402,6 @@ fn a_viewers_file_is_listed_and_its_deleted_directory_is_not_lacking() {
     rig.write(LAPTOP, "data/archive/mine=m");
     rig.rest();
     rig.0.devices[NAS].disk.remove_all(&path("data"));
-    // Found by a full scan, the deletion would be held, and the simulated user might restore it.
-    rig.command(
-        NAS,
-        Command::Rescan {
-            path: Some(path("data")),
-        },
-    );
-    rig.0.pass(10_000).unwrap();
     rig.expect(&[], &["data/archive/mine=m"]);
     assert!(rig.engine(LAPTOP).local_only().eq([&path("data/archive/mine")]));
     assert_eq!(rig.engine(LAPTOP).lacking().paths, 0);

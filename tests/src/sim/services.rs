@@ -207,11 +207,9 @@ impl Services {
         let (index, watch) = (believes.clone(), Arc::new(Watch::default()));
         let scanner = Scanner::on(folder()?, index, Modes::Full, watch, rules.clone());
         let found = Found::default();
-        let sighted = found.clone();
-        let mut scanner = scanner
+        let scanner = scanner
             .map_err(|error| refused(&error))?
             .with_birth_times()
-            .with_sightings(move |sightings| push(&sighted, Report::Sightings(sightings)))
             .with_volume(installer.volume());
         if mount.is_dead() {
             return Err(NotStarted::Died);
@@ -219,13 +217,24 @@ impl Services {
         mount.die_after(u64::MAX);
         let clock = folder()?;
         let its = found.clone();
+        let has_kept_back = tables.settings.contains_key("kept_back") || !rules.patterns().is_empty();
+        let mut scanner = Some(if has_kept_back {
+            sighting(scanner, &found)
+        } else {
+            scanner
+        });
         Ok((
             Self {
                 mount,
                 believes,
                 found,
                 installer: Thread::new(move |task| install(&installer, &clock, task)),
-                scanner: Thread::new(move |task| scan(&mut scanner, &its, task)),
+                scanner: Thread::new(move |task| {
+                    if matches!(task, ScanTask::Rules(_)) {
+                        scanner = scanner.take().map(|scanner| sighting(scanner, &its));
+                    }
+                    scan(scanner.as_mut().expect("it was put back"), &its, task)
+                }),
             },
             recovery,
         ))
@@ -270,6 +279,13 @@ impl Drop for Services {
         // Before the threads end, which they do as if all went on.
         self.mount.die_after(0);
     }
+}
+
+/// Turns sightings on. They have no effect on a device that never had a pattern, and their calls to the disk would shift the
+/// timing on which the kept plans depend.
+fn sighting(scanner: Scanner, found: &Found) -> Scanner {
+    let found = found.clone();
+    scanner.with_sightings(move |sightings| push(&found, Report::Sightings(sightings)))
 }
 
 fn install(installer: &Installer, clock: &Root, task: InstallTask) -> InstallDone {
