@@ -22,7 +22,7 @@ use crate::engine::io::{FoundBy, LocalChange, Observed, Output};
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;
 use crate::engine::replica::versions::Want;
-use crate::engine::scrub::{DamageKind, ScrubError};
+use crate::engine::scrub::{DamageKind, ScrubError, Timestamps};
 use crate::file_set::WITHHELD;
 use crate::fold::Origin;
 use crate::ids::ContentHash;
@@ -210,9 +210,10 @@ impl Folder {
         let is_rewritten = *from == change.path
             && row.fingerprint == after.fingerprint
             && match change.found_by {
-                // A full scan reads a file that looks unchanged only if it may have been written since the previous scan.
-                FoundBy::Scan => true,
-                FoundBy::Watcher => may_hide_write(&after.fingerprint, now_ns),
+                // Where times can hide a write, a full scan reads the files that may have been written since the previous
+                // scan. Elsewhere it has read this file only because an install was not yet in its index.
+                FoundBy::Scan if timestamps != Timestamps::Reliable => true,
+                FoundBy::Scan | FoundBy::Watcher => may_hide_write(&after.fingerprint, now_ns),
                 FoundBy::Look => false,
             };
         if found == recorded || found == expected || is_rewritten {
