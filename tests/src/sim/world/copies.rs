@@ -244,7 +244,10 @@ impl World {
                     let report = engine.take_copy_report(claim.id);
                     report.map(|report| report.describe_lacking().map_or(Ok(None), Err))
                 }
-                Reliance::Leave if engine.is_leave_unfinished() => Some(Ok(None)),
+                // The input that completes the check may also outdate files, which only its batch shows.
+                Reliance::Leave if engine.is_leave_unfinished() => {
+                    matches!(output, None | Some(Output::Persist(_))).then_some(Ok(None))
+                }
                 Reliance::Leave => {
                     let outcome = engine.take_leave_outcome(claim.id);
                     // A device that is no longer a member cannot ask, and says that it has verified nothing.
