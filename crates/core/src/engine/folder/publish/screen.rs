@@ -210,9 +210,9 @@ impl Folder {
         let is_rewritten = *from == change.path
             && row.fingerprint == after.fingerprint
             && match change.found_by {
-                // Where times can hide a write, a full scan reads the files that may have been written since the previous
+                // Without change times, a full scan reads the files that may have been written since the previous
                 // scan. Elsewhere it has read this file only because an install was not yet in its index.
-                FoundBy::Scan if timestamps != Timestamps::Reliable => true,
+                FoundBy::Scan if timestamps == Timestamps::NoChangeTime => true,
                 FoundBy::Scan | FoundBy::Watcher => may_hide_write(&after.fingerprint, now_ns),
                 FoundBy::Look => false,
             };
