@@ -35,8 +35,8 @@ impl Folder {
         draft.adopted.push(path.clone());
     }
 
-    /// Handles an unknown file at the path of a conflict copy in the daemon's own directory. Only a user who edited the copy when
-    /// it was shown before puts a file there, so the file resolves the conflict: the version of the copy is discarded.
+    /// Handles an unknown entry at the path of a conflict copy in the daemon's own directory. It makes way for the copy: names pass
+    /// from one copy to the next, so nothing shows that the user has seen the version that is wanted there.
     pub(super) fn hidden_place_taken(
         &mut self,
         path: RelPath,
@@ -61,35 +61,25 @@ impl Folder {
                 .as_ref()
                 .is_some_and(|origin| !merge.replica.may_write(origin))
         {
-            // This device may not discard the version.
+            // This device may not change the path, so the entry is a refused change.
             self.record_refused(&path, &after, cx);
             self.notify_rejected(&path, cx);
             draft.adopted.push(path);
             return;
         }
-        let elsewhere = want
-            .content()
-            .and_then(|content| cx.view.path_with_content(&content));
-        let elsewhere = elsewhere.and_then(|other| cx.store().installed(&other));
-        if is_other && elsewhere.is_some_and(|copy| copy.copy_of == want.copy_of && copy.dots == want.dots) {
-            // The copy is only about to inherit this name from the one that the user replaced. The entry makes way for it.
+        if is_other {
             self.record_unversioned(&path, &after, cx);
-            draft.adopted.push(path);
-            return;
-        }
-        let installed = Installed {
-            entry: after.entry,
-            fingerprint: after.fingerprint,
-            dots: want.dots,
-            copy_of: want.copy_of,
-        };
-        if installed.entry.node == want.entry.node {
+        } else {
             if let Some(manifest) = after.manifest {
                 cx.pending.add_manifest(manifest);
             }
+            let installed = Installed {
+                entry: after.entry,
+                fingerprint: after.fingerprint,
+                dots: want.dots,
+                copy_of: want.copy_of,
+            };
             self.record_installed(&path, Some(installed), cx);
-        } else {
-            merge.discard_copy(Some(&installed), draft, cx.store());
         }
         draft.adopted.push(path);
     }
