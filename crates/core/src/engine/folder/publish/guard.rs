@@ -213,7 +213,7 @@ impl Folder {
         let target = local.moves.target(path);
         let is_first_scan = matches!(self.phase, Phase::Scanning { .. });
         // The watcher also runs while this device is not a member, and its hint at a parent finds what was missing before.
-        let was_missing = (is_first_scan && local.guard.gap.is_some()) || local.guard.held.contains(path);
+        let was_missing = local.guard.gap.is_some() && (is_first_scan || local.guard.held.contains(path));
         let is_witnessed = found_by == FoundBy::Watcher && !was_missing;
         if target.is_some() || seen || is_witnessed {
             if let Some(target) = target {
