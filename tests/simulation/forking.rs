@@ -8,8 +8,8 @@ use p2p_sync_core::engine::{Cause, Command, Cut, FetchFailure, FolderState, Inpu
 use p2p_sync_core::fold::{PathState, Version};
 use p2p_sync_core::ids::{ContentHash, DeviceId, EventId};
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_tests::sim::oracle::Oracle;
-use p2p_sync_tests::sim::store::Tables;
+use p2p_sync_sim::oracle::Oracle;
+use p2p_sync_sim::store::Tables;
 
 use crate::explaining::why;
 use crate::fake_folder::FakeFolder;

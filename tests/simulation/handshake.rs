@@ -6,14 +6,16 @@ use p2p_sync_core::engine::{
 };
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::ticket::Ticket;
-use p2p_sync_daemon::network::peer_of;
 
 use crate::test_group::TestGroup;
+
+/// The bytes before the Ed25519 key in a libp2p peer id.
+const PEER_ID_PREFIX: [u8; 6] = [0, 36, 0x08, 1, 0x12, 32];
 
 /// Returns a ticket that names the first device, as real tickets do.
 fn ticket(peers: &mut TestGroup) -> String {
     let mut ticket = Ticket::parse(&peers.invite(0, Role::Editor)).expect("a ticket");
-    let peer = peer_of(&peers.devices[0].id()).expect("a key");
+    let peer = bs58::encode([&PEER_ID_PREFIX[..], peers.devices[0].id().as_bytes()].concat()).into_string();
     ticket.addresses = vec![format!("/ip4/192.0.2.7/tcp/22010/p2p/{peer}")];
     ticket.to_string()
 }

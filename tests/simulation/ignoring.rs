@@ -8,11 +8,11 @@ use std::sync::Arc;
 use p2p_sync_core::engine::{Command, CommandId, FolderState, Input};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::ignore_rules::Rules;
-use p2p_sync_tests::sim::device;
-use p2p_sync_tests::sim::disk::Kind;
-use p2p_sync_tests::sim::plan::Plan;
-use p2p_sync_tests::sim::trace::Sink;
-use p2p_sync_tests::sim::world::World;
+use p2p_sync_sim::device;
+use p2p_sync_sim::disk::Kind;
+use p2p_sync_sim::plan::Plan;
+use p2p_sync_sim::trace::Sink;
+use p2p_sync_sim::world::World;
 
 /// Time in which two devices without faults have done all that they will do.
 const REST_MS: u64 = 5 * 60_000;

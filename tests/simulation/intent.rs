@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use p2p_sync_core::access::Role;
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_tests::sim::disk::Kind;
-use p2p_sync_tests::sim::oracle::Oracle;
-use p2p_sync_tests::sim::plan::Plan;
-use p2p_sync_tests::sim::trace::Sink;
-use p2p_sync_tests::sim::world::World;
+use p2p_sync_sim::disk::Kind;
+use p2p_sync_sim::oracle::Oracle;
+use p2p_sync_sim::plan::Plan;
+use p2p_sync_sim::trace::Sink;
+use p2p_sync_sim::world::World;
 
 use crate::{SEEDS, invariants};
 

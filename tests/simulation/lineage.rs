@@ -8,9 +8,9 @@ use p2p_sync_core::file_set::git::GitDir;
 use p2p_sync_core::file_set::git::repair::FileHistory as _;
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_tests::sim::plan::Plan;
-use p2p_sync_tests::sim::trace::Sink;
-use p2p_sync_tests::sim::world::World;
+use p2p_sync_sim::plan::Plan;
+use p2p_sync_sim::trace::Sink;
+use p2p_sync_sim::world::World;
 
 const BRANCH: &str = "refs/heads/main";
 

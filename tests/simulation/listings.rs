@@ -15,9 +15,9 @@ use p2p_sync_folder::ignore_rules::Rules;
 use p2p_sync_folder::installer::Installer;
 use p2p_sync_folder::scanner::{Below, DirWatch, InstalledIndex, Scanner};
 use p2p_sync_folder::vfs::Modes;
-use p2p_sync_tests::sim::disk::{Disk, Habits, Kind, Mount};
-use p2p_sync_tests::sim::services;
-use p2p_sync_tests::sim::thread::Thread;
+use p2p_sync_sim::disk::{Disk, Habits, Kind, Mount};
+use p2p_sync_sim::services;
+use p2p_sync_sim::thread::Thread;
 
 const FILES: u64 = 400;
 /// One listing per lookup would read at least `FILES * FILES / 2` entries.

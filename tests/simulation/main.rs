@@ -22,7 +22,6 @@ mod ignoring;
 mod in_sync;
 mod installing;
 mod intent;
-mod invariants;
 mod joining;
 mod lacking;
 mod leaving;
@@ -55,8 +54,9 @@ mod vouching;
 
 use std::path::Path;
 
-use p2p_sync_tests::sim::plan::{Draw, Plan};
-use p2p_sync_tests::sim::trace::Sink;
+use p2p_sync_sim::invariants;
+use p2p_sync_sim::plan::{Draw, Plan};
+use p2p_sync_sim::trace::Sink;
 
 /// Seeds of each kind: so many are run in seconds. `.ci/run` searches for longer, with `simulate`.
 const SEEDS: u64 = 50;
@@ -65,7 +65,7 @@ const TWICE_EVERY: u64 = 25;
 
 #[test]
 fn kept_plans_hold_all_invariants() {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("simulation/kept");
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("kept");
     let files: Vec<_> = std::fs::read_dir(dir)
         .unwrap()
         .map(|file| file.unwrap().path())

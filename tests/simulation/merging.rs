@@ -7,10 +7,10 @@ use p2p_sync_core::engine::merging::{MergeKind, MergeRecord, merges_of};
 use p2p_sync_core::engine::{Command, CommandId, Input, LockCommand, StateView as _};
 use p2p_sync_core::lock::Resource;
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_tests::sim::disk::{Disk, Kind};
-use p2p_sync_tests::sim::plan::{Happening, Plan};
-use p2p_sync_tests::sim::trace::Sink;
-use p2p_sync_tests::sim::world::World;
+use p2p_sync_sim::disk::{Disk, Kind};
+use p2p_sync_sim::plan::{Happening, Plan};
+use p2p_sync_sim::trace::Sink;
+use p2p_sync_sim::world::World;
 
 use crate::invariants;
 

@@ -10,11 +10,11 @@ use p2p_sync_core::engine::{
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Fingerprint;
-use p2p_sync_tests::sim::disk::{Disk, Kind};
-use p2p_sync_tests::sim::plan::Plan;
-use p2p_sync_tests::sim::rng::Rng;
-use p2p_sync_tests::sim::trace::Sink;
-use p2p_sync_tests::sim::world::World;
+use p2p_sync_sim::disk::{Disk, Kind};
+use p2p_sync_sim::plan::Plan;
+use p2p_sync_sim::rng::Rng;
+use p2p_sync_sim::trace::Sink;
+use p2p_sync_sim::world::World;
 
 const START: &str = "a/x=1 a/y=2";
 

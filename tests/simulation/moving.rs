@@ -11,11 +11,11 @@ use p2p_sync_core::engine::{
 };
 use p2p_sync_core::ledger::Policy;
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_tests::sim::device;
-use p2p_sync_tests::sim::disk::Kind;
-use p2p_sync_tests::sim::plan::Plan;
-use p2p_sync_tests::sim::trace::Sink;
-use p2p_sync_tests::sim::world::World;
+use p2p_sync_sim::device;
+use p2p_sync_sim::disk::Kind;
+use p2p_sync_sim::plan::Plan;
+use p2p_sync_sim::trace::Sink;
+use p2p_sync_sim::world::World;
 
 /// Three devices. Device 0 owns the group and grants locks.
 struct Group(World);

@@ -5,10 +5,10 @@
 use std::collections::BTreeMap;
 
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_tests::sim::disk::{Habits, Kind};
-use p2p_sync_tests::sim::plan::Plan;
-use p2p_sync_tests::sim::trace::Sink;
-use p2p_sync_tests::sim::world::World;
+use p2p_sync_sim::disk::{Habits, Kind};
+use p2p_sync_sim::plan::Plan;
+use p2p_sync_sim::trace::Sink;
+use p2p_sync_sim::world::World;
 
 const NFC: &str = "caf\u{e9}";
 const NFD: &str = "cafe\u{301}";

@@ -7,9 +7,9 @@ use anyhow::{Result, anyhow, ensure};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::installer::{Installer, Kept, Maintenance, Modes};
 use p2p_sync_folder::vfs::FileSystem as _;
-use p2p_sync_tests::sim::disk::{Disk, Habits, Kind, Mount};
-use p2p_sync_tests::sim::rng::Rng;
-use p2p_sync_tests::sim::services;
+use p2p_sync_sim::disk::{Disk, Habits, Kind, Mount};
+use p2p_sync_sim::rng::Rng;
+use p2p_sync_sim::services;
 
 const DAY: &str = ".p2p-sync/versions/19700102";
 

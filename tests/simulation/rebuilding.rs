@@ -6,7 +6,7 @@ use p2p_sync_core::engine::{
 };
 use p2p_sync_core::lock::LockError;
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_tests::sim::store::MemoryStore;
+use p2p_sync_sim::store::MemoryStore;
 
 use crate::test_group::{File, TestGroup};
 

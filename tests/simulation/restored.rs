@@ -3,7 +3,7 @@
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{Command, CommandError, FolderState, Request};
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_tests::sim::store::Tables;
+use p2p_sync_sim::store::Tables;
 
 use crate::test_group::{File, TestGroup};
 

@@ -10,7 +10,7 @@ use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{Command, LockCommand, Request, Summary};
 use p2p_sync_core::lock::Resource;
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_tests::sim::store::version_scans;
+use p2p_sync_sim::store::version_scans;
 
 use crate::test_group::{File, TestGroup};
 

@@ -12,10 +12,10 @@ use p2p_sync_core::engine::{Command, CommandId, FolderMode, FolderState, Input, 
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::lock::Resource;
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_tests::sim::disk::{Disk, Habits, Kind};
-use p2p_sync_tests::sim::plan::Plan;
-use p2p_sync_tests::sim::trace::Sink;
-use p2p_sync_tests::sim::world::World;
+use p2p_sync_sim::disk::{Disk, Habits, Kind};
+use p2p_sync_sim::plan::Plan;
+use p2p_sync_sim::trace::Sink;
+use p2p_sync_sim::world::World;
 
 /// Time in which devices without faults have done all that they will do.
 const REST_MS: u64 = 5 * 60_000;

@@ -9,11 +9,11 @@ use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{Command, CommandId, FolderState, Input, StateView as _, SyncEngine};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::ignore_rules::{GroupVersions, RuleSource};
-use p2p_sync_tests::sim::device;
-use p2p_sync_tests::sim::disk::Kind;
-use p2p_sync_tests::sim::plan::Plan;
-use p2p_sync_tests::sim::trace::Sink;
-use p2p_sync_tests::sim::world::World;
+use p2p_sync_sim::device;
+use p2p_sync_sim::disk::Kind;
+use p2p_sync_sim::plan::Plan;
+use p2p_sync_sim::trace::Sink;
+use p2p_sync_sim::world::World;
 
 const NAS: usize = 0;
 const LAPTOP: usize = 1;

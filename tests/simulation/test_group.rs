@@ -21,8 +21,8 @@ use p2p_sync_core::ids::{DeviceId, GroupId};
 use p2p_sync_core::ledger::Person;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::time::{BootInstant, Now};
-use p2p_sync_tests::sim::store::MemoryStore;
-use p2p_sync_tests::sim::ticket;
+use p2p_sync_sim::store::MemoryStore;
+use p2p_sync_sim::ticket;
 
 use self::installed::fingerprint_after;
 use crate::fake_folder::FakeFolder;

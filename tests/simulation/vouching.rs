@@ -8,7 +8,7 @@ use p2p_sync_core::engine::{
     Output, Reply, Request, Response, Vouch,
 };
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_tests::sim::device;
+use p2p_sync_sim::device;
 
 use crate::test_group::{File, TestGroup};
 

@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::source::{self, none};
 
 /// The crates of the project and which of them each may depend on.
-const CRATE_ARROWS: [(&str, &[&str]); 10] = [
+const CRATE_ARROWS: [(&str, &[&str]); 12] = [
     ("p2p_sync_core", &["p2p_sync_texts"]),
     ("p2p_sync_folder", &["p2p_sync_core", "p2p_sync_platform"]),
     ("p2p_sync_platform", &[]),
@@ -40,6 +40,8 @@ const CRATE_ARROWS: [(&str, &[&str]); 10] = [
             "p2p_sync_texts",
         ],
     ),
+    ("p2p_sync_sim", &["p2p_sync_core", "p2p_sync_folder"]),
+    ("p2p_sync_tidy", &[]),
     (
         "p2p_sync_tests",
         &[
@@ -50,6 +52,7 @@ const CRATE_ARROWS: [(&str, &[&str]); 10] = [
             "p2p_sync_manual",
             "p2p_sync_platform",
             "p2p_sync_proto",
+            "p2p_sync_sim",
             "p2p_sync_texts",
             "syncctl",
         ],

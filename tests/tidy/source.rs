@@ -5,11 +5,10 @@ use std::{fs, io};
 
 use anyhow::{Context, Result};
 
-/// Returns the project's top directory.
+/// Returns the project's top directory. Cargo runs a test in its package's directory; a path that is compiled in could
+/// belong to another checkout that shares the target directory.
 pub(crate) fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .parent()
-        .expect("the tests crate lies in the project's top directory")
+    Path::new("../..")
 }
 
 /// Names that are not the project's source: build output, version control, and what a daemon run by hand leaves.

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
 use p2p_sync_core::ids::{ContentHash, DeviceId};
 use p2p_sync_daemon::transfer::FetchTiming;
-use p2p_sync_tests::sim::rng::Rng;
+use p2p_sync_sim::rng::Rng;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 

@@ -14,7 +14,7 @@ use p2p_sync_core::ids::{ContentHash, DeviceId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_daemon::transfer::{FetchEvent, FetchHandle, FetchTiming, Fetcher, Provider, TransferStats};
 use p2p_sync_folder::free_space::Reserve;
-use p2p_sync_tests::sim::rng::Rng;
+use p2p_sync_sim::rng::Rng;
 use tempfile::TempDir;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;

@@ -10,7 +10,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use p2p_sync_core::ids::{ContentHash, DeviceId};
 use p2p_sync_daemon::transfer::{BoxStream, OpenError, Provider, StreamSource};
-use p2p_sync_tests::sim::rng::Rng;
+use p2p_sync_sim::rng::Rng;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream};
 use tokio::sync::watch;
 use tokio::task::AbortHandle;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use p2p_sync_core::content::{Manifest, ManifestHasher};
 use p2p_sync_core::ids::ContentHash;
-use p2p_sync_tests::sim::rng::Rng;
+use p2p_sync_sim::rng::Rng;
 
 const MIB: usize = 1 << 20;
 

@@ -2,7 +2,7 @@
 
 use p2p_sync_core::access::Role;
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_tests::sim::disk::Kind;
+use p2p_sync_sim::disk::Kind;
 
 use super::{Group, converges, each_timing};
 

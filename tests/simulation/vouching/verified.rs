@@ -4,11 +4,11 @@
 
 use p2p_sync_core::engine::{Command, CommandId, Input};
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_tests::sim::device::rules;
-use p2p_sync_tests::sim::disk::Kind;
-use p2p_sync_tests::sim::plan::Plan;
-use p2p_sync_tests::sim::trace::Sink;
-use p2p_sync_tests::sim::world::{Reliance, World};
+use p2p_sync_sim::device::rules;
+use p2p_sync_sim::disk::Kind;
+use p2p_sync_sim::plan::Plan;
+use p2p_sync_sim::trace::Sink;
+use p2p_sync_sim::world::{Reliance, World};
 
 const ALL: [Reliance; 3] = [Reliance::Exclude, Reliance::Leave, Reliance::Wait];
 const FILE: &str = "d/film.iso";

@@ -20,10 +20,10 @@ use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::time::{BootInstant, Now};
 use p2p_sync_core::tree::{Entry, Fingerprint, Node};
+use p2p_sync_sim::store::MemoryStore;
+use p2p_sync_sim::ticket;
 use p2p_sync_tests::harness::Random;
 use p2p_sync_tests::instructions::{Counts, Work};
-use p2p_sync_tests::sim::store::MemoryStore;
-use p2p_sync_tests::sim::ticket;
 
 /// Milliseconds that one publication takes; an engine makes no two events in less.
 const STEP_MS: u64 = 50;

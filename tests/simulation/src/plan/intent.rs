@@ -1,0 +1,149 @@
+//! Draws the schedules of `simulate --intent`: everyday work in an established group, with restarts and offline devices.
+
+use p2p_sync_core::access::Role;
+
+use super::{Happening, MINUTE_MS, Plan};
+use crate::disk::Habits;
+use crate::rng::Rng;
+use crate::world::intent::{ACTIONS, POPULATE};
+use crate::world::merging::POPULATE_TEXTS;
+
+/// The time that devices get to join and fetch the initial tree.
+const SETUP_MS: u64 = 30_000;
+const MAX_ACTIONS: u64 = 40;
+
+impl Plan {
+    /// Draws the intent schedule of a seed.
+    #[must_use]
+    pub fn intent(seed: u64) -> Self {
+        let rng = &mut Rng::new(seed);
+        let mut plan = Self {
+            seed,
+            lan: true,
+            automatic_locks: rng.percent(50),
+            faults_from_ms: SETUP_MS,
+            span_ms: SETUP_MS + rng.between(1, 4) * MINUTE_MS,
+            loss: [0, 0, 5][rng.index(3)],
+            missed_hints: [0, 0, 10][rng.index(3)],
+            delay_max_ms: [20, 300, 1_500][rng.index(3)],
+            report_delay_max_ms: [0, 20, 500][rng.index(3)],
+            commit_max_ms: [5, 100][rng.index(2)],
+            ..Self::quiet(rng.between(2, 5))
+        };
+        plan.happenings.push(Happening::Do {
+            at: 0,
+            device: 0,
+            action: POPULATE,
+            seed: rng.bits(),
+        });
+        if rng.percent(40) {
+            draw_roles(&mut plan, rng);
+        }
+        draw_actions(&mut plan, rng);
+        if plan.has_action("edit-text") {
+            plan.happenings.push(Happening::Do {
+                at: 0,
+                device: 0,
+                action: POPULATE_TEXTS,
+                seed: 0,
+            });
+        }
+        draw_outages(&mut plan, rng);
+        if !plan.changes_roles() && rng.percent(30) {
+            let mover = rng.index(plan.devices.len());
+            plan.happenings.retain(|one| suits_one_mover(one, mover));
+        }
+        for device in &mut plan.devices {
+            device.disk = Habits::of(Habits::INODES[rng.index(Habits::INODES.len())]).unwrap_or_default();
+        }
+        plan.happenings.sort_by_key(Happening::at);
+        plan
+    }
+
+    /// Returns whether one device renames directories, and users otherwise only edit and create files.
+    #[must_use]
+    pub fn has_one_mover(&self) -> bool {
+        let is_mover = |mover| self.happenings.iter().all(|one| suits_one_mover(one, mover));
+        !self.changes_roles() && (0..self.devices.len()).any(is_mover)
+    }
+
+    /// Returns whether the plan contains the named action.
+    #[must_use]
+    pub fn has_action(&self, name: &str) -> bool {
+        let mut all = self.happenings.iter();
+        all.any(|one| matches!(one, Happening::Do { action, .. } if *action == name))
+    }
+}
+
+fn suits_one_mover(happening: &Happening, mover: usize) -> bool {
+    match *happening {
+        Happening::Do {
+            action: "rename-dir",
+            device,
+            ..
+        } => device == mover,
+        Happening::Do { action, .. } => [POPULATE, "edit", "create"].contains(&action),
+        Happening::Cut { .. } | Happening::Crash { power: false, .. } => true,
+        _ => false,
+    }
+}
+
+fn draw_roles(plan: &mut Plan, rng: &mut Rng) {
+    for device in &mut plan.devices[1..] {
+        device.role = [Role::Viewer, Role::Editor, Role::Admin][rng.index(3)];
+    }
+    for _ in 0..rng.below(5) {
+        let (at, seed) = (rng.between(SETUP_MS, plan.span_ms), rng.bits());
+        plan.happenings.push(Happening::Admin { at, device: 0, seed });
+    }
+}
+
+/// Each schedule omits some kinds of action, so that the others meet more often. Half of the actions come in bursts.
+fn draw_actions(plan: &mut Plan, rng: &mut Rng) {
+    let enabled = ACTIONS.iter().filter(|_| rng.percent(75));
+    let weighted: Vec<&str> = enabled
+        .flat_map(|(name, weight, _)| (0..*weight).map(|_| *name))
+        .collect();
+    let mut at = SETUP_MS;
+    for _ in 0..rng.between(5, MAX_ACTIONS + 1) {
+        at = if rng.percent(50) {
+            (at + rng.below(2_000)).min(plan.span_ms)
+        } else {
+            rng.between(SETUP_MS, plan.span_ms)
+        };
+        let (device, seed) = (rng.index(plan.devices.len()), rng.bits());
+        let action = rng.pick(&weighted);
+        plan.happenings.extend(action.map(|action| Happening::Do {
+            at,
+            device,
+            action,
+            seed,
+        }));
+    }
+}
+
+/// A device loses all its connections, or its daemon stops, possibly during an install. Its user keeps working.
+fn draw_outages(plan: &mut Plan, rng: &mut Rng) {
+    for _ in 0..rng.below(6) {
+        let (at, device) = (rng.between(SETUP_MS, plan.span_ms), rng.index(plan.devices.len()));
+        let longest = [2_000, 2 * MINUTE_MS][rng.index(2)];
+        let until = at + rng.below(longest);
+        if rng.percent(50) {
+            let others = (0..plan.devices.len()).filter(|other| *other != device);
+            plan.happenings.extend(others.map(|b| Happening::Cut {
+                at,
+                until,
+                a: device,
+                b,
+            }));
+        } else {
+            plan.happenings.push(Happening::Crash {
+                at,
+                until,
+                device,
+                steps: if rng.percent(30) { rng.between(1, 24) } else { 0 },
+                power: rng.percent(20),
+            });
+        }
+    }
+}

@@ -1,0 +1,279 @@
+//! A device's event loop: inputs to the engine, outputs to the services, alarms.
+
+use std::sync::Arc;
+
+use p2p_sync_core::engine::{Command, CommandId, FetchJob, FoundBy, Input, Output, Request, Response, Vouch};
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::tree::Fingerprint;
+use p2p_sync_folder::ignore_rules::Rules;
+
+use super::{Event, Moment, OUTPUTS_MAX, Work, World};
+use crate::services::{InstallTask, NotStarted, ScanTask};
+use crate::ticket;
+
+/// Calls to the disk after which a daemon dies at its start, at most: about as many as it needs.
+const CALLS_MAX: u64 = 120;
+
+impl World {
+    pub(super) fn start(&mut self, device: usize) -> Result<(), String> {
+        if self.devices[device].engine.is_some() {
+            return Ok(());
+        }
+        let here = &mut self.devices[device];
+        let dies = !self.healed && here.dice.percent(5);
+        let calls = dies.then(|| here.dice.below(CALLS_MAX));
+        let recovery = match here.start(self.time_ms, calls) {
+            Ok(recovery) => recovery,
+            Err(NotStarted::Refused(why)) => return Err(format!("Device {device} does not start: {why}")),
+            Err(NotStarted::Died) => {
+                self.trace
+                    .line(format_args!("{:>8} {device} dies at its start", self.time_ms));
+                self.at(self.time_ms + 100, Event::Start(device));
+                return Ok(());
+            }
+        };
+        self.wakes.remove(&device);
+        self.enable_merges(device);
+        self.enable_scrubs(device)?;
+        self.trace
+            .line(format_args!("{:>8} {device} starts: {recovery:?}", self.time_ms));
+        self.last_activity_ms = self.time_ms;
+        self.tell(device, Input::IgnoreRules(self.devices[device].rules.clone()))?;
+        self.look_after(device);
+        let installs = recovery.installs;
+        self.tell(device, Input::Start { installs })?;
+        self.note_unfinished(device, recovery.token);
+        for other in 0..self.devices.len() {
+            self.schedule_connect(device, other);
+        }
+        Ok(())
+    }
+
+    /// Lets a device's daemon die, with all that it wrote durable, and starts it again by other ignore rules.
+    ///
+    /// # Errors
+    /// What an observer found in the outputs.
+    pub fn restart_with(&mut self, device: usize, rules: Arc<Rules>) -> Result<(), String> {
+        let on_their_way = self.devices[device].store.pending_len();
+        self.devices[device].crash(on_their_way);
+        self.drop_links(device)?;
+        self.devices[device].rules = rules;
+        self.start(device)
+    }
+
+    /// Gives a running device other ignore rules.
+    ///
+    /// # Errors
+    /// What an observer found in the outputs.
+    pub fn ignore(&mut self, device: usize, rules: Arc<Rules>) -> Result<(), String> {
+        self.devices[device].rules = rules.clone();
+        self.queue_scan(device, ScanTask::Rules(rules.clone()));
+        self.tell(device, Input::IgnoreRules(rules))
+    }
+
+    /// Takes what the engine gives until it gives nothing more.
+    pub(super) fn drain(&mut self, device: usize) -> Result<(), String> {
+        for _ in 0..OUTPUTS_MAX {
+            let engine = self.devices[device].engine.as_mut();
+            let output = engine.and_then(|engine| engine.poll_output());
+            if !self.check_claims(device, output.as_ref())? {
+                return Ok(());
+            }
+            let Some(output) = output else {
+                self.poll_cancellations(device);
+                self.poll_merges(device);
+                self.poll_scrubs(device);
+                self.set_alarm(device);
+                return Ok(());
+            };
+            self.trace
+                .line(format_args!("{:>8} {device} > {output:?}", self.time_ms));
+            let moment = Moment {
+                device: &self.devices[device],
+                output: &output,
+            };
+            for observer in &mut self.observers {
+                observer.see(&moment)?;
+            }
+            self.perform(device, output)?;
+        }
+        Err(format!("Device {device} gives outputs without end"))
+    }
+
+    fn set_alarm(&mut self, device: usize) {
+        let here = &self.devices[device];
+        let Some((due, _)) = here.engine.as_ref().and_then(|engine| engine.poll_timeout()) else {
+            return;
+        };
+        let due = here.time_of(due).max(self.time_ms);
+        if self.wakes.get(&device).is_none_or(|set| due < *set) {
+            self.wakes.insert(device, due);
+            self.later(device, due - self.time_ms, Work::Wake);
+        }
+    }
+
+    fn perform(&mut self, device: usize, output: Output) -> Result<(), String> {
+        let in_vain = |jobs: &[FetchJob]| jobs.iter().all(|job| self.is_out_of_reach(&job.content));
+        let waits = matches!(&output, Output::Fetch(jobs) if in_vain(jobs));
+        if is_activity(&output) && !waits {
+            self.last_activity_ms = self.time_ms;
+        }
+        match output {
+            Output::Persist(batch) => self.persist(device, batch),
+            Output::Request { to, id, request } => self.send_request(device, &to, id, request),
+            Output::Respond { id, response } => return self.send_response(device, id, response),
+            Output::Vouch(Vouch { id, files }) => {
+                let disk = &self.devices[device].disk;
+                let stands = |file: &(RelPath, Fingerprint)| disk.fingerprint(&file.0) == Some(file.1);
+                let held = files.iter().map(|file| file.as_ref().is_some_and(stands));
+                let response = Response::Holds(held.collect());
+                return self.send_response(device, id, response);
+            }
+            Output::Gossip(message) => self.broadcast(device, &message),
+            // The engine is in the middle of its outputs; links change after them.
+            Output::Members(members) => self.set_members(device, members),
+            Output::Announce { group } => self.announce(device, group),
+            Output::SeekLan => {}
+            Output::Dial { address } => {
+                if let Some(to) = ticket::resolve(&address) {
+                    self.devices[device].dials.insert(to);
+                    self.schedule_connect(device, to);
+                }
+            }
+            Output::Undial { address } => {
+                if let Some(to) = ticket::resolve(&address) {
+                    self.devices[device].dials.remove(&to);
+                }
+            }
+            Output::Fetch(jobs) => {
+                for job in jobs {
+                    let longest = 2 + self.plan.delay_max_ms;
+                    let delay = self.devices[device].dice.between(1, longest);
+                    self.later(device, delay, Work::Fetch(job));
+                }
+            }
+            Output::DropContent(contents) => self.queue_install(device, InstallTask::Drop(contents)),
+            Output::Install(jobs) => {
+                self.devices[device].note_untracked_moves(&jobs);
+                self.queue_install(device, InstallTask::Install(jobs));
+            }
+            Output::Scan(no) => {
+                self.feed_moved_patterns(device);
+                self.queue_scan(device, ScanTask::Full(no));
+            }
+            Output::Rescan(paths) => {
+                let delay = self.devices[device].dice.between(1, 500);
+                self.later(device, delay, Work::Look(paths, FoundBy::Look));
+            }
+            Output::Look { no, paths } => {
+                let delay = self.devices[device].dice.between(1, 500);
+                self.later(device, delay, Work::LookFor(no, paths));
+            }
+            Output::Reply { id, reply } => {
+                self.write_merge(device, id);
+                self.replied(device, id, reply);
+            }
+            Output::Notify(_) => {}
+        }
+        Ok(())
+    }
+
+    pub(super) fn work(&mut self, device: usize, work: Work) -> Result<(), String> {
+        if self.devices[device].engine.is_none() {
+            return Ok(());
+        }
+        match work {
+            Work::Wake => self.wake(device),
+            Work::Commit => self.commit(device),
+            Work::Look(paths, found_by) => {
+                self.queue_scan(device, ScanTask::Look(paths, found_by));
+                Ok(())
+            }
+            Work::LookFor(no, paths) => {
+                self.queue_scan(device, ScanTask::LookFor(no, paths));
+                Ok(())
+            }
+            Work::Report => self.next_report(device),
+            Work::ScanStep => {
+                self.scan_step(device);
+                Ok(())
+            }
+            Work::Fetch(job) => self.fetch(device, job),
+            Work::InstallStep => self.install_step(device),
+            Work::LookAfter => {
+                self.queue_install(device, InstallTask::LookAfter);
+                Ok(())
+            }
+            Work::Merge(plan) => self.run_merge(device, &plan),
+            Work::Merged(path, is_written) => self.merge_written(device, path, is_written),
+            Work::Scrub(job) => self.run_scrub(device, job),
+            Work::LanPeer(other) => self.lan_peer(device, other),
+        }
+    }
+
+    fn wake(&mut self, device: usize) -> Result<(), String> {
+        // An alarm that was set before an earlier one is still in the queue; it finds nothing due.
+        if self.wakes.get(&device).is_some_and(|set| *set <= self.time_ms) {
+            self.wakes.remove(&device);
+        }
+        let now = self.devices[device].now(self.time_ms);
+        let here = &mut self.devices[device];
+        let Some(engine) = here.engine.as_mut() else {
+            return Ok(());
+        };
+        let Some((due, reason)) = engine.poll_timeout() else {
+            return Ok(());
+        };
+        if due <= now.boot {
+            self.trace
+                .line(format_args!("{:>8} {device} wakes: {reason}", self.time_ms));
+            engine.handle_timeout(now, here.store.durable());
+        }
+        self.drain(device)
+    }
+
+    /// Asks a device something in its user's name.
+    pub(super) fn command(&mut self, device: usize, command: Command) -> Result<CommandId, String> {
+        self.next_command += 1;
+        let id = CommandId(self.next_command);
+        self.tell(device, Input::Command { id, command })?;
+        Ok(id)
+    }
+
+    pub(super) fn schedule_connect(&mut self, a: usize, b: usize) {
+        if a != b {
+            let delay = self.links.dice(a, b).between(10, 3_000);
+            self.at(self.time_ms + delay, Event::Connect(a, b));
+        }
+    }
+}
+
+/// Says whether an output shows that something is still going on; comparing heads and scanning goes on for ever, and so
+/// does asking of one that was removed.
+fn is_activity(output: &Output) -> bool {
+    match output {
+        Output::Persist(_)
+        | Output::Fetch(_)
+        | Output::Install(_)
+        | Output::Rescan(_)
+        | Output::Look { .. }
+        | Output::Gossip(_) => true,
+        Output::Members(_)
+        | Output::Announce { .. }
+        | Output::SeekLan
+        | Output::Dial { .. }
+        | Output::Undial { .. }
+        | Output::Vouch(_)
+        | Output::Reply { .. } => true,
+        Output::Request { request, .. } => {
+            let idle = Request::is_join(request)
+                || matches!(request, Request::Heads { .. } | Request::InSync { .. });
+            !idle
+        }
+        Output::Respond { response, .. } => {
+            let idle = matches!(response, Response::Same | Response::Ack | Response::Refused(_));
+            !idle && !matches!(response, Response::Removed { .. })
+        }
+        Output::Scan(_) | Output::Notify(_) | Output::DropContent(_) => false,
+    }
+}

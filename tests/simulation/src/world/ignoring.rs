@@ -1,0 +1,181 @@
+//! Ignore rules in random schedules.
+//!
+//! Before the final checks every device drops its rules and releases what it withholds. The usual invariants then show that no pattern cost anyone a file.
+
+use std::sync::Arc;
+
+use p2p_sync_core::ignore::IgnoreRules as _;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::ignore_rules::{RuleSource, Rules};
+
+use super::{REST_MS, World};
+use crate::actions::is_copy;
+use crate::disk::Kind;
+use crate::rng::Rng;
+use crate::services::ScanTask;
+
+/// The prefix of the names of files that must stay on their device, however their directories are renamed.
+const SECRET: &str = "secret";
+
+/// The patterns that apply on a device.
+#[derive(Debug, Default, Clone)]
+pub(super) struct Patterns {
+    own: Vec<String>,
+    group: Vec<String>,
+}
+
+/// Compiles a device's own patterns with those of the group.
+fn compile(own: &[String], group: &[String]) -> Result<Rules, String> {
+    let source = RuleSource::new(false, own.to_vec(), "/nowhere".as_ref());
+    let rules = source.with_group_text(group.join("\n").as_bytes());
+    rules.map_err(|error| error.to_string())
+}
+
+impl World {
+    /// Ignores an entry, by name or by path.
+    pub(super) fn ignore_some(&mut self, device: usize, rng: &mut Rng) -> Result<(), String> {
+        let paths = self.with_hand(device, |hand| hand.paths(|_| true));
+        let Some(path) = rng.pick(&paths).filter(|path| !is_copy(path)) else {
+            return Ok(());
+        };
+        let pattern = if rng.percent(50) {
+            format!("/{path}")
+        } else {
+            String::from_utf8_lossy(path.file_name()).into_owned()
+        };
+        self.edit_patterns(device, |patterns| patterns.own.push(pattern))
+    }
+
+    pub(super) fn unignore_some(&mut self, device: usize, rng: &mut Rng) -> Result<(), String> {
+        self.edit_patterns(device, |patterns| {
+            patterns
+                .own
+                .retain(|pattern| pattern.contains(SECRET) || rng.percent(30));
+        })
+    }
+
+    /// Adds an anchored pattern for a new file in a synced directory, and saves the file.
+    pub(super) fn save_secret(&mut self, device: usize, rng: &mut Rng) -> Result<(), String> {
+        let mut dirs = self.with_hand(device, |hand| hand.paths(|kind| *kind == Kind::Dir));
+        let here = &self.devices[device];
+        dirs.retain(|dir| {
+            here.store.durable().installed.get(dir).map(|row| row.fingerprint) == here.disk.fingerprint(dir)
+        });
+        let name = format!("{SECRET}{}", rng.bits());
+        let Some(path) = rng.pick(&dirs).and_then(|dir| dir.join(name.as_bytes()).ok()) else {
+            return Ok(());
+        };
+        self.edit_patterns(device, |patterns| patterns.own.push(format!("/{path}")))?;
+        self.secrets.push(name.into_bytes());
+        self.by_hand(device, rng, |hand, rng| {
+            let bytes = hand.fresh(rng);
+            hand.write_file(&path, bytes, rng)
+        })
+    }
+
+    /// Adds a rule of the group for a new file or directory, by name or by path, and saves a file there.
+    pub(super) fn save_private(&mut self, device: usize, rng: &mut Rng) -> Result<(), String> {
+        let dirs = self.with_hand(device, |hand| hand.paths(|kind| *kind == Kind::Dir));
+        let name = format!("private{}", rng.below(3));
+        let Some(entry) = rng.pick(&dirs).and_then(|dir| dir.join(name.as_bytes()).ok()) else {
+            return Ok(());
+        };
+        let pattern = if rng.percent(50) {
+            format!("/{entry}")
+        } else {
+            name
+        };
+        self.edit_patterns(device, |patterns| patterns.group.push(pattern))?;
+        let path = entry.join(b"x").ok().filter(|_| rng.percent(40)).unwrap_or(entry);
+        self.by_hand(device, rng, |hand, rng| {
+            let bytes = hand.fresh(rng);
+            hand.write_file(&path, bytes, rng)
+        })
+    }
+
+    /// Ends rules of the group without this device's consent, as git or another member does.
+    pub(super) fn lose_group_rules(&mut self, device: usize, rng: &mut Rng) -> Result<(), String> {
+        self.edit_patterns(device, |patterns| patterns.group.retain(|_| rng.percent(30)))
+    }
+
+    fn edit_patterns(&mut self, device: usize, edit: impl FnOnce(&mut Patterns)) -> Result<(), String> {
+        let patterns = self.patterns.entry(device).or_default();
+        let before = compile(&patterns.own, &[])?;
+        edit(patterns);
+        let (after, rules) = (
+            compile(&patterns.own, &[])?,
+            compile(&patterns.own, &patterns.group)?,
+        );
+        self.trace.line(format_args!(
+            "{:>8} {device} user: ignore {patterns:?}",
+            self.time_ms
+        ));
+        self.last_activity_ms = self.time_ms;
+        self.consent(device, |path| {
+            before.is_ignored(path, false) && !after.is_ignored(path, false)
+        });
+        self.ignore(device, Arc::new(rules))
+    }
+
+    /// Gives the scanner the patterns that followed a rename, as the daemon does before a full scan.
+    pub(super) fn feed_moved_patterns(&mut self, device: usize) {
+        let here = &self.devices[device];
+        if let Some(engine) = &here.engine
+            && !engine.moved_patterns().is_empty()
+            && let Ok(extended) = here.rules.following(engine.moved_patterns())
+        {
+            self.queue_scan(device, ScanTask::Rules(Arc::new(extended)));
+        }
+    }
+
+    /// Lets the group settle, checks that no secret is in a ledger, and drops all patterns.
+    pub(super) fn unignore_everything(&mut self) -> Result<(), String> {
+        let devices: Vec<usize> = self.patterns.keys().copied().collect();
+        if devices.is_empty() {
+            return Ok(());
+        }
+        self.pass(REST_MS)?;
+        self.check_private_saves()?;
+        for device in &devices {
+            self.edit_patterns(*device, |patterns| patterns.group.clear())?;
+        }
+        self.pass(REST_MS)?;
+        self.check_private_saves()?;
+        let secrets = std::mem::take(&mut self.secrets);
+        let is_secret = |path: &&RelPath| secrets.iter().any(|name| name == path.file_name());
+        for &device in &devices {
+            if let Some(path) = self.devices[device]
+                .store
+                .durable()
+                .versions
+                .keys()
+                .find(is_secret)
+            {
+                return Err(format!("ignored: {path} was published"));
+            }
+            let here = &self.devices[device];
+            let moved = here
+                .engine
+                .as_ref()
+                .map_or(&[][..], |engine| engine.moved_patterns());
+            let rules = here.rules.following(moved).map_err(|error| error.to_string())?;
+            for (path, inode) in here.disk.tree().iter() {
+                if let Kind::File(bytes) = &inode.kind
+                    && (rules.is_ignored(path, false)
+                        || here
+                            .engine
+                            .as_ref()
+                            .is_some_and(|engine| engine.is_withheld(path)))
+                {
+                    self.ignored_at_end.insert((device, path.clone(), bytes.clone()));
+                }
+            }
+            self.edit_patterns(device, |patterns| patterns.own.clear())?;
+        }
+        self.pass(REST_MS)?;
+        self.check_private_saves()?;
+        devices
+            .into_iter()
+            .try_for_each(|device| self.release_everything(device))
+    }
+}

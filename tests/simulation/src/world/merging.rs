@@ -1,0 +1,312 @@
+//! Carries out the engines' merges as the daemon does, and checks each result against what the users did.
+//!
+//! Every line that a user adds is unique. So the correct merge is known without an ancestor: it has every line of its parents,
+//! except those that a user deleted on the way to one of them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use p2p_sync_core::engine::merging::{
+    MergeChange, MergeError, MergePlan, MergeRules, MergeWrite, Unmerge, merges_of,
+};
+use p2p_sync_core::engine::{CommandId, FoundBy, StateView, SyncEngine};
+use p2p_sync_core::ids::ContentHash;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::time::Now;
+
+use super::{Work, World};
+use crate::actions::is_copy;
+use crate::disk::Kind;
+use crate::rng::Rng;
+use crate::services::InstallTask;
+
+/// The action that creates [`TEXTS`]. Only plans that contain it merge.
+pub(crate) const POPULATE_TEXTS: &str = "populate-texts";
+const TEXTS: [&str; 2] = ["plan.txt", "d/notes.txt"];
+const INITIAL_LINES: usize = 20;
+
+/// The texts that users wrote, and the merges in progress.
+#[derive(Debug, Default)]
+pub(super) struct Merges {
+    /// Every text, with the lines deleted on the way to it. It also stands in for the daemon's copies of ancestors.
+    texts: BTreeMap<ContentHash, (String, BTreeSet<String>)>,
+    /// Approved writes that wait until the approval is durable.
+    approved: BTreeMap<CommandId, (MergeWrite, Vec<u8>)>,
+    /// The plan behind the last approved write of each file; `None` for an undo.
+    plans: BTreeMap<(usize, RelPath), Option<MergePlan>>,
+}
+
+impl Merges {
+    fn record(&mut self, text: &str, deleted: BTreeSet<String>) {
+        let entry = self.texts.entry(ContentHash::of(text.as_bytes()));
+        entry
+            .or_insert_with(|| (text.to_owned(), BTreeSet::new()))
+            .1
+            .extend(deleted);
+    }
+
+    /// Checks a merge, unless another action wrote one of its parents.
+    fn check(&mut self, parents: &[ContentHash], merged: &[u8]) -> Result<(), String> {
+        let parents: Option<Vec<_>> = parents.iter().map(|parent| self.texts.get(parent)).collect();
+        let Some(parents) = parents else { return Ok(()) };
+        let deleted: BTreeSet<String> = parents.iter().flat_map(|(_, deleted)| deleted.clone()).collect();
+        let lines = parents.iter().flat_map(|(text, _)| text.lines());
+        let expected: BTreeSet<&str> = lines.filter(|line| !deleted.contains(*line)).collect();
+        let merged = String::from_utf8_lossy(merged);
+        let found: BTreeSet<&str> = merged.lines().collect();
+        if found != expected || merged.lines().count() != expected.len() {
+            let (lost, revived) = (&expected - &found, &found - &expected);
+            return Err(format!("merge: wrong lines [lost {lost:?}, revived {revived:?}]"));
+        }
+        self.record(&merged, deleted);
+        Ok(())
+    }
+}
+
+/// Users' actions.
+impl World {
+    pub(super) fn populate_texts(&mut self, device: usize, _: &mut Rng) -> Result<(), String> {
+        TEXTS.iter().try_for_each(|name| {
+            let path = RelPath::parse(*name).map_err(|error| error.to_string())?;
+            self.change_text(device, &path, |lines| {
+                lines.extend((0..INITIAL_LINES).map(|n| format!("{name} {n}")));
+            })
+        })
+    }
+
+    /// Has a user change the lines of a text, or create it.
+    ///
+    /// # Errors
+    /// As [`World::run`].
+    pub fn change_text(
+        &mut self,
+        device: usize,
+        path: &RelPath,
+        change: impl FnOnce(&mut Vec<String>),
+    ) -> Result<(), String> {
+        let bytes = self
+            .with_hand(device, |hand| hand.bytes(path))
+            .unwrap_or_default();
+        let (old, mut deleted) = self
+            .merges
+            .texts
+            .get(&ContentHash::of(&bytes))
+            .cloned()
+            .unwrap_or_default();
+        let mut lines: Vec<String> = old.lines().map(str::to_owned).collect();
+        change(&mut lines);
+        deleted.extend(
+            old.lines()
+                .map(str::to_owned)
+                .filter(|line| !lines.contains(line)),
+        );
+        let text = lines.join("\n") + "\n";
+        self.merges.record(&text, deleted);
+        self.by_hand(device, &mut Rng::new(self.time_ms), |hand, rng| {
+            hand.write_file(path, text.into_bytes(), rng)
+        })
+    }
+
+    /// Has this device's user edit a text, and often another user at the same time. Each adds a line, and may delete one that
+    /// was added earlier.
+    pub(super) fn edit_text(&mut self, device: usize, rng: &mut Rng) -> Result<(), String> {
+        let (other, which) = (rng.index(self.devices.len()), rng.bits());
+        for device in [device, other] {
+            let Some(path) = Rng::new(which).pick(&self.texts_on(device)).cloned() else {
+                continue;
+            };
+            self.change_text(device, &path, |lines| {
+                let added: Vec<usize> = (0..lines.len())
+                    .filter(|at| lines[*at].starts_with('+'))
+                    .collect();
+                if let Some(at) = rng.pick(&added).filter(|_| rng.percent(50)) {
+                    lines.remove(*at);
+                }
+                lines.insert(rng.index(lines.len() + 1), format!("+{device}.{:x}", rng.bits()));
+            })?;
+        }
+        Ok(())
+    }
+
+    fn texts_on(&self, device: usize) -> Vec<RelPath> {
+        let is_text = |kind: &Kind| matches!(kind, Kind::File(bytes) if self.merges.texts.contains_key(&ContentHash::of(bytes)));
+        let tree = self.devices[device].disk.tree();
+        let texts = tree
+            .iter()
+            .filter(|(path, inode)| !is_copy(path) && !path.is_own() && is_text(&inode.kind));
+        texts.map(|(path, _)| path.clone()).collect()
+    }
+
+    pub(super) fn unmerge_some(&mut self, device: usize, rng: &mut Rng) -> Result<(), String> {
+        rng.pick(&self.texts_on(device))
+            .map_or(Ok(()), |path| self.unmerge(device, path))
+    }
+
+    /// Has a user undo the last merge of a text, if it is still the file.
+    ///
+    /// # Errors
+    /// As [`World::run`].
+    pub fn unmerge(&mut self, device: usize, path: &RelPath) -> Result<(), String> {
+        let view = self.devices[device].store.durable();
+        let plan = merges_of(view, path)
+            .last()
+            .map(|record| Unmerge::new(view, record));
+        let Some(Ok(Unmerge {
+            separate,
+            restore: Some(change),
+            ..
+        })) = plan
+        else {
+            return Ok(());
+        };
+        let path = &change.path().clone();
+        let nodes = separate
+            .iter()
+            .map(|(_, entry)| &entry.node)
+            .chain([change.node()]);
+        let texts: Option<Vec<_>> = nodes
+            .map(|node| self.read_text(device, &node.content()?))
+            .collect();
+        let Some((restored, others)) = texts.as_deref().and_then(<[_]>::split_last) else {
+            return Ok(());
+        };
+        if self.begin_merge(device, change, restored.clone(), None).is_ok() {
+            for (number, bytes) in others.iter().enumerate() {
+                let name = format!("unmerged-{}-{number}", self.next_command);
+                self.by_hand(device, &mut Rng::new(self.time_ms), |hand, rng| {
+                    hand.write_file(&path.with_file_name(name.as_bytes()).ok()?, bytes.clone(), rng)
+                })?;
+            }
+        }
+        self.drain(device)
+    }
+}
+
+/// The daemon's part.
+impl World {
+    pub(super) fn enable_merges(&mut self, device: usize) {
+        let rules = MergeRules::new(self.plan.has_action(POPULATE_TEXTS));
+        self.call_engine(device, |engine, _, _| engine.set_merge_rules(rules));
+    }
+
+    pub(super) fn poll_merges(&mut self, device: usize) {
+        while let Some(plan) = self.devices[device]
+            .engine
+            .as_mut()
+            .and_then(SyncEngine::poll_merge)
+        {
+            let delay = self.devices[device].dice.between(1, 1_000);
+            self.later(device, delay, Work::Merge(Box::new(plan)));
+        }
+    }
+
+    pub(super) fn run_merge(&mut self, device: usize, plan: &MergePlan) -> Result<(), String> {
+        let contents = plan.contents().into_keys();
+        let contents = contents.filter_map(|content| Some((content, self.read_text(device, &content)?)));
+        let merged = plan.merge_lines(&contents.collect());
+        if let Ok(bytes) = &merged {
+            let parents = plan.steps().iter().map(|step| &step.theirs).chain([plan.file()]);
+            let parents: Vec<ContentHash> = parents.filter_map(|entry| entry.node.content()).collect();
+            self.merges.check(&parents, bytes)?;
+            self.users.merged.extend(parents);
+        }
+        let begun = merged.and_then(|bytes| self.begin_merge(device, plan.change(&bytes), bytes, Some(plan)));
+        self.trace.line(format_args!(
+            "{:>8} {device} merges {}: {begun:?}",
+            self.time_ms,
+            plan.path()
+        ));
+        if begun.is_err() {
+            self.call_engine(device, |engine, now, view| {
+                engine.finish_merge(plan, begun, now, view);
+            });
+        }
+        self.drain(device)
+    }
+
+    fn begin_merge(
+        &mut self,
+        device: usize,
+        change: MergeChange,
+        bytes: Vec<u8>,
+        plan: Option<&MergePlan>,
+    ) -> Result<(), MergeError> {
+        self.next_command += 1;
+        let (id, node) = (CommandId(self.next_command), change.node().clone());
+        let write = self.call_engine(device, |engine, now, view| {
+            engine.begin_merge(id, change, now, view)
+        });
+        let write = write.ok_or(MergeError::Busy)??;
+        if let Some(stood) = &mut self.devices[device].stood {
+            stood.insert(node);
+        }
+        self.merges
+            .plans
+            .insert((device, write.job.path.clone()), plan.cloned());
+        self.merges.approved.insert(id, (write, bytes));
+        Ok(())
+    }
+
+    /// Starts the write that waits for this reply, if there is one.
+    pub(super) fn write_merge(&mut self, device: usize, id: CommandId) {
+        let Some((write, bytes)) = self.merges.approved.remove(&id) else {
+            return;
+        };
+        let here = &mut self.devices[device];
+        if write
+            .copies
+            .iter()
+            .any(|(copy, seen)| here.disk.fingerprint(copy) != Some(*seen))
+        {
+            return self.later(device, 1, Work::Merged(write.job.path, false));
+        }
+        here.disk.fetched(bytes);
+        if let Some(changed) = &mut here.changed {
+            changed.insert(write.job.path.clone());
+        }
+        self.queue_install(device, InstallTask::Merge(write.job));
+    }
+
+    pub(super) fn merge_written(
+        &mut self,
+        device: usize,
+        path: RelPath,
+        is_written: bool,
+    ) -> Result<(), String> {
+        let plan = self.merges.plans.remove(&(device, path.clone())).flatten();
+        self.call_engine(device, |engine, now, view| {
+            if !is_written {
+                engine.cancel_merge(&path, now, view);
+            }
+            if let Some(plan) = plan {
+                engine.finish_merge(
+                    &plan,
+                    is_written.then_some(()).ok_or(MergeError::Unavailable),
+                    now,
+                    view,
+                );
+            }
+        });
+        self.look_after(device);
+        self.later(device, 1, Work::Look(vec![path], FoundBy::Look));
+        self.drain(device)
+    }
+
+    fn read_text(&self, device: usize, content: &ContentHash) -> Option<Vec<u8>> {
+        let kept = self
+            .merges
+            .texts
+            .get(content)
+            .map(|(text, _)| text.clone().into_bytes());
+        kept.or_else(|| self.devices[device].disk.bytes_of(content))
+    }
+
+    fn call_engine<T>(
+        &mut self,
+        device: usize,
+        call: impl FnOnce(&mut SyncEngine, Now, &dyn StateView) -> T,
+    ) -> Option<T> {
+        let here = &mut self.devices[device];
+        let now = here.now(self.time_ms);
+        Some(call(here.engine.as_mut()?, now, here.store.durable()))
+    }
+}
