@@ -5,26 +5,27 @@ use std::collections::BTreeSet;
 use p2p_sync_core::access::Role;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_sim::disk::Kind;
+use p2p_sync_sim::invariants;
 use p2p_sync_sim::oracle::Oracle;
 use p2p_sync_sim::plan::Plan;
 use p2p_sync_sim::trace::Sink;
 use p2p_sync_sim::world::World;
 
-use crate::{SEEDS, invariants};
+use crate::schedules::check_seeds;
 
 #[test]
 fn intent_schedules_hold_all_invariants() {
     let (mut successes, mut rotted) = (BTreeSet::new(), 0);
-    for seed in 0..SEEDS {
+    let draw = |seed| {
         let plan = Plan::intent(seed);
         assert_eq!(plan.to_string().parse().as_ref(), Ok(&plan));
-        let world = invariants::run(plan, Sink::Drop).unwrap_or_else(|reason| {
-            panic!("seed {seed}: {reason}\nshrink it with: simulate --intent --shrink {seed}")
-        });
+        plan
+    };
+    check_seeds("--intent", draw, |world| {
         let kinds = world.claims.successes.iter().filter(|(_, count)| **count > 0);
         successes.extend(kinds.map(|(kind, _)| *kind));
         rotted += world.claims.rotted;
-    }
+    });
     assert!(
         successes.len() == 3 && rotted > 0,
         "the check of copies was not exercised: {successes:?}"

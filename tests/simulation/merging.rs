@@ -8,11 +8,10 @@ use p2p_sync_core::engine::{Command, CommandId, Input, LockCommand, StateView as
 use p2p_sync_core::lock::Resource;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_sim::disk::{Disk, Kind};
+use p2p_sync_sim::invariants;
 use p2p_sync_sim::plan::{Happening, Plan};
 use p2p_sync_sim::trace::Sink;
 use p2p_sync_sim::world::World;
-
-use crate::invariants;
 
 const NAS: usize = 0;
 const DESK: usize = 1;
@@ -342,7 +341,8 @@ fn random_schedules_contain_merges() {
     let plans = (0..40)
         .map(Plan::intent)
         .filter(|plan| plan.has_action("edit-text"));
-    let mut worlds = plans.map(|plan| invariants::run(plan, Sink::Drop).unwrap());
+    // `intent_schedules_hold_all_invariants` reports the failures of these seeds.
+    let mut worlds = plans.filter_map(|plan| invariants::run(plan, Sink::Drop).ok());
     assert!(worlds.any(|world| !merges_of(world.devices[0].store.durable(), &path(PLAN)).is_empty()));
 }
 

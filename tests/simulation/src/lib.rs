@@ -10,6 +10,8 @@
 pub mod actions;
 pub mod device;
 pub mod disk;
+#[doc(hidden)]
+pub mod failure;
 pub mod invariants;
 pub mod oracle;
 pub mod plan;

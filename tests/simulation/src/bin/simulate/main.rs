@@ -2,23 +2,22 @@
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command-line tool")]
 
-use std::any::Any;
-use std::collections::BTreeMap;
-use std::panic::{self, AssertUnwindSafe};
+mod pool;
+
+use std::panic;
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc::{self, RecvTimeoutError};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use clap::Parser;
-use p2p_sync_sim::invariants;
 use p2p_sync_sim::plan::{Draw, Plan, shrink};
 use p2p_sync_sim::trace::Sink;
+use p2p_sync_sim::{failure, invariants};
 
-/// Between two lines that say how far it is.
+use crate::pool::{Outcome, Pool};
+
+/// The time between progress lines.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 /// A seed that runs for this long is in an endless loop. Most take less than a second.
 const SEED_TIMEOUT: Duration = Duration::from_mins(5);
@@ -34,6 +33,9 @@ struct Options {
     /// Run seeds for this many minutes instead
     #[arg(long, conflicts_with = "seeds")]
     minutes: Option<u32>,
+    /// Run seeds for this many seconds instead
+    #[arg(long, conflicts_with_all = ["seeds", "minutes"])]
+    seconds: Option<u32>,
     /// The first seed
     #[arg(long, default_value_t = 0)]
     from: u64,
@@ -54,7 +56,7 @@ struct Options {
     twice: bool,
     /// Threads that run seeds
     #[arg(long, default_value_t = 1)]
-    threads: u64,
+    threads: usize,
     /// Restore databases from old copies, too
     #[arg(long)]
     restores: bool,
@@ -93,6 +95,11 @@ impl Options {
         .plan(seed)
     }
 
+    fn duration(&self) -> Option<Duration> {
+        let minutes = self.minutes.map(|minutes| Duration::from_mins(minutes.into()));
+        minutes.or(self.seconds.map(|seconds| Duration::from_secs(seconds.into())))
+    }
+
     const fn sink(&self) -> Sink {
         match (self.trace, self.twice) {
             (true, _) => Sink::Print,
@@ -103,7 +110,8 @@ impl Options {
 }
 
 fn main() -> anyhow::Result<ExitCode> {
-    let options = Options::parse();
+    // Workers that never end keep using the options.
+    let options: &Options = Box::leak(Box::new(Options::parse()));
     if !options.trace {
         panic::set_hook(Box::new(|_| {}));
     }
@@ -121,8 +129,8 @@ fn main() -> anyhow::Result<ExitCode> {
     }
     let failed = match one {
         Some(plan) if options.shrink.is_some() => make_smaller(plan),
-        Some(plan) => run_one(&plan, &options),
-        None => run_seeds(&options) > 0,
+        Some(plan) => run_one(&plan, options),
+        None => run_seeds(options) > 0,
     };
     Ok(if failed {
         ExitCode::FAILURE
@@ -142,73 +150,39 @@ fn run_one(plan: &Plan, options: &Options) -> bool {
     false
 }
 
-/// Runs seeds on some threads; returns how many failed.
-fn run_seeds(options: &Options) -> u64 {
+/// Returns the number of seeds that failed. `.ci/search` reads the lines that this prints.
+fn run_seeds(options: &'static Options) -> u64 {
     let began = Instant::now();
-    let (next, lines) = (AtomicU64::new(0), AtomicU64::new(0));
-    let failed = AtomicU64::new(0);
-    let said = Mutex::new(Instant::now());
-    let until = (options.minutes).map(|minutes| began + Duration::from_mins(minutes.into()));
-    let (ran, running) = (AtomicU64::new(0), Mutex::new(BTreeMap::new()));
-    let running = || running.lock().unwrap_or_else(PoisonError::into_inner);
-    let work = || {
-        while options.keep_going || failed.load(Ordering::Relaxed) == 0 {
-            let index = next.fetch_add(1, Ordering::Relaxed);
-            if until.map_or(index >= options.seeds, |until| Instant::now() >= until) {
-                return;
-            }
-            let seed = options.from.saturating_add(index);
-            running().insert(seed, Instant::now());
-            let result = run(&options.draw(seed), options.sink(), options.twice);
-            running().remove(&seed);
-            ran.fetch_add(1, Ordering::Relaxed);
-            match result {
-                Ok(length) => {
-                    lines.fetch_add(length, Ordering::Relaxed);
-                }
-                Err(reason) => {
-                    failed.fetch_add(1, Ordering::Relaxed);
-                    println!("seed {seed}: {}\nsee `simulate --shrink {seed}`", cut(&reason));
-                }
-            }
-            let mut said = said.lock().unwrap_or_else(PoisonError::into_inner);
-            if said.elapsed() >= PROGRESS_INTERVAL {
-                *said = Instant::now();
-                eprintln!(
-                    "{index} seeds, {} failed, {:.0} a second",
-                    failed.load(Ordering::Relaxed),
-                    index as f64 / began.elapsed().as_secs_f64()
-                );
-            }
-        }
-    };
-    std::thread::scope(|scope| {
-        // Disconnects when the last worker ends.
-        let (alive, workers) = mpsc::channel::<()>();
-        for alive in (0..options.threads.max(1)).map(move |_| alive.clone()) {
-            scope.spawn(move || {
-                let _alive = alive;
-                work();
-            });
-        }
-        while workers.recv_timeout(PROGRESS_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-            let mut seeds = running();
-            if let Some((seed, _)) = seeds
-                .extract_if(.., |_, began| began.elapsed() >= SEED_TIMEOUT)
-                .next()
-            {
-                println!("seed {seed}: does not end");
-                // A thread cannot be stopped, and the scope would wait for it.
-                std::process::exit(1);
-            }
-        }
+    let seeds = (options.from..=u64::MAX).take_while(|seed| match options.duration() {
+        Some(duration) => began.elapsed() < duration,
+        None => seed - options.from < options.seeds,
     });
-    let failed = failed.into_inner();
-    let ran = ran.into_inner();
+    let job = Box::leak(Box::new(|seed| {
+        run(&options.draw(seed), options.sink(), options.twice)
+    }));
+    let (mut ran, mut failed, mut lines, mut reported) = (0_u64, 0, 0, began);
+    let rate = |ran| ran as f64 / began.elapsed().as_secs_f64();
+    for (seed, outcome) in Pool::new(seeds, options.threads, SEED_TIMEOUT, job) {
+        ran += 1;
+        match outcome {
+            Ok(length) => lines += length,
+            Err(reason) => {
+                failed += 1;
+                println!("seed {seed}: {}", cut(&reason).replace('\n', " "));
+                if !options.keep_going {
+                    println!("To minimise it, add: --shrink {seed}");
+                    break;
+                }
+            }
+        }
+        if reported.elapsed() >= PROGRESS_INTERVAL {
+            reported = Instant::now();
+            eprintln!("{ran} seeds, {failed} failed, {:.0} a second", rate(ran));
+        }
+    }
     println!(
-        "{ran} seeds, {failed} failed, {} lines, {:.0} seeds a second",
-        lines.into_inner(),
-        ran as f64 / began.elapsed().as_secs_f64()
+        "{ran} seeds, {failed} failed, {lines} lines, {:.0} seeds a second",
+        rate(ran)
     );
     failed
 }
@@ -220,43 +194,31 @@ fn make_smaller(plan: Plan) -> bool {
         return false;
     };
     let small = shrink(plan, |plan| {
-        run(plan, Sink::Drop, false).is_err_and(|other| kind(&other) == kind(&reason))
+        run(plan, Sink::Drop, false)
+            .is_err_and(|other| failure::invariant(&other) == failure::invariant(&reason))
     });
     let reason = run(&small, Sink::Drop, false).err().unwrap_or_default();
     println!("# {}\n{small}", cut(&reason).replace('\n', " "));
     eprintln!(
-        "Keep it as a file in tests/simulation/kept/, with what it showed in its first line; see all that happens with \
-         simulate --plan FILE --trace"
+        "Save it in tests/simulation/open/, or in kept/ with its fix, and say in the first line what a user would see. \
+         To trace it, run: simulate --plan FILE --trace"
     );
     true
 }
 
 /// Runs one plan; a panic is a failure like any other. Returns the length of its trace.
-fn run(plan: &Plan, sink: Sink, twice: bool) -> Result<u64, String> {
+fn run(plan: &Plan, sink: Sink, twice: bool) -> Outcome {
     let once = || {
         let world = invariants::run(plan.clone(), sink)?;
         Ok((world.trace().hash(), world.trace().lines()))
     };
-    let safely =
-        || panic::catch_unwind(AssertUnwindSafe(once)).unwrap_or_else(|cause| Err(words_of(&*cause)));
-    let (hash, lines) = safely()?;
-    if twice && safely()?.0 != hash {
+    let (hash, lines) = failure::catch(once)?;
+    if twice && failure::catch(once)?.0 != hash {
         return Err("repeat: the second run differs from the first".to_owned());
     }
     Ok(lines)
 }
 
-/// Says which property a failure is about.
-fn kind(reason: &str) -> &str {
-    reason.split([':', '[']).next().unwrap_or_default()
-}
-
 fn cut(reason: &str) -> String {
     reason.chars().take(REASON_MAX).collect()
-}
-
-fn words_of(cause: &dyn Any) -> String {
-    let text = cause.downcast_ref::<String>().cloned();
-    let text = text.or_else(|| cause.downcast_ref::<&str>().map(|text| (*text).to_owned()));
-    format!("panic: {}", text.unwrap_or_default())
 }
