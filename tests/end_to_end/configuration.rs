@@ -39,15 +39,7 @@ impl Manager {
     fn device(&self) -> Result<Device> {
         let socket = self.dir.path().join("notify");
         let start = "export JOURNAL_STREAM=$(stat -L -c %d:%i /proc/self/fd/2) NOTIFY_SOCKET=$0; exec \"$@\"";
-        // Tests that were started by nohup would hand on that SIGHUP is ignored, which the daemon respects.
-        let wrapper = [
-            "env",
-            "--default-signal=HUP",
-            "sh",
-            "-c",
-            start,
-            &socket.to_string_lossy(),
-        ];
+        let wrapper = ["sh", "-c", start, &socket.to_string_lossy()];
         Device::with_options(
             "anna",
             DeviceOptions {

@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
+use p2p_sync_platform::process::is_hangup_ignored;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
@@ -486,15 +487,10 @@ impl Device {
             .append(true)
             .open(self.log_path())
             .context("Opening the log")?;
-        let daemon = &self.binaries.daemon;
-        let mut command = match self.wrapper.split_first() {
-            None => self.isolated(daemon),
-            Some((program, args)) => {
-                let mut command = self.isolated(Path::new(program));
-                command.args(args).arg(daemon);
-                command
-            }
-        };
+        let mut command = self.isolated(Path::new("env"));
+        // Under `nohup` the daemon would inherit an ignored SIGHUP, and never reload.
+        command.args(is_hangup_ignored().then_some("--default-signal=HUP"));
+        command.args(&self.wrapper).arg(&self.binaries.daemon);
         command
             .arg("--sync-dir")
             .arg(self.folder())
