@@ -3,8 +3,8 @@
 //! `released/COMMIT.tar.gz` holds the folders and state directories of three stopped devices, with times to the nanosecond:
 //! versions of docs/plan.txt and a lock on it, a conflict copy, a policy, a removed member, a link, an empty directory and a
 //! name that is not UTF-8. f20f8cf adds a person; a19c34f adds three voters, ignore rules, an excluded directory and a
-//! bandwidth limit; 9e5bcf7 has the same as a19c34f. `released/COMMIT.json` holds what the devices reported, without values
-//! that change by themselves.
+//! bandwidth limit; 9e5bcf7 and 850260f have the same as a19c34f. `released/COMMIT.json` holds what the devices reported,
+//! without values that change by themselves.
 //! Archives are never regenerated: a release that stores something new adds one.
 
 use std::fs;
@@ -30,7 +30,7 @@ fn what_f20f8cf_stored_opens_whole() -> Result<()> {
 #[test]
 fn what_a19c34f_stored_opens_whole() -> Result<()> {
     let said = include_str!("released/a19c34f.json");
-    let devices = open_with_settings(include_bytes!("released/a19c34f.tar.gz"), said, 3)?;
+    let devices = open_with_settings(include_bytes!("released/a19c34f.tar.gz"), said, 30, 3)?;
     let patterns = fs::read_to_string(devices[1].path(".p2p-sync/ignore"))?;
     ensure!(
         patterns == "/video/\n",
@@ -46,13 +46,19 @@ fn what_a19c34f_stored_opens_whole() -> Result<()> {
 #[test]
 fn what_9e5bcf7_stored_opens_whole() -> Result<()> {
     let said = include_str!("released/9e5bcf7.json");
-    let devices = open_with_settings(include_bytes!("released/9e5bcf7.tar.gz"), said, 0)?;
+    let devices = open_with_settings(include_bytes!("released/9e5bcf7.tar.gz"), said, 30, 0)?;
+    video_comes_back(&devices)
+}
+
+#[test]
+fn what_850260f_stored_opens_whole() -> Result<()> {
+    let said = include_str!("released/850260f.json");
+    let devices = open_with_settings(include_bytes!("released/850260f.tar.gz"), said, 33, 0)?;
     video_comes_back(&devices)
 }
 
 /// Checks an archive with ignore rules and an excluded directory. `outdated` devices must advertise new capabilities.
-fn open_with_settings(archive: &[u8], said: &str, outdated: u64) -> Result<Vec<Device>> {
-    const STORED_EVENTS: u64 = 30;
+fn open_with_settings(archive: &[u8], said: &str, stored_events: u64, outdated: u64) -> Result<Vec<Device>> {
     let said: Value = serde_json::from_str(said)?;
     let devices = open(archive, NAMES.map(|name| &said[name]))?;
     // Unpacking creates new directories, whose dates each device may publish in one more event.
@@ -61,7 +67,7 @@ fn open_with_settings(archive: &[u8], said: &str, outdated: u64) -> Result<Vec<D
         .events()
         .context("The status counts events")?;
     ensure!(
-        (STORED_EVENTS + outdated..=STORED_EVENTS + 6).contains(&events),
+        (stored_events + outdated..=stored_events + 6).contains(&events),
         "Each device adds only its capabilities and dates: {events} events"
     );
     devices[0].write("video/new", "excluded on laptop")?;
@@ -127,6 +133,7 @@ fn open(archive: &[u8], said: [&Value; 3]) -> Result<Vec<Device>> {
     for name in NAMES {
         let device = Device::new(name)?;
         unpack(archive, &device)?;
+        keep_old_versions(&device)?;
         devices.push(device);
     }
     let stored: Vec<Tree> = devices.iter().map(Device::tree).collect::<Result<_>>()?;
@@ -137,21 +144,29 @@ fn open(archive: &[u8], said: [&Value; 3]) -> Result<Vec<Device>> {
         devices[one].connect(&devices[other])?;
     }
     for ((device, stored), said) in devices.iter_mut().zip(&stored).zip(said) {
-        device.wait("all members to advertise the new release", PATIENCE, |device| {
+        // An archive may also have an automatic lock, which ends by itself.
+        device.wait("the stored locks", PATIENCE, |device| {
+            let missing = missing(&said["locks"], &device.ctl_json(["locks", "--json"])?, "locks");
+            Ok(missing.is_empty().then_some(()).ok_or(missing.join("\n")))
+        })?;
+        // This status is the one to compare: a later one may catch the arrival of another device's directory dates.
+        let status = device.wait("all members to advertise the new release", PATIENCE, |device| {
             let status = device.status()?;
             let text = status.0.to_string();
             let is_done = status.in_sync() && status.connected() == 2 && !text.contains("MEMBER_OUTDATED");
-            Ok(is_done.then_some(()).ok_or(text))
+            Ok(is_done.then_some(status.0).ok_or(text))
         })?;
         let differences = stored.differences(&device.tree()?);
         ensure!(differences.is_empty(), "{}: {differences:?}", device.name);
-        for (what, args) in [
-            ("status", &["status", "--json"][..]),
-            ("members", &["member", "list", "--json"]),
-            ("locks", &["locks", "--json"]),
-            ("history", &["history", "docs/plan.txt", "--json"]),
+        for (what, now) in [
+            ("status", status),
+            ("members", device.ctl_json(["member", "list", "--json"])?),
+            ("locks", device.ctl_json(["locks", "--json"])?),
+            (
+                "history",
+                device.ctl_json(["history", "docs/plan.txt", "--json"])?,
+            ),
         ] {
-            let now = device.ctl_json(args.iter().copied())?;
             let missing = missing(&said[what], &now, what);
             ensure!(missing.is_empty(), "{}: {missing:#?}", device.name);
         }
@@ -160,6 +175,18 @@ fn open(archive: &[u8], said: [&Value; 3]) -> Result<Vec<Device>> {
         ensure!(journal["last_stop_clean"] == true, "{}: {journal}", device.name);
     }
     Ok(devices)
+}
+
+/// Turns off expiry and thinning, so that the result does not depend on the age of the archive.
+fn keep_old_versions(device: &Device) -> Result<()> {
+    // Only versions after the time in this file are thinned. Releases without it have all their versions spared.
+    let thinning = device.path(".p2p-sync/versions/thinning");
+    if thinning.exists() {
+        let stored = fs::read_to_string(&thinning)?;
+        let (header, _) = stored.rsplit_once(' ').context("A header and a time")?;
+        fs::write(thinning, format!("{header} {}\n", u64::MAX))?;
+    }
+    device.configure("[versions]\nkeep = \"36500d\"\n")
 }
 
 /// Restores each old version on the device that has the lock.
