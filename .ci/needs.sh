@@ -1,0 +1,136 @@
+# shellcheck shell=bash
+# Installs what the steps of .ci/run need. Sourced by it.
+#
+# A step is skipped if this machine or user cannot run it. If an installation is tried and fails, the step fails.
+
+LINTERS=$CARGO_TARGET_DIR/linters
+WEB_TOOLS=$CARGO_TARGET_DIR/web-tools
+# Servers are unpacked here, because installing their packages would start them on all interfaces.
+SERVERS=$CARGO_TARGET_DIR/servers
+PREVIOUS_RELEASE=a19c34f
+PATH=$PATH:$SERVERS/usr/bin:$SERVERS/usr/sbin
+
+has() { command -v "$1" > /dev/null; }
+is_root() { [ "$(id -u)" = 0 ]; }
+need_root() { is_root || skip "needs root"; }
+
+apt_get() {
+  local options=(-qq -o Acquire::Retries=3 -o DPkg::Lock::Timeout=300)
+  if is_root && [ ! -e "$RESULTS/apt-updated" ]; then
+    apt-get "${options[@]}" update && touch "$RESULTS/apt-updated"
+  fi
+  DEBIAN_FRONTEND=noninteractive apt-get "${options[@]}" "$@" > /dev/null
+}
+
+install_packages() {
+  { is_root && has apt-get; } || skip "needs $*"
+  apt_get install -y --no-install-recommends "$@"
+}
+
+# need COMMAND[:PACKAGE]...
+need() {
+  local pair
+  for pair in "$@"; do has "${pair%:*}" || install_packages "${pair#*:}"; done
+}
+
+# Like `need`, for programs without which a suite skips only some tests, and reports that.
+want() {
+  local pair
+  for pair in "$@"; do (need "$pair") || true; done
+}
+
+# need_server COMMAND PACKAGE
+need_server() {
+  if has "$1"; then return; fi
+  has apt-get || skip "needs $2"
+  mkdir -p "$SERVERS"
+  (cd "$SERVERS" && apt_get download "$2" && dpkg-deb -x "$2"_*.deb . && rm "$2"_*.deb)
+}
+
+need_namespaces() {
+  need_root
+  need ip:iproute2
+  unshare --net --mount mount -t tmpfs ci /mnt || skip "needs network and mount namespaces"
+}
+
+need_linters() {
+  need shellcheck python3
+  python3 -c "import ensurepip" 2> /dev/null || install_packages python3-venv
+  [ -x "$LINTERS/bin/pip" ] || python3 -m venv "$LINTERS"
+  "$LINTERS/bin/pip" install --quiet --disable-pip-version-check ruff==0.17.8 mypy==2.5.0
+}
+
+need_web_tools() {
+  { has npm && printf '%s\n' v18.18 "$(node --version)" | sort -CV; } || skip "needs npm and Node.js 18.18 or later"
+  mkdir -p "$WEB_TOOLS"
+  npm install --prefix "$WEB_TOOLS" --loglevel error --no-audit --no-fund --ignore-scripts --engine-strict --save-exact \
+    axe-core@4.14.1 eslint@9.39.5 @eslint/js@9.39.5 typescript@7.1.2
+}
+
+need_filesystems() {
+  need_namespaces
+  want btrfs:btrfs-progs mkfs.xfs:xfsprogs ntfs-3g mount.exfat-fuse:exfat-fuse mkfs.exfat:exfatprogs bindfs sshfs mergerfs \
+    fscrypt /usr/lib/openssh/sftp-server:openssh-sftp-server
+  /usr/bin/python3 -c "import fusepy" 2> /dev/null || want python3-fusepy
+}
+
+need_systemd() {
+  need_namespaces
+  [ -e /sys/fs/cgroup/cgroup.procs ] || [ -e /sys/fs/cgroup/unified ] || skip "needs cgroup v2"
+  unshare --pid --fork --cgroup true || skip "needs PID and cgroup namespaces"
+  need dpkg-deb:dpkg setfacl:acl /lib/systemd/systemd:systemd curl /usr/bin/python3:python3
+}
+
+needs() {
+  case $1 in
+    toolchain) has cc || install_packages gcc libc6-dev ;;
+    scripts) need_linters ;;
+    web-scripts) need_web_tools ;;
+    tests) want git sqlite3 ;;
+    systemd) need_systemd ;;
+    netns | resume | disk) need_namespaces ;;
+    filesystems) need_filesystems ;;
+    nat)
+      need_namespaces
+      need nft:nftables
+      # Where services run, installing this one would start it for the real network.
+      [ -d /run/systemd/system ] || want miniupnpd
+      ;;
+    clock)
+      need_root
+      need faketime ip:iproute2
+      ;;
+    failpoints)
+      need_namespaces
+      [ -c /dev/loop-control ] || skip "needs loop devices"
+      need python3 mkfs.ext4:e2fsprogs strace
+      strace -qq -o /dev/null true || skip "needs ptrace"
+      ;;
+    programs)
+      need python3 git sqlite3
+      want sqlcipher
+      ;;
+    mount)
+      [ -w /dev/fuse ] || skip "needs FUSE"
+      need_namespaces
+      need python3 fusermount3:fuse3
+      ;;
+    metrics)
+      need curl
+      need_server promtool prometheus
+      ;;
+    proxy)
+      need curl openssl
+      need_server nginx nginx
+      ;;
+    web)
+      need_web_tools
+      need python3
+      { has chromium && has chromedriver; } || install_packages chromium chromium-driver fonts-dejavu-core
+      ;;
+    old-release | releases)
+      need git python3
+      git cat-file -e "$PREVIOUS_RELEASE^{commit}" || skip "needs the git history"
+      ;;
+  esac
+}
