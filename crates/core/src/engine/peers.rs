@@ -214,7 +214,7 @@ impl Peers {
         self.requests
             .retain(|_, (to, asked)| *to != device || !matches!(asked, Asked::Hello | Asked::Redeem));
         self.summaries.disconnected(&device);
-        self.answers.disconnected(&device);
+        self.answers.disconnected(&device, cx);
         if self.map.remove(&device).is_some() && merge.replica.is_member(&device) {
             cx.notify(Notification::PeerDisconnected { device });
         }

@@ -77,8 +77,10 @@ impl Answers {
         ))
     }
 
-    pub(in crate::engine::peers) fn disconnected(&mut self, device: &DeviceId) {
-        self.questions.retain(|question| question.from != *device);
+    pub(in crate::engine::peers) fn disconnected(&mut self, device: &DeviceId, cx: &mut Context<'_>) {
+        for mut question in self.questions.extract_if(.., |question| question.from == *device) {
+            question.release(cx);
+        }
     }
 
     /// Starts the jobs that may run, and sends the responses that are due.
