@@ -95,6 +95,55 @@ fn files_that_are_renamed_and_then_overwritten_are_held_and_get_their_names_back
 }
 
 #[test]
+fn files_that_are_replaced_under_new_names_are_held() {
+    // The watcher reports deletions late, so any number of new files may come first.
+    for ahead in [1, 100, 300] {
+        let mut peers = group(&files("d", 300, 1));
+        let (junk, originals) = (locked(files("d", 300, 2)), gone("d", 300));
+        for (junk, originals) in junk.chunks(ahead).zip(originals.chunks(ahead)) {
+            for step in [junk, originals] {
+                peers.witness(0, step);
+                peers.pass(300);
+            }
+        }
+        peers.pass(MINUTE_MS);
+        assert_eq!(counts(&peers), [300; 3], "{ahead} ahead");
+        answer(&mut peers, 1, true);
+        assert_everywhere(&peers, &files("d", 300, 1));
+    }
+}
+
+#[test]
+fn new_files_beside_the_loss_of_a_minority_raise_no_question() {
+    for (old, new) in [(400, 150), (150, 400)] {
+        let mut peers = group(&files("d", old, 1));
+        peers.witness(0, &locked(files("d", new, 2)));
+        peers.pass(MINUTE_MS);
+        change(&mut peers, &gone("d", 150));
+        assert_listed(&peers, &[150]);
+    }
+}
+
+#[test]
+fn an_accepted_change_stays_accepted_when_more_files_change() {
+    let mut peers = group(&files("d", 330, 1));
+    let edits = files("d", 220, 2);
+    peers.witness(0, &edits[..110]);
+    peers.pass(MINUTE_MS);
+    answer(&mut peers, 1, false);
+    peers.witness(0, &edits[110..111]);
+    peers.pass(MINUTE_MS);
+    peers.restart(2);
+    reconnect(&mut peers, 2);
+    assert_listed(&peers, &[110]);
+    assert!((0..3).all(|index| !listed(&peers, index)[0].is_unexpected));
+    // The answer does not cover another mass change.
+    change(&mut peers, &edits[111..].to_vec());
+    assert_listed(&peers, &[110, 110]);
+    assert!((0..3).all(|index| listed(&peers, index)[0].is_unexpected));
+}
+
+#[test]
 fn a_rename_does_not_make_a_content_the_renamers_work() {
     let (mut peers, steps) = received_photos();
     let (renames, writes): (Vec<Found>, Vec<Found>) = steps.into_iter().unzip();

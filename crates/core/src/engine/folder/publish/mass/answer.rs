@@ -106,12 +106,7 @@ impl MassChanges {
             for log in logs_of(device) {
                 let size = size.min(log.size());
                 if let Some(listings) = self.listings.get_mut(&log.name).filter(|_| restore.is_none()) {
-                    listings.evaluate(event.header.hlc.wall_ms(), env);
-                    listings
-                        .all
-                        .iter_mut()
-                        .filter(|it| it.to <= size)
-                        .for_each(|it| it.unexpected = 0);
+                    listings.accept(size, event.header.hlc.wall_ms(), env);
                 }
                 let Some(tracker) = self
                     .held

@@ -102,6 +102,11 @@ impl Burst {
         }
     }
 
+    /// Returns whether the log created a file's content within the window.
+    pub(super) fn has_created(&self, path: &RelPath) -> bool {
+        self.written.get(path).is_some_and(|written| written.is_new)
+    }
+
     pub(super) fn selection(&self) -> impl Iterator<Item = &Change> {
         self.selected.iter().filter_map(|path| self.changes.get(path))
     }
@@ -313,6 +318,7 @@ impl Burst {
                 path,
                 change.map(|change| Change {
                     keep_both: moved_here,
+                    was_new: old.is_some_and(|old| old.is_new),
                     ..change
                 }),
             );

@@ -38,9 +38,11 @@ pub(in crate::engine) struct Change {
     /// The replaced entry.
     pub(in crate::engine) before: Entry,
     /// The path of the replaced entry; the change itself may follow a rename.
-    pub(super) before_path: RelPath,
+    pub(in crate::engine) before_path: RelPath,
     /// The time at which the replaced entry was written.
     pub(super) before_hlc: Hlc,
+    /// Whether the same burst had created the replaced entry.
+    pub(super) was_new: bool,
     /// Whether `last` has no content.
     pub(super) is_void: bool,
     /// The last entry that the change wrote, even if it was moved away since.
@@ -86,6 +88,7 @@ impl Change {
             before: before.entry.clone()?,
             before_path: path.clone(),
             before_hlc: before.hlc,
+            was_new: false,
             is_void: version.entry.as_ref().and_then(content_of).is_none(),
             written: version.node().cloned(),
             excuse,

@@ -126,6 +126,22 @@ impl Listings {
         (self.window.selected, self.window.last_selected) = Default::default();
     }
 
+    /// Records that a user has accepted the log's first `size` events. This ends their listing, so that a later change counts
+    /// by itself.
+    pub(super) fn accept(&mut self, size: u64, wall_ms: u64, env: Env<'_>) {
+        self.evaluate(wall_ms, env);
+        if self
+            .all
+            .last()
+            .is_some_and(|open| open.pause_ms > 0 && open.to <= size)
+        {
+            self.close(wall_ms, env);
+        }
+        for listing in self.all.iter_mut().filter(|it| it.to <= size) {
+            listing.unexpected = 0;
+        }
+    }
+
     /// Makes the window's selection the last listing.
     pub(super) fn record(&mut self, wall_ms: u64) {
         let old = self.all.pop_if(|open| open.pause_ms > 0).unwrap_or_default();

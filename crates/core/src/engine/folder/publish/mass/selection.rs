@@ -51,7 +51,7 @@ pub(super) fn select(
     let (touched, unsaved): (BTreeSet<_>, _) = (touched.collect(), env.store.paths_under_way());
     let untouched = |dir: &Option<RelPath>, changes: &[Changed<'_>]| {
         let files = untouched_files(dir.as_ref(), changes, (&touched, &unsaved), env.store);
-        files
+        without_replacements(files, changes, burst)
             .take(if burst.counts_all { 0 } else { changes.len() })
             .count()
     };
@@ -195,6 +195,18 @@ fn untouched_files(
             file.hlc < median || store.versions_of(path).values().any(|it| it.hlc < median)
         })
     })
+}
+
+/// Leaves out one new file for each deletion: a program may write all its replacements before it deletes the originals. The
+/// deletion of a file that is new itself does not count, since the other new files may have arrived along with it.
+fn without_replacements(
+    files: impl Iterator<Item = RelPath>,
+    changes: &[Changed<'_>],
+    burst: &Burst,
+) -> impl Iterator<Item = RelPath> {
+    let is_original = |(_, change): &&Changed<'_>| change.kind == Kind::Deletion && !change.was_new;
+    let mut originals = changes.iter().filter(is_original);
+    files.filter(move |path| !burst.has_created(path) || originals.next().is_none())
 }
 
 fn directories_of(path: &RelPath) -> impl Iterator<Item = Option<RelPath>> {
