@@ -1,5 +1,7 @@
 //! The mass-delete guard: which deletions are held for confirmation, and the effect of each answer.
 
+mod directories;
+
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{Command, CommandError, FolderState, Input, InstallAction, Reply};
 use p2p_sync_core::ledger::Item;
@@ -89,14 +91,14 @@ fn deletions_that_the_watcher_saw_are_never_held() {
 }
 
 #[test]
-fn what_the_watcher_saw_vanish_is_let_go_though_a_scan_found_it_first() {
+fn the_watcher_overtakes_a_running_scan_but_ends_no_hold() {
     let mut peers = pair_with(300, Role::Editor);
     peers.scan(1, &gone(0..200));
     assert_eq!(held(&peers), 200);
     peers.part_of_scan(1, &gone(200..300));
     peers.witness(1, &gone(0..300));
     peers.pass(10_000);
-    assert_eq!((held(&peers), deleted(&peers)), (0, 300));
+    assert_eq!((held(&peers), deleted(&peers)), (200, 100));
 }
 
 /// A directory's row was let go of while those of what lay in it were held.

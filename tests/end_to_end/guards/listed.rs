@@ -96,6 +96,41 @@ fn files_that_are_renamed_before_they_are_overwritten_are_held_and_restored() ->
 }
 
 #[test]
+fn files_that_are_replaced_under_new_names_are_held_and_restored() -> Result<()> {
+    let (anna, mut nas) = pair_with_photos()?;
+    for number in 0..COUNT {
+        anna.write(&format!("photos/{number}.locked"), format!("encrypted {number}"))?;
+        fs::remove_file(anna.path(&format!("photos/{number}")))?;
+    }
+    expect_held(&mut nas)?;
+    nas.ctl_ok(["confirm-deletes", "--restore"])?;
+    settle(&[&anna, &nas])?;
+    ensure!(intact(&anna.path("photos"), "photo") == COUNT);
+    Ok(())
+}
+
+#[test]
+fn missing_files_stay_held_when_their_directory_is_renamed() -> Result<()> {
+    let (mut anna, nas) = pair_with_photos()?;
+    anna.write("photos/note", "stays")?;
+    settle(&[&anna, &nas])?;
+    anna.stop()?;
+    (0..COUNT).try_for_each(|number| fs::remove_file(anna.path(&format!("photos/{number}"))))?;
+    anna.start()?;
+    wait_status(&mut anna, "the hold", |status| {
+        status["folder"]["deletions_held"] == COUNT
+    })?;
+    fs::rename(anna.path("photos"), anna.path("2019"))?;
+    until("the rename", || Ok(nas.path("2019/note").exists()))?;
+    ensure!(anna.status()?.0["folder"]["deletions_held"] == COUNT);
+    let report = anna.ctl_ok(["confirm-deletes", "--restore"])?;
+    ensure!(report.contains("Restored 150 files"), "{report}");
+    until("the photos", || {
+        Ok([&anna, &nas].map(|device| intact(&device.path("2019"), "photo")) == [COUNT; 2])
+    })
+}
+
+#[test]
 fn a_held_deletion_reads_as_a_decision_and_untracked_files_are_not_exempt() -> Result<()> {
     let (anna, mut nas) = pair_with_photos()?;
     anna.write("notes.md", "notes")?;

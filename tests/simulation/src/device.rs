@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use p2p_sync_core::engine::{
-    BatchNo, EngineConfig, FolderMode, FoundBy, InstallJob, InstallOutcome, InstallResult, LocalChange,
-    OwnLogName, OwnLogNotes, OwnLogSize, Status, StoredEvent, SyncEngine,
+    BatchNo, EngineConfig, FolderMode, InstallJob, InstallOutcome, InstallResult, LocalChange, OwnLogName,
+    OwnLogNotes, OwnLogSize, Status, StoredEvent, SyncEngine,
 };
 use p2p_sync_core::ids::{ContentHash, DeviceId, GroupId};
 use p2p_sync_core::rel_path::RelPath;
@@ -540,15 +540,6 @@ impl Device {
             }
         }
         now
-    }
-
-    /// Drops the notes of paths that the watcher saw vanish.
-    pub fn note_what_was_seen(&mut self, changes: &[LocalChange]) {
-        for change in changes {
-            if change.after.is_none() && change.found_by == FoundBy::Watcher {
-                self.guarded.remove(&change.path);
-            }
-        }
     }
 
     /// Drops the notes of paths that hold something again, and of what stands elsewhere, even if only for an instant: it

@@ -176,6 +176,8 @@ pub struct World {
     pub last_activity_ms: u64,
     /// The interval of scheduled scrubs on devices that start from now on.
     pub scrub_interval: Option<std::time::Duration>,
+    /// Whether users answer questions about held deletions and mass changes by themselves.
+    pub answers_holds: bool,
     rng: Rng,
     trace: Trace,
     time_ms: u64,
@@ -228,6 +230,7 @@ impl World {
             stranger: StrangerSaw::default(),
             last_activity_ms: 0,
             scrub_interval: None,
+            answers_holds: true,
             trace: Trace::new(sink),
             time_ms: 0,
             steps: 0,

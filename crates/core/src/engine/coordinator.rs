@@ -260,7 +260,7 @@ impl Parts {
         self.peers.settle_copies(&self.merge, &mut self.folder, cx);
         self.peers.schedule_work(&self.merge, &mut self.folder, cx);
         self.settle_purges(cx);
-        self.folder.finish_refetches(cx);
+        self.folder.finish_refetches(&self.merge, cx);
         self.folder.settle_scrubs(cx);
         self.peers.announce_in_sync(&self.merge, &self.folder, cx);
         self.peers.note_lacking(cx.now, &self.folder);

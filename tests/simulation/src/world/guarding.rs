@@ -44,7 +44,7 @@ impl World {
     /// A scan is over: if deletions are held, the user answers some day.
     pub(super) fn see_what_is_held(&mut self, device: usize) {
         self.devices[device].note_held();
-        if self.devices[device].status().deletions_held > 0 {
+        if self.answers_holds && self.devices[device].status().deletions_held > 0 {
             let delay = self.devices[device].dice.between(100, 20_000);
             self.at(self.time_ms + delay, Event::AnswerHeld(device));
         }
@@ -64,7 +64,7 @@ impl World {
         let is_running = matches!(status.state, FolderState::Syncing | FolderState::InSync);
         let may_answer =
             is_running && status.role.is_some_and(Role::may_write) && status.own_events_missing == 0;
-        let Some(change) = status.mass_changes.pop() else {
+        let Some(change) = status.mass_changes.pop().filter(|_| self.answers_holds) else {
             return Ok(());
         };
         if self.healed

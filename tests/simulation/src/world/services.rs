@@ -141,7 +141,6 @@ impl World {
                     return Ok(());
                 };
                 let here = &mut self.devices[device];
-                here.note_what_was_seen(changes);
                 let now = here.unfinished_after(changes);
                 let all = now.union(&here.told_unfinished).cloned().collect();
                 self.tell_unfinished(device, all)?;

@@ -119,10 +119,11 @@ impl Folder {
         let (me, mass) = (merge.replica.me, &mut self.mass);
         mass.confirmed.take_if(|(_, until)| *until < cx.now.boot);
         let (confirmed, _) = mass.confirmed.as_ref()?;
-        let covers_all = mass
-            .held
-            .pending_of(me, merge)
-            .all(|(_, path, _)| confirmed.contains(path));
+        let covers_all = mass.held.pending_of(me, merge).all(|(log, path, _)| {
+            // The file's directory may have been renamed while its deletion was held.
+            let change = || mass.held.current(log, path, cx.store());
+            confirmed.contains(path) || change().is_some_and(|change| confirmed.contains(&change.before_path))
+        });
         let is_evaluated = mass.is_evaluated();
         let is_due = covers_all
             && is_evaluated

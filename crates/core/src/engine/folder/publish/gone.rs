@@ -89,7 +89,9 @@ impl Folder {
         cx: &mut Context<'_>,
     ) {
         self.work.rescan_below_after(path);
-        for path in self.missed_below(path, seen_at, cx) {
+        let mut missed = self.missed_below(path, seen_at, cx);
+        missed.retain(|path| !self.local.holds_deletion(path));
+        for path in missed {
             let change = Change {
                 after: None,
                 seen_at,

@@ -4,7 +4,8 @@
 //! the same one any more, as after an unmount. Such deletions wait for the end of the scan. Those that are renames are published,
 //! since the same entry was found elsewhere. If the others are many, and more than half of the entries in the folder, they are
 //! **held**: nothing is published for them, and nothing is installed at their paths, until the user answers or the files come
-//! back. Once some are held, all deletions that scans find are held until the answer, however few they are by then. So
+//! back; a report of the watcher ends no hold.
+//! Once some are held, all deletions that scans find are held until the answer, however few they are by then. So
 //! are all that the first scan after a [gap](super::gap) finds.
 //!
 //! A directory is held together with its entries: if its deletion were published while they are still wanted, it would be created
@@ -35,17 +36,19 @@ pub(in crate::engine::folder) const DELETIONS_HELD: &str = "deletions_held";
 /// recognised, and count as deletions.
 const MAX_ARRIVED: usize = 1 << 20;
 
-/// Identifies a renamed entry: by its content or, where that is not distinctive, by its inode.
+/// Identifies a renamed entry: by its content or, where that is not distinctive, also by its inode.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Mark {
     Node(Node),
-    Inode(u64),
+    Inode(u64, Node),
 }
 
 impl Mark {
     fn of(entry: &Entry, fingerprint: &Fingerprint) -> Self {
         match &entry.node {
-            Node::Dir | Node::Link { .. } | Node::File { size: 0, .. } => Self::Inode(fingerprint.ino),
+            Node::Dir | Node::Link { .. } | Node::File { size: 0, .. } => {
+                Self::Inode(fingerprint.ino, entry.node.clone())
+            }
             node @ Node::File { .. } => Self::Node(node.clone()),
         }
     }
@@ -212,10 +215,13 @@ impl Folder {
         let seen = local.queue.get(path).is_some_and(|queued| queued.after.is_none());
         let target = local.moves.target(path);
         let is_first_scan = matches!(self.phase, Phase::Scanning { .. });
-        // The watcher also runs while this device is not a member, and its hint at a parent finds what was missing before.
-        let was_missing = local.guard.gap.is_some() && (is_first_scan || local.guard.held.contains(path));
-        let is_witnessed = found_by == FoundBy::Watcher && !was_missing;
-        if target.is_some() || seen || is_witnessed {
+        // A hint at a directory also finds what was missing from it before. After a restart, only the end of the first scan
+        // tells which paths those are.
+        let guard = &local.guard;
+        let was_missing =
+            guard.held.contains(path) || (is_first_scan && (guard.gap.is_some() || guard.unanswered));
+        let is_witnessed = (seen || found_by == FoundBy::Watcher) && !was_missing;
+        if target.is_some() || is_witnessed {
             if let Some(target) = target {
                 local.guard.arrived.remove(target);
             }
@@ -445,6 +451,7 @@ impl Folder {
             self.set_gap(None, cx);
             if restore {
                 for path in held {
+                    self.local.guard.found.remove(&path);
                     self.record_installed(&path, None, cx);
                     self.update_need(&path, merge, cx);
                 }

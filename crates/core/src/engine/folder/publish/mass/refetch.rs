@@ -7,6 +7,7 @@ use std::time::Duration;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
 use crate::engine::io::{CommandError, CommandId, RestoreFailure, RestoreOutcome};
+use crate::engine::merge::Merge;
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
 
@@ -44,11 +45,11 @@ impl Folder {
     }
 
     /// Replies to the commands that have nothing left to wait for; must run after fetches are scheduled.
-    pub(in crate::engine) fn finish_refetches(&mut self, cx: &mut Context<'_>) {
+    pub(in crate::engine) fn finish_refetches(&mut self, merge: &Merge, cx: &mut Context<'_>) {
         for mut run in std::mem::take(&mut self.mass.refetches) {
             run.settled += run.files[run.settled..]
                 .iter()
-                .take_while(|path| !self.work.needs(path))
+                .take_while(|path| !self.work.needs(&self.carried_to(path, merge, cx.store())))
                 .count();
             let due = run.give_up_at.unwrap_or(cx.now.boot.after(GIVE_UP_AFTER));
             run.give_up_at = self.work.is_idle().then_some(due);
@@ -59,10 +60,18 @@ impl Folder {
             let outcomes = run
                 .files
                 .iter()
-                .map(|path| (path.clone(), self.refetch_outcome(path, cx.store())));
+                .map(|path| self.carried_to(path, merge, cx.store()))
+                .map(|path| (path.clone(), self.refetch_outcome(&path, cx.store())));
             let report = outcomes.collect();
             self.mass.reply_with_report(run.command, report, cx);
         }
+    }
+
+    /// Returns the path of a restored file, which follows a directory that was renamed while the file was missing.
+    fn carried_to(&self, path: &RelPath, merge: &Merge, store: Store<'_>) -> RelPath {
+        let route = || self.local.dir_moves.route(path, None, &merge.replica, store);
+        let moved = (!store.is_live(path)).then(route).flatten();
+        moved.map_or_else(|| path.clone(), |(to, _)| to)
     }
 
     fn refetch_outcome(&self, path: &RelPath, store: Store<'_>) -> RestoreOutcome {
