@@ -99,4 +99,11 @@ impl Installed {
         // The mode of an examined entry always contains a file type.
         self.fingerprint.mode == 0
     }
+
+    /// Returns the inode by which a store indexes this row: that of a non-empty file that is not ignored.
+    #[must_use]
+    pub fn file_inode(&self) -> Option<u64> {
+        let has_bytes = matches!(self.entry.node, Node::File { size: 1.., .. });
+        (has_bytes && !self.is_set_aside()).then_some(self.fingerprint.ino)
+    }
 }

@@ -188,12 +188,13 @@ fn put_installed(c: &Connection, path: &RelPath, installed: Option<&Installed>) 
         .map(|content| prefix(content.as_bytes()));
     run(
         c,
-        "INSERT OR REPLACE INTO installed (path, content, copy, data) VALUES (?1, ?2, ?3, ?4)",
+        "INSERT OR REPLACE INTO installed (path, content, copy, data, inode) VALUES (?1, ?2, ?3, ?4, ?5)",
         (
             path.as_bytes(),
             content,
             installed.copy_of.is_some(),
             write_installed(installed),
+            installed.file_inode().map(u64::cast_signed),
         ),
     )
 }

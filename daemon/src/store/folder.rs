@@ -59,7 +59,7 @@ mod tests {
         store
             .connection
             .execute_batch(
-                "INSERT INTO installed VALUES (CAST('a' AS BLOB), 1, 0, x'00');
+                "INSERT INTO installed (path, content, copy, data) VALUES (CAST('a' AS BLOB), 1, 0, x'00');
                  INSERT INTO paths VALUES (CAST('a' AS BLOB), 1, x'00'), (CAST('b' AS BLOB), 0, x'00'),
                                           (CAST('c' AS BLOB), 1, x'00');
                  INSERT INTO copy_names VALUES (CAST('a (conflict)' AS BLOB), CAST('a' AS BLOB));

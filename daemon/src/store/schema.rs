@@ -7,6 +7,7 @@ use rusqlite::config::DbConfig;
 use rusqlite::{Connection, OpenFlags, TransactionBehavior};
 
 use super::StoreError;
+use super::codec::read_installed;
 
 /// Marks a SQLite file as a store of this daemon ("p2ps").
 const APPLICATION_ID: i32 = 0x7032_7073;
@@ -44,7 +45,8 @@ pub(super) enum Purpose {
 /// * `mentions`: `settled` is 1 once the user decided about a Put that counts nowhere.
 /// * `author_bytes`: of all events of an author, on all branches of his log, as they are signed. Derived once from those that
 ///   were there, then counted with each event that is added.
-/// * `installed`: `content` is the prefix of a file's content, NULL for others; `copy` is 1 for a conflict copy.
+/// * `installed`: `content` is the prefix of a file's content, NULL for others; `copy` is 1 for a conflict copy;
+///   `inode` repeats that of a non-empty file in `data`, as a signed number.
 const MIGRATIONS: &[&str] = &[
     "
     CREATE TABLE events (
@@ -92,7 +94,13 @@ const MIGRATIONS: &[&str] = &[
     -- The rows of versions and paths may say how they stand to locks: no table changes, but daemons before cannot read them.
 ", "
     -- No table changes. Earlier releases would disregard a folder's mode, a gap and the entries kept back, and publish them.
+", "
+    ALTER TABLE installed ADD COLUMN inode INTEGER;
+    CREATE INDEX installed_inode ON installed (inode) WHERE inode IS NOT NULL;
 "];
+
+/// The version that adds `installed.inode`.
+const INODES_SINCE: usize = 8;
 
 /// Opens a connection to an existing file.
 pub(super) fn connect(path: &Path, purpose: Purpose) -> Result<Connection, StoreError> {
@@ -161,9 +169,26 @@ pub(super) fn migrate(connection: &mut Connection, path: &Path) -> Result<(), St
 fn take_step(connection: &mut Connection, sql: &str, version: usize) -> rusqlite::Result<()> {
     let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
     transaction.execute_batch(sql)?;
+    if version == INODES_SINCE {
+        fill_inodes(&transaction)?;
+    }
     transaction.pragma_update(None, "application_id", APPLICATION_ID)?;
     transaction.pragma_update(None, "user_version", i64::try_from(version).unwrap_or(i64::MAX))?;
     transaction.commit()
+}
+
+/// Copies the inodes of existing rows into their column. A row that cannot be decoded is reported when it is next read.
+fn fill_inodes(connection: &Connection) -> rusqlite::Result<()> {
+    let mut update = connection.prepare("UPDATE installed SET inode = ?2 WHERE path = ?1")?;
+    let mut select = connection.prepare("SELECT path, data FROM installed")?;
+    let mut rows = select.query([])?;
+    while let Some(row) = rows.next()? {
+        let (path, data): (Vec<u8>, Vec<u8>) = row.try_into()?;
+        if let Some(ino) = read_installed(&data).ok().and_then(|row| row.file_inode()) {
+            update.execute((path, ino.cast_signed()))?;
+        }
+    }
+    Ok(())
 }
 
 /// Gives back the memory of the pages that a connection keeps.

@@ -89,6 +89,10 @@ fn assert_paths_agree(view: &StoreView, model: &Model) {
         assert_eq!(view.version(path, other), None);
     }
     assert_eq!(view.installed_children(None), model.children(None));
+    for (path, row) in &model.group.installed {
+        let paths = view.paths_with_inode(row.fingerprint.ino);
+        assert_eq!(paths.contains(path), row.file_inode().is_some());
+    }
     for content in &contents() {
         assert_eq!(view.path_with_content(content), model.path_with_content(content));
         for limit in [0, 2, usize::MAX] {
@@ -159,6 +163,10 @@ fn assert_agree(store: &Store, model: &Model) {
     assert!(!view.failed());
 }
 
+/// Undoes the migration to version 8.
+const BACK_TO_7: &str =
+    "DROP INDEX installed_inode; ALTER TABLE installed DROP COLUMN inode; PRAGMA user_version = 7;";
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
@@ -166,6 +174,7 @@ proptest! {
     fn reads_agree_with_the_model(
         batches in vec(vec(samples::write(), 0..40), 1..5),
         forget in proptest::option::weighted(0.3, 0..4_usize),
+        migrates in proptest::bool::ANY,
     ) {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::open(&dir.path().join("store.sqlite")).unwrap();
@@ -178,6 +187,9 @@ proptest! {
         }
         writer.close();
         assert_agree(&store, &model);
+        if migrates {
+            store.connection.execute_batch(BACK_TO_7).unwrap();
+        }
         drop((writer, store));
         assert_agree(&Store::open(&dir.path().join("store.sqlite")).unwrap(), &model);
     }
@@ -463,7 +475,7 @@ fn the_store_is_durable_and_journalled_as_promised() {
         ("synchronous", 2),
         ("wal_autocheckpoint", 16384),
         ("page_size", 4096),
-        ("user_version", 7),
+        ("user_version", 8),
     ] {
         let read = |row: &rusqlite::Row<'_>| row.get::<_, i64>(0);
         let found = store.connection.pragma_query_value(None, pragma, read).unwrap();
@@ -556,6 +568,7 @@ fn the_bytes_of_each_authors_events_are_counted_as_they_come_and_derived_for_a_s
 
     writer.close();
     drop((writer, view));
+    store.connection.execute_batch(BACK_TO_7).unwrap();
     let before = "DROP TABLE author_bytes; PRAGMA user_version = 4;";
     store.connection.execute_batch(before).unwrap();
     drop(store);

@@ -157,7 +157,7 @@ mod tests {
                 .unwrap();
         }
         c.execute(
-            "INSERT INTO installed VALUES (x'61', ?1, 0, x'')",
+            "INSERT INTO installed (path, content, copy, data) VALUES (x'61', ?1, 0, x'')",
             [prefix(&installed)],
         )
         .unwrap();

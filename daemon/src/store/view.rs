@@ -396,6 +396,18 @@ impl StateView for StoreView {
             .map(|(path, _)| path)
     }
 
+    fn paths_with_inode(&self, ino: u64) -> Vec<RelPath> {
+        self.read("paths by inode", |c| {
+            // The limit bounds the cost of each new hard link.
+            let mut statement = c.prepare_cached(
+                "SELECT path FROM installed INDEXED BY installed_inode WHERE inode = ?1 LIMIT 32",
+            )?;
+            statement
+                .query_and_then([ino.cast_signed()], |row| path_column(row, 0))?
+                .collect()
+        })
+    }
+
     fn setting(&self, name: &str) -> Option<Vec<u8>> {
         self.read("a setting", |c| {
             let sql = "SELECT value FROM settings WHERE name = ?1";

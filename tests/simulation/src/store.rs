@@ -49,6 +49,8 @@ pub struct Tables {
     live: BTreeMap<RelPath, ()>,
     /// Where each content is installed.
     contents: BTreeMap<ContentHash, BTreeSet<RelPath>>,
+    /// Where each inode is installed.
+    inodes: BTreeMap<u64, BTreeSet<RelPath>>,
     /// By name on disk.
     pub copy_names: BTreeMap<RelPath, RelPath>,
     /// Paths that differ from what the ledger wants.
@@ -113,6 +115,7 @@ impl MemoryStore {
         let tables = &mut self.durable;
         tables.installed.clear();
         tables.contents.clear();
+        tables.inodes.clear();
         let live = tables.path_states.keys().chain(tables.copy_names.keys());
         tables.needs.extend(live.cloned());
         tables.settings.insert(COMPARE.to_owned(), Vec::new());
@@ -208,18 +211,13 @@ impl Tables {
     }
 
     fn install(&mut self, path: RelPath, row: Option<Installed>) {
-        let content = |row: &Installed| row.entry.node.content();
-        if let Some(old) = self.installed.get(&path).and_then(content)
-            && let Some(paths) = self.contents.get_mut(&old)
-        {
-            paths.remove(&path);
-            if paths.is_empty() {
-                self.contents.remove(&old);
-            }
-        }
-        if let Some(new) = row.as_ref().and_then(content) {
-            self.contents.entry(new).or_default().insert(path.clone());
-        }
+        let rows = [self.installed.get(&path), row.as_ref()];
+        reindex(
+            &mut self.contents,
+            &path,
+            rows.map(|row| row?.entry.node.content()),
+        );
+        reindex(&mut self.inodes, &path, rows.map(|row| row?.file_inode()));
         set(&mut self.installed, path, row);
     }
 
@@ -323,6 +321,21 @@ fn next_below<V>(
         .cloned()
 }
 
+/// Moves a path from one key of an index to another.
+fn reindex<K: Ord>(index: &mut BTreeMap<K, BTreeSet<RelPath>>, path: &RelPath, [old, new]: [Option<K>; 2]) {
+    if let Some(old) = old
+        && let Some(paths) = index.get_mut(&old)
+    {
+        paths.remove(path);
+        if paths.is_empty() {
+            index.remove(&old);
+        }
+    }
+    if let Some(new) = new {
+        index.entry(new).or_default().insert(path.clone());
+    }
+}
+
 impl StateView for Tables {
     fn path_state(&self, path: &RelPath) -> Option<PathState> {
         self.path_states.get(path).cloned()
@@ -406,6 +419,10 @@ impl StateView for Tables {
             page.push(event.clone());
         }
         (page, false)
+    }
+
+    fn paths_with_inode(&self, ino: u64) -> Vec<RelPath> {
+        self.inodes.get(&ino).into_iter().flatten().cloned().collect()
     }
 
     fn path_with_content(&self, content: &ContentHash) -> Option<RelPath> {

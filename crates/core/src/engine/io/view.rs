@@ -49,6 +49,12 @@ pub trait StateView {
         self.path_with_content(content)
     }
 
+    /// Returns the paths at which a non-empty file with this inode is installed; of many hard links, only some. In a view
+    /// without them, a damaged file is recognised after a move only if its old path was published as deleted first.
+    fn paths_with_inode(&self, _ino: u64) -> Vec<RelPath> {
+        Vec::new()
+    }
+
     /// Returns a stored setting of the engine. In a view without settings, history does not follow directory renames.
     fn setting(&self, _name: &str) -> Option<Vec<u8>> {
         None
