@@ -170,3 +170,49 @@ fn rot_does_not_spread_with_a_mode_change_a_move_or_a_rebuild() -> Result<()> {
     }
     Ok(())
 }
+
+#[test]
+fn rot_does_not_spread_by_a_detour_or_when_its_name_is_reused_and_its_warning_follows() -> Result<()> {
+    for is_detour in [true, false] {
+        let (mut group, bytes) = pair()?;
+        fs::create_dir(group[0].path("album"))?;
+        settle_as_left(&group, 0)?;
+        group[1].stop()?;
+        rot(&group[1])?;
+        group[1].start()?;
+        wait_for_status(&mut group[1], &[IN_SYNC])?;
+        let (old, new) = (group[1].path("photo"), group[1].path("album/photo"));
+        if is_detour {
+            let outside = group[1].folder().with_file_name("outside");
+            fs::rename(old, &outside)?;
+            fs::rename(outside, new)?;
+        } else {
+            fs::rename(&old, new)?;
+            fs::write(old, "another photo")?;
+        }
+        wait_for_status(&mut group[1], &["DAMAGE_SUSPECTED", "CONFLICTS", IN_SYNC])?;
+        group.settle()?;
+        fs::rename(group[1].path("album"), group[1].path("2019"))?;
+        wait_for_status(&mut group[1], &["Possible disk damage in 2019/photo", IN_SYNC])?;
+        group.settle()?;
+        ensure!(
+            fs::read(group[0].path("2019/photo"))? == bytes,
+            "The damage spread"
+        );
+    }
+    Ok(())
+}
+
+#[test]
+fn rot_in_an_ignored_file_is_repaired_when_its_rule_ends() -> Result<()> {
+    let (mut group, _) = pair()?;
+    let expected = group[0].tree()?;
+    group[1].ctl_ok(["ignore", "add", "photo"])?;
+    group[1].wait_in_sync()?;
+    group[1].stop()?;
+    rot(&group[1])?;
+    group[1].start()?;
+    group[1].ctl_ok(["ignore", "remove", "photo"])?;
+    wait_for_status(&mut group[1], &["DAMAGE_REPAIRED"])?;
+    group.settle_as(&expected)
+}

@@ -2,6 +2,8 @@
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
+mod moved;
+
 use std::time::Duration;
 
 use p2p_sync_core::access::Role;

@@ -87,7 +87,8 @@ pub trait DirWatch: Send + Sync {
     fn scan_ended(&self);
     /// Returns whether the watches cover the whole folder, so that every change causes a hint.
     fn is_complete(&self) -> bool;
-    /// Returns the paths from which entries were just moved; their hints may still be waiting.
+    /// Is not called: the engine finds a moved file by its inode.
+    #[doc(hidden)]
     fn moved_away(&self) -> Vec<RelPath> {
         Vec::new()
     }
@@ -403,7 +404,6 @@ impl Scanner {
         }
         self.merge_deleted_trees(&mut starts);
         walk.follow_links();
-        walk.set_named(paths);
         let starts: Vec<(RelPath, Below)> = starts.into_iter().collect();
         let mut rest = &starts[..];
         while !rest.is_empty() {

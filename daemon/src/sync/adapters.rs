@@ -177,10 +177,6 @@ impl DirWatch for FileWatcher {
         Self::is_complete(self)
     }
 
-    fn moved_away(&self) -> Vec<RelPath> {
-        Self::moved_away(self)
-    }
-
     fn may_have_moved<'p>(&self, missing: &'p [RelPath]) -> Vec<&'p RelPath> {
         Self::may_have_moved(self, missing)
     }

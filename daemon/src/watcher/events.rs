@@ -1,7 +1,7 @@
 //! Translates inotify events into hints, on notify's thread.
 
 use std::path::Path;
-use std::time::Instant;
+use std::time::{Instant, SystemTime};
 
 use notify::event::{AccessKind, AccessMode, CreateKind, ModifyKind, RemoveKind, RenameMode};
 use notify::{Event, EventKind};
@@ -71,6 +71,7 @@ impl State {
                 if self.gaps.get(from).is_some() {
                     self.begin_gap(from, RENAME_DELAY);
                 }
+                self.evidence.renamed(from, to);
                 self.note_rename(from, to);
                 self.coalescer.renamed(from.clone(), to.clone(), now);
                 return true;
@@ -105,7 +106,7 @@ impl State {
                 self.note_new_entry(now);
             }
             if kind == Kind::Written {
-                self.evidence.written(&path);
+                self.evidence.written(&path, SystemTime::now());
             } else if event.kind == EventKind::Modify(ModifyKind::Name(RenameMode::From)) {
                 self.evidence.moved(&path, now);
                 self.begin_move(&path);

@@ -10,8 +10,6 @@ use p2p_sync_platform::ext::{MetadataExt as _, OsStrExt as _};
 use super::FileWatcher;
 use super::recent::Recent;
 
-/// How long a path counts as just moved away; longer than its hint is delayed.
-const MOVED_FOR: Duration = Duration::from_secs(5);
 /// How long a move may wait for its scan while the scanner hashes large files.
 const SCANNED_WITHIN: Duration = Duration::from_mins(10);
 
@@ -20,30 +18,64 @@ pub(super) struct Evidence {
     writes: Recent<SystemTime>,
     /// The latest time of an evicted write; it stands in for all of them, so that a bulk edit is not taken for damage.
     forgotten: Option<SystemTime>,
-    moves: Recent<Instant>,
+    moves: Recent<Departure>,
+}
+
+/// The move of an entry away from a path.
+#[derive(Debug)]
+struct Departure {
+    at: Instant,
+    /// The last write to the entry before that.
+    written: Option<SystemTime>,
 }
 
 impl Evidence {
-    pub(super) fn written(&mut self, path: &RelPath) {
+    pub(super) fn written(&mut self, path: &RelPath, at: SystemTime) {
         if let Some(evicted) = self.writes.next_evicted() {
             self.forgotten = self.forgotten.max(evicted.max().copied());
         }
-        self.writes.insert(path.clone(), SystemTime::now());
+        self.writes.insert(path.clone(), at);
     }
 
-    pub(super) fn moved(&mut self, from: &RelPath, now: Instant) {
-        self.moves.insert(from.clone(), now);
+    pub(super) fn moved(&mut self, from: &RelPath, at: Instant) {
+        if let Some(evicted) = self.moves.next_evicted() {
+            self.forgotten = self.forgotten.max(evicted.filter_map(|it| it.written).max());
+        }
+        let written = self.writes.remove(from);
+        self.moves.insert(from.clone(), Departure { at, written });
+    }
+
+    /// Passes the last write of a moved entry to its new path, in place of that of the file which was there.
+    pub(super) fn renamed(&mut self, from: &RelPath, to: &RelPath) {
+        self.writes.remove(to);
+        if let Some(at) = self.moves.get(from).and_then(|departure| departure.written) {
+            self.written(to, at);
+        }
+    }
+
+    fn recent_departure(&self, path: &RelPath) -> Option<&Departure> {
+        self.moves
+            .get(path)
+            .filter(|departure| departure.at.elapsed() < SCANNED_WITHIN)
+    }
+
+    /// Returns the last write to a file that was at `from` before. The end of a move into a new directory is not reported.
+    fn last_write(&self, path: &RelPath, from: &RelPath) -> Option<SystemTime> {
+        let at = |path| self.writes.get(path).copied();
+        let before = self
+            .recent_departure(from)
+            .map_or(at(from), |departure| departure.written);
+        at(path).max(before).or(self.forgotten)
     }
 }
 
 impl FileWatcher {
     /// Returns when a file was last written or created, in nanoseconds since 1970. The creation time reveals a new file that
-    /// reuses the inode of a deleted one.
-    pub(crate) fn written_at(&self, path: &RelPath) -> Option<i64> {
+    /// reuses the inode of a deleted one. `from` is the path at which the file was last recorded.
+    pub(crate) fn written_at(&self, path: &RelPath, from: &RelPath) -> Option<i64> {
         let file = self.root.join(OsStr::from_bytes(path.as_bytes()));
         let created = file.symlink_metadata().and_then(|meta| meta.created()).ok();
-        let evidence = &self.shared.lock().evidence;
-        let written = evidence.writes.get(path).copied().or(evidence.forgotten);
+        let written = self.shared.lock().evidence.last_write(path, from);
         i64::try_from(written.max(created)?.duration_since(UNIX_EPOCH).ok()?.as_nanos()).ok()
     }
 
@@ -53,23 +85,13 @@ impl FileWatcher {
         file.symlink_metadata().is_ok_and(|meta| meta.nlink() > 1)
     }
 
-    /// Returns the paths from which entries were just moved.
-    pub(crate) fn moved_away(&self) -> Vec<RelPath> {
-        let moves = &self.shared.lock().evidence.moves;
-        let recent = moves.iter().filter(|(_, at)| at.elapsed() < MOVED_FOR);
-        recent.map(|(path, _)| path.clone()).collect()
-    }
-
     /// Returns those of some missing paths that were not simply deleted: an entry at or above them was moved, or the watcher
     /// cannot know.
     pub(crate) fn may_have_moved<'p>(&self, missing: &'p [RelPath]) -> Vec<&'p RelPath> {
         let is_complete = self.is_complete();
         let state = self.drained();
         let is_blind = !is_complete || state.coalescer.has_overflowed();
-        let was_moved = |path: &RelPath| {
-            let moved = state.evidence.moves.get(path);
-            moved.is_some_and(|at| at.elapsed() < SCANNED_WITHIN)
-        };
+        let was_moved = |path: &RelPath| state.evidence.recent_departure(path).is_some();
         let is_doubtful =
             |path: &&RelPath| is_blind || was_moved(path) || path.ancestors().any(|dir| was_moved(&dir));
         missing.iter().filter(is_doubtful).collect()
@@ -82,6 +104,30 @@ mod tests {
     use std::path::Path;
 
     use super::*;
+
+    #[test]
+    fn a_write_belongs_to_its_file_and_not_to_its_name() {
+        let dir = tempfile::tempdir().unwrap();
+        let write = |name: &str| fs::write(dir.path().join(name), name).unwrap();
+        let rename = |from, to| fs::rename(dir.path().join(from), dir.path().join(to)).unwrap();
+        write("old");
+        fs::create_dir(dir.path().join("unwatched")).unwrap();
+        let (watcher, _hints) = FileWatcher::start(dir.path());
+        watcher.watch(Path::new(""), 1);
+        let is_written = |path: &str, from: &str| {
+            let [path, from] = [path, from].map(|name| RelPath::parse(name).unwrap());
+            watcher.drained().evidence.last_write(&path, &from).is_some()
+        };
+        write("target");
+        rename("old", "target");
+        write("old");
+        assert!(!is_written("target", "old"));
+        write("target");
+        rename("target", "next");
+        assert!(is_written("next", "old"));
+        rename("next", "unwatched/last");
+        assert!(is_written("unwatched/last", "next"));
+    }
 
     #[test]
     fn only_a_moved_entry_is_searched_for() {

@@ -45,10 +45,6 @@ impl<T> Recent<T> {
         self.new.remove(path).or_else(|| self.old.remove(path))
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&RelPath, &T)> {
-        self.new.iter().chain(&self.old)
-    }
-
     /// Drops the entries that `keep` rejects and returns the remaining paths.
     pub(super) fn retain(&mut self, keep: impl Fn(&T) -> bool) -> Vec<RelPath> {
         self.new.retain(|_, value| keep(value));

@@ -86,6 +86,8 @@ pub struct Device {
     pub guarded: BTreeMap<RelPath, Installed>,
     /// What its user ever had in his folder by his own doing; `None`: nobody can say any more.
     pub stood: Option<BTreeSet<Node>>,
+    /// The files that have rotted on this disk, with their intact versions.
+    pub(crate) rotten: BTreeMap<Node, Node>,
     /// Whether somebody undid the mass changes of a device: what stood there before may be published again.
     pub undoes: bool,
     /// Where its user changed something since an install was over there; `None`: nobody can say any more.
@@ -182,6 +184,7 @@ impl Device {
             skew_ms: plan.devices[index].skew_ms,
             guarded: BTreeMap::new(),
             stood: Some(BTreeSet::new()),
+            rotten: BTreeMap::new(),
             undoes: false,
             changed: Some(BTreeSet::new()),
             own_notes: OwnLogNotes::default(),
@@ -497,6 +500,13 @@ impl Device {
             .into_iter()
             .filter_map(|path| Some(self.disk.lstat(&path)?.entry().node));
         let mut stand: Vec<Node> = stand.collect();
+        // A user who moves a rotten file moves the version that it was.
+        let intact: Vec<Node> = stand
+            .iter()
+            .filter_map(|node| self.rotten.get(node))
+            .cloned()
+            .collect();
+        stand.extend(intact);
         if paths.is_empty() {
             // He wrote to a file that was taken away under him.
             stand.extend(self.disk.aside().values().map(|inode| inode.entry().node));

@@ -401,8 +401,17 @@ impl World {
             // Perhaps only a device had them that was removed since.
             return !self.insiders().iter().any(|device| device.disk.keeps(content));
         }
+        let has_rotted = self
+            .users
+            .rotten
+            .values()
+            .any(|intact| ContentHash::of(intact) == *content);
         // The deletion of an ignored file is never published, even if it was the only copy.
-        (self.plan.restores() || self.plan.loses() || self.plan.locks() || self.plan.has_action("ignore"))
+        (has_rotted
+            || self.plan.restores()
+            || self.plan.loses()
+            || self.plan.locks()
+            || self.plan.has_action("ignore"))
             && self.users.given_up.contains(content)
             && !self.devices.iter().any(|device| device.disk.keeps(content))
     }
@@ -558,6 +567,7 @@ impl World {
             let delay = here.dice.between(1, 2_000);
             self.later(device, delay, Work::Look(paths.clone(), FoundBy::Watcher));
         }
+        self.note_rot_moved_out(device, &paths);
     }
 
     fn with_hand<T>(&mut self, device: usize, act: impl FnOnce(&mut Hand<'_>) -> T) -> T {

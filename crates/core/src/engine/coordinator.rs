@@ -88,7 +88,7 @@ impl Parts {
                 self.start(installs, cx);
                 self.replay(cx);
             }
-            Input::LocalChanges(changes) => self.folder.screened_changes(changes, &|_| None, cx),
+            Input::LocalChanges(changes) => self.folder.screened_changes(changes, cx),
             // Only the newest requested scan counts: an older one may have missed what the newest is to find.
             Input::ScanFinished(no) if no < self.folder.scan_no => {}
             Input::ScanFinished(_) => {

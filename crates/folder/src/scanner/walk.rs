@@ -3,7 +3,6 @@
 mod deletions;
 mod file_sets;
 mod hidden_copies;
-mod moved;
 mod portion;
 mod renumbered;
 mod search;
@@ -73,7 +72,6 @@ pub(super) struct Walk<'a> {
     sightings: Vec<Sighting>,
     /// The number of entries that were sighted inside ignored directories.
     sighted_inside: usize,
-    sources: moved::Sources,
     arrivals: search::Arrivals,
     unwatched: Option<Unwatched>,
     /// Whether a file changed without a new time. The next full scan checks again, in case the report is lost.
@@ -107,7 +105,6 @@ impl<'a> Walk<'a> {
             lookalikes: None,
             sightings: Vec::new(),
             sighted_inside: 0,
-            sources: moved::Sources::default(),
             arrivals: search::Arrivals::default(),
             unwatched: (found_by == FoundBy::Scan)
                 .then(|| Unwatched::until_now(&scanner.root))

@@ -33,9 +33,9 @@ impl EventLoop {
         let watcher = self.services.watcher.clone();
         self.with_engine(|engine, now, view| {
             engine.set_utc_offset(time_zone::utc_offset());
-            engine.handle_changes_with_evidence(
+            engine.handle_changes_with_writes(
                 changes,
-                &|path| watcher.written_at(path),
+                &|path, from| watcher.written_at(path, from),
                 &|path| watcher.is_linked(path),
                 now,
                 view,

@@ -57,7 +57,13 @@ impl Observer for NotBlamed {
                 // What was put beside its path was his, though a power cut may have torn it.
                 let displaced = put.path.to_string().contains("(displaced ");
                 let by_user = displaced || put.entry.node.is_dir() || stood.contains(&put.entry.node);
-                if !by_user && !is_restored() && !is_edit_that_follows(put, &event.body.items, moment, self) {
+                // Damage that may be an edit is published as an import, which becomes a conflict copy.
+                let is_suspect = put.flags.import && moment.device.rotten.contains_key(&put.entry.node);
+                if !by_user
+                    && !is_suspect
+                    && !is_restored()
+                    && !is_edit_that_follows(put, &event.body.items, moment, self)
+                {
                     return Err(format!(
                         "not blamed: {} publishes {:?} at {}, which its user never put there",
                         moment.device.index, put.entry.node, put.path

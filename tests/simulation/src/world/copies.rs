@@ -159,14 +159,37 @@ impl World {
             self.trace
                 .line(format_args!("{:>8} {device} rots: {path}", self.time_ms));
             let disk = &self.devices[device].disk;
-            let intact = disk.lstat(path).map(|inode| inode.kind);
+            let intact = disk.lstat(path);
             disk.rot(path);
-            if let (Some(Kind::File(intact)), Some(Kind::File(rotten))) =
-                (intact, disk.lstat(path).map(|inode| inode.kind))
-            {
-                self.users.rotten.insert(rotten, intact);
+            if let Some((intact, rotten)) = intact.zip(disk.lstat(path)) {
+                self.devices[device]
+                    .rotten
+                    .insert(rotten.entry().node, intact.entry().node);
+                if let (Kind::File(intact), Kind::File(rotten)) = (intact.kind, rotten.kind) {
+                    self.users.rotten.insert(rotten, intact);
+                }
             }
             self.claims.rotted += 1;
+        }
+    }
+
+    /// Records the rotten files that a user has moved from a synced path to an ignored one. That deletes the intact version
+    /// from the group, and the file is a new one if it is ever synced again.
+    pub(super) fn note_rot_moved_out(&mut self, device: usize, paths: &[RelPath]) {
+        let here = &self.devices[device];
+        let [from, to] = paths else { return };
+        if here.rotten.is_empty() || here.disk.lstat(from).is_some() {
+            return;
+        }
+        for new in here.disk.below(to).iter().chain([to]) {
+            let old = RelPath::parse([from.as_bytes(), &new.as_bytes()[to.as_bytes().len()..]].concat());
+            if here.rules.is_ignored(new, false)
+                && old.is_ok_and(|old| !here.rules.is_ignored(&old, false))
+                && let Some(Kind::File(bytes)) = here.disk.lstat(new).map(|inode| inode.kind)
+                && self.users.rotten.contains_key(&bytes)
+            {
+                self.users.give_up(&bytes);
+            }
         }
     }
 

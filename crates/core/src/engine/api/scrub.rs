@@ -26,9 +26,7 @@ impl SyncEngine {
         now: Now,
         view: &dyn StateView,
     ) {
-        self.with(now, view, |parts, cx| {
-            parts.folder.screened_changes(changes, written_at, cx);
-        });
+        self.handle_changes_with_evidence(changes, written_at, &|_| false, now, view);
     }
 
     /// Like [`Self::handle_watched_changes`]. `is_linked` returns whether a file has several hard links, which may account for
@@ -41,10 +39,24 @@ impl SyncEngine {
         now: Now,
         view: &dyn StateView,
     ) {
+        let at_either = |path: &RelPath, from: &RelPath| written_at(path).max(written_at(from));
+        self.handle_changes_with_writes(changes, &at_either, is_linked, now, view);
+    }
+
+    /// Like [`Self::handle_changes_with_evidence`]. `written_at` gets a file's present path and the one at which it is recorded,
+    /// so that it can leave out the writes to another file that has taken the latter.
+    pub fn handle_changes_with_writes(
+        &mut self,
+        changes: Vec<LocalChange>,
+        written_at: &dyn Fn(&RelPath, &RelPath) -> Option<i64>,
+        is_linked: &dyn Fn(&RelPath) -> bool,
+        now: Now,
+        view: &dyn StateView,
+    ) {
         self.with(now, view, |parts, cx| {
             parts
                 .folder
-                .screened_with_links(changes, written_at, is_linked, cx);
+                .screened_with_evidence(changes, written_at, is_linked, cx);
         });
     }
 

@@ -40,6 +40,8 @@ pub(in crate::engine) struct Pending {
     open: BatchNo,
     paths: OrderedPathMap<(BatchNo, Option<Arc<PathState>>)>,
     installed: OrderedPathMap<(BatchNo, Option<Installed>)>,
+    /// For each inode in `installed`, the path that was written last.
+    inodes: BTreeMap<u64, RelPath>,
     copy_names: PathMap<(BatchNo, Option<RelPath>)>,
     replaced: PathMap<BTreeMap<Node, (BatchNo, Option<WriteOrder>)>>,
     versions: PathMap<Versions>,
@@ -99,8 +101,21 @@ impl Pending {
 
     pub(in crate::engine) fn set_installed(&mut self, path: &RelPath, installed: Option<Installed>) {
         self.recent.installed_written(path);
+        let old = self
+            .installed
+            .get(path)
+            .and_then(|(_, row)| row.as_ref()?.file_inode());
+        self.forget_inode(path, old);
+        let new = installed.as_ref().and_then(Installed::file_inode);
+        self.inodes.extend(new.map(|ino| (ino, path.clone())));
         self.installed.insert(path, (self.open, installed));
         self.touched.push(Key::Installed(path.clone()));
+    }
+
+    fn forget_inode(&mut self, path: &RelPath, ino: Option<u64>) {
+        if let Some(ino) = ino.filter(|ino| self.inodes.get(ino) == Some(path)) {
+            self.inodes.remove(&ino);
+        }
     }
 
     pub(in crate::engine) fn set_copy_name(&mut self, name: &RelPath, origin: Option<RelPath>) {
@@ -203,6 +218,7 @@ impl Pending {
                     Key::Installed(path) => {
                         if let Some((_, row)) = self.installed.remove_if(path, |(of, _)| *of == no) {
                             installed.extend(row.is_some().then(|| path.clone()));
+                            self.forget_inode(path, row.as_ref().and_then(Installed::file_inode));
                             self.recent.installed_saved(path, row);
                         }
                     }
@@ -275,6 +291,17 @@ impl Store<'_> {
     pub(in crate::engine) fn path_state_to_change(self, path: &RelPath) -> PathState {
         let state = self.path_state(path);
         state.map(Arc::unwrap_or_clone).unwrap_or_default()
+    }
+
+    /// Returns the non-empty files that are recorded with an inode.
+    pub(in crate::engine) fn files_with_inode(self, ino: u64) -> Vec<(RelPath, Installed)> {
+        let unsaved = self.pending.inodes.get(&ino).cloned();
+        let paths = unsaved.into_iter().chain(
+            self.ask(|view| Some(view.paths_with_inode(ino)))
+                .unwrap_or_default(),
+        );
+        let rows = paths.filter_map(|path| self.installed(&path).map(|row| (path, row)));
+        rows.filter(|(_, row)| row.file_inode() == Some(ino)).collect()
     }
 
     pub(in crate::engine) fn installed(self, path: &RelPath) -> Option<Installed> {

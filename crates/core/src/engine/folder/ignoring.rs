@@ -345,7 +345,12 @@ impl Folder {
     /// Retains the installed row of an ignored path for when it is no longer ignored.
     pub(super) fn set_aside(&mut self, path: &RelPath, have: Installed, cx: &mut Context<'_>) {
         if !have.is_set_aside() {
-            let fingerprint = Fingerprint::default();
+            // The size and times remain, to tell damage from an edit.
+            let fingerprint = Fingerprint {
+                ino: 0,
+                mode: 0,
+                ..have.fingerprint
+            };
             self.record_installed(path, Some(Installed { fingerprint, ..have }), cx);
         }
     }

@@ -190,6 +190,7 @@ impl Folder {
             self.local.forget_local_only(path);
             self.ignoring.withholding.note_installed(path, row);
             self.ignoring.seen(path);
+            self.scrub.findings.follow(path, row);
         }
         let old = cx.store().installed(path);
         let count = |i: &Option<Installed>| u64::from(i.is_some());

@@ -245,7 +245,7 @@ impl Folder {
             report.bytes += row.entry.node.size();
         }
         if !changes.is_empty() {
-            self.screened_changes(changes, &|_| None, cx);
+            self.screened_changes(changes, cx);
         }
         if !rescan.is_empty() {
             cx.emit(Output::Rescan(rescan));

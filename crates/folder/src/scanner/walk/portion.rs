@@ -57,11 +57,7 @@ impl Walk<'_> {
                     }
                     let change = self.file_change(path, installed.as_ref(), hashed, hashed_since);
                     let change = change.filter(|change| installed.is_some() || !self.postpones_lock(change));
-                    let ino = installed.map(|row| row.fingerprint.ino);
-                    let after = change.as_ref().and_then(|change| change.after.as_ref());
-                    let arrived = after.filter(|after| Some(after.fingerprint.ino) != ino);
-                    let source = arrived.and_then(|after| self.damaged_source(after));
-                    changes.extend(change.into_iter().chain(source));
+                    changes.extend(change);
                 }
             }
         }

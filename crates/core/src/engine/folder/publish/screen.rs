@@ -10,10 +10,12 @@
 //! scan finds it again.
 
 mod evidence;
+mod identity;
 
 use std::collections::BTreeMap;
 
 use self::evidence::{Evidence, classify, has_unexplained_change_time, may_hide_write, unmatched};
+use self::identity::{former_fingerprint, recorded_file};
 use super::{Change, entry_over};
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::scrub::findings::{Finding, Stage};
@@ -30,9 +32,6 @@ use crate::ledger::Item;
 use crate::rel_path::RelPath;
 use crate::tree::{Entry, Fingerprint, Installed};
 
-/// The files that a batch reports missing, by inode.
-type Missing = BTreeMap<u64, (RelPath, Installed)>;
-
 /// The files between the two steps.
 pub(in crate::engine) type Suspects = BTreeMap<RelPath, Suspect>;
 
@@ -45,20 +44,15 @@ pub(in crate::engine) struct Suspect {
 
 impl Folder {
     /// Handles changes that the scanner found, without publishing suspect bytes.
-    pub(in crate::engine) fn screened_changes(
-        &mut self,
-        changes: Vec<LocalChange>,
-        written_at: &dyn Fn(&RelPath) -> Option<i64>,
-        cx: &mut Context<'_>,
-    ) {
-        self.screened_with_links(changes, written_at, &|_| false, cx);
+    pub(in crate::engine) fn screened_changes(&mut self, changes: Vec<LocalChange>, cx: &mut Context<'_>) {
+        self.screened_with_evidence(changes, &|_, _| None, &|_| false, cx);
     }
 
     /// Like [`Self::screened_changes`], with all [`Evidence`].
-    pub(in crate::engine) fn screened_with_links(
+    pub(in crate::engine) fn screened_with_evidence(
         &mut self,
         mut changes: Vec<LocalChange>,
-        written_at: &dyn Fn(&RelPath) -> Option<i64>,
+        written_at: &dyn Fn(&RelPath, &RelPath) -> Option<i64>,
         is_linked: &dyn Fn(&RelPath) -> bool,
         cx: &mut Context<'_>,
     ) {
@@ -66,31 +60,16 @@ impl Folder {
             written_at,
             is_linked,
         };
-        if self.takes_changes()
-            && self.scrub.timestamps.is_some()
-            && changes.iter().any(|c| c.after.is_some())
-        {
-            let missing = changes.iter().filter(|change| change.after.is_none());
-            let missing = missing.filter_map(|change| {
-                let row = cx.store().installed(&change.path)?;
-                Some((row.fingerprint.ino, (change.path.clone(), row)))
-            });
-            let missing = missing.collect();
+        if self.takes_changes() && self.scrub.timestamps.is_some() {
             for change in &mut changes {
-                self.screen(change, &missing, evidence, cx);
+                self.screen(change, evidence, cx);
             }
         }
         self.local_changes(changes, cx);
     }
 
     /// Substitutes the content in a suspect report.
-    fn screen(
-        &mut self,
-        change: &mut LocalChange,
-        missing: &Missing,
-        evidence: Evidence<'_>,
-        cx: &Context<'_>,
-    ) {
+    fn screen(&mut self, change: &mut LocalChange, evidence: Evidence<'_>, cx: &Context<'_>) {
         let is_file =
             |after: &&Observed| after.entry.node.content().is_some() && after.fingerprint != WITHHELD;
         let Some(after) = change.after.as_ref().filter(is_file) else {
@@ -106,8 +85,9 @@ impl Folder {
         if have.as_ref().is_some_and(is_unchanged) {
             return;
         }
-        let finding = self.known_damage(path, after).or_else(|| {
-            let before = self.recorded_file(path, have.clone(), after, missing, cx.store())?;
+        let finding = self.known_damage(path, after, cx.store()).or_else(|| {
+            let before = recorded_file((path, after), have.as_ref(), &self.local.vanished, cx.store())
+                .filter(|(_, row)| !self.has_waiting_edit(path, after, row, cx.store()))?;
             self.new_damage(change, &before, evidence, cx)
         });
         if let Some(finding) = finding
@@ -149,14 +129,18 @@ impl Folder {
     }
 
     /// Returns the finding for bytes that are already known to be suspect, at this path or before a rename.
-    fn known_damage(&self, path: &RelPath, after: &Observed) -> Option<Finding> {
+    fn known_damage(&self, path: &RelPath, after: &Observed, store: Store<'_>) -> Option<Finding> {
         let (ino, content) = (after.fingerprint.ino, after.entry.node.content()?);
         let (findings, suspects) = (&self.scrub.findings, &self.scrub.suspects);
         let mut undecided = suspects.values().map(|suspect| &suspect.finding);
+        // Once the bytes have the name of a conflict copy, a user who renames them has chosen them.
+        let is_in_place = |at: &RelPath| {
+            self.work.needs(at) && store.installed(at).is_some_and(|row| row.fingerprint.ino == ino)
+        };
         let known = undecided
             .find(|finding| (finding.ino, finding.found) == (ino, content))
             .or_else(|| findings.pending(path).filter(|finding| finding.found == content))
-            .or_else(|| findings.of_inode(ino, content))?;
+            .or_else(|| findings.of_inode(ino, content, is_in_place))?;
         Some(Finding {
             stage: Stage::Pending,
             ino,
@@ -164,34 +148,16 @@ impl Folder {
         })
     }
 
-    /// Returns the path and row under which a reported file was last recorded.
-    fn recorded_file(
-        &self,
-        path: &RelPath,
-        have: Option<Installed>,
-        after: &Observed,
-        missing: &Missing,
-        store: Store<'_>,
-    ) -> Option<(RelPath, Installed)> {
-        let ino = after.fingerprint.ino;
-        let here = have.filter(|have| have.fingerprint.ino == ino);
-        // The inode of a deleted file may have passed to this one, which is recorded with its present content.
-        let is_intact = || {
-            let row = store
-                .recorded_elsewhere(path, after)
-                .and_then(|other| store.installed(&other));
-            row.is_some_and(|row| row.fingerprint.ino == ino)
-                || self.local.vanished.file(path, after).is_some()
-        };
-        let moved = || {
-            let gone = missing.get(&ino).or_else(|| self.local.vanished.with_inode(ino));
-            gone.filter(|_| !is_intact())
-        };
-        let (from, row) = here.map(|row| (path.clone(), row)).or_else(|| moved().cloned())?;
-        // An edit that waits to be published is newer than the row.
-        let waiting = self.local.seen_at(path);
-        let is_edited = waiting.is_some_and(|waiting| waiting.entry.node != row.entry.node);
-        (!is_edited && !row.is_set_aside()).then_some((from, row))
+    /// Returns whether an edit of a reported file has passed the screen since its row was written. An outdated report was not
+    /// screened, so it proves nothing.
+    fn has_waiting_edit(&self, path: &RelPath, after: &Observed, row: &Installed, store: Store<'_>) -> bool {
+        let waiting = self
+            .local
+            .report(path)
+            .filter(|change| !self.is_outdated(path, change, store));
+        waiting.and_then(Change::after).is_some_and(|waiting| {
+            waiting.fingerprint.ino == after.fingerprint.ino && waiting.entry.node != row.entry.node
+        })
     }
 
     /// Returns a finding if a file's content differs from its row with no sign of a write, or with no sign but its change time.
@@ -219,7 +185,7 @@ impl Folder {
         if found == recorded || found == expected || is_rewritten {
             return None;
         }
-        let written_at = || (evidence.written_at)(&change.path).max((evidence.written_at)(from));
+        let written_at = || (evidence.written_at)(&change.path, from);
         // Afterwards the watcher sees writes, so a change time without one is evidence against an edit.
         let was_unwatched = matches!(self.phase, Phase::Scanning { .. });
         let shows_write = was_unwatched
@@ -229,7 +195,7 @@ impl Folder {
             && !(evidence.is_linked)(from);
         Some(Finding {
             kind: classify(
-                (&row.fingerprint, &after.fingerprint),
+                (&former_fingerprint(row, after.fingerprint), &after.fingerprint),
                 timestamps,
                 now_ns,
                 written_at,
@@ -428,7 +394,7 @@ impl Folder {
 }
 
 /// Returns whether suspect bytes can become a conflict copy: this device may write the path, another can supply the intact
-/// version, and an import would lose. It would win under this device's own lock, and against an older import.
+/// version, and an import would lose. It would win under this device's own lock, and against a deletion or an older import.
 fn may_keep_both(path: &RelPath, row: &Installed, merge: &Merge, store: Store<'_>) -> bool {
     let replica = &merge.replica;
     let mut members = replica.group.iter().flat_map(|group| group.members());
@@ -436,7 +402,9 @@ fn may_keep_both(path: &RelPath, row: &Installed, merge: &Merge, store: Store<'_
     let would_win = state.winner().is_some_and(|winner| {
         let is_plain = |origin: &Origin| origin.plain;
         let is_import = winner.import && winner.base.is_empty();
-        is_import || (!winner.origins.is_empty() && !winner.origins.iter().any(is_plain))
+        winner.entry.is_none()
+            || is_import
+            || (!winner.origins.is_empty() && !winner.origins.iter().any(is_plain))
     });
     members.any(|(device, ..)| *device != replica.me)
         && !would_win

@@ -117,12 +117,45 @@ impl Findings {
         self.get(path).filter(|finding| finding.stage == Stage::Pending)
     }
 
-    /// Returns the finding of an unrepaired file with this inode and content, whatever its path was.
-    pub(in crate::engine::folder) fn of_inode(&self, ino: u64, content: ContentHash) -> Option<&Finding> {
-        self.by_path.values().find(|finding| {
-            matches!(finding.stage, Stage::Pending | Stage::Gone)
-                && (finding.ino, finding.found) == (ino, content)
-        })
+    /// Returns the finding of an unrepaired file with this inode and content, whatever its path was. `is_in_place` tells
+    /// whether bytes that are to become a conflict copy are still at a path.
+    pub(in crate::engine::folder) fn of_inode(
+        &self,
+        ino: u64,
+        content: ContentHash,
+        is_in_place: impl Fn(&RelPath) -> bool,
+    ) -> Option<&Finding> {
+        let mut same = self
+            .by_path
+            .iter()
+            .filter(|(_, it)| (it.ino, it.found) == (ino, content));
+        let (_, finding) = same.find(|(path, finding)| match finding.stage {
+            Stage::Pending | Stage::Gone => true,
+            Stage::KeptBoth => is_in_place(path),
+            Stage::Repaired | Stage::Shown | Stage::Published => false,
+        })?;
+        Some(finding)
+    }
+
+    /// Moves the warning about published suspect bytes to the file that they are now recorded as, or as a conflict copy of.
+    pub(in crate::engine::folder) fn follow(&mut self, path: &RelPath, row: &Installed) {
+        let to = row.copy_of.as_ref().unwrap_or(path);
+        if self.by_path.contains_key(to) {
+            return;
+        }
+        let has_moved = |_: &RelPath, finding: &mut Finding| {
+            row.entry.node.content() == Some(finding.found)
+                && match finding.stage {
+                    Stage::KeptBoth => row.copy_of.is_some(),
+                    Stage::Published => row.fingerprint.ino == finding.ino,
+                    _ => false,
+                }
+        };
+        let moved = self.by_path.extract_if(.., has_moved).next();
+        if let Some((_, finding)) = moved {
+            self.by_path.insert(to.clone(), finding);
+            self.is_unsaved = true;
+        }
     }
 
     /// Adds a finding; returns `false` if the list is full of files that await repair.

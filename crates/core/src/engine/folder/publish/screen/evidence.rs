@@ -13,8 +13,9 @@ const REPORTED_WITHIN_NS: i64 = 600 * SECOND_NS;
 /// The shell's knowledge of files beyond their fingerprints. It is asked only about suspect files.
 #[derive(Clone, Copy)]
 pub(super) struct Evidence<'a> {
-    /// Returns when a file was last known to be written or created, in nanoseconds since 1970.
-    pub(super) written_at: &'a dyn Fn(&RelPath) -> Option<i64>,
+    /// Returns when a file was last known to be written or created, in nanoseconds since 1970. It gets the file's present path
+    /// and its recorded one.
+    pub(super) written_at: &'a dyn Fn(&RelPath, &RelPath) -> Option<i64>,
     /// Returns whether a file has several hard links. Adding one sets the change time.
     pub(super) is_linked: &'a dyn Fn(&RelPath) -> bool,
 }
