@@ -100,6 +100,27 @@ impl Installed {
         self.fingerprint.mode == 0
     }
 
+    /// Returns the row for an ignored path. A file keeps its size and times, to tell damage from an edit later. Its inode is
+    /// inverted, so that it matches no file in the detection of moves.
+    pub(crate) fn set_aside(self) -> Self {
+        let fingerprint = match self.entry.node {
+            Node::File { .. } => Fingerprint {
+                ino: !self.fingerprint.ino,
+                mode: 0,
+                ..self.fingerprint
+            },
+            Node::Dir | Node::Link { .. } => Fingerprint::default(),
+        };
+        Self { fingerprint, ..self }
+    }
+
+    /// Returns whether this row was set aside, and a file may be the one that it describes. Earlier releases kept no inode, and
+    /// a remount may change it.
+    pub(crate) fn was_set_aside_for(&self, file: &Fingerprint) -> bool {
+        let was = &self.fingerprint;
+        self.is_set_aside() && ([0, !file.ino].contains(&was.ino) || was.ctime_ns == file.ctime_ns)
+    }
+
     /// Returns the inode by which a store indexes this row: that of a non-empty file that is not ignored.
     #[must_use]
     pub fn file_inode(&self) -> Option<u64> {

@@ -3,6 +3,7 @@
 use p2p_sync_core::engine::scrub::DamageKind::{Corrupt, Uncertain};
 use p2p_sync_core::engine::scrub::DamageState::{KeptBoth, Published, Repaired};
 use p2p_sync_sim::device;
+use p2p_sync_sim::disk::Kind;
 
 use super::{FILE, GOOD, MTIME_NS, ROTTEN, Rig, path};
 
@@ -81,12 +82,36 @@ fn rot_in_an_ignored_file_is_repaired_when_its_rule_ends() {
 
 #[test]
 fn an_edit_of_an_ignored_file_is_published_when_its_rule_ends() {
+    for (mtime_ns, damage) in [(MTIME_NS + 1, vec![]), (MTIME_NS, vec![(Uncertain, Published)])] {
+        let mut rig = Rig::pair();
+        rig.ignore(&["d/"]);
+        rig.disk().write(&path(FILE), "two\none\n".into(), mtime_ns);
+        rig.ignore(&[]);
+        rig.expect(&[(FILE, "two\none\n")]);
+        assert_eq!(rig.damage(), damage);
+    }
+}
+
+#[test]
+fn a_lookalike_that_replaces_an_ignored_file_is_not_damage() {
     let mut rig = Rig::pair();
-    rig.ignore(&["notes.txt"]);
-    rig.disk().write(&path(FILE), "two\none\n".into(), MTIME_NS + 1);
+    rig.ignore(&["d/"]);
+    rig.disk()
+        .create(&path("d/new"), Kind::File("two\none\n".into()), 0o600, MTIME_NS);
+    rig.play("1 mv d/new d/notes.txt");
     rig.ignore(&[]);
     rig.expect(&[(FILE, "two\none\n")]);
     assert_eq!(rig.damage(), []);
+}
+
+#[test]
+fn a_new_mode_does_not_make_rot_in_an_ignored_file_an_edit() {
+    let mut rig = Rig::pair();
+    rig.ignore(&["d/"]);
+    rig.disk().rot(&path(FILE));
+    rig.disk().set_meta(&path(FILE), 0o600, MTIME_NS);
+    rig.ignore(&[]);
+    assert!(rig.is_intact_at(FILE), "{:?}", rig.files(0));
 }
 
 #[test]

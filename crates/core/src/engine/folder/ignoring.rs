@@ -33,7 +33,7 @@ use crate::engine::replica::versions::Want;
 use crate::ignore::{IgnoreNothing, IgnoreRules};
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
-use crate::tree::{Fingerprint, Installed, Node};
+use crate::tree::{Installed, Node};
 
 /// Setting: the rules that were last applied to all paths.
 const IGNORED_BY: &str = "ignored_by";
@@ -345,13 +345,7 @@ impl Folder {
     /// Retains the installed row of an ignored path for when it is no longer ignored.
     pub(super) fn set_aside(&mut self, path: &RelPath, have: Installed, cx: &mut Context<'_>) {
         if !have.is_set_aside() {
-            // The size and times remain, to tell damage from an edit.
-            let fingerprint = Fingerprint {
-                ino: 0,
-                mode: 0,
-                ..have.fingerprint
-            };
-            self.record_installed(path, Some(Installed { fingerprint, ..have }), cx);
+            self.record_installed(path, Some(have.set_aside()), cx);
         }
     }
 

@@ -186,20 +186,21 @@ impl Folder {
             return None;
         }
         let written_at = || (evidence.written_at)(&change.path, from);
-        // Afterwards the watcher sees writes, so a change time without one is evidence against an edit.
-        let was_unwatched = matches!(self.phase, Phase::Scanning { .. });
+        let before = former_fingerprint(row, after.fingerprint);
+        // Where the watcher sees writes, a change time without one is evidence against an edit.
+        let was_unwatched = if row.is_set_aside() {
+            // The fingerprint lacks the mode, a change of which would explain the time.
+            row.entry.mode == after.entry.mode
+        } else {
+            matches!(self.phase, Phase::Scanning { .. })
+        };
         let shows_write = was_unwatched
             && *from == change.path
             && earlier.is_none()
-            && has_unexplained_change_time(&row.fingerprint, &after.fingerprint, timestamps)
+            && has_unexplained_change_time(&before, &after.fingerprint, timestamps)
             && !(evidence.is_linked)(from);
         Some(Finding {
-            kind: classify(
-                (&former_fingerprint(row, after.fingerprint), &after.fingerprint),
-                timestamps,
-                now_ns,
-                written_at,
-            )?,
+            kind: classify((&before, &after.fingerprint), timestamps, now_ns, written_at)?,
             stage: if shows_write {
                 Stage::Published
             } else {

@@ -73,6 +73,11 @@ impl Folder {
                 self.record_installed(
                     &new,
                     Some(Installed {
+                        // The move may have set the change time, so a later one is no sign of a write.
+                        fingerprint: Fingerprint {
+                            ctime_ns: 0,
+                            ..row.fingerprint
+                        },
                         dots: Vec::new(),
                         copy_of: None,
                         ..row

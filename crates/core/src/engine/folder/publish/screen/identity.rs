@@ -30,27 +30,23 @@ pub(super) fn recorded_file(
     rows.extend(vanished.with_inode(now.ino).cloned());
     let is_alike = |was: &Fingerprint| (was.size, was.mtime_ns) == (now.size, now.mtime_ns);
     let moved = rows.into_iter().find(|(_, row)| is_alike(&row.fingerprint));
-    moved.or_else(|| have.filter(|have| have.is_set_aside()).map(here))
+    moved.or_else(|| have.filter(|have| have.was_set_aside_for(&now)).map(here))
 }
 
-/// Returns the fingerprint to compare a file's present one with. The row of an ignored file has neither inode nor mode, and
-/// if an earlier release wrote it, no change time either.
+/// Returns the fingerprint to compare a file's present one with. The row of an ignored file has no mode or usable inode. After a
+/// move it has no change time either, and earlier releases kept none of its fingerprint.
 pub(super) fn former_fingerprint(row: &Installed, now: Fingerprint) -> Fingerprint {
-    if row.fingerprint == Fingerprint::default() {
-        Fingerprint {
-            size: row.entry.node.size(),
-            mtime_ns: row.entry.mtime_ns,
-            ..unmatched(now)
-        }
-    } else if row.is_set_aside() {
-        Fingerprint {
-            ino: now.ino,
-            mode: now.mode,
-            ..row.fingerprint
-        }
-    } else {
-        row.fingerprint
+    let mut was = row.fingerprint;
+    if was == Fingerprint::default() {
+        (was.size, was.mtime_ns) = (row.entry.node.size(), row.entry.mtime_ns);
     }
+    if row.is_set_aside() {
+        (was.ino, was.mode) = (now.ino, now.mode);
+        if was.ctime_ns == 0 {
+            was.ctime_ns = unmatched(now).ctime_ns;
+        }
+    }
+    was
 }
 
 #[cfg(test)]
