@@ -3,12 +3,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::device::Device;
-use crate::oracle::Oracle;
-use crate::world::World;
 use p2p_sync_core::fold::names::resolve;
 use p2p_sync_core::ids::Dot;
 use p2p_sync_core::rel_path::RelPath;
+
+use crate::device::Device;
+use crate::oracle::Oracle;
+use crate::world::World;
 
 pub(super) fn check(world: &World, oracle: &Oracle) -> Result<(), String> {
     let first = names(&world.devices[0]);

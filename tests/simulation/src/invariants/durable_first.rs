@@ -1,9 +1,10 @@
 //! 6: a device sends no event and announces no head before it is durable.
 
-use crate::store::Tables;
-use crate::world::{Moment, Observer};
 use p2p_sync_core::engine::{GossipMessage, Output, Request, Response};
 use p2p_sync_core::ledger::{Header, SignedEvent};
+
+use crate::store::Tables;
+use crate::world::{Moment, Observer};
 
 /// Looks at everything that is sent.
 #[derive(Debug)]

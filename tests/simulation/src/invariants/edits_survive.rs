@@ -1,10 +1,9 @@
 //! 17: an edit survives a concurrent deletion. A Del wins only if every Put was replaced, discarded, or
 //! fenced and therefore a conflict copy.
 
+use super::nothing_vanishes::is_given_up;
 use crate::oracle::Oracle;
 use crate::world::World;
-
-use super::nothing_vanishes::is_given_up;
 
 pub(super) fn check(_: &World, oracle: &Oracle) -> Result<(), String> {
     for (path, history) in &oracle.paths {

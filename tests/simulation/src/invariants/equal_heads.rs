@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::device::Device;
-use crate::world::World;
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::merkle::Hash;
+
+use crate::device::Device;
+use crate::world::World;
 
 pub(super) fn check(world: &World) -> Result<(), String> {
     // How much devices had heard of one that was removed, when they heard that, is no concern of the others.

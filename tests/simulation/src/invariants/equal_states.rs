@@ -3,11 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use p2p_sync_core::fold::PathState;
+use p2p_sync_core::rel_path::RelPath;
+
 use crate::device::Device;
 use crate::oracle::Oracle;
 use crate::world::World;
-use p2p_sync_core::fold::PathState;
-use p2p_sync_core::rel_path::RelPath;
 
 pub(super) fn check(world: &World, oracle: &Oracle) -> Result<(), String> {
     let wrong = world.devices[0].status().peers.into_iter().find(|peer| {

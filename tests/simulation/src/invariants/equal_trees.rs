@@ -3,15 +3,16 @@
 
 use std::collections::BTreeMap;
 
+use p2p_sync_core::fold::PathState;
+use p2p_sync_core::ids::ContentHash;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::tree::Node;
+
 use crate::actions::is_copy;
 use crate::device::Device;
 use crate::disk::{Inode, Kind, Tree};
 use crate::oracle::{Lock, Oracle, Standing};
 use crate::world::World;
-use p2p_sync_core::fold::PathState;
-use p2p_sync_core::ids::ContentHash;
-use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_core::tree::Node;
 
 pub(super) fn check(world: &World, oracle: &Oracle) -> Result<(), String> {
     let names = super::copy_names::names(&world.devices[0]);

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use crate::store::Tables;
-use crate::world::World;
 use p2p_sync_core::ids::{DeviceId, ShortId};
 use p2p_sync_core::ledger::{Header, LogState, Seen};
 use p2p_sync_core::time::Hlc;
+
+use crate::store::Tables;
+use crate::world::World;
 
 pub(super) fn check(world: &World) -> Result<(), String> {
     for device in &world.devices {

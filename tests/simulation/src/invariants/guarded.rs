@@ -1,8 +1,9 @@
 //! An unobserved mass deletion is not published until the user confirms it.
 
-use crate::world::{Moment, Observer};
 use p2p_sync_core::engine::{Output, Write};
 use p2p_sync_core::ledger::Item;
+
+use crate::world::{Moment, Observer};
 
 pub(super) struct Guarded;
 

@@ -3,15 +3,16 @@
 //!
 //! One member's folder is enough here: `equal_trees` checks that the others have the same.
 
+use p2p_sync_core::ids::ContentHash;
+use p2p_sync_core::ledger::Item;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::tree::Node;
+
 use crate::device::Device;
 use crate::disk::Kind;
 use crate::oracle::Oracle;
 use crate::saves::Save;
 use crate::world::World;
-use p2p_sync_core::ids::ContentHash;
-use p2p_sync_core::ledger::Item;
-use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_core::tree::Node;
 
 pub fn check(world: &World, oracle: &Oracle) -> Result<(), String> {
     let (users, members) = (&world.users, world.insiders());

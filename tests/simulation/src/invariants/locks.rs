@@ -2,9 +2,10 @@
 //! holder knew that it had ended; tokens increase with each lock; the voters' durable locks are in the
 //! ledger.
 
+use p2p_sync_core::lock::VoterState;
+
 use crate::oracle::{Lock, Oracle, Rules};
 use crate::world::World;
-use p2p_sync_core::lock::VoterState;
 
 pub(super) fn check(world: &World, oracle: &Oracle) -> Result<(), String> {
     let locks = &oracle.locks.0;

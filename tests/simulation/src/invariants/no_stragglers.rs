@@ -5,8 +5,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::world::World;
 use p2p_sync_core::rel_path::RelPath;
+
+use crate::world::World;
 
 pub(super) fn check(world: &World) -> Result<(), String> {
     if !world.plan.has_one_mover() || world.devices.iter().any(|device| device.undoes) {

@@ -4,13 +4,14 @@
 
 use std::collections::BTreeSet;
 
-use crate::world::{Moment, Observer};
 use p2p_sync_core::engine::{Output, StateView as _, Write};
 use p2p_sync_core::fold::Version;
 use p2p_sync_core::ledger::{Item, Put};
 use p2p_sync_core::lock::Resource;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
+
+use crate::world::{Moment, Observer};
 
 #[derive(Default)]
 pub(super) struct NotBlamed {

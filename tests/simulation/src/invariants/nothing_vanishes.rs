@@ -3,11 +3,12 @@
 
 use std::collections::BTreeSet;
 
-use crate::oracle::{History, Oracle};
-use crate::world::World;
 use p2p_sync_core::fold::Version;
 use p2p_sync_core::ids::Dot;
 use p2p_sync_core::tree::Node;
+
+use crate::oracle::{History, Oracle};
+use crate::world::World;
 
 pub(super) fn check(_: &World, oracle: &Oracle) -> Result<(), String> {
     for (path, history) in &oracle.paths {

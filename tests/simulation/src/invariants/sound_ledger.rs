@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
-use crate::store::Tables;
-use crate::world::World;
 use p2p_sync_core::engine::{StoredEvent, Taken};
 use p2p_sync_core::ids::{EventId, ShortId};
 use p2p_sync_core::ledger::Header;
 use p2p_sync_core::ledger::audit::{Audit, Depth, Fault, Row};
 use p2p_sync_core::time::Hlc;
+
+use crate::store::Tables;
+use crate::world::World;
 
 pub(super) fn check(world: &World) -> Result<(), String> {
     for device in &world.devices {
