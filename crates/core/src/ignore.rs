@@ -115,6 +115,12 @@ pub trait IgnoreRules: std::fmt::Debug + Send + Sync {
         true
     }
 
+    /// Returns the content of the [`GROUP_FILE`] in the folder, and whether other versions of it apply too.
+    #[doc(hidden)]
+    fn group_file(&self) -> Option<(ContentHash, bool)> {
+        None
+    }
+
     /// Returns the directories in which patterns are anchored, sorted.
     fn anchors(&self) -> &[RelPath] {
         &[]

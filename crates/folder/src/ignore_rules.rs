@@ -133,6 +133,8 @@ pub struct Rules {
     /// The rules under each other current version of the group's file.
     others: Vec<Self>,
     group_versions: Vec<ContentHash>,
+    /// The content of the group's file in the folder, if the rules were read from there.
+    group_file: Option<ContentHash>,
     id: [u8; 32],
     problems: Vec<String>,
     /// The last path that was found to lie in no ignored directory. The next one mostly lies in the same directories.
@@ -225,6 +227,7 @@ impl RuleSource {
         let mut rules = self
             .compile(text, &own)?
             .united_with(others.into_iter().collect::<Result<_, _>>()?);
+        rules.group_file = Some(ContentHash::of(text));
         rules.problems.extend(
             installed
                 .err()
@@ -322,6 +325,7 @@ impl Rules {
     pub fn is_same_as(&self, other: &Self) -> bool {
         (self.id, self.withholds, &self.patterns) == (other.id, other.withholds, &other.patterns)
             && (&self.problems, &self.group_versions) == (&other.problems, &other.group_versions)
+            && self.group_file == other.group_file
     }
 
     /// Returns the patterns in use; later ones take precedence.
@@ -411,6 +415,11 @@ impl IgnoreRules for Rules {
 
     fn has_group_version(&self, content: &ContentHash) -> bool {
         self.group_versions.contains(content)
+    }
+
+    fn group_file(&self) -> Option<(ContentHash, bool)> {
+        let file = self.group_file?;
+        Some((file, self.group_versions.iter().any(|other| *other != file)))
     }
 
     fn anchors(&self) -> &[RelPath] {

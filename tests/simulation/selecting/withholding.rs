@@ -2,7 +2,11 @@
 
 use std::sync::Arc;
 
+use p2p_sync_folder::ignore_rules::{GROUP_FILE, Rules};
+
 use super::*;
+
+const WITH_LOGS: &str = ".env\n*.log";
 
 impl Rig {
     /// Sets the laptop's own patterns and those that it has from the group.
@@ -11,6 +15,30 @@ impl Rig {
         let source = RuleSource::new(false, own, "/nowhere".as_ref());
         let rules = source.with_group_text(group.as_bytes()).unwrap();
         self.0.ignore(LAPTOP, Arc::new(rules)).unwrap();
+    }
+
+    /// Sets the laptop's rules from its group file and the stored versions of that file.
+    fn set_group_rules(&mut self, file: &str, stored: &[&str]) {
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::create_dir(folder.path().join(".p2p-sync")).unwrap();
+        std::fs::write(folder.path().join(GROUP_FILE), file).unwrap();
+        for text in stored {
+            GroupVersions::of(folder.path()).add(text.as_bytes()).unwrap();
+        }
+        let rules = RuleSource::new(false, Vec::new(), folder.path()).read().unwrap();
+        self.0.ignore(LAPTOP, Arc::new(rules)).unwrap();
+    }
+
+    /// Removes `*.log` from the group file by command, while a stored version still has it.
+    fn remove_pattern_that_stays_stored(&mut self) {
+        self.set_group_rules(WITH_LOGS, &[WITH_LOGS]);
+        self.write(LAPTOP, ".env=secret");
+        self.rest();
+        self.set_group_rules(".env", &[WITH_LOGS]);
+        let now = self.0.devices[LAPTOP].now(self.0.time_ms());
+        let laptop = &mut self.0.devices[LAPTOP];
+        let pattern = Arc::new(Rules::of("*.log").unwrap());
+        (laptop.engine.as_mut().unwrap()).waive_pattern(pattern, now, laptop.store.durable());
     }
 
     #[track_caller]
@@ -144,4 +172,49 @@ fn a_damaged_record_withholds_whatever_the_group_lacks() {
         rig.expect_published("new=n");
         rig.expect_published("data/report=edited");
     });
+}
+
+#[test]
+fn removing_a_group_pattern_is_consent_even_if_an_older_version_delays_its_end() {
+    each_timing(|rig| {
+        rig.remove_pattern_that_stays_stored();
+        rig.write(LAPTOP, "a.log=log");
+        rig.rest();
+        rig.set_group_rules(".env", &[".env"]);
+        rig.expect_published("a.log=log");
+        rig.expect_withheld(&[]);
+    });
+}
+
+#[test]
+fn that_consent_ends_when_the_removal_takes_effect_or_the_file_changes() {
+    for file in [".env", WITH_LOGS] {
+        each_timing(|rig| {
+            rig.remove_pattern_that_stays_stored();
+            rig.set_group_rules(file, &[file]);
+            rig.rest();
+            rig.set_group_rules(".env", &[WITH_LOGS]);
+            rig.write(LAPTOP, "a.log=secret");
+            rig.rest();
+            rig.set_group_rules(".env", &[".env"]);
+            rig.expect_withheld(&["a.log"]);
+        });
+    }
+}
+
+#[test]
+fn that_consent_does_not_cover_a_private_file_that_is_renamed_afterwards() {
+    for stored in ["other", WITH_LOGS] {
+        each_timing(|rig| {
+            rig.remove_pattern_that_stays_stored();
+            rig.set_group_rules(".env", &[stored]);
+            for (from, to) in [(".env", "first.log"), ("first.log", "env.log")] {
+                rig.rest();
+                rig.rename(LAPTOP, from, to);
+            }
+            rig.rest();
+            rig.set_group_rules(".env", &[".env"]);
+            rig.expect_withheld(&["env.log"]);
+        });
+    }
 }

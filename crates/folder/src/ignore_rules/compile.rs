@@ -191,6 +191,7 @@ impl Building {
             anchors: anchors.into_iter().collect(),
             others: Vec::new(),
             group_versions: Vec::new(),
+            group_file: None,
             patterns: self.patterns,
             id: *self.hasher.finalize().as_bytes(),
             problems: self.problems,

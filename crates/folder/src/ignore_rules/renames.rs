@@ -124,7 +124,7 @@ impl Rules {
         let others = self.others.iter().map(&mut rebuild).collect::<Result<_, _>>()?;
         let mut rules = rebuild(self)?.united_with(others);
         rules.moved = used.into_iter().map(|index| moved[index].clone()).collect();
-        rules.withholds = self.withholds;
+        (rules.withholds, rules.group_file) = (self.withholds, self.group_file);
         rules.problems.extend_from_slice(&self.problems);
         rules.group_versions.clone_from(&self.group_versions);
         Ok(rules)

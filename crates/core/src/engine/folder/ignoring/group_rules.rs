@@ -77,8 +77,18 @@ impl Ignoring {
         let foreign = files.iter().filter(|(.., log)| !merge.replica.is_own(*log));
         self.group.foreign = foreign.map(|(content, ..)| *content).collect();
         self.group.versions = files.iter().map(|(content, size, _)| (*content, *size)).collect();
+        if self.pending_group_file().is_none() {
+            self.withholding.pending_removals.clear();
+        }
         let installed = store.installed(path).and_then(|have| have.entry.node.content());
         self.group.installed = installed.filter(|have| files.iter().any(|(content, ..)| content == have));
+    }
+
+    /// Returns the content of the ignore file in the folder while the ledger or the rules have another version.
+    pub(super) fn pending_group_file(&self) -> Option<ContentHash> {
+        let (file, has_others) = self.rules.group_file()?;
+        let mut versions = self.group.versions.iter();
+        (has_others || self.group.is_deleted || versions.any(|(content, _)| *content != file)).then_some(file)
     }
 
     /// Looks up the versions before the first scan.

@@ -20,6 +20,7 @@ use crate::engine::context::path_map::{any_below, below};
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::births::{last_change_ns, now_ns};
 use crate::engine::io::{LocalChange, Observed};
+use crate::ids::ContentHash;
 use crate::ignore::{GROUP_FILE, IgnoreRules, OwnVerdict, Sighting};
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
@@ -41,11 +42,32 @@ pub(in crate::engine) struct Withholding {
     /// The rules that have ended since the last full scan. Entries that they ignored may not have been sighted yet.
     pub(super) ended: Vec<Arc<dyn IgnoreRules>>,
     /// The patterns that this device's user has removed from the group's rules since the last full scan.
-    pub(super) waived: Vec<Arc<dyn IgnoreRules>>,
+    waived: Vec<Arc<dyn IgnoreRules>>,
+    pub(super) pending_removals: Vec<PendingRemoval>,
     /// Released entries that are not published yet.
     released: BTreeSet<RelPath>,
     /// Paths whose needs must be updated because they are withheld now, or no longer.
     pub(super) stale: Vec<RelPath>,
+}
+
+/// A removed pattern that another version of the group's file may still apply.
+#[derive(Debug)]
+pub(super) struct PendingRemoval {
+    pattern: Arc<dyn IgnoreRules>,
+    /// The group file that the removal wrote.
+    file: ContentHash,
+    /// The entries that were kept back for another reason since the removal. Its consent does not cover them.
+    others: BTreeSet<RelPath>,
+}
+
+impl PendingRemoval {
+    fn note_rename(&mut self, private: &Identity, to: &RelPath) {
+        if !self.pattern.is_ignored(&private.path, private.is_dir)
+            || is_within_any(&private.path, &self.others)
+        {
+            self.others.insert(to.clone());
+        }
+    }
 }
 
 impl Withholding {
@@ -175,6 +197,10 @@ impl Withholding {
     }
 }
 
+fn is_within_any(path: &RelPath, paths: &BTreeSet<RelPath>) -> bool {
+    paths.contains(path) || path.ancestors().any(|dir| paths.contains(&dir))
+}
+
 fn synced_row(path: &RelPath, store: Store<'_>) -> Option<Installed> {
     store.installed(path).filter(|row| !row.is_set_aside())
 }
@@ -194,7 +220,13 @@ impl Ignoring {
     pub(in crate::engine) fn sighted(&mut self, found: &Sighting, cx: &mut Context<'_>) {
         let (path, inodes) = (&found.path, &self.withholding.record.inodes);
         let known = inodes.get(&found.ino).filter(|known| known.is(found)).cloned();
-        if let Some(known) = known.as_ref().filter(|known| known.is_dir && known.path != *path) {
+        let renamed = known.as_ref().filter(|known| known.path != *path);
+        if let Some(private) = renamed.filter(|known| known.kind == Kind::Private) {
+            for removal in &mut self.withholding.pending_removals {
+                removal.note_rename(private, path);
+            }
+        }
+        if let Some(known) = renamed.filter(|known| known.is_dir) {
             self.follow_rename(&known.path, path, cx);
             // The entries have left with their directory.
             for old in self.withholding.unlist_below(&known.path) {
@@ -338,22 +370,52 @@ impl Ignoring {
             }
         }
         ignored.iter().for_each(|path| kept.set_withheld(path, false));
-        self.end_keeping(unignored, cx);
+        self.end_keeping(unignored, &BTreeSet::new(), cx);
         self.release(&allowed, cx);
-    }
-
-    /// Takes the removal of a pattern from the group's rules by this device's user as consent for what it matches.
-    pub(in crate::engine) fn waive(&mut self, pattern: Arc<dyn IgnoreRules>, cx: &mut Context<'_>) {
-        let paths = self.withholding.record.paths.iter();
-        let matched = paths.filter(|(path, kept)| pattern.is_ignored(path, kept.is_dir));
-        self.end_keeping(matched.map(|(path, _)| path.clone()).collect(), cx);
-        if !self.withholding.ended.is_empty() {
-            self.withholding.waived.push(pattern);
+        let file = rules.group_file().map(|(file, _)| file);
+        for mut removal in std::mem::take(&mut self.withholding.pending_removals) {
+            if file == Some(removal.file) {
+                removal
+                    .others
+                    .extend(self.withholding.record.withheld.iter().cloned());
+                self.waive_except(removal.pattern, removal.others, cx);
+            }
         }
     }
 
+    /// Takes the removal of a pattern from the group's rules by this device's user as consent for what it matches. The consent
+    /// lasts until the edited file is the only version, or is edited again.
+    pub(in crate::engine) fn waive(&mut self, pattern: Arc<dyn IgnoreRules>, cx: &mut Context<'_>) {
+        self.waive_except(pattern, BTreeSet::new(), cx);
+    }
+
+    fn waive_except(
+        &mut self,
+        pattern: Arc<dyn IgnoreRules>,
+        others: BTreeSet<RelPath>,
+        cx: &mut Context<'_>,
+    ) {
+        let paths = self.withholding.record.paths.iter();
+        let matched = paths.filter(|(path, kept)| pattern.is_ignored(path, kept.is_dir));
+        self.end_keeping(matched.map(|(path, _)| path.clone()).collect(), &others, cx);
+        if !self.withholding.ended.is_empty() {
+            self.withholding.waived.push(Arc::clone(&pattern));
+        }
+        let pending = self.pending_group_file().map(|file| PendingRemoval {
+            pattern,
+            file,
+            others,
+        });
+        self.withholding.pending_removals.extend(pending);
+    }
+
     /// Releases entries whose pattern is gone, except for those in a directory that stays withheld.
-    fn end_keeping(&mut self, mut paths: BTreeSet<RelPath>, cx: &mut Context<'_>) {
+    fn end_keeping(
+        &mut self,
+        mut paths: BTreeSet<RelPath>,
+        except: &BTreeSet<RelPath>,
+        cx: &mut Context<'_>,
+    ) {
         let withheld = &self.withholding.record.withheld;
         let stays = |dir: RelPath| withheld.contains(&dir) && !paths.contains(&dir);
         let inside: BTreeSet<RelPath> = paths
@@ -362,17 +424,25 @@ impl Ignoring {
             .cloned()
             .collect();
         paths.retain(|path| !inside.contains(path));
-        self.release(&paths, cx);
+        self.release_except(&paths, except, cx);
     }
 
     /// Forgets the entries at and below these paths that no rule ignores. Returns how many of them were withheld.
     pub(in crate::engine) fn release(&mut self, paths: &BTreeSet<RelPath>, cx: &mut Context<'_>) -> usize {
+        self.release_except(paths, &BTreeSet::new(), cx)
+    }
+
+    fn release_except(
+        &mut self,
+        paths: &BTreeSet<RelPath>,
+        except: &BTreeSet<RelPath>,
+        cx: &mut Context<'_>,
+    ) -> usize {
         if paths.is_empty() {
             return 0;
         }
         let is_released = |path: &RelPath, is_dir| {
-            (paths.contains(path) || path.ancestors().any(|dir| paths.contains(&dir)))
-                && !self.rules.is_ignored(path, is_dir)
+            is_within_any(path, paths) && !is_within_any(path, except) && !self.rules.is_ignored(path, is_dir)
         };
         let kept = &mut self.withholding;
         let record = &mut kept.record;
