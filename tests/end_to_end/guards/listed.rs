@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use anyhow::{Context, Result, ensure};
 use p2p_sync_tests::harness::{Device, settle};
@@ -225,21 +225,21 @@ fn deleting_an_unpacked_archive_is_listed_and_undone_in_the_web_ui() -> Result<(
 fn the_versions_that_a_listed_change_replaced_are_not_pruned() -> Result<()> {
     let (anna, mut nas) = pair()?;
     for text in ["draft", "first pass", "second pass"] {
+        // Two writes of a file within a second are one change. The pause makes each pass a change of its own.
+        let end = Instant::now() + Duration::from_millis(1_500);
+        until("the end of the pause", || Ok(Instant::now() > end))?;
         fill(&anna.path("work"), text)?;
         settle(&[&anna, &nas])?;
     }
-    // The passes are listed separately unless they followed each other within a second. Only what an undo has replaced can be
-    // pruned, which needs a confirmation.
-    for prune in [&["versions", "prune"][..], &["versions", "prune", "--yes"]] {
-        if intact(&anna.path("work"), "draft") < COUNT {
-            let undo = expect_listed(&mut nas)?;
-            nas.ctl_ok(prune.iter().copied())?;
-            anna.ctl_ok(prune.iter().copied())?;
-            nas.ctl_ok(undo.iter().map(String::as_str))?;
-            settle(&[&anna, &nas])?;
-        }
+    // Other versions may be pruned, such as that of a file which was scanned while it was still empty.
+    for text in ["first pass", "draft"] {
+        let undo = expect_listed(&mut nas)?;
+        nas.ctl_ok(["versions", "prune", "--yes"])?;
+        anna.ctl_ok(["versions", "prune", "--yes"])?;
+        nas.ctl_ok(undo.iter().map(String::as_str))?;
+        settle(&[&anna, &nas])?;
+        ensure!(intact(&anna.path("work"), text) == COUNT, "{text}");
     }
-    ensure!(intact(&anna.path("work"), "draft") == COUNT);
     Ok(())
 }
 
