@@ -3,6 +3,7 @@
 mod absence;
 mod asking;
 mod dating;
+mod deleted_repositories;
 mod departing;
 mod explaining;
 mod fake_folder;

@@ -4,6 +4,7 @@
 
 use std::cmp::Reverse;
 
+use super::knew;
 use crate::engine::io::StateView;
 use crate::engine::lineage::{former_versions, item, original};
 use crate::file_set::Role;
@@ -12,6 +13,7 @@ use crate::fold::Version;
 use crate::ids::DeviceId;
 use crate::ledger::Item;
 use crate::rel_path::RelPath;
+use crate::time::Hlc;
 use crate::tree::Entry;
 
 /// Deletions by one device within this time of that of `HEAD` belong to the same operation.
@@ -21,6 +23,15 @@ const WRITTEN_LAST: [&str; 2] = ["config", "HEAD"];
 /// The number of versions of a file that are tried; the newest may have existed only on the device that deleted it.
 const MAX_VERSIONS: usize = 16;
 
+/// The deletion of a git directory.
+struct Deletion {
+    /// The version that deleted `HEAD`.
+    head: Version,
+    /// Whether `refs` was deleted too, so that no remaining ref is about to be. That is unknown if an earlier deletion has
+    /// already removed `refs` from the ledger, and only the files in it have kept it on disk.
+    is_finished: bool,
+}
+
 impl GitDir {
     /// Returns the paths to restore, in order, each with its entries from the newest back. `paths` lists every path that the
     /// directory ever had, in byte order; it is not read unless the directory was deleted.
@@ -29,7 +40,11 @@ impl GitDir {
         view: &dyn StateView,
         paths: impl Iterator<Item = RelPath>,
     ) -> Vec<(RelPath, Vec<Entry>)> {
-        let Some(deletion) = self.deletion(view) else {
+        let Some(Deletion {
+            head: deletion,
+            is_finished,
+        }) = self.deletion(view)
+        else {
             return Vec::new();
         };
         let (mut files, mut has_new_ref) = (Vec::new(), false);
@@ -42,7 +57,8 @@ impl GitDir {
                 has_new_ref |= matches!(role, Role::Ref | Role::RefTable | Role::StackList)
                     && !name.starts_with("refs/remotes/")
                     && original(view, &path, winner).1.dot.device != deletion.dot.device
-                    && winner.node().is_some_and(|node| !node.is_dir());
+                    && winner.node().is_some_and(|node| !node.is_dir())
+                    && (is_finished || !knew(view, &deletion, winner));
                 continue;
             }
             // A file that the other device removed too, such as a ref that it packed, stays removed.
@@ -102,43 +118,64 @@ impl GitDir {
         pruned.collect()
     }
 
-    /// Returns the deletion of `HEAD`, if the whole directory was deleted and has not been restored. A move is not a deletion.
-    fn deletion(&self, view: &dyn StateView) -> Option<Version> {
-        let is_missing = |name: &str| {
-            let state = self.file(name).and_then(|path| view.path_state(&path));
-            state.is_some_and(|state| state.winner().is_some_and(|winner| winner.entry.is_none()))
-        };
+    /// Returns the deletion of the whole directory, unless it has been restored since. A move is not a deletion.
+    fn deletion(&self, view: &dyn StateView) -> Option<Deletion> {
+        let written_last = || WRITTEN_LAST.into_iter().filter_map(|name| self.file(name));
+        let winners = written_last().filter_map(|path| view.path_state(&path)?.winner().cloned());
+        let missing_since = winners.filter(|it| it.entry.is_none()).map(|it| it.hlc).max()?;
+        // A deletion that lost against a concurrent write remains a head after the restore.
+        let restores = written_last().flat_map(|path| recreations(view, &path));
+        let restored = restores.filter(|hlc| *hlc < missing_since).max();
+        let is_current = |deletion: &Version| Some(deletion.hlc) > restored;
+
         let path = self.file("HEAD")?;
-        let head = deletions(view, &path).max_by_key(Version::order)?;
-        if !is_plain(view, &head) || !WRITTEN_LAST.into_iter().any(is_missing) {
-            return None;
-        }
-        // A deletion that is repeated after a concurrent rename spares `refs`, which holds the new ref.
-        let was_deleted_as = |former: &RelPath| {
-            let is_own = |deletion: &Version| deletion.dot.device == head.dot.device;
-            let refs = former.parent().and_then(|dir| dir.join(b"refs").ok());
-            deletions(view, former).any(|deletion| is_own(&deletion) && is_plain(view, &deletion))
-                && refs.is_some_and(|refs| deletions(view, &refs).any(|deletion| is_own(&deletion)))
-        };
-        // While `refs` exists, the remaining refs may be those of a deletion in progress, unless an interrupted restore wrote it.
-        let refs = self.file("refs")?;
-        let was_restored = || {
-            let puts = view
-                .versions_of(&path)
-                .into_iter()
-                .filter(|put| put.entry.is_some());
-            let last_put = puts.map(|put| put.order()).max();
-            view.versions_of(&refs).iter().any(|version| {
-                version.entry.is_none()
-                    && is_same_operation(version, &head)
-                    && Some(version.order()) > last_put
-            })
-        };
-        let is_whole = deletions(view, &refs).next().is_some()
-            || was_restored()
-            || former_versions(view, &path).keys().any(was_deleted_as);
-        is_whole.then_some(head)
+        let head = deletions(view, &path).max_by_key(Version::order);
+        let head = head.filter(|head| is_current(head) && is_plain(view, head))?;
+        let refs = self.deletions_of_refs(view, (&path, &head))?;
+        let is_finished = is_current(refs.iter().max_by_key(|it| it.hlc)?);
+        Some(Deletion { head, is_finished })
     }
+
+    /// Returns the deletions of `refs` that may belong to that of `HEAD`. Without one, the deletion may be in progress.
+    fn deletions_of_refs(
+        &self,
+        view: &dyn StateView,
+        (path, head): (&RelPath, &Version),
+    ) -> Option<Vec<Version>> {
+        let refs = self.file("refs")?;
+        let mut found: Vec<_> = deletions(view, &refs).collect();
+        // An interrupted restore may have written `refs` again.
+        let puts = view
+            .versions_of(path)
+            .into_iter()
+            .filter(|put| put.entry.is_some());
+        let last_put = puts.map(|put| put.order()).max();
+        found.extend(view.versions_of(&refs).into_iter().filter(|version| {
+            version.entry.is_none() && is_same_operation(version, head) && Some(version.order()) > last_put
+        }));
+        // A deletion that is repeated after a concurrent rename spares `refs`, which holds the new ref.
+        let is_own = |deletion: &Version| deletion.dot.device == head.dot.device;
+        for former in former_versions(view, path).keys() {
+            if deletions(view, former).any(|deletion| is_own(&deletion) && is_plain(view, &deletion))
+                && let Some(refs) = former.parent().and_then(|dir| dir.join(b"refs").ok())
+            {
+                found.extend(deletions(view, &refs).filter(is_own));
+            }
+        }
+        Some(found)
+    }
+}
+
+/// Returns the times at which a file was written after its deletion, other than by a move.
+fn recreations(view: &dyn StateView, path: &RelPath) -> Vec<Hlc> {
+    let (puts, deleted): (Vec<_>, Vec<_>) = view
+        .versions_of(path)
+        .into_iter()
+        .partition(|it| it.entry.is_some());
+    let is_recreation = |put: &&Version| {
+        deleted.iter().any(|it| put.base.contains(&it.dot)) && original(view, path, put).0 == *path
+    };
+    puts.iter().filter(is_recreation).map(|put| put.hlc).collect()
 }
 
 fn is_same_operation(one: &Version, other: &Version) -> bool {
