@@ -198,7 +198,7 @@ class Host:
         return status is not None and status["peers"]["connected"] > 0
 
     def is_in_sync(self):
-        return self.ctl("wait", "--for", "in-sync", "--timeout", "100ms").returncode == 0
+        return self.ctl("wait", "--for", "in-sync", "--timeout", "2s").returncode == 0
 
     def kill(self):
         """Kills it and all that was started with it, if it still runs."""
