@@ -23,7 +23,7 @@ use std::path::{Path, PathBuf};
 
 use p2p_sync_platform::ext::PermissionsExt as _;
 
-use self::order::{Budget, Line};
+use self::order::{Budget, Line, TOO_MANY};
 use crate::ignore_rules::IGNORE_FILE;
 use crate::{saved_text, word_file};
 
@@ -51,6 +51,13 @@ const BUDGET: Budget = Budget {
     patterns: 800,
     bytes: 48 << 10,
 };
+/// What the lines of all files may expand to while they are read. It exceeds [`BUDGET`], so it only cuts off unused lines.
+const READ_BUDGET: Budget = Budget {
+    patterns: 2_000,
+    bytes: 192 << 10,
+};
+/// The total size from which no further file is included.
+const MAX_TOTAL: usize = 4 << 20;
 
 /// Adds the translation of the folder's `.stignore`, if there is one, to this device's patterns. `.p2p-sync` must exist.
 ///
@@ -75,6 +82,8 @@ pub fn import(folder: &Path) -> io::Result<()> {
         folder: folder.canonicalize()?,
         files: BTreeSet::new(),
         lines: Vec::new(),
+        size: 0,
+        budget: Some(READ_BUDGET),
     };
     reader.include(Path::new(STIGNORE), STIGNORE);
     let hash = blake3::hash(format!("{:?}", reader.lines).as_bytes()).to_hex();
@@ -158,9 +167,25 @@ struct Reader {
     folder: PathBuf,
     files: BTreeSet<PathBuf>,
     lines: Vec<Line>,
+    /// The size of `files`.
+    size: usize,
+    /// `None` once it is exceeded.
+    budget: Option<Budget>,
 }
 
 impl Reader {
+    /// Adds a line. The first that exceeds the budget is replaced by one that ignores everything.
+    fn push(&mut self, line: Line) {
+        let mut patterns = line.patterns();
+        // A line without patterns takes memory too.
+        patterns.resize(patterns.len().max(1), String::new());
+        self.budget.take_if(|budget| !budget.spend_all(&patterns));
+        self.lines.push(match self.budget {
+            Some(_) => line,
+            None => Line::everything(&line.place, TOO_MANY),
+        });
+    }
+
     /// Adds a file, given relative to the folder. `place` is the line that names it.
     fn include(&mut self, file: &Path, place: &str) {
         let name = shortened(&file.to_string_lossy());
@@ -168,7 +193,7 @@ impl Reader {
             Ok(text) => self.add_lines(&text, file, &name),
             Err(error) => {
                 let why = format!("cannot read {name}: {error}");
-                self.lines.push(Line::everything(place, &why));
+                self.push(Line::everything(place, &why));
             }
         }
     }
@@ -180,17 +205,24 @@ impl Reader {
         if !path.starts_with(&self.folder) {
             return Err(io::Error::other("it is outside the folder"));
         }
-        if self.files.len() >= MAX_FILES {
+        if self.files.contains(&path) {
+            return Ok(String::new());
+        }
+        if self.files.len() >= MAX_FILES || self.size >= MAX_TOTAL {
             return Err(io::Error::other("too many files are included"));
         }
         let bytes = read_file(&path)?;
-        let text = self.files.insert(path).then(|| saved_text::to_utf8(bytes));
-        Ok(String::from_utf8_lossy(&text.unwrap_or_default()).into_owned())
+        self.size += bytes.len();
+        self.files.insert(path);
+        Ok(String::from_utf8_lossy(&saved_text::to_utf8(bytes)).into_owned())
     }
 
     fn add_lines(&mut self, text: &str, file: &Path, name: &str) {
         let mut escape = '\\';
         for (index, line) in text.lines().enumerate() {
+            if self.budget.is_none() {
+                return;
+            }
             // Files that were concatenated have byte-order marks inside.
             let line = line.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
             let place = format!("{name}:{}", index + 1);
@@ -205,13 +237,11 @@ impl Reader {
                 let value = rest.trim().strip_prefix('=').map(str::trim);
                 match value.and_then(|value| value.parse().ok()) {
                     Some(character) => escape = character,
-                    None => self
-                        .lines
-                        .push(Line::everything(&place, "#escape needs one character")),
+                    None => self.push(Line::everything(&place, "#escape needs one character")),
                 }
             } else {
                 let place = format!("{place}: {}", shortened(line));
-                self.lines.push(syntax::parse(line, escape, place));
+                self.push(syntax::parse(line, escape, place));
             }
         }
     }

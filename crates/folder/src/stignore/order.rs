@@ -17,6 +17,7 @@ use super::glob::{Glob, Part};
 
 /// The maximum length of a pattern that is composed of two others, in bytes.
 const MAX_COMPOSED: usize = 1000;
+pub(super) const TOO_MANY: &str = "there are too many patterns";
 
 /// A line with a pattern.
 #[derive(Debug)]
@@ -46,7 +47,7 @@ impl Budget {
     }
 
     /// Subtracts all patterns if they fit together; returns whether they do.
-    fn spend_all<'a>(&mut self, patterns: impl IntoIterator<Item = &'a String>) -> bool {
+    pub(super) fn spend_all<'a>(&mut self, patterns: impl IntoIterator<Item = &'a String>) -> bool {
         let mut left = *self;
         let fits = patterns.into_iter().all(|pattern| left.spend(pattern).is_some());
         if fits {
@@ -69,7 +70,7 @@ impl Line {
         }
     }
 
-    fn patterns(&self) -> Vec<String> {
+    pub(super) fn patterns(&self) -> Vec<String> {
         let sign = if self.ignores { "" } else { "!" };
         self.globs
             .iter()
@@ -131,7 +132,12 @@ pub(super) fn translate(lines: Vec<Line>, mut budget: Budget) -> (Vec<String>, V
                 }
             }
             let matches = later.iter().flat_map(|ignored| matches_below(kept, ignored));
-            below.extend(matches.map(|glob| format!("!{}", glob.text())));
+            for glob in matches {
+                if below.len() > budget.patterns {
+                    break;
+                }
+                below.insert(format!("!{}", glob.text()));
+            }
         }
         if below.iter().all(|pattern| pattern.len() <= MAX_COMPOSED) && budget.spend_all(&below) {
             patterns[index].extend(below);
@@ -159,7 +165,7 @@ fn effective(lines: Vec<Line>, budget: &mut Budget) -> Vec<Line> {
     for line in lines {
         let is_last = line.globs.contains(&Glob::everything());
         if !budget.spend_all(&line.patterns()) {
-            kept.push(Line::everything(&line.place, "there are too many patterns"));
+            kept.push(Line::everything(&line.place, TOO_MANY));
             break;
         }
         kept.push(line);

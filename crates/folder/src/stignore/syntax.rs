@@ -115,14 +115,12 @@ impl Parser {
         let mut globs = BTreeSet::new();
         for tokens in self.sequence(false)? {
             for tokens in self.bytewise(&tokens) {
-                globs.extend(self.paths(tokens, is_rooted)?);
+                for glob in self.paths(tokens, is_rooted)? {
+                    if glob.text().len() > MAX_LENGTH || (globs.insert(glob) && globs.len() > MAX_GLOBS) {
+                        return Err(TOO_COMPLEX);
+                    }
+                }
             }
-            if globs.len() > MAX_GLOBS {
-                return Err(TOO_COMPLEX);
-            }
-        }
-        if globs.iter().any(|glob| glob.text().len() > MAX_LENGTH) {
-            return Err(TOO_COMPLEX);
         }
         Ok((globs.into_iter().collect(), self.inexact))
     }
@@ -159,6 +157,9 @@ impl Parser {
         let mut all = self.sequence(true)?;
         while self.take(',') {
             all.extend(self.sequence(true)?);
+            if all.len() > MAX_GLOBS {
+                return Err(TOO_COMPLEX);
+            }
         }
         self.take('}');
         Ok(all)
@@ -233,9 +234,9 @@ impl Parser {
 
     /// Replaces the tokens for one character, which may have several bytes. A `!` pattern matches only ASCII there. An ignore
     /// pattern gets a further alternative for each token that may be the first to match something else.
-    fn bytewise(&self, tokens: &[Token]) -> Alternatives {
-        let is_except = |index: &usize| self.ignores && matches!(tokens[*index], Token::Except(_));
-        let alternative = |first_wide: usize| {
+    fn bytewise(&self, tokens: &[Token]) -> impl Iterator<Item = Vec<Token>> {
+        let is_except = move |index: &usize| self.ignores && matches!(tokens[*index], Token::Except(_));
+        let alternative = move |first_wide: usize| {
             let replace = |(index, token): (usize, &Token)| match *token {
                 Token::Except(set) if !self.ignores => {
                     vec![Token::Atom(Atom::OneOf(PRINTABLE & !set & !SLASH_BIT))]
@@ -248,7 +249,7 @@ impl Parser {
             tokens.iter().enumerate().flat_map(replace).collect()
         };
         let firsts = (0..tokens.len()).filter(is_except).chain([tokens.len()]);
-        firsts.map(alternative).collect()
+        firsts.map(alternative)
     }
 
     /// Splits tokens into names, and replaces each `**`.
@@ -308,9 +309,13 @@ fn names(tokens: &[Token]) -> Result<Vec<Vec<Part>>, &'static str> {
 }
 
 /// Returns each of `starts` followed by each of `ends`.
-fn product<T: Clone>(starts: Vec<Vec<T>>, ends: &[Vec<T>]) -> Result<Vec<Vec<T>>, &'static str> {
+fn product<T: Clone>(mut starts: Vec<Vec<T>>, ends: &[Vec<T>]) -> Result<Vec<Vec<T>>, &'static str> {
     if starts.len() * ends.len() > MAX_GLOBS {
         return Err(TOO_COMPLEX);
+    }
+    if let [end] = ends {
+        starts.iter_mut().for_each(|start| start.extend_from_slice(end));
+        return Ok(starts);
     }
     let extended = |start: Vec<T>| ends.iter().map(move |end| [&start[..], end].concat());
     Ok(starts.into_iter().flat_map(extended).collect())
