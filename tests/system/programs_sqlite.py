@@ -5,6 +5,7 @@ import shutil
 import subprocess
 import threading
 import time
+from concurrent import futures
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
@@ -124,6 +125,23 @@ def busy_writer(group: Group, mode: str) -> None:
 def only_committed_states_arrive_from_busy_writers(group: Group) -> None:
     with ThreadPoolExecutor() as pool:
         list(pool.map(partial(busy_writer, group), ["wal", "delete", "memory"]))
+
+
+def waiting_for_others_covers_earlier_commits_of_a_busy_writer(group: Group) -> None:
+    desk, *others = group.paths("busy.db")
+    writer, count = Session(desk, f"PRAGMA journal_mode=WAL; {CREATE}"), 0
+    wait = partial(group.devices[0].ctl, "wait", "--for", "others", "--timeout", "90s", patience=120)
+    with ThreadPoolExecutor() as pool:
+        for _ in range(2):
+            writer.execute(insert("before", 1))
+            count += 1
+            waiting = pool.submit(wait)
+            while not futures.wait([waiting], 0.2).done:
+                writer.execute(insert("during", 1))
+            expect(waiting.result().returncode, 0, f"waiting: {waiting.result().stderr}")
+            for path in others:
+                expect(query(path, "SELECT count(*) FROM t WHERE who = 'before'"), str(count), f"earlier rows in {path}")
+    writer.close()
 
 
 def an_open_transaction_is_not_sent_and_commits(group: Group) -> None:
@@ -397,6 +415,7 @@ TESTS = [
     a_database_without_space_for_a_snapshot_is_not_in_sync,
     readers_get_wal_commits_and_never_harm_the_writer,
     only_committed_states_arrive_from_busy_writers,
+    waiting_for_others_covers_earlier_commits_of_a_busy_writer,
     an_open_transaction_is_not_sent_and_commits,
     two_writers_give_two_whole_databases,
     the_log_of_a_crashed_writer_stays_with_its_own_version,

@@ -3,6 +3,8 @@
 //! Every connected device must have all of this device's changes, including file contents. Offline devices
 //! can later sync from them, so at least one device must be connected. Being up to date says nothing about files that a device
 //! ignores, excludes or has damaged, so each file must then be confirmed by one of them.
+//!
+//! The wait covers what was written before it began, so a program that keeps writing does not prolong it.
 
 use std::cell::RefCell;
 use std::time::Duration;
@@ -30,18 +32,20 @@ pub(super) async fn wait(channel: Channel, quick: bool, missing: &RefCell<String
     loop {
         daemon::settle(channel.clone(), request, missing).await?;
         request.scan = false;
-        let progress = until_delivered(channel.clone(), is_delivered, missing).await?;
+        until_delivered(channel.clone(), is_delivered, missing).await?;
         let Some(copies) = daemon::check_copies(channel.clone(), quick, missing).await? else {
             let progress = until_delivered(channel, is_everywhere, missing).await?;
             return Ok(met(&progress, Some("this device's daemon runs an older release")));
         };
-        if copies.lacking == 0 && quick {
-            return Ok(Met {
-                text: describe(&progress),
-                verified: Some(false),
-            });
-        }
         if copies.lacking == 0 {
+            // Only the check shows that all scanned changes are published, and it needs just one device for each file.
+            let progress = until_delivered(channel, is_delivered, missing).await?;
+            if quick {
+                return Ok(Met {
+                    text: describe(&progress),
+                    verified: Some(false),
+                });
+            }
             let names: Vec<String> =
                 (copies.unverified_on.iter().map(|it| escape(it.name.as_bytes()))).collect();
             let reason =
@@ -73,9 +77,9 @@ fn is_everywhere(progress: &Progress) -> bool {
     progress.elsewhere() == Elsewhere::Everywhere
 }
 
-/// Returns whether all connected devices are up to date, even if each of them excludes something.
+/// Returns whether all connected devices have what is published, even if each of them excludes something.
 fn is_delivered(progress: &Progress) -> bool {
-    let is_done = |holds| matches!(holds, Holds::Chosen | Holds::Away);
+    let is_done = |holds| matches!(holds, Holds::All | Holds::Chosen | Holds::Away);
     let is_sent = progress.unpublished + progress.held == 0 && progress.local_only.is_empty();
     is_everywhere(progress)
         || progress.elsewhere() == Elsewhere::NotYet
