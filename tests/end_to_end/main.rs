@@ -40,6 +40,7 @@ mod open_documents;
 mod page;
 mod pairing;
 mod pairing_by_name;
+mod parser_limits;
 mod persons;
 mod policies;
 mod programs;

@@ -61,7 +61,7 @@ def shell(group: Group, repository: Path, script: str, side: str = "base") -> st
     env |= {"SIDE": side, "MADE": str(group.work / f"{repository.name}.made")}
     repository.mkdir(parents=True, exist_ok=True)
     command = ["bash", "-ec", PRELUDE + script]
-    done = subprocess.run(command, cwd=repository, env=env, capture_output=True, text=True, check=False)
+    done = subprocess.run(command, cwd=repository, env=env, capture_output=True, errors="replace", check=False)
     if done.returncode:
         raise Failed(f"in {repository}: {script}: {done.stdout}{done.stderr}")
     return done.stdout

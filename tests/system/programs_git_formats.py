@@ -56,6 +56,54 @@ def changes_to_different_refs_of_a_reftable_are_all_kept(group: Group) -> None:
     work_apart(group, in_reftable(cases))
 
 
+def stashes_that_any_device_drops_from_a_reftable_stay_dropped(group: Group) -> None:
+    need_reftable(group)
+    setup = "init; commit; for name in a b c; do edit; git stash -qm $name; done"
+    drop = "git stash drop -q {}".format
+
+    def left(names: str) -> str:
+        listed = "[ \"$(git stash list --format=%s | cut -d' ' -f3 | xargs)\" = " + f"'{names}' ]"
+        return listed + '; [ "$(git rev-parse -q --verify refs/stash)" = "$(git stash list -1 --format=%H)" ]'
+
+    cases = both_orders(
+        Case("different", drop(0), drop(1), 0, setup, left("a")),
+        Case("all", drop(0), f"{drop(1)}; {drop(1)}", 0, setup, left("")),
+        Case("pushed", drop(0), "edit; git stash -qm d", 0, setup, left("d b a")),
+    )
+    work_apart(group, in_reftable(cases))
+
+
+def names_of_refs_need_not_be_utf8(group: Group) -> None:
+    # As bytes this name sorts after `cafz`.
+    name = r"$'caf\351'"
+    tags, branch = f"init; commit; git tag {name}; git tag cafz", f"init; commit; git checkout -qb {name}"
+    cases = [
+        Case("tag", "commit; git gc -q", "git tag v1; commit; git gc -q", 1, tags, f"git rev-parse {name} cafz v1"),
+        Case("branch", "commit", "commit", 1, branch, f"git rev-parse $(git branch -l {name}-conflict-*) HEAD"),
+    ]
+    work_apart(group, cases)
+    need_reftable(group)
+    work_apart(group, in_reftable([replace(case, name=f"{case.name}-reftable") for case in cases]))
+
+
+def worktrees_that_two_devices_add_under_one_name_are_reported(group: Group) -> None:
+    shell(group, group.paths("app")[0], f"init; commit; git worktree add -q {group.work}/single")
+    group.settle()
+    for number in range(2):
+        with group.alone(number) as folder:
+            shell(group, folder / "app", f"git worktree add -qb side{number} {group.work}/home{number}/review")
+    group.settle()
+    for number in range(3):
+        group.wait_for_status(number, "Two devices added a worktree named review")
+    # The steps that the warning gives.
+    for number, repository in enumerate(group.paths("app")[:2]):
+        home = group.work / f"home{number}"
+        shell(group, repository, f"mv {home}/review {home}/old; git worktree prune; git worktree add -qf {home}/r{number} side{number}")
+        group.settle()
+    eventually("the warning to end", lambda: "GIT_WORKTREE_SHARED" not in group.devices[2].ctl("status", "--json").stdout)
+    verify(group, "app", 0)
+
+
 def shallow_clones_keep_every_boundary(group: Group) -> None:
     fetch = "git fetch -q --depth=1 origin {0}:{0}".format
     advance = '(cd "$TMPDIR/upstream"; MADE=/dev/null; git checkout -q main; commit); git fetch -q --depth=1; git reset -q --hard @{u}'
@@ -136,6 +184,9 @@ def a_commit_beside_a_migration_to_reftable_is_reported(group: Group) -> None:
 TESTS = [
     work_in_reftable_repositories_keeps_every_commit,
     changes_to_different_refs_of_a_reftable_are_all_kept,
+    stashes_that_any_device_drops_from_a_reftable_stay_dropped,
+    names_of_refs_need_not_be_utf8,
+    worktrees_that_two_devices_add_under_one_name_are_reported,
     shallow_clones_keep_every_boundary,
     work_in_a_linked_worktree_keeps_every_commit,
     a_worktree_that_another_device_prunes_stays_registered,

@@ -2,6 +2,7 @@
 
 pub mod config;
 mod formats;
+pub mod names;
 pub mod reftable;
 pub mod repair;
 
@@ -60,11 +61,12 @@ impl GitDir {
         }
     }
 
-    /// Returns the path of a file in it, such as `refs/heads/main`; `None` if that is not a valid path.
+    /// Returns the path of a file by its [escaped](names) name, such as `refs/heads/main`; `None` if that is not a valid path.
     #[must_use]
     pub fn file(&self, name: &str) -> Option<RelPath> {
+        let name = names::unescape(name);
         match &self.0 {
-            Some(dir) => RelPath::parse([dir.as_bytes(), b"/", name.as_bytes()].concat()).ok(),
+            Some(dir) => RelPath::parse([dir.as_bytes(), b"/", &name].concat()).ok(),
             None => RelPath::parse(name).ok(),
         }
     }
@@ -72,11 +74,20 @@ impl GitDir {
     /// Returns the name of a path relative to it; `None` if the path is outside, or the name is not UTF-8.
     #[must_use]
     pub fn name_of<'p>(&self, path: &'p RelPath) -> Option<&'p str> {
-        let name = match &self.0 {
-            Some(dir) => path.as_bytes().strip_prefix(dir.as_bytes())?.strip_prefix(b"/")?,
-            None => path.as_bytes(),
-        };
-        std::str::from_utf8(name).ok()
+        std::str::from_utf8(self.relative(path)?).ok()
+    }
+
+    /// Returns the [escaped](names) name of a path relative to it; `None` if the path is outside.
+    #[must_use]
+    pub fn escaped_name_of(&self, path: &RelPath) -> Option<String> {
+        self.relative(path).map(names::escape)
+    }
+
+    fn relative<'p>(&self, path: &'p RelPath) -> Option<&'p [u8]> {
+        match &self.0 {
+            Some(dir) => path.as_bytes().strip_prefix(dir.as_bytes())?.strip_prefix(b"/"),
+            None => Some(path.as_bytes()),
+        }
     }
 
     fn is_real(&self, exists: impl Fn(&RelPath) -> bool) -> bool {

@@ -7,12 +7,14 @@ use futures::FutureExt as _;
 use p2p_sync_core::engine::{Notification, StateView as _, SyncEngine};
 use p2p_sync_core::file_set::Role;
 use p2p_sync_core::file_set::git::GitDir;
+use p2p_sync_core::file_set::git::names::unescape;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_proto::words::escape;
 use tokio::task::{JoinHandle, spawn_blocking};
 
 use super::EventLoop;
 use crate::sync::api::Warning;
-use crate::sync::history::git::{CheckError, Depth, UserLocks};
+use crate::sync::history::git::{CheckError, Depth, Findings, UserLocks};
 
 /// The quiet before a check, since the files of one git command may arrive in several events. Doubles with each failed attempt.
 const QUIET: Duration = Duration::from_millis(200);
@@ -35,7 +37,7 @@ struct Pending {
 #[derive(Debug)]
 enum Finished {
     Listed(Result<BTreeMap<GitDir, Depth>, CheckError>),
-    Checked(GitDir, Pending, Result<Vec<String>, CheckError>),
+    Checked(GitDir, Pending, Result<Findings, CheckError>),
 }
 
 /// The state of the checks.
@@ -46,7 +48,7 @@ pub(super) struct Repositories {
     /// Repositories that were checked under a user's lock, and are checked again when it ends.
     locked: BTreeSet<GitDir>,
     running: Option<JoinHandle<Finished>>,
-    warnings: BTreeMap<GitDir, Warning>,
+    warnings: BTreeMap<GitDir, Vec<Warning>>,
 }
 
 impl Repositories {
@@ -56,7 +58,7 @@ impl Repositories {
     }
 
     pub(super) fn warnings(&self) -> impl Iterator<Item = Warning> {
-        self.warnings.values().take(MAX_NAMED).cloned()
+        self.warnings.values().flatten().take(MAX_NAMED).cloned()
     }
 
     fn schedule(&mut self, dir: GitDir, depth: Depth, attempts: u32) {
@@ -73,21 +75,11 @@ impl Repositories {
                 .into_iter()
                 .for_each(|(dir, depth)| self.schedule(dir, depth, 0)),
             Finished::Listed(Err(error)) => tracing::warn!(%error, "Cannot list the git repositories"),
-            Finished::Checked(dir, _, Ok(refs)) if refs.is_empty() => drop(self.warnings.remove(&dir)),
-            Finished::Checked(dir, _, Ok(refs)) => {
-                let message = format!(
-                    "Git repository {} was changed on two devices at once; the other work is kept as {}. Merge it (git merge REF), \
-                     then delete the ref (git update-ref -d REF)",
-                    shown(&dir),
-                    refs[..refs.len().min(MAX_NAMED)].join(", ").escape_debug(),
-                );
-                self.warnings.insert(
-                    dir,
-                    Warning {
-                        code: "GIT_DIVERGED",
-                        message,
-                    },
-                );
+            Finished::Checked(dir, _, Ok(findings)) => {
+                let warnings = warnings(&dir, &findings);
+                self.warnings.remove(&dir);
+                self.warnings
+                    .extend((!warnings.is_empty()).then_some((dir, warnings)));
             }
             Finished::Checked(dir, _, Err(CheckError::Unsupported(why))) => {
                 let message = format!(
@@ -96,7 +88,7 @@ impl Repositories {
                     shown(&dir)
                 );
                 let code = "GIT_UNSUPPORTED";
-                self.warnings.insert(dir, Warning { code, message });
+                self.warnings.insert(dir, vec![Warning { code, message }]);
             }
             Finished::Checked(dir, check, Err(error)) => {
                 tracing::debug!(repository = shown(&dir), %error, "Retrying the check of a git repository");
@@ -105,18 +97,34 @@ impl Repositories {
                         "Cannot check git repository {}: {error}. Before you commit there, run: git fsck; git status",
                         shown(&dir)
                     );
-                    self.warnings.insert(
-                        dir.clone(),
-                        Warning {
-                            code: "GIT_UNCHECKED",
-                            message,
-                        },
-                    );
+                    let code = "GIT_UNCHECKED";
+                    self.warnings.insert(dir.clone(), vec![Warning { code, message }]);
                 }
                 self.schedule(dir, check.depth, check.attempts + 1);
             }
         }
     }
+}
+
+fn warnings(dir: &GitDir, findings: &Findings) -> Vec<Warning> {
+    let (dir, refs) = (shown(dir), &findings.rescue_refs);
+    let diverged = (!refs.is_empty()).then(|| Warning {
+        code: "GIT_DIVERGED",
+        message: format!(
+            "Git repository {dir} was changed on two devices at once; the other work is kept as {}. Merge it (git merge REF), \
+             then delete the ref (git update-ref -d REF)",
+            escape(&unescape(refs[..refs.len().min(MAX_NAMED)].join(", "))),
+        ),
+    });
+    let shared = findings.shared_worktrees.iter().map(|name| Warning {
+        code: "GIT_WORKTREE_SHARED",
+        message: format!(
+            "Two devices added a worktree named {} to git repository {dir}, so both now use one branch and index. Do not commit \
+             there. On each device, rename its directory, run git worktree prune, and add a worktree with a different name",
+            escape(&unescape(name)),
+        ),
+    });
+    diverged.into_iter().chain(shared).collect()
 }
 
 fn shown(dir: &GitDir) -> String {

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use p2p_sync_core::engine::{InstallAction, InstallJob, StateView};
 use p2p_sync_core::file_set::Role;
 use p2p_sync_core::file_set::git::repair::{INDEX, RepairError, Repository, SHALLOW, boundary_commits};
-use p2p_sync_core::file_set::git::{GitDir, split_worktree};
+use p2p_sync_core::file_set::git::{GitDir, names, split_worktree};
 use p2p_sync_core::ids::{ContentHash, DeviceId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Node};
@@ -30,7 +30,7 @@ use p2p_sync_platform::ext::OsStrExt as _;
 use tokio::sync::oneshot;
 
 use self::objects::ObjectStore;
-use self::survey::{Row, Survey};
+use self::survey::{Row, Survey, names_refs};
 use super::choice::SelectionAsk;
 use super::{Ask, History};
 use crate::sync::api::ControlError;
@@ -63,6 +63,14 @@ pub(crate) struct UserLocks {
     pub(crate) is_held: bool,
     /// The directories that are or were locked.
     pub(crate) dirs: Vec<RelPath>,
+}
+
+/// What a repaired repository leaves for its user to do.
+#[derive(Debug)]
+pub(crate) struct Findings {
+    pub(crate) rescue_refs: Vec<String>,
+    /// The names of the linked worktrees that several devices have added.
+    pub(crate) shared_worktrees: Vec<String>,
 }
 
 /// Why a check did not end with a sound repository.
@@ -129,14 +137,14 @@ impl History {
         Ok(found)
     }
 
-    /// Checks and repairs a repository; returns its rescue refs. Writes against a user's lock stay while it is held. Blocks.
+    /// Checks and repairs a repository. Writes against a user's lock stay while it is held. Blocks.
     pub(crate) fn check_repository(
         self: &Arc<Self>,
         dir: &GitDir,
         me: DeviceId,
         depth: Depth,
         locks: &UserLocks,
-    ) -> Result<Vec<String>, CheckError> {
+    ) -> Result<Findings, CheckError> {
         if register_git_dir(self.installer.folder(), dir.path())? {
             self.ask(Ask::Selection(SelectionAsk::ReloadRules))?;
             return Err(CheckError::Changing);
@@ -190,7 +198,10 @@ impl History {
                 return Err(CheckError::LocalBranch(path));
             }
         }
-        Ok(repository.rescue_refs().into_iter().map(str::to_owned).collect())
+        Ok(Findings {
+            rescue_refs: repository.rescue_refs().into_iter().map(str::to_owned).collect(),
+            shared_worktrees: self.read(|view| Ok(survey.shared_worktrees(dir, view)))?,
+        })
     }
 
     /// Returns the bytes of an old version on this device, unless it has over `most`.
@@ -369,7 +380,8 @@ impl Check<'_> {
             return Ok(());
         }
         for (name, bytes) in writes {
-            self.write(name, bytes)?;
+            let unescaped = names_refs(name).then(|| names::unescape(bytes));
+            self.write(name, unescaped.as_ref().unwrap_or(bytes))?;
         }
         self.history.change_repository(removals)?;
         Err(CheckError::Changing)

@@ -2,6 +2,7 @@
 
 mod deleted;
 mod stacks;
+mod worktrees;
 
 use std::collections::{BTreeMap, BTreeSet};
 

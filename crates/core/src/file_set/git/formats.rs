@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::names::unescape;
+
 /// Returns the object id that some bytes spell, in SHA-1 or SHA-256; `None` for the null id and any other text.
 pub(super) fn object_id(bytes: &[u8]) -> Option<&str> {
     let id = bytes.trim_ascii_end();
@@ -30,7 +32,9 @@ pub(super) fn read_table(bytes: &[u8]) -> Option<BTreeMap<&str, &str>> {
 
 /// Writes a `packed-refs` file. Its header does not claim peeled tags, so git peels them itself.
 pub(super) fn write_table(refs: &BTreeMap<&str, &str>) -> Vec<u8> {
-    let lines = refs.iter().flat_map(|(name, id)| [*id, " ", *name, "\n"]);
+    let mut refs: Vec<_> = refs.iter().collect();
+    refs.sort_by_cached_key(|(name, _)| unescape(name));
+    let lines = refs.into_iter().flat_map(|(name, id)| [*id, " ", *name, "\n"]);
     ["# pack-refs with: sorted \n"]
         .into_iter()
         .chain(lines)

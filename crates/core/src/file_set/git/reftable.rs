@@ -8,6 +8,7 @@ mod write;
 
 use std::collections::BTreeMap;
 
+pub(super) use self::read::Budget;
 use crate::ids::ContentHash;
 
 /// The name of the list of tables, in a git directory or that of a linked worktree.
@@ -141,7 +142,8 @@ mod tests {
     fn a_written_table_reads_back() {
         for (count, is_sha256) in [(1, false), (2, true), (700, false), (700, true)] {
             let (stack, mut read) = (stack(count, is_sha256), Stack::default());
-            read.push(&stack.to_table().unwrap().1).unwrap();
+            read.push(&stack.to_table().unwrap().1, &mut Budget::default())
+                .unwrap();
             assert_eq!(read, stack);
         }
     }
@@ -169,8 +171,8 @@ mod tests {
             for (at, byte) in changes.into_iter().take(3) {
                 *at.get_mut(&mut table) = byte;
             }
-            let _ = Stack::default().push(&table);
-            prop_assert!(Stack::default().push(&table[..table.len() - 1]).is_none());
+            let _ = Stack::default().push(&table, &mut Budget::default());
+            prop_assert!(Stack::default().push(&table[..table.len() - 1], &mut Budget::default()).is_none());
         }
     }
 }

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use self::stacks::{Merged, StackHistory};
 use super::formats::{merge_logs, object_id, read_log, read_table, symbolic, write_table};
+use super::names::unescape;
 use super::{role_of, split_worktree};
 use crate::file_set::Role;
 use crate::ids::ContentHash;
@@ -37,6 +38,9 @@ pub enum RepairError {
     /// The objects could not be read.
     #[error("{0}")]
     Objects(String),
+    /// The refs and reflogs would take too much memory.
+    #[error("its refs and reflogs need more than 256 MiB of memory")]
+    TooLarge,
 }
 
 /// Read access to a repository's objects. Every method fails with [`RepairError::Objects`] if one is missing.
@@ -319,7 +323,7 @@ impl Repository {
     /// survives an expired reflog.
     fn was_on_other_commit(&self, index: &[u8], head: &str, history: &dyn FileHistory) -> bool {
         let index = ContentHash::of(index);
-        let line = |text: &str| ContentHash::of(format!("{text}\n").as_bytes());
+        let line = |text: &str| ContentHash::of(&unescape(format!("{text}\n")));
         let Some(then) = history.beside_index(index, HEAD) else {
             return false;
         };
@@ -336,7 +340,7 @@ impl Repository {
         let then = history.beside_index(index, PACKED_REFS);
         let mut tables = self.files.get(PACKED_REFS).into_iter().flat_map(Versions::all);
         let table = tables
-            .find(|table| Some(ContentHash::of(table)) == then)
+            .find(|table| Some(ContentHash::of(&unescape(table))) == then)
             .and_then(read_table);
         table.is_none_or(|table| table.get(branch) != Some(&head))
     }

@@ -4,7 +4,7 @@ use std::io::Read as _;
 use std::sync::Arc;
 
 use p2p_sync_core::file_set::git::GitDir;
-use p2p_sync_core::file_set::git::repair::Repository;
+use p2p_sync_core::file_set::git::repair::{RepairError, Repository};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
@@ -61,6 +61,9 @@ impl History {
             });
             fork.ok()?
         };
-        repository.open_stacks(table, fork)
+        repository.open_stacks(table, fork).map_err(|error| match error {
+            CheckError::Repair(error @ RepairError::TooLarge) => CheckError::Unsupported(error.to_string()),
+            other => other,
+        })
     }
 }

@@ -6,7 +6,7 @@ use p2p_sync_core::engine::StateView as _;
 use p2p_sync_core::file_set::Role;
 use p2p_sync_core::file_set::git::config::unknown_feature;
 use p2p_sync_core::file_set::git::repair::Repository;
-use p2p_sync_core::file_set::git::{GitDir, MERGE_MARKS, role_of, split_worktree};
+use p2p_sync_core::file_set::git::{GitDir, MERGE_MARKS, names, role_of, split_worktree};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Installed;
@@ -18,6 +18,16 @@ use crate::store::StoreView;
 
 /// A path with its installed entry.
 pub(super) type Row = (RelPath, Installed);
+
+/// Returns whether a file contains names of refs, which the repair takes and returns escaped.
+pub(super) fn names_refs(name: &str) -> bool {
+    matches!(role_of(name.as_bytes()), Role::Ref | Role::RefTable)
+}
+
+/// Returns whether a repair settles a file's conflicts. A losing `gitdir` would bring its worktree back after a prune.
+fn is_repaired(name: &str) -> bool {
+    role_of(name.as_bytes()) != Role::Plain || split_worktree(name).1 == "gitdir"
+}
 
 /// The installed files of a git directory, by their names in it.
 #[derive(Debug, Default)]
@@ -43,7 +53,7 @@ impl Survey {
         view.for_each_live(dir.path(), |path, _| {
             survey.is_partial |= path.as_bytes().ends_with(b".promisor");
             if dir
-                .name_of(path)
+                .escaped_name_of(path)
                 .is_some_and(|name| role_of(name.as_bytes()) != Role::Object)
             {
                 paths.push(path.clone());
@@ -56,8 +66,10 @@ impl Survey {
             ))
         };
         for path in &paths {
-            let Some(name) = dir.name_of(path) else { continue };
-            survey.files.extend(row(path).map(|row| (name.to_owned(), row)));
+            let Some(name) = dir.escaped_name_of(path) else {
+                continue;
+            };
+            survey.files.extend(row(path).map(|row| (name, row)));
         }
         if let Some(config) = dir.file("config") {
             let copies = view.path_state(&config).unwrap_or_default().shown;
@@ -78,13 +90,13 @@ impl Survey {
                 && (view.was_locked_by_hand(&path) || locks.dirs.iter().any(|dir| path.is_below(dir)));
             // The only copy of an object is never redundant.
             let is_object = dir
-                .name_of(&path)
+                .escaped_name_of(&path)
                 .is_some_and(|name| role_of(name.as_bytes()) == Role::Object);
             let is_only_copy = is_object && row(&path).is_none();
             let stays = if is_fenced { !may_rescue } else { is_only_copy };
             if let Some(name) = dir
-                .name_of(&path)
-                .filter(|name| role_of(name.as_bytes()) != Role::Plain && !stays)
+                .escaped_name_of(&path)
+                .filter(|name| is_repaired(name) && !stays)
             {
                 let copies = state.shown.iter().filter_map(|(copy, _)| row(copy));
                 let fenced = state
@@ -100,7 +112,7 @@ impl Survey {
                 list.extend(
                     copies
                         .filter(|(_, row)| row.entry.node.content().is_some())
-                        .map(|row| (name.to_owned(), row)),
+                        .map(|row| (name.clone(), row)),
                 );
             }
             after = Some(path);
@@ -114,6 +126,16 @@ impl Survey {
         configs.find_map(|path| unknown_feature(&installer.read_up_to(path, MAX_BYTES).ok()?))
     }
 
+    /// Returns the names of the linked worktrees that several devices have added.
+    pub(super) fn shared_worktrees(&self, dir: &GitDir, view: &StoreView) -> Vec<String> {
+        let files = self.files.keys().map(|name| split_worktree(name));
+        let shared =
+            files.filter(|(worktree, name)| *name == "gitdir" && dir.is_worktree_shared(view, worktree));
+        shared
+            .filter_map(|(worktree, _)| Some(worktree.split('/').nth(1)?.to_owned()))
+            .collect()
+    }
+
     /// Returns the branches on disk that are not synced, with their paths.
     pub(super) fn local_branches(&self, dir: &GitDir, installer: &Installer) -> Vec<(String, RelPath)> {
         let Ok(root) = Root::open(installer.folder()) else {
@@ -123,14 +145,14 @@ impl Survey {
         while let Some(path) = open.pop() {
             if let Ok(names) = root.open_dir(Some(&path)).and_then(|dir| dir.names()) {
                 open.extend(names.iter().filter_map(|name| path.join(name).ok()));
-            } else if let Some(name) = dir.name_of(&path)
+            } else if let Some(name) = dir.escaped_name_of(&path)
 && role_of(name.as_bytes()) == Role::Ref
-&& !self.files.contains_key(name)
+&& !self.files.contains_key(&name)
 // No ref has these names; editors, file managers and older releases leave such files.
 && !name.contains("/.") && !name.contains([' ', '~'])
 && installer.is_taken(&path)
             {
-                found.push((name.to_owned(), path.clone()));
+                found.push((name, path.clone()));
             }
         }
         found
@@ -174,7 +196,10 @@ impl Survey {
                 .read_up_to(path, MAX_BYTES)
                 .ok()
                 .filter(|bytes| ContentHash::of(bytes) == content);
-            let bytes = bytes.ok_or(CheckError::Changing)?;
+            let mut bytes = bytes.ok_or(CheckError::Changing)?;
+            if names_refs(name) {
+                bytes = names::escape(&bytes).into_bytes();
+            }
             let versions = repository.files.entry(name.clone()).or_default();
             match row.copy_of {
                 Some(_) if self.fenced.contains(path) => versions.fenced.push(bytes),

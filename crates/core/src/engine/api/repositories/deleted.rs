@@ -49,7 +49,7 @@ impl GitDir {
         };
         let (mut files, mut has_new_ref) = (Vec::new(), false);
         for path in paths {
-            let (Some(name), Some(state)) = (self.name_of(&path), view.path_state(&path)) else {
+            let (Some(name), Some(state)) = (self.escaped_name_of(&path), view.path_state(&path)) else {
                 continue;
             };
             let role = role_of(name.as_bytes());
@@ -65,8 +65,8 @@ impl GitDir {
             let is_part = |head: &Version| is_same_operation(head, &deletion);
             let is_transient = matches!(role, Role::Companion | Role::Derived)
                 || MERGE_MARKS.iter().any(|mark| name.starts_with(mark));
-            let is_deleted =
-                WRITTEN_LAST.contains(&name) || (!state.heads.is_empty() && state.heads.iter().all(is_part));
+            let is_deleted = WRITTEN_LAST.contains(&name.as_str())
+                || (!state.heads.is_empty() && state.heads.iter().all(is_part));
             if is_deleted && !is_transient {
                 files.push(path);
             }

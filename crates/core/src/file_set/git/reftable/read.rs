@@ -7,10 +7,30 @@ use miniz_oxide::inflate::core::inflate_flags::{
 };
 use miniz_oxide::inflate::core::{DecompressorOxide, decompress};
 
+use super::super::names::escape;
 use super::{FOOTER_EXTRA, LOG_BLOCK, LogEntry, MAGIC, REF_BLOCK, Ref, Stack, Value, crc32};
 
-/// The most bytes that a table's keys and inflated logs may take. Both are compressed, and the table comes from another device.
-const MAX_EXPANDED: usize = 256 << 20;
+/// The memory for all tables of a repository. Keys and logs are compressed, and the tables come from other devices.
+const MAX_MEMORY: usize = 256 << 20;
+/// The number of copies that a merge makes of a record.
+const COPIES: usize = 4;
+/// The memory that one copy of a record takes in addition to its bytes.
+const RECORD_OVERHEAD: usize = 128;
+
+/// An estimate of the memory that the tables read so far will take.
+#[derive(Debug, Default)]
+pub(in crate::file_set::git) struct Budget(usize);
+
+impl Budget {
+    pub(in crate::file_set::git) const fn is_exceeded(&self) -> bool {
+        self.0 > MAX_MEMORY
+    }
+
+    fn spend(&mut self, bytes: usize) -> Option<()> {
+        self.0 = self.0.saturating_add(bytes.saturating_mul(COPIES));
+        (!self.is_exceeded()).then_some(())
+    }
+}
 
 /// The unread rest of some bytes.
 struct Reader<'a>(&'a [u8]);
@@ -51,11 +71,10 @@ impl<'a> Reader<'a> {
     }
 
     /// Replaces the previous record's key with the next one's; returns the type of its value.
-    fn key(&mut self, key: &mut Vec<u8>, budget: &mut usize) -> Option<u64> {
+    fn key(&mut self, key: &mut Vec<u8>) -> Option<u64> {
         let (shared, rest) = (usize::try_from(self.varint()?).ok()?, self.varint()?);
         key.truncate(Some(shared).filter(|shared| *shared <= key.len())?);
         key.extend(self.take((rest >> 3).try_into().ok()?)?);
-        *budget = budget.checked_sub(key.len())?;
         Some(rest & 7)
     }
 }
@@ -68,14 +87,14 @@ fn records(body: &[u8]) -> Option<Reader<'_>> {
 }
 
 /// Git allows no control characters or spaces in a ref's name.
-fn name(bytes: &[u8]) -> Option<String> {
-    let name = std::str::from_utf8(bytes).ok()?;
-    bytes.iter().all(|byte| *byte > b' ').then(|| name.to_owned())
+fn name(bytes: &[u8], budget: &mut Budget) -> Option<String> {
+    let name = bytes.iter().all(|byte| *byte > b' ').then(|| escape(bytes))?;
+    budget.spend(name.len() + RECORD_OVERHEAD).map(|()| name)
 }
 
 impl Stack {
-    /// Applies the next table of the stack; `None` if it is malformed.
-    pub(in crate::file_set::git) fn push(&mut self, table: &[u8]) -> Option<()> {
+    /// Applies the next table of the stack; `None` if it is malformed or exceeds the budget.
+    pub(in crate::file_set::git) fn push(&mut self, table: &[u8], budget: &mut Budget) -> Option<()> {
         let mut header = Reader(table.strip_prefix(MAGIC)?);
         let (version, _block_size) = (header.number(1)?, header.number(3)?);
         let (first_index, last_index) = (header.number(8)?, header.number(8)?);
@@ -99,13 +118,13 @@ impl Stack {
 
         // The first block includes the table's header.
         let type_at = |start: usize| if start == 0 { header_size } else { start };
-        let (mut start, mut budget) = (0, MAX_EXPANDED);
+        let mut start = 0;
         while let Some([REF_BLOCK, rest @ ..]) = blocks.get(type_at(start)..) {
             let end = start + Reader(rest).length(3)?;
             self.read_refs(
                 records(blocks.get(type_at(start) + 4..end)?)?,
                 first_index,
-                &mut budget,
+                budget,
             )?;
             start = end + blocks[end..].iter().take_while(|byte| **byte == 0).count();
         }
@@ -113,7 +132,7 @@ impl Stack {
         while let Some([LOG_BLOCK, rest @ ..]) = blocks.get(type_at(start)..) {
             let (mut rest, body_at) = (Reader(rest), type_at(start) + 4);
             let size = rest.length(3)?.checked_sub(body_at - start)?;
-            budget = budget.checked_sub(size)?;
+            budget.spend(size)?;
             let mut body = vec![0; size];
             let flags = TINFL_FLAG_PARSE_ZLIB_HEADER | TINFL_FLAG_USING_NON_WRAPPING_OUTPUT_BUF;
             let (status, read, written) =
@@ -121,39 +140,42 @@ impl Stack {
             if status != TINFLStatus::Done || written != size {
                 return None;
             }
-            self.read_logs(records(&body)?, &mut budget)?;
+            self.read_logs(records(&body)?, budget)?;
             start = body_at + read;
         }
         Some(())
     }
 
-    fn read_refs(&mut self, mut records: Reader<'_>, first_index: u64, budget: &mut usize) -> Option<()> {
+    fn read_refs(&mut self, mut records: Reader<'_>, first_index: u64, budget: &mut Budget) -> Option<()> {
         let mut key = Vec::new();
         while !records.0.is_empty() {
-            let kind = records.key(&mut key, budget)?;
+            let kind = records.key(&mut key)?;
             let index = first_index.checked_add(records.varint()?)?;
             let value = match kind {
                 0 => {
-                    self.refs.remove(&name(&key)?);
+                    self.refs.remove(&name(&key, budget)?);
                     continue;
                 }
                 1 => Value::Direct(records.id(self.is_sha256)?, None),
                 2 => Value::Direct(records.id(self.is_sha256)?, Some(records.id(self.is_sha256)?)),
-                3 => Value::Symbolic(name(records.string()?)?),
+                3 => Value::Symbolic(name(records.string()?, budget)?),
                 _ => return None,
             };
-            self.refs.insert(name(&key)?, Ref { index, value });
+            self.refs.insert(name(&key, budget)?, Ref { index, value });
         }
         Some(())
     }
 
-    fn read_logs(&mut self, mut records: Reader<'_>, budget: &mut usize) -> Option<()> {
+    fn read_logs(&mut self, mut records: Reader<'_>, budget: &mut Budget) -> Option<()> {
         let mut key = Vec::new();
         while !records.0.is_empty() {
-            let kind = records.key(&mut key, budget)?;
+            let kind = records.key(&mut key)?;
             let (owner, inverted) = key.split_last_chunk()?;
             let index = !u64::from_be_bytes(*inverted);
-            let log = self.logs.entry(name(owner.strip_suffix(b"\0")?)?).or_default();
+            let log = self
+                .logs
+                .entry(name(owner.strip_suffix(b"\0")?, budget)?)
+                .or_default();
             match kind {
                 0 => drop(log.remove(&index)),
                 1 => {

@@ -1,8 +1,11 @@
 //! Encodes a stack as one table, without the optional indexes and prefix compression. git adds them at its next compaction.
 
+use std::collections::BTreeMap;
+
 use data_encoding::HEXLOWER;
 use miniz_oxide::deflate::compress_to_vec_zlib;
 
+use super::super::names::unescape;
 use super::{LOG_BLOCK, MAGIC, REF_BLOCK, Stack, Value, crc32};
 use crate::ids::ContentHash;
 
@@ -27,6 +30,11 @@ fn u24(value: usize) -> Option<[u8; 3]> {
         [0, rest @ ..] => Some(rest),
         _ => None,
     }
+}
+
+/// Returns records in git's order, with their real names.
+fn by_bytes<T>(records: &BTreeMap<String, T>) -> BTreeMap<Vec<u8>, &T> {
+    records.iter().map(|(name, it)| (unescape(name), it)).collect()
 }
 
 /// Begins a record.
@@ -99,18 +107,18 @@ impl Stack {
     }
 
     fn ref_records(&self, first_index: u64) -> Option<Vec<Vec<u8>>> {
-        let records = self.refs.iter().map(|(name, found)| {
+        let records = by_bytes(&self.refs).into_iter().map(|(name, found)| {
             let (kind, value) = match &found.value {
                 Value::Direct(id, None) => (1, self.id(id)?),
                 Value::Direct(id, Some(peeled)) => (2, [self.id(id)?, self.id(peeled)?].concat()),
                 Value::Symbolic(target) => {
-                    let mut value = Vec::new();
+                    let (mut value, target) = (Vec::new(), unescape(target));
                     varint(&mut value, target.len() as u64);
-                    value.extend(target.as_bytes());
+                    value.extend(target);
                     (3, value)
                 }
             };
-            let mut record = record(name.as_bytes(), kind);
+            let mut record = record(&name, kind);
             varint(&mut record, found.index - first_index);
             record.extend(value);
             Some(record)
@@ -120,9 +128,9 @@ impl Stack {
 
     fn log_records(&self) -> Option<Vec<Vec<u8>>> {
         let mut records = Vec::new();
-        for (name, log) in &self.logs {
+        for (name, log) in by_bytes(&self.logs) {
             for (index, entry) in log.iter().rev() {
-                let key = record(&[name.as_bytes(), b"\0", &(!index).to_be_bytes()].concat(), 1);
+                let key = record(&[&name[..], b"\0", &(!index).to_be_bytes()].concat(), 1);
                 records.push(
                     [
                         key,

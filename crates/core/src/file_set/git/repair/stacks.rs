@@ -7,11 +7,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::formats::{object_id, read_table, symbolic, write_table};
-use super::super::reftable::{LogEntry, Ref, Stack, TABLES_LIST, Value, read_list};
+use super::super::reftable::{Budget, LogEntry, Ref, Stack, TABLES_LIST, Value, read_list};
 use super::super::{MERGE_MARKS, role_of, split_worktree};
 use super::{FileHistory, HEAD, PACKED_REFS, RepairError, Repository, Versions};
 use crate::file_set::Role;
 use crate::ids::ContentHash;
+
+const STASH: &str = "refs/stash";
 
 /// The merged versions of one stack.
 #[derive(Debug, Clone)]
@@ -76,6 +78,27 @@ fn merge_log(stacks: &[&Stack], name: &str, fork: u64) -> Vec<LogEntry> {
     new.sort_by_key(|entry| entry.time);
     merged.extend(new);
     merged
+}
+
+/// Makes `refs/stash` name the newest stash that no device has dropped. A drop moves the ref to an older entry, which
+/// is not new work and may itself have been dropped elsewhere.
+fn settle_stash(refs: &mut BTreeMap<String, Vec<Value>>, stacks: &[&Stack], fork: u64) {
+    let (mut values, log) = (
+        refs.remove(STASH).unwrap_or_default(),
+        merge_log(stacks, STASH, fork),
+    );
+    let logs = || stacks.iter().filter_map(|stack| stack.logs.get(STASH));
+    values.retain(|value| {
+        let is_it = |entry: &LogEntry| packed_id(STASH, value) == Some(&entry.new);
+        let holders = logs().filter(|log| log.values().any(is_it)).count();
+        holders == 0 || (holders < stacks.len() && log.iter().any(is_it))
+    });
+    if values.is_empty() {
+        // An entry with null ids only marks that the log exists.
+        let newest = log.iter().rev().find_map(|entry| object_id(entry.new.as_bytes()));
+        values.extend(newest.map(|id| Value::Direct(id.to_owned(), None)));
+    }
+    refs.extend((!values.is_empty()).then(|| (STASH.to_owned(), values)));
 }
 
 fn ref_text(value: &Value) -> Vec<u8> {
@@ -182,7 +205,7 @@ impl Repository {
     /// ancestor of a list's versions; without one, a ref that was changed or deleted on one side counts as changed on both.
     ///
     /// # Errors
-    /// That of `table`, or [`RepairError::Malformed`].
+    /// That of `table`, [`RepairError::Malformed`] or [`RepairError::TooLarge`].
     pub fn open_stacks<E: From<RepairError>>(
         &mut self,
         mut table: impl FnMut(&str) -> Result<Vec<u8>, E>,
@@ -192,13 +215,18 @@ impl Repository {
         let lists: Vec<_> = lists
             .map(|(name, list)| (name.to_owned(), list.clone()))
             .collect();
+        let mut budget = Budget::default();
         for (name, list) in lists {
             let (worktree, _) = split_worktree(&name);
             let mut read = |bytes: &[u8]| -> Result<_, E> {
                 let mut stack = Stack::default();
                 for file in read_list(bytes).ok_or_else(|| RepairError::Malformed(name.clone()))? {
                     let file = format!("{worktree}reftable/{file}");
-                    stack.push(&table(&file)?).ok_or(RepairError::Malformed(file))?;
+                    match stack.push(&table(&file)?, &mut budget) {
+                        Some(()) => {}
+                        None if budget.is_exceeded() => return Err(RepairError::TooLarge.into()),
+                        None => return Err(RepairError::Malformed(file).into()),
+                    }
                 }
                 Ok((ContentHash::of(bytes), stack))
             };
@@ -221,7 +249,10 @@ impl Repository {
         let stacks: Vec<&Stack> = versions.iter().map(|(_, stack)| stack).collect();
         let all: Vec<&Stack> = stacks.iter().copied().chain(fenced).collect();
         let fork = fork.filter(|fork| may_have_forked(&all, *fork)).unwrap_or(0);
-        let refs = merge_refs(&stacks, fork);
+        let mut refs = merge_refs(&stacks, fork);
+        if stacks.len() > 1 {
+            settle_stash(&mut refs, &stacks, fork);
+        }
         let logs = refs
             .keys()
             .map(|name| (name.clone(), merge_log(&stacks, name, fork)));
@@ -254,7 +285,7 @@ impl Repository {
             let heads = changed().filter(|(name, _)| *name == HEAD);
             head.fenced
                 .extend(heads.map(|(_, record)| ref_text(&record.value)));
-            if let Some(stashes) = stack.logs.get("refs/stash") {
+            if let Some(stashes) = stack.logs.get(STASH) {
                 let log = self.files.entry("logs/refs/stash".to_owned()).or_default();
                 log.fenced.push(log_text(stashes.values()));
             }
