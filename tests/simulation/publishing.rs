@@ -1,6 +1,7 @@
 //! The timing and batching of local changes into events.
 
-use p2p_sync_core::engine::{FoundBy, Input, InstallAction, LocalChange};
+use p2p_sync_core::access::Role;
+use p2p_sync_core::engine::{Command, FoundBy, Input, InstallAction, LocalChange};
 use p2p_sync_core::ledger::Item;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::time::BootInstant;
@@ -245,4 +246,31 @@ fn who_saves_again_while_somebody_else_writes_the_file_has_one_copy_of_it() {
     // What he wrote long before may be another piece of work.
     peers.pass(10_000);
     assert_eq!(save(&mut peers, 50, 3_000), (2, 2));
+}
+
+#[test]
+fn a_save_does_not_supersede_another_devices_edit_that_it_has_only_touched() {
+    let mut peers = TestGroup::new(3, false);
+    for index in 1..3 {
+        let ticket = peers.invite(0, Role::Editor);
+        peers.connect(0, index);
+        peers.command(index, Command::Join { ticket });
+        peers.pass(10_000);
+    }
+    peers.disconnect(0, 2);
+    for index in 1..3 {
+        peers.witness(index, &[(path("f"), file(index as u64))]);
+        peers.pass(60_000);
+    }
+    let mut touched = file(1).expect("a file").observed();
+    let edit = touched.entry.node.clone();
+    (touched.entry.mode, touched.fingerprint.mode) = (0o600, 0o600);
+    peers.found(0, vec![(path("f"), Some(touched))], FoundBy::Watcher);
+    peers.pass(1_000);
+    peers.connect(0, 2);
+    peers.pass(3_000);
+    assert_eq!(peers.devices[0].engine.status().conflicts, 1);
+    peers.witness(0, &[(path("f"), file(3))]);
+    peers.pass(60_000);
+    assert!(peers.devices[1].folder.0.values().any(|node| *node == edit));
 }

@@ -8,7 +8,7 @@ use crate::engine::context::Store;
 use crate::engine::io::view::was_locked_by_hand;
 use crate::file_set::git::GitDir;
 use crate::file_set::sqlite::is_database_size;
-use crate::fold::{PathState, Version};
+use crate::fold::{Origin, PathState, Version};
 use crate::ids::Dot;
 use crate::ledger::{Item, MAX_DOTS};
 use crate::rel_path::RelPath;
@@ -41,7 +41,9 @@ impl Merge {
                         && after.mtime_ns.abs_diff(entry.mtime_ns) <= ONE_SAVE_MS * 1_000_000
                         && wall_ms.abs_diff(write.hlc.wall_ms()) <= ONE_SAVE_MS
                 });
-            is_new && self.replica.is_own(write.dot.device)
+            // A touch is as old as the content that it preserves.
+            let is_recent = |origin: &Origin| wall_ms.abs_diff(origin.order.0.wall_ms()) <= ONE_SAVE_MS;
+            is_new && write.origins.iter().all(is_recent) && self.replica.is_own(write.dot.device)
         };
         let fenced: Vec<&Version> = state.fenced.iter().filter(is_it).collect();
         let is_by_hand = || {
@@ -79,11 +81,17 @@ impl Merge {
         if matches!(after.node, Node::File { .. }) {
             saves.extend(self.own_fenced_writes(path, state, store).map(|write| write.dot));
         }
-        // A file that this device moved, merged or restored here may be another device's edit.
+        // A file that this device touched, moved, merged or restored here may be another device's edit.
+        let is_own_save = |dot: Dot| {
+            self.replica.is_own(dot.device)
+                && matches!(store.item_at(dot), Some(Item::Put(put)) if !store.is_moved_in(dot, &put))
+                && !store.is_merge(dot)
+                && !store.is_restored(dot)
+        };
         saves.retain(|dot| {
-            matches!(store.item_at(*dot), Some(Item::Put(put)) if !store.is_moved_in(*dot, &put))
-                && !store.is_merge(*dot)
-                && !store.is_restored(*dot)
+            // A fenced touch leaves its content where it is.
+            let heads = state.heads.iter().filter(|head| head.dot == *dot);
+            is_own_save(*dot) && heads.flat_map(|head| &head.origins).all(|it| is_own_save(it.dot))
         });
         saves
     }
