@@ -378,3 +378,17 @@ fn a_viewers_deletions_are_undone_as_ever() {
         .filter(|job| matches!(job.action, InstallAction::Put { .. }));
     assert_eq!(puts.count(), 300);
 }
+
+#[test]
+fn files_that_come_and_go_during_the_first_scan_are_not_held() {
+    let mut peers = pair_with(10, Role::Editor);
+    peers.holds_scans = true;
+    peers.restart(1);
+    peers.connect(0, 1);
+    peers.part_of_scan(1, &files(10..340));
+    peers.pass(10_000);
+    peers.holds_scans = false;
+    peers.scan(1, &gone(10..130));
+    peers.pass(10_000);
+    assert_eq!((held(&peers), deleted(&peers)), (0, 120));
+}

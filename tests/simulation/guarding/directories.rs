@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
 use p2p_sync_core::engine::{Command, CommandId, FolderState, Input};
+use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_sim::disk::Kind;
 use p2p_sync_sim::plan::Plan;
 use p2p_sync_sim::trace::Sink;
@@ -76,4 +77,18 @@ fn a_hold_outlasts_changes_to_its_directories() {
         }
     }
     assert!(failed.is_empty(), "{}", failed.join("\n"));
+}
+
+#[test]
+fn files_that_return_with_another_devices_rename_are_no_longer_held() {
+    let mut world = with_held_photos();
+    world.play("0 mv p/1 p/2019; rest").unwrap();
+    assert_eq!(photos(&world), [COUNT, 40]);
+    assert_eq!(world.devices[1].status().deletions_held, 120);
+    assert!(
+        world.devices[1]
+            .disk
+            .lstat(&RelPath::parse("p/1").unwrap())
+            .is_none()
+    );
 }

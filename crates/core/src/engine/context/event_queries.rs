@@ -20,9 +20,12 @@ impl Store<'_> {
         self.event(dot.device, dot.seq)?.event.read_stored().ok()
     }
 
-    /// Returns whether an item is the old end of a file's move.
-    pub(in crate::engine) fn is_move(self, dot: Dot) -> bool {
-        matches!(self.item_at(dot), Some(Item::Del { moved_to, .. }) if moved_to.is_some())
+    /// Returns the new path of a deletion that is the old end of a move.
+    pub(in crate::engine) fn moved_to(self, dot: Dot) -> Option<RelPath> {
+        match self.item_at(dot)? {
+            Item::Del { moved_to, .. } => moved_to,
+            _ => None,
+        }
     }
 
     /// Returns whether a Put is the new end of a move. If the scanner reported that end first, only the deletion of the same

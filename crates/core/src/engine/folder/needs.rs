@@ -88,6 +88,9 @@ impl Folder {
             self.look_at_dates_above(path, merge, cx);
         }
         self.look_after_edit(path, is_settled, merge, cx);
+        if let Some(from) = self.take_returned(path, cx.store()) {
+            self.update_need(&from, merge, cx);
+        }
     }
 
     fn find_need(&mut self, path: &RelPath, merge: &Merge, cx: &mut Context<'_>) -> Option<Need> {

@@ -26,6 +26,7 @@ use crate::engine::folder::{Folder, Phase};
 use crate::engine::io::{CommandError, FoundBy, Observed, Output, Reply};
 use crate::engine::merge::Merge;
 use crate::engine::replica::Replica;
+use crate::fold::Version;
 use crate::rel_path::RelPath;
 use crate::time::{BootInstant, Now};
 use crate::tree::{Entry, Fingerprint, Installed, Node};
@@ -70,6 +71,8 @@ pub(super) struct Guard {
     /// Entries that appeared since then.
     arrived: BTreeMap<RelPath, Mark>,
     held: BTreeSet<RelPath>,
+    /// The held paths that the group has moved, by new path.
+    moved: BTreeMap<RelPath, RelPath>,
     /// Held deletions at paths where an install may have written since: whether the entry is missing is not known yet.
     unsettled: BTreeSet<RelPath>,
     /// Held deletions that the user confirmed, until a scan has found them again.
@@ -275,6 +278,7 @@ impl Folder {
         let confirmed = std::mem::take(&mut guard.confirmed);
         let was_held = std::mem::take(&mut guard.held);
         guard.unsettled.clear();
+        guard.moved.clear();
         let limit = guard.limit;
         let mut marks: BTreeMap<Mark, u32> = BTreeMap::new();
         for mark in arrived.into_values() {
@@ -297,7 +301,12 @@ impl Folder {
             }
         }
         let count = doubtful.len();
-        let many = limit.is_some_and(|limit| count > limit) && count as u64 * 2 > before;
+        // Nothing is installed during a first scan, so any further entries are ones that a program created and removed meanwhile.
+        let lost = match self.phase {
+            Phase::Scanning { .. } => before.min(count as u64),
+            _ => count as u64,
+        };
+        let many = limit.is_some_and(|limit| lost > limit as u64) && lost * 2 > before;
         // While any deletion is unsettled, a question that was asked stays open.
         let any = count > 0 || !unsettled.is_empty();
         // Without other members there are no copies to protect, and none to download.
@@ -406,7 +415,7 @@ impl Folder {
     /// Releases the held deletion of a path that the group does not want any more either, unless the entry turns out to be there
     /// and is still to be removed. The deletion of a conflict copy still waits, since it would also discard a version that may be
     /// wanted elsewhere. So does that of a file that was written under another device's lock and is to become a copy now,
-    /// and that of a moved file: the mover may not have its bytes, and must learn that they are gone.
+    /// and that of a moved file until it is at its new path: the mover may not have its bytes, and must learn that they are gone.
     pub(in crate::engine::folder) fn forget_held_deletion(&mut self, path: &RelPath, cx: &mut Context<'_>) {
         if !self.local.holds_deletion(path) {
             return;
@@ -414,15 +423,16 @@ impl Folder {
         let have = cx.store().installed(path);
         let state = cx.store().path_state(path).unwrap_or_default();
         let is_wanted = |have: Installed| {
-            let mut fenced = state.fenced.iter();
-            have.copy_of.is_some()
-                || fenced.any(|write| have.dots.contains(&write.dot))
-                || state
-                    .heads_with(None)
-                    .into_iter()
-                    .any(|dot| cx.store().is_move(dot))
+            have.copy_of.is_some() || state.fenced.iter().any(|write| have.dots.contains(&write.dot))
         };
-        if !have.is_some_and(is_wanted) {
+        let deletions = state.heads_with(None).into_iter();
+        let targets = deletions.filter_map(|dot| cx.store().moved_to(dot));
+        let awaited = targets
+            .filter(|_| have.is_some())
+            .find(|to| !self.has_arrived(to, cx.store()));
+        if let Some(to) = awaited {
+            self.local.guard.moved.insert(to, path.clone());
+        } else if !have.is_some_and(is_wanted) {
             if self.local.guard.unsettled.contains(path) {
                 // The pending rescan reports what the install left there.
                 self.local.guard.held.remove(path);
@@ -431,6 +441,23 @@ impl Folder {
                 self.record_installed(path, None, cx);
             }
         }
+    }
+
+    /// Returns whether the wanted entry is installed at a path.
+    fn has_arrived(&self, path: &RelPath, store: Store<'_>) -> bool {
+        let state = store.path_state(path).unwrap_or_default();
+        let is_wanted = |row: Installed| state.winner().and_then(Version::node) == Some(&row.entry.node);
+        !self.local.guard.covers(path) && store.installed(path).is_some_and(is_wanted)
+    }
+
+    /// Returns the held path of a file that has returned at this one.
+    pub(in crate::engine::folder) fn take_returned(
+        &mut self,
+        to: &RelPath,
+        store: Store<'_>,
+    ) -> Option<RelPath> {
+        let has_returned = self.local.guard.moved.contains_key(to) && self.has_arrived(to, store);
+        has_returned.then(|| self.local.guard.moved.remove(to))?
     }
 
     /// Handles the user's answer about held deletions.
