@@ -31,7 +31,7 @@ struct Written {
     hlc: Hlc,
     /// Whether the device created the content at this path. A merge contains other devices' work.
     is_new: bool,
-    /// The first path that the file was moved from, and the deletion there.
+    /// The path that the file was moved from, and the deletion there. Moves after a [disguise](is_disguise) do not count.
     source: Option<(RelPath, Dot)>,
 }
 
@@ -233,6 +233,7 @@ impl Burst {
                 let first = old
                     .get(from)
                     .and_then(|old| old.source.clone())
+                    .filter(|(first, _)| is_disguise(first, from))
                     .or_else(|| Some((from.clone(), del?)));
                 source = first.filter(|_| !is_in_moved_dir(from) && !is_temporary(from, put));
             }
@@ -286,9 +287,14 @@ impl Burst {
         }
         let replaced = replaced.filter(|_| !is_lossless);
         let source = old.and_then(|old| old.source.as_ref());
-        let is_traced = replaced
-            .zip(source)
-            .is_some_and(|(before, source)| self.add_traced(source, (path, before), &version, excuses));
+        let is_traced = replaced.zip(source).is_some_and(|(before, source)| {
+            // A file belongs where it last was, unless the move there was a step of its destruction.
+            let is_displaced = is_disguise(&source.0, path)
+                || moved_here
+                || self.changes.contains_key(path)
+                || excuses.find(path, before, &version) == Some(Excuse::Dispensable);
+            is_displaced && self.add_traced(source, (path, before), &version, excuses)
+        });
         let is_selected = self.selected.contains(path);
         if let Some(change) = self.changes.get_mut(path) {
             change.has_left &= version.entry.is_none() || version.node() != change.written.as_ref();
@@ -474,6 +480,15 @@ impl Burst {
         }
         sources
     }
+}
+
+/// Returns whether a move changes a file's extension, as ransomware does and sorting files does not.
+fn is_disguise(from: &RelPath, to: &RelPath) -> bool {
+    let [from, to] = [from, to].map(|path| {
+        let name = path.file_name();
+        &name[name.iter().rposition(|byte| *byte == b'.').unwrap_or(name.len())..]
+    });
+    !from.eq_ignore_ascii_case(to)
 }
 
 /// Returns the items that end the files which an event moves, with their paths, by new path. Such an item is a deletion, or the

@@ -1,5 +1,6 @@
 //! Separates a mass change from the unrelated work in the same burst (docs/internals/mass-changes.md).
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Env;
@@ -10,9 +11,12 @@ use crate::engine::context::Store;
 use crate::file_set::sqlite::{Sidecar, is_database_size};
 use crate::rel_path::RelPath;
 use crate::time::Hlc;
+use crate::tree::Node;
 
 /// A change at most this long before or after a bulk operation may be part of it.
 const ADJACENT_MS: u64 = 2_000;
+/// A program that rewrites files is at least this fast, so a large file explains the gap before its change.
+const BYTES_PER_MS: u64 = 5_000;
 
 type Changed<'c> = (&'c RelPath, &'c Change);
 
@@ -41,6 +45,8 @@ pub(super) fn select(
         });
     let work_end = prelude(counted.iter().map(|(_, it)| it.hlc).collect(), WINDOW_MS, limit).pop();
     counted.retain(|(_, change)| Some(change.hlc) > work_end);
+    let unrelated = separate_edits(&counted, limit);
+    counted.retain(|(path, _)| !unrelated.contains(path));
     let mut by_dir = BTreeMap::<Option<RelPath>, Vec<Changed<'_>>>::new();
     for changed in counted.iter().filter(|_| counted.len() > limit) {
         directories_of(changed.0).for_each(|dir| by_dir.entry(dir).or_default().push(*changed));
@@ -145,6 +151,37 @@ pub(super) fn select(
         .filter(|path| !is_stale_log(path))
         .cloned()
         .collect()
+}
+
+/// Returns the few rewrites that are apart from all runs of more than `limit` changes, both in time and in the tree.
+fn separate_edits<'c>(counted: &[Changed<'c>], limit: usize) -> BTreeSet<&'c RelPath> {
+    let mut changes = counted.to_vec();
+    let writing_ms = |change: &Change| change.written.as_ref().map_or(0, Node::size) / BYTES_PER_MS;
+    changes.sort_by_key(|(_, change)| (change.hlc, Reverse(writing_ms(change))));
+    let runs = changes.chunk_by(|(_, a), (_, b)| elapsed_ms(a.hlc, b.hlc) <= PAUSE_MS + writing_ms(b));
+    let (bulk, rest): (Vec<_>, Vec<_>) = runs.partition(|run| run.len() > limit);
+    let rest = rest.concat();
+    if bulk.is_empty() || rest.is_empty() || rest.len() > limit {
+        return BTreeSet::new();
+    }
+    let parents: BTreeSet<_> = bulk
+        .iter()
+        .copied()
+        .flatten()
+        .map(|(path, _)| path.parent())
+        .collect();
+    let contains_all = |top: &RelPath| {
+        parents
+            .iter()
+            .all(|dir| dir.as_ref().is_some_and(|it| it.is_within(top)))
+    };
+    let top = bulk[0][0].0.ancestors().find(contains_all);
+    let is_apart = |(path, change): &Changed<'_>| {
+        change.kind == Kind::Rewrite
+            && !parents.contains(&path.parent())
+            && !top.as_ref().is_some_and(|top| path.is_below(top))
+    };
+    rest.into_iter().filter(is_apart).map(|(path, _)| path).collect()
 }
 
 /// Returns the times of the few changes that a pause separates from a later run of more than `limit`.
