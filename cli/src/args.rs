@@ -415,6 +415,9 @@ Examples:
         /// List the files that would be restored, and change nothing
         #[arg(long, requires = "restore")]
         dry_run: bool,
+        /// Restore only the files in this directory
+        #[arg(long, value_name = "DIR", requires = "restore")]
+        only: Option<OsString>,
     },
     /// Make the group match this send-only folder
     #[command(after_help = help::OVERRIDE)]

@@ -430,7 +430,8 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
             device,
             restore: true,
             dry_run,
-        }) => cmds::undo::run(session, device.unwrap_or_default(), dry_run).await,
+            only,
+        }) => cmds::undo::run(session, device.unwrap_or_default(), only, dry_run).await,
         Some(Command::ConfirmDeletes { device, restore, .. }) => {
             cmds::guards::confirm_deletes(session, device.unwrap_or_default(), restore).await
         }

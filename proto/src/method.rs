@@ -76,6 +76,7 @@ mod tests {
         "Rescan",
         "Restore",
         "RestoreChanges",
+        "RestoreChangesIn",
         "Resume",
         "ReviewPurges",
         "RevokeInvite",

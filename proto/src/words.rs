@@ -1,5 +1,6 @@
 //! User-facing wording shared by `syncctl` and the web UI.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use crate::v1;
@@ -375,4 +376,52 @@ pub fn shell_word(path: &std::path::Path) -> String {
     } else {
         format!("'{}'", text.replace('\'', "'\\''"))
     }
+}
+
+/// Counts files and names their directories: `145 files (130 in photos/2019, 15 in thesis)`.
+#[must_use]
+pub fn files_by_directory(paths: &[&[u8]]) -> String {
+    const MAX_NAMED: usize = 20;
+    let parents = paths.iter().map(|path| {
+        let mut names: Vec<_> = path.split(|byte| *byte == b'/').collect();
+        names.pop();
+        names
+    });
+    let parents: Vec<_> = parents.collect();
+    let depth = common_directory(&parents).len();
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
+    for names in parents {
+        groups.entry(names.get(depth).copied()).or_default().push(names);
+    }
+    let place = |group: &[Vec<&[u8]>]| match common_directory(group) {
+        [] => "at the top of the folder".to_owned(),
+        names => format!("in {}", escape(&names.join(&b'/'))),
+    };
+    let (files, groups) = (
+        counted(paths.len() as u64, "file", "files"),
+        Vec::from_iter(groups.into_values()),
+    );
+    match &groups[..] {
+        [] => files,
+        [only] => format!("{files} {}", place(only)),
+        _ => {
+            let (named, rest) = groups.split_at(groups.len().min(MAX_NAMED));
+            let mut parts: Vec<_> = named
+                .iter()
+                .map(|it| format!("{} {}", it.len(), place(it)))
+                .collect();
+            let rest: usize = rest.iter().map(Vec::len).sum();
+            parts.extend((rest > 0).then(|| format!("{rest} elsewhere")));
+            format!("{files} ({})", parts.join(", "))
+        }
+    }
+}
+
+fn common_directory<'a, 'n>(directories: &'a [Vec<&'n [u8]>]) -> &'a [&'n [u8]] {
+    let shared = |a: &'a [&'n [u8]], b| &a[..a.iter().zip(b).take_while(|(a, b)| a == b).count()];
+    directories
+        .iter()
+        .map(Vec::as_slice)
+        .reduce(shared)
+        .unwrap_or_default()
 }

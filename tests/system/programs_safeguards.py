@@ -1,10 +1,13 @@
 """The tests of suite-programs for the safeguards against losing files: when they hold changes or warn, and when they must not."""
 
+import os
+import shutil
 import sys
 from functools import partial
 from pathlib import Path
 
 from programs_git import shell
+from programs_git_formats import REFTABLE, need_reftable
 from programs_group import Group, expect, wait_until_published
 from twohosts import Host, differences, eventually, run, tree
 
@@ -86,6 +89,56 @@ def a_checkout_in_a_folder_that_is_a_repository_is_not_a_mass_deletion(group: Gr
     expect_deleted_without_question(group, "src")
 
 
+def commit_received_files(group: Group, name: str, script: str, ending: str = "") -> None:
+    """Has the first device write `src`, and the second run a script in which `init` puts the git directory outside the folder."""
+    shell(group, group.paths(f"{name}/src")[0], f'for n in $(seq 130); do echo "{name} $n{ending}" > $n; done')
+    group.settle()
+    shell(group, group.paths(name)[1], script.replace("init;", f"G=$TMPDIR/{name}.git; init --separate-git-dir=$G;"))
+
+
+def uncommitted_work_in_tracked_files_is_guarded(group: Group) -> None:
+    commit_received_files(group, "app", "init; git add .; git commit -qm all")
+    shell(group, group.paths("app/src")[0], "for file in *; do echo work >> $file; done")
+    group.settle()
+    run("rm", "-r", group.paths("app/src")[1])
+    expect_held(group, "app/src", 130)
+
+
+def contents_that_git_has_raise_no_question(group: Group) -> None:
+    commit = "git add .; git commit -qm all"
+    checkout = f"init; commit; git checkout -qb big; {commit}; git checkout -q main; commit"
+    # What the clean filter of Git LFS does.
+    lfs = """init; for file in src/*; do id=$(sha256sum < $file); id=${id::64}
+install -D $file $G/lfs/objects/${id::2}/${id:2:2}/$id; mkdir -p $G/clean/src
+printf 'version https://git-lfs.github.com/spec/v1\\noid sha256:%s\\n' $id > $G/clean/$file; done
+git --work-tree=$G/clean add .; git commit -qm all"""
+    for name, script, ending in [
+        ("checkout", checkout, ""),
+        ("expired", f"init; git config core.autocrlf true; {commit}; prune; rm -r src", "\r"),
+        ("lfs", f"{lfs}; rm -r src", ""),
+        ("reftable", REFTABLE + checkout, ""),
+    ]:
+        if name == "reftable":
+            need_reftable(group)
+        commit_received_files(group, name, script, ending)
+        expect_deleted_without_question(group, f"{name}/src")
+
+
+def a_slow_git_does_not_delay_commands(group: Group) -> None:
+    commit_received_files(group, "app", "init; git add .; git commit -qm all")
+    laptop, slow = group.devices[1], group.work / "git"
+    # This git goes on only when the daemon has answered it. If it is killed instead, the deletions are held.
+    ask = f"{laptop.bin_dir}/syncctl --socket {laptop.socket} journal > /dev/null"
+    slow.write_text(f'#!/bin/sh\n{ask} && touch {group.work}/asked && exec {shutil.which("git")} "$@"\n')
+    slow.chmod(0o755)
+    laptop.stop()
+    group.settings["PATH"] = f"{group.work}:{os.environ['PATH']}"
+    group.settle()
+    run("rm", "-r", group.paths("app/src")[1])
+    expect_deleted_without_question(group, "app/src")
+    expect((group.work / "asked").exists(), True, "the daemon ran this git")
+
+
 def removing_a_virtual_environment_is_not_a_mass_deletion(group: Group) -> None:
     # Unlike `.venv`, this name is not exempt, so only pyvenv.cfg identifies the directory.
     environment = group.paths("tool/venv")[1]
@@ -143,6 +196,9 @@ def a_write_to_a_replaced_file_is_kept_and_reported(group: Group) -> None:
 TESTS = [
     confirming_a_mass_deletion_does_not_cover_the_next,
     a_checkout_in_a_folder_that_is_a_repository_is_not_a_mass_deletion,
+    uncommitted_work_in_tracked_files_is_guarded,
+    contents_that_git_has_raise_no_question,
+    a_slow_git_does_not_delay_commands,
     removing_a_virtual_environment_is_not_a_mass_deletion,
     a_move_that_the_role_forbids_deletes_nothing_and_is_reported,
     a_write_to_a_replaced_file_is_kept_and_reported,

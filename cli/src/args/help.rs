@@ -224,7 +224,8 @@ the other devices keep their copies until you confirm or restore on any device.
 DEVICE is optional if nothing else awaits confirmation.
 
 --restore undoes only those changes. Files that cannot be restored are listed
-and stay blocked, and the exit code is 1.
+and stay blocked, and the exit code is 1. With --only, the files outside DIR
+still await your answer.
 
 Mass changes that were not blocked are listed in syncctl status for a week.
 To undo one, give DEVICE@NUMBER and --restore, as shown there.

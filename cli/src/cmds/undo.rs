@@ -1,19 +1,27 @@
 //! `syncctl confirm-deletes --restore`.
 
+use std::ffi::OsString;
 use std::time::Duration;
 
 use p2p_sync_proto::v1::guard_service_client::GuardServiceClient;
+use p2p_sync_proto::v1::undo_service_client::UndoServiceClient;
 use p2p_sync_proto::v1::{self, UndoOutcome};
-use p2p_sync_proto::words::counted;
+use p2p_sync_proto::words::{counted, files_by_directory};
 use serde::Serialize;
 use tonic::{Code, Response};
 
 use crate::Session;
+use crate::cmds::place;
 use crate::exit::{Exit, Failure};
 use crate::output::{JsonPath, Stop, escape, prose};
 
 /// The default time limit; a restore includes the transfer of the files.
 const RESTORE_TIMEOUT: Duration = Duration::from_hours(24);
+const RESTORED: [UndoOutcome; 3] = [
+    UndoOutcome::Undeleted,
+    UndoOutcome::Reverted,
+    UndoOutcome::KeptBoth,
+];
 
 #[derive(Debug, Serialize)]
 struct ReportJson<'a> {
@@ -33,16 +41,31 @@ struct FileJson<'a> {
     reason: &'a str,
 }
 
-pub(crate) async fn run(session: &mut Session<'_>, device: String, dry_run: bool) -> Result<(), Stop> {
-    let request = v1::RestoreChangesRequest {
-        device: device.clone(),
-        dry_run,
+pub(crate) async fn run(
+    session: &mut Session<'_>,
+    device: String,
+    only: Option<OsString>,
+    dry_run: bool,
+) -> Result<(), Stop> {
+    let path = match only {
+        Some(dir) => place::of(session, &dir).await?,
+        None => Vec::new(),
     };
+    let is_whole = path.is_empty();
     let call = async |channel| {
-        let mut parts = GuardServiceClient::new(channel)
-            .restore_changes(request)
-            .await?
-            .into_inner();
+        let device = device.clone();
+        let response = if is_whole {
+            let request = v1::RestoreChangesRequest { device, dry_run };
+            GuardServiceClient::new(channel).restore_changes(request).await
+        } else {
+            let request = v1::RestoreChangesInRequest {
+                device,
+                dry_run,
+                path,
+            };
+            UndoServiceClient::new(channel).restore_changes_in(request).await
+        };
+        let mut parts = response?.into_inner();
         let mut report = v1::RestoreChangesResponse::default();
         while let Some(part) = parts.message().await? {
             report.files.extend(part.files);
@@ -52,17 +75,10 @@ pub(crate) async fn run(session: &mut Session<'_>, device: String, dry_run: bool
     };
     let report = match session.call_on(RESTORE_TIMEOUT, call).await {
         // An older daemon restores without a report.
-        Err(failure) if failure.grpc == Some(Code::Unimplemented) && !dry_run => {
+        Err(failure) if failure.grpc == Some(Code::Unimplemented) && !dry_run && is_whole => {
             return super::guards::confirm_deletes(session, device, true).await;
         }
         report => report.map_err(|failure| super::guards::point_to_holder(failure, &device))?,
-    };
-    let count = |outcomes: &[UndoOutcome]| {
-        report
-            .files
-            .iter()
-            .filter(|file| outcomes.contains(&file.outcome()))
-            .count() as u64
     };
     let files = report.files.iter().map(|file| FileJson {
         path: JsonPath::new(&file.path),
@@ -73,12 +89,8 @@ pub(crate) async fn run(session: &mut Session<'_>, device: String, dry_run: bool
         schema: "p2psync.confirm-deletes/1",
         restore: true,
         dry_run,
-        restored: count(&[
-            UndoOutcome::Undeleted,
-            UndoOutcome::Reverted,
-            UndoOutcome::KeptBoth,
-        ]),
-        failed: count(&[UndoOutcome::Failed]),
+        restored: paths_with(&report, &RESTORED).len() as u64,
+        failed: paths_with(&report, &[UndoOutcome::Failed]).len() as u64,
         files: files.collect(),
     };
     session.out.answer(&json, || text(&report, &json))?;
@@ -92,6 +104,14 @@ pub(crate) async fn run(session: &mut Session<'_>, device: String, dry_run: bool
         "other devices keep their copies\nfix the cause or connect a device that has the files, then retry"
     };
     Err(Failure::new(Exit::No, "NOT_RESTORED", message).hint(hint).into())
+}
+
+fn paths_with<'r>(report: &'r v1::RestoreChangesResponse, outcomes: &[UndoOutcome]) -> Vec<&'r [u8]> {
+    let files = report
+        .files
+        .iter()
+        .filter(|file| outcomes.contains(&file.outcome()));
+    files.map(|file| &file.path[..]).collect()
 }
 
 /// Returns the JSON name of a file's outcome, its label, and an explanation.
@@ -112,26 +132,24 @@ fn describe(file: &v1::RestoredFile) -> (&'static str, &'static str, &str) {
     }
 }
 
-/// Lists the files that a dry run would restore, and all exceptions. Unrelated changes are only counted.
+/// Lists the files that a dry run would restore, and all exceptions. Unrelated changes are only counted by directory.
 fn text(report: &v1::RestoreChangesResponse, totals: &ReportJson<'_>) -> String {
-    let (mut lines, mut unrelated) = (Vec::new(), 0);
+    let (mut lines, mut unrelated) = (Vec::new(), Vec::new());
     for file in &report.files {
         let ((_, label, why), path) = (describe(file), escape(&file.path));
         if file.outcome() == UndoOutcome::Unrelated {
-            unrelated += 1;
+            unrelated.push(&file.path[..]);
         } else if !why.is_empty() {
             lines.push(format!("{label:<10}{path}: {}", prose(why)));
         } else if totals.dry_run {
             lines.push(format!("{label:<10}{path}"));
         }
     }
-    if unrelated > 0 {
-        let changes = counted(unrelated, "unrelated change", "unrelated changes");
-        lines.push(format!(
-            "Keeping {changes} made at about the same time; see: syncctl log"
-        ));
+    if !unrelated.is_empty() {
+        let files = files_by_directory(&unrelated);
+        lines.push(format!("Keeping unrelated changes to {files}; see: syncctl log"));
     }
-    let files = counted(totals.restored, "file", "files");
+    let files = files_by_directory(&paths_with(report, &RESTORED));
     let wait = "to wait: syncctl wait --for in-sync";
     if totals.dry_run {
         lines.push(format!("Would restore {files}; nothing was changed"));

@@ -33,6 +33,7 @@ use p2p_sync_proto::v1::scrub_service_server::ScrubServiceServer;
 use p2p_sync_proto::v1::selection_service_server::SelectionServiceServer;
 use p2p_sync_proto::v1::transfer_service_server::TransferServiceServer;
 use p2p_sync_proto::v1::tree_service_server::TreeServiceServer;
+use p2p_sync_proto::v1::undo_service_server::UndoServiceServer;
 use p2p_sync_proto::v1::version_service_server::VersionServiceServer;
 use p2p_sync_proto::v1::wait_service_server::WaitServiceServer;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -194,6 +195,7 @@ impl ControlService {
             .add_service(ConflictServiceServer::new(rpcs.clone()).max_decoding_message_size(MAX_SETTLING))
             .add_service(DoctorServiceServer::new(rpcs.clone()))
             .add_service(GuardServiceServer::new(rpcs.clone()))
+            .add_service(UndoServiceServer::new(rpcs.clone()))
             .add_service(IgnoreServiceServer::new(rpcs.clone()))
             .add_service(LedgerServiceServer::new(rpcs.clone()))
             .add_service(LimitServiceServer::new(rpcs.clone()))
@@ -296,6 +298,7 @@ async fn set_health(reporter: &HealthReporter, failed: bool) {
         <ProgressServiceServer<Rpcs> as NamedService>::NAME,
         <QuarantineServiceServer<Rpcs> as NamedService>::NAME,
         <GuardServiceServer<Rpcs> as NamedService>::NAME,
+        <UndoServiceServer<Rpcs> as NamedService>::NAME,
         <ScrubServiceServer<Rpcs> as NamedService>::NAME,
         <SelectionServiceServer<Rpcs> as NamedService>::NAME,
         <TransferServiceServer<Rpcs> as NamedService>::NAME,

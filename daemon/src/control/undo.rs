@@ -6,6 +6,7 @@ use p2p_sync_core::engine::{RestoreOutcome, RestoreReport};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::v1::guard_service_server::GuardService;
+use p2p_sync_proto::v1::undo_service_server::UndoService;
 use p2p_sync_proto::v1::{self, UndoOutcome};
 use tonic::{Request, Response, Status};
 
@@ -13,7 +14,7 @@ use super::convert::named;
 use super::permission::Requirement;
 use super::service::Rpcs;
 use super::{history, mass_changes, modes, naming};
-use crate::sync::api::{LoopRequest, ReplyTo, UndoCommand};
+use crate::sync::api::{LoopRequest, ReplyTo, UndoCommand, UndoTarget};
 
 /// Files in one message; with the longest paths it stays below gRPC's limit of 4 MiB.
 const FILES_PER_MESSAGE: usize = 256;
@@ -28,15 +29,8 @@ impl GuardService for Rpcs {
         request: Request<v1::RestoreChangesRequest>,
     ) -> Result<Response<Self::RestoreChangesStream>, Status> {
         let request = request.into_inner();
-        let (device, report) = self.undo_named(&request.device, request.dry_run).await?;
-        let device = device.map(|device| named(device, &self.backend.status.borrow()));
-        let count = report.len().div_ceil(FILES_PER_MESSAGE).max(1);
-        let mut files = report.into_iter().map(to_proto);
-        let parts = (0..count).map(move |_| v1::RestoreChangesResponse {
-            files: files.by_ref().take(FILES_PER_MESSAGE).collect(),
-            device: device.clone(),
-        });
-        Ok(Response::new(Box::pin(tokio_stream::iter(parts.map(Ok)))))
+        self.restore_and_report(&request.device, None, request.dry_run)
+            .await
     }
 
     async fn override_changes(
@@ -56,7 +50,45 @@ impl GuardService for Rpcs {
     }
 }
 
+#[tonic::async_trait]
+impl UndoService for Rpcs {
+    type RestoreChangesInStream = history::Reply<v1::RestoreChangesResponse>;
+
+    async fn restore_changes_in(
+        &self,
+        request: Request<v1::RestoreChangesInRequest>,
+    ) -> Result<Response<Self::RestoreChangesInStream>, Status> {
+        let request = request.into_inner();
+        let within = RelPath::parse(request.path)
+            .map_err(|error| Status::invalid_argument(format!("Invalid path: {error}")))?;
+        self.restore_and_report(&request.device, Some(within), request.dry_run)
+            .await
+    }
+}
+
 impl Rpcs {
+    async fn restore_and_report(
+        &self,
+        name: &str,
+        within: Option<RelPath>,
+        dry_run: bool,
+    ) -> Result<Response<history::Reply<v1::RestoreChangesResponse>>, Status> {
+        let (device, report) = self.undo_named(name, within.clone(), dry_run).await?;
+        if let Some(dir) = within.filter(|_| report.is_empty()) {
+            return Err(Status::invalid_argument(format!(
+                "The change has no files to restore in {dir}"
+            )));
+        }
+        let device = device.map(|device| named(device, &self.backend.status.borrow()));
+        let count = report.len().div_ceil(FILES_PER_MESSAGE).max(1);
+        let mut files = report.into_iter().map(to_proto);
+        let parts = (0..count).map(move |_| v1::RestoreChangesResponse {
+            files: files.by_ref().take(FILES_PER_MESSAGE).collect(),
+            device: device.clone(),
+        });
+        Ok(Response::new(Box::pin(tokio_stream::iter(parts.map(Ok)))))
+    }
+
     /// Returns the device that an answer is about; `None` for the deletions held by the local guard.
     pub(super) async fn questioned_device(&self, name: &str) -> Result<Option<DeviceId>, Status> {
         if name.is_empty() {
@@ -108,31 +140,37 @@ impl Rpcs {
     pub(super) async fn undo_named(
         &self,
         name: &str,
+        within: Option<RelPath>,
         dry_run: bool,
     ) -> Result<(Option<DeviceId>, RestoreReport), Status> {
         let listed = name
             .rsplit_once('@')
             .and_then(|(device, id)| Some((device, id.parse().ok()?)));
-        let Some((device, id)) = listed else {
-            let device = self.questioned_device(name).await?;
-            return Ok((device, self.undo(device, dry_run).await?));
+        let (device, listed) = match listed {
+            Some((name, id)) => (Some(naming::device(name, &self.members().await?)?), Some(id)),
+            None => (self.questioned_device(name).await?, None),
         };
-        let device = naming::device(device, &self.members().await?)?;
-        let (reply, report) = tokio::sync::oneshot::channel();
-        self.versions_backend()?.undo_listed((device, id), dry_run, reply);
-        let report = report.await.unwrap_or_else(|_| Err(self.no_answer()));
-        let report = report.map_err(|error| Requirement::write().status(&error, self.own_role()))?;
-        Ok((Some(device), report))
+        if device.is_none() && within.is_some() {
+            return Err(Status::invalid_argument(
+                "Only a published mass change can be restored in part; name its device as in syncctl status",
+            ));
+        }
+        let target = device.map(|device| UndoTarget {
+            device,
+            listed,
+            within,
+        });
+        Ok((device, self.undo(target, dry_run).await?))
     }
 
     /// Previews or runs a restore. There is no time limit, because it includes the transfer of the files.
     pub(super) async fn undo(
         &self,
-        device: Option<DeviceId>,
+        target: Option<UndoTarget>,
         dry_run: bool,
     ) -> Result<RestoreReport, Status> {
         self.ask_undo(|reply| UndoCommand::Restore {
-            device,
+            target,
             dry_run,
             reply,
         })

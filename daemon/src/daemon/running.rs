@@ -27,6 +27,7 @@ use crate::sync::adapters::{SharedStore, StreamLimits, SwarmStreams};
 use crate::sync::api::{ControlCommand, StatusSnapshot};
 use crate::sync::event_loop::changing::{Changes, Changing};
 use crate::sync::event_loop::{Activity, Channels, EventLoop, LoopError, Monitor, Services};
+use crate::sync::history::git::committed::Committed;
 use crate::sync::history::{History, LastTexts, Mergers};
 use crate::sync::ledger::Ledger;
 use crate::sync::tasks::install;
@@ -164,8 +165,8 @@ impl Running {
         let scan = scan::spawn(
             scanner,
             watcher.clone(),
-            source,
-            rules.clone(),
+            Committed::new(options.folder.clone(), shared(&opened.store)),
+            (source, rules.clone()),
             first,
             every,
             scan_sender,

@@ -26,7 +26,7 @@ pub use self::error::ControlError;
 pub(crate) use self::error::{error_text, own_reply};
 pub(crate) use self::request::{
     DeviceCommand, FetchState, LeaveReply, LoopRequest, PurgeCommand, RulesCommand, ScrubCommand, ScrubReply,
-    UndoCommand,
+    UndoCommand, UndoTarget,
 };
 pub(crate) use self::status::{FILES_WITHHELD, GROUP_RULES_UNKNOWN, WITHHELD_REASON, other_members};
 pub use self::status::{StatusSnapshot, Warning};

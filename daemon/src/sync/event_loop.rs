@@ -469,6 +469,12 @@ impl EventLoop {
     fn scan(&mut self, event: ScanEvent) -> Result<(), LoopError> {
         match event {
             ScanEvent::Changes(changes) => self.changed(changes),
+            ScanEvent::Committed(answers) => {
+                for (path, is_committed) in answers {
+                    self.engine.note_tracked(&path, is_committed);
+                }
+                Ok(())
+            }
             ScanEvent::Sighted(found) => {
                 self.with_engine(|engine, now, view| engine.handle_sightings(&found, now, view))
             }

@@ -78,12 +78,6 @@ pub(crate) enum Ask {
     Merge(Box<MergeAsk>),
     /// Pass on a request about purges.
     Purge(PurgeCommand),
-    /// Preview or undo a listed mass change.
-    UndoListed {
-        change: (p2p_sync_core::ids::DeviceId, u64),
-        dry_run: bool,
-        reply: super::api::ReplyTo<p2p_sync_core::engine::RestoreReport>,
-    },
     /// Report the result of a purge.
     Purged(Box<PurgeJob>, PurgeOutcome),
     /// Remove a content that the task itself provided, unless it is needed.

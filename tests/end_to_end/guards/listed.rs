@@ -96,6 +96,35 @@ fn files_that_are_renamed_before_they_are_overwritten_are_held_and_restored() ->
 }
 
 #[test]
+fn sorted_files_are_restored_in_their_albums_one_directory_at_a_time() -> Result<()> {
+    let (anna, mut nas) = pair_with_photos()?;
+    let sorted = |number| anna.path(&format!("albums/{}/{number}", number / 120));
+    for number in 0..COUNT {
+        fs::create_dir_all(sorted(number).with_file_name(""))?;
+        fs::rename(anna.path(&format!("photos/{number}")), sorted(number))?;
+    }
+    settle(&[&anna, &nas])?;
+    (0..COUNT).try_for_each(|number| fs::write(sorted(number), format!("edited {number}")))?;
+    expect_held(&mut nas)?;
+    let preview = nas.ctl_ok(["confirm-deletes", "--restore", "--dry-run"])?;
+    ensure!(
+        preview.contains("150 files (120 in albums/0, 30 in albums/1)"),
+        "{preview}"
+    );
+    let restore = |dir| nas.ctl_ok(["confirm-deletes", "--restore", "--only", dir]);
+    ensure!(
+        restore("photos").is_err_and(|error| format!("{error:?}").contains("no files to restore in photos"))
+    );
+    let report = restore("albums/0")?;
+    ensure!(report.contains("Restored 120 files in albums/0"), "{report}");
+    nas.ctl_ok(["confirm-deletes"])?;
+    settle(&[&anna, &nas])?;
+    let found = [("photos", "photo"), ("albums/0", "photo"), ("albums/1", "edited")];
+    ensure!(found.map(|(dir, text)| intact(&anna.path(dir), text)) == [0, 120, 30]);
+    Ok(())
+}
+
+#[test]
 fn files_that_are_replaced_under_new_names_are_held_and_restored() -> Result<()> {
     let (anna, mut nas) = pair_with_photos()?;
     for number in 0..COUNT {
@@ -216,7 +245,7 @@ fn deleting_an_unpacked_archive_is_listed_and_undone_in_the_web_ui() -> Result<(
             undo[1].replace("anna@", "")
         ),
     )?;
-    ensure!(page.contains("Restored 150 files."), "{page}");
+    ensure!(page.contains("Restored 150 files in "), "{page}");
     ensure!(settle(&[&anna, &nas])? == before);
     Ok(())
 }

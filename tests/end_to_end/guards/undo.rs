@@ -172,7 +172,7 @@ fn the_web_ui_refuses_an_outdated_answer_and_reports_the_restore() -> Result<()>
         "{page}"
     );
     let page = browser.answer("/mass", "device=anna&count=150&answer=restore")?;
-    ensure!(page.contains("Restored 150 files."), "{page}");
+    ensure!(page.contains("Restored 150 files in photos."), "{page}");
     ensure!(settle(&[&anna, &nas])? == before);
     Ok(())
 }

@@ -9,7 +9,7 @@ use crate::test_group::{File, TestGroup};
 
 const MINUTE_MS: u64 = 60_000;
 
-fn listed(peers: &TestGroup, index: usize) -> Vec<MassReport> {
+pub(super) fn listed(peers: &TestGroup, index: usize) -> Vec<MassReport> {
     let mut reports = peers.devices[index].engine.mass_reports(peers.now().wall_ms);
     reports.retain(|report| report.listed.is_some());
     reports
@@ -17,7 +17,7 @@ fn listed(peers: &TestGroup, index: usize) -> Vec<MassReport> {
 
 /// Checks that nobody is asked, and that every device lists changes of these sizes, newest first.
 #[track_caller]
-fn assert_listed(peers: &TestGroup, sizes: &[u64]) {
+pub(super) fn assert_listed(peers: &TestGroup, sizes: &[u64]) {
     assert_eq!(counts(peers), [0; 3]);
     for index in 0..3 {
         let found = listed(peers, index);
@@ -30,7 +30,7 @@ fn assert_listed(peers: &TestGroup, sizes: &[u64]) {
 }
 
 /// Undoes the listed change at a position.
-fn undo(peers: &mut TestGroup, index: usize, at: usize) {
+pub(super) fn undo(peers: &mut TestGroup, index: usize, at: usize) {
     let (report, now) = (listed(peers, index).remove(at), peers.now());
     let change = (report.device, report.listed.expect("listed").0);
     let device = &mut peers.devices[index];
@@ -41,7 +41,7 @@ fn undo(peers: &mut TestGroup, index: usize, at: usize) {
     assert_eq!(peers.devices[index].replies.pop(), Some(Ok(Reply::Done)));
 }
 
-fn locked(found: Found) -> Found {
+pub(super) fn locked(found: Found) -> Found {
     let renamed = |(name, file): (RelPath, _)| (path(&format!("{name}.locked")), file);
     found.into_iter().map(renamed).collect()
 }

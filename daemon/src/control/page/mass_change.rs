@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use p2p_sync_core::engine::{RestoreOutcome, RestoreReport};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::control_service_server::ControlService as _;
-use p2p_sync_proto::words::{counted, escape, held_changes, mass_change};
+use p2p_sync_proto::words::{counted, escape, files_by_directory, held_changes, mass_change};
 use tonic::{Request, Status};
 
 use super::frame::QUESTIONS;
@@ -73,7 +73,7 @@ fn all_files(visitor: &Visitor, change: &v1::MassChange) -> Markup {
 
 /// Returns the files that the restore of a mass change would bring back.
 pub(super) async fn files(site: &Site, query: &Query) -> Result<Markup, Status> {
-    let (_, mut report) = site.rpcs.undo_named(&target(query), true).await?;
+    let (_, mut report) = site.rpcs.undo_named(&target(query), None, true).await?;
     report.retain(|(_, outcome)| *outcome != RestoreOutcome::Unrelated);
     Ok(html! {
         (ui::heading(&counted(report.len() as u64, "changed file", "changed files"), "", &html! {}))
@@ -100,7 +100,7 @@ pub(super) async fn answer(site: &Site, form: &Query, restore: bool) -> Result<S
         ));
     }
     if restore && rpcs.requests.is_some() {
-        return summary(&rpcs.undo_named(&target(form), false).await?.1);
+        return summary(&rpcs.undo_named(&target(form), None, false).await?.1);
     }
     rpcs.confirm_deletes(Request::new(v1::ConfirmDeletesRequest {
         restore,
@@ -124,15 +124,17 @@ fn target(form: &Query) -> String {
 }
 
 fn summary(report: &RestoreReport) -> Result<String, Status> {
-    let (mut restored, mut failed) = (0, Vec::new());
+    let (mut restored, mut failed) = (Vec::new(), Vec::new());
     for (path, outcome) in report {
         match outcome {
-            RestoreOutcome::Undeleted | RestoreOutcome::Reverted | RestoreOutcome::KeptBoth => restored += 1,
+            RestoreOutcome::Undeleted | RestoreOutcome::Reverted | RestoreOutcome::KeptBoth => {
+                restored.push(path.as_bytes());
+            }
             RestoreOutcome::Failed(reason) => failed.push(format!("{} ({reason})", escape(path.as_bytes()))),
             _ => {}
         }
     }
-    let restored = format!("Restored {}.", counted(restored, "file", "files"));
+    let restored = format!("Restored {}.", files_by_directory(&restored));
     if failed.is_empty() {
         return Ok(restored);
     }

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use p2p_sync_core::engine::merging::MergeRecord;
-use p2p_sync_core::engine::{MassReport, Notification, RestoreReport};
-use p2p_sync_core::ids::{DeviceId, ShortId};
+use p2p_sync_core::engine::{MassReport, Notification};
+use p2p_sync_core::ids::ShortId;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::installer::{Prune, Purged, Usage};
 use tokio::sync::{broadcast, mpsc, watch};
 
-use super::{ControlCommand, ControlError, PurgeCommand, ReplyTo, StatusSnapshot};
+use super::{ControlCommand, ControlError, PurgeCommand, StatusSnapshot};
 
 /// Commands that may wait for the event loop. Each belongs to a call that waits, so more would only wait longer.
 pub const COMMAND_QUEUE: usize = 64;
@@ -76,8 +76,6 @@ pub(crate) trait VersionsBackend: Send + Sync {
     fn prune(&self, prune: &Prune) -> Result<Purged, ControlError>;
     /// Returns the held and the listed mass changes.
     fn mass_changes(&self) -> Vec<MassReport>;
-    /// Previews or runs the undo of a listed one.
-    fn undo_listed(&self, change: (DeviceId, u64), dry_run: bool, reply: ReplyTo<RestoreReport>);
     /// Passes a command to the engine.
     fn send(&self, command: PurgeCommand);
 }

@@ -50,13 +50,24 @@ pub(crate) enum FetchState {
     Paused,
 }
 
+/// The published changes to undo.
+#[derive(Debug)]
+pub(crate) struct UndoTarget {
+    /// Their author.
+    pub(crate) device: DeviceId,
+    /// The number of a listed change; `None` for the held ones.
+    pub(crate) listed: Option<u64>,
+    /// `None` for the whole folder.
+    pub(crate) within: Option<RelPath>,
+}
+
 /// A request to undo changes.
 #[derive(Debug)]
 pub(crate) enum UndoCommand {
     /// Restore files.
     Restore {
-        /// The device that made the mass change; `None` for the deletions held by the local guard.
-        device: Option<DeviceId>,
+        /// `None` for the deletions held by the local guard.
+        target: Option<UndoTarget>,
         dry_run: bool,
         reply: ReplyTo<RestoreReport>,
     },

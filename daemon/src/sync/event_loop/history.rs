@@ -21,11 +21,6 @@ impl EventLoop {
             Ask::Purged(job, outcome) => {
                 return self.with_engine(|engine, now, view| engine.finish_purge(&job, outcome, now, view));
             }
-            Ask::UndoListed {
-                change: (device, id),
-                dry_run,
-                reply,
-            } => return self.undo_mass_change(Some(device), Some(id), dry_run, reply),
             Ask::Merge(ask) => return self.answer_merge(*ask),
             Ask::Release(content) => {
                 let is_awaited = self.wanted.is_awaited(&content);

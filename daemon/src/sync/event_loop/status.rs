@@ -40,7 +40,6 @@ pub(super) struct Measured {
     newest: Arc<Progress>,
     /// Looks at what changed in the folder: the newest that began, and the newest that is over.
     looks: (u64, u64),
-    pub(super) committed: crate::sync::history::git::committed::Committed,
 }
 
 impl Measured {

@@ -2,23 +2,23 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use p2p_sync_core::engine::{
-    Command, CommandError, CommandId, Input, LocalChange, Reply, RestoreFailure, RestoreOutcome,
-    RestoreReport, StateView as _,
-};
-use p2p_sync_core::ids::DeviceId;
+use p2p_sync_core::engine::{CommandError, CommandId, Reply, RestoreFailure, RestoreOutcome, RestoreReport};
 
 use super::{EventLoop, LoopError, Waiting};
-use crate::sync::api::{ControlError, ReplyTo, UndoCommand};
+use crate::sync::api::{ControlError, ReplyTo, UndoCommand, UndoTarget};
 
 impl EventLoop {
     pub(super) fn undo(&mut self, command: UndoCommand) -> Result<(), LoopError> {
         match command {
             UndoCommand::Restore {
-                device,
-                dry_run,
+                target,
+                dry_run: true,
                 reply,
-            } => self.undo_mass_change(device, None, dry_run, reply),
+            } => {
+                self.preview_undo(target, reply);
+                Ok(())
+            }
+            UndoCommand::Restore { target, reply, .. } => self.begin_undo(target, reply),
             UndoCommand::Override { dry_run, reply } => self.override_group(dry_run, reply),
             UndoCommand::Mode(reply) => {
                 let _ = reply.send(Ok(self.engine.mode()));
@@ -27,37 +27,26 @@ impl EventLoop {
         }
     }
 
-    /// Previews or restores a device's held changes, or one of its listed ones.
-    pub(super) fn undo_mass_change(
+    fn begin_undo(
         &mut self,
-        device: Option<DeviceId>,
-        change: Option<u64>,
-        dry_run: bool,
+        target: Option<UndoTarget>,
         reply: ReplyTo<RestoreReport>,
     ) -> Result<(), LoopError> {
-        if dry_run {
-            self.preview_undo(device, change, reply);
-            return Ok(());
-        }
         self.next_command += 1;
         let id = CommandId(self.next_command);
         self.waiting.insert(id, Waiting::Undo(reply));
-        if let Some(change) = device.zip(change) {
-            return self.with_engine(|engine, now, view| engine.restore_listed(id, change, now, view));
-        }
-        if let Some(device) = device {
-            let command = Command::ReviewChanges {
-                device,
-                restore: true,
-            };
-            return self.input(Input::Command { id, command });
-        }
-        self.with_engine(|engine, now, view| engine.restore_held_deletions(id, now, view))
+        self.with_engine(|engine, now, view| match target {
+            Some(it) => engine.restore_changes(id, (it.device, it.listed), it.within, now, view),
+            None => engine.restore_held_deletions(id, now, view),
+        })
     }
 
     /// Replies with the expected outcomes, once the connected members have said which contents they have.
-    fn preview_undo(&self, device: Option<DeviceId>, change: Option<u64>, reply: ReplyTo<RestoreReport>) {
-        let (mut report, contents) = self.services.view.together(|view| {
+    fn preview_undo(&self, target: Option<UndoTarget>, reply: ReplyTo<RestoreReport>) {
+        let (device, change, within) = target
+            .map(|it| (Some(it.device), it.listed, it.within))
+            .unwrap_or_default();
+        let (mut report, mut contents) = self.services.view.together(|view| {
             if let Some(change) = device.zip(change) {
                 return match self.engine.preview_listed(change, view) {
                     Ok((report, contents)) => (Ok(report), contents),
@@ -70,6 +59,10 @@ impl EventLoop {
             };
             (report, self.engine.contents_to_restore(device, view))
         });
+        if let (Some(dir), Ok(report)) = (within, &mut report) {
+            report.retain(|(path, _)| *path == dir || path.is_below(&dir));
+            contents.retain(|path, _| *path == dir || path.is_below(&dir));
+        }
         let peers = self.engine.status().peers.into_iter();
         let members =
             peers.filter(|peer| peer.connected && peer.role.is_some() && peer.device != self.engine.device());
@@ -90,23 +83,6 @@ impl EventLoop {
             }
             let _ = reply.send(report.map_err(ControlError::from));
         });
-    }
-
-    /// Tells the engine which of the files that these changes replace git can recreate.
-    pub(super) fn note_committed(&mut self, changes: &[LocalChange]) {
-        let replaces = |change: &&LocalChange| {
-            let after = change.after.as_ref().map(|after| &after.entry.node);
-            (self.services.view.installed(&change.path)).is_some_and(|row| Some(&row.entry.node) != after)
-        };
-        let paths: Vec<_> = changes
-            .iter()
-            .filter(replaces)
-            .map(|change| &change.path)
-            .collect();
-        let folder = self.services.status.borrow().folder.clone();
-        for (path, is_committed) in paths.iter().zip(self.progress.committed.check(&folder, &paths)) {
-            self.engine.note_tracked(path, is_committed);
-        }
     }
 
     /// Confirms this device's mass deletion if all of its contents are in the device's other folders.

@@ -29,7 +29,6 @@ impl EventLoop {
             }
         }
         self.set_unfinished(now.union(&self.unfinished).cloned().collect())?;
-        self.note_committed(&changes);
         let watcher = self.services.watcher.clone();
         self.with_engine(|engine, now, view| {
             engine.set_utc_offset(time_zone::utc_offset());

@@ -16,7 +16,7 @@ mod full;
 mod outlet;
 mod problems;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -36,6 +36,7 @@ use self::full::BETWEEN;
 use self::outlet::Outlet;
 use self::problems::Problems;
 use crate::support::worker::{self, Job, Sender, Worker};
+use crate::sync::history::git::committed::Committed;
 use crate::watcher::{FileWatcher, GONE_DELAY};
 
 /// Batches of changes under way to the engine.
@@ -85,6 +86,8 @@ pub(crate) enum ScanCommand {
 pub(crate) enum ScanEvent {
     /// These paths differ from the index.
     Changes(Vec<LocalChange>),
+    /// Whether git has the former content of each of these paths; their changes follow.
+    Committed(BTreeMap<RelPath, bool>),
     /// These entries were seen; their changes follow.
     Sighted(Vec<Sighting>),
     /// The ignore rules, and the time before they were read.
@@ -122,8 +125,8 @@ pub(crate) struct ScanTask {
 pub(crate) fn spawn(
     scanner: Scanner,
     watcher: Arc<FileWatcher>,
-    source: RuleSource,
-    rules: Arc<Rules>,
+    committed: Committed,
+    (source, rules): (RuleSource, Arc<Rules>),
     first: Vec<RelPath>,
     unwatched: Duration,
     events: mpsc::Sender<ScanEvent>,
@@ -133,6 +136,7 @@ pub(crate) fn spawn(
     let scanner = scanner.with_sightings(move |found| drop(sighted.blocking_send(ScanEvent::Sighted(found))));
     let mut worker = ScanWorker::new(source, rules, events, stop.clone());
     worker.first = first;
+    worker.committed = Some(Arc::new(committed));
     worker.watcher = Some(watcher);
     worker.unwatched = unwatched;
     let (commands, worker) = worker::start("scan", |_| Scanning(worker, scanner))?;
@@ -173,6 +177,7 @@ struct ScanWorker {
     events: mpsc::Sender<ScanEvent>,
     stop: Arc<AtomicBool>,
     watcher: Option<Arc<FileWatcher>>,
+    committed: Option<Arc<Committed>>,
     again: Again,
     /// Paths that a crash may have left incomplete, until they are scanned.
     first: Vec<RelPath>,
@@ -231,6 +236,7 @@ impl ScanWorker {
             events,
             stop,
             watcher: None,
+            committed: None,
             again: Again::default(),
             first: Vec::new(),
             looks: Vec::new(),

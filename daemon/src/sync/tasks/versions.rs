@@ -11,7 +11,7 @@ use std::task::Waker;
 use std::time::{Duration, Instant, SystemTime};
 
 use p2p_sync_core::engine::purging::{PurgeJob, PurgeOutcome};
-use p2p_sync_core::engine::{MassReport, RestoreReport, StateView as _};
+use p2p_sync_core::engine::{MassReport, StateView as _};
 use p2p_sync_core::fold::Version;
 use p2p_sync_core::ids::{ContentHash, DeviceId, ShortId};
 use p2p_sync_core::rel_path::RelPath;
@@ -23,7 +23,7 @@ use tracing::{info, warn};
 
 use crate::store::StoreView;
 use crate::support::worker::{self, Job, Sender, Worker};
-use crate::sync::api::{ControlError, PurgeCommand, ReplyTo, VersionsBackend};
+use crate::sync::api::{ControlError, PurgeCommand, VersionsBackend};
 use crate::sync::history::{Ask, LastTexts};
 
 /// The maximum time between two passes.
@@ -346,14 +346,6 @@ impl VersionsBackend for OldVersions {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .clone()
-    }
-
-    fn undo_listed(&self, change: (DeviceId, u64), dry_run: bool, reply: ReplyTo<RestoreReport>) {
-        let _ = self.asks.send(Ask::UndoListed {
-            change,
-            dry_run,
-            reply,
-        });
     }
 
     fn send(&self, command: PurgeCommand) {

@@ -127,8 +127,21 @@ impl SyncEngine {
 
     /// Undoes a listed change. Replies when it has finished; the outcomes are then in [`Self::take_restore_report`].
     pub fn restore_listed(&mut self, id: CommandId, change: (DeviceId, u64), now: Now, view: &dyn StateView) {
+        self.restore_changes(id, (change.0, Some(change.1)), None, now, view);
+    }
+
+    /// Like [`Self::restore_listed`]; without a number, undoes the device's held changes. Changes outside `within` stay held or
+    /// listed.
+    pub fn restore_changes(
+        &mut self,
+        id: CommandId,
+        change: (DeviceId, Option<u64>),
+        within: Option<RelPath>,
+        now: Now,
+        view: &dyn StateView,
+    ) {
         self.with(now, view, |parts, cx| {
-            if let Err(error) = parts.folder.undo_listed(id, change, &parts.merge, cx) {
+            if let Err(error) = parts.folder.begin_undo(id, change, within, &parts.merge, cx) {
                 cx.reply(id, Err(error));
             }
         });

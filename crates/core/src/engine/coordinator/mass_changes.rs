@@ -21,7 +21,7 @@ impl Parts {
                 break;
             }
             if let Some(id) = run.command {
-                let drafts = self.folder.closing_drafts(run.answer, &self.merge, cx);
+                let drafts = self.folder.closing_drafts(&run, &self.merge, cx);
                 self.publish_drafts(drafts, cx);
                 self.folder.mass.reply_with_report(id, run.report, cx);
             }

@@ -89,18 +89,24 @@ impl Folder {
         Ok(Some(confirmation(device, merge.replica.log_size(device))))
     }
 
-    /// Begins the undo of the listed change that contains an event of a device; it replies when it has finished.
-    pub(in crate::engine) fn undo_listed(
+    /// Begins to undo a device's held changes, or the listed change that contains one of its events, in the whole folder or in
+    /// one directory. It replies when it has finished.
+    pub(in crate::engine) fn begin_undo(
         &mut self,
         id: CommandId,
-        change: (DeviceId, u64),
+        (device, listed): (DeviceId, Option<u64>),
+        within: Option<RelPath>,
         merge: &Merge,
         cx: &mut Context<'_>,
     ) -> Result<(), CommandError> {
         self.check_is_free(true, merge)?;
         self.mass.evaluate(merge, cx);
-        self.mass.undoing = Some(self.listed(change, merge, cx.store())?);
-        self.mass.restoring = Some(Restoring::new(Some(id), change.0, u64::MAX, cx.now.boot));
+        match listed {
+            Some(seq) => self.mass.undoing = Some(self.listed((device, seq), merge, cx.store())?),
+            None => self.check_pending(device, merge)?,
+        }
+        let run = Restoring::new(Some(id), device, u64::MAX, cx.now.boot);
+        self.mass.restoring = Some(Restoring { within, ..run });
         Ok(())
     }
 
@@ -132,29 +138,34 @@ impl Folder {
         is_due.then(|| confirmation(me, merge.replica.log_size(me)))
     }
 
-    /// Returns the events that close the question after a restore. There are none if a file is left: closing it lets the other
-    /// devices delete their copies.
+    /// Returns the events that restore the empty directories and close the question. It stays open if a file is left: closing it
+    /// lets the other devices delete their copies.
     pub(in crate::engine) fn closing_drafts(
         &mut self,
-        answer: Restore,
+        run: &Restoring,
         merge: &Merge,
         cx: &mut Context<'_>,
     ) -> Vec<Draft> {
-        let Restore { device, size, .. } = answer;
+        let answer @ Restore { device, size, .. } = run.answer;
         self.update_holds(merge, cx);
         let (mass, store) = (self.mass.target(), cx.store());
-        let mut files = mass.pending_of(device, merge);
-        if files.any(|(log, path, lost)| lost.seq < size && mass.current(log, path, store).is_some()) {
+        let left = || {
+            let files = mass.pending_of(device, merge);
+            files.filter(|(log, path, lost)| lost.seq < size && mass.current(*log, path, store).is_some())
+        };
+        if left().any(|(_, path, _)| run.covers(path)) {
             return Vec::new();
         }
         let mut empty_dirs = BTreeMap::new();
         for (log, tracker) in mass.trackers_of(device, merge) {
             let changes = tracker.bursts().flat_map(|burst| &burst.changes);
-            let dirs = changes.filter(|(_, change)| change.before.node.is_dir() && change.seq < size);
+            let dirs =
+                changes.filter(|(dir, it)| it.before.node.is_dir() && it.seq < size && run.covers(dir));
             empty_dirs.extend(dirs.filter_map(|(dir, _)| self.directory_put(log, dir, merge, store)));
         }
         let dirs = empty_dirs.into_values().map(Item::Put);
-        let closing = self.mass.undoing.is_none().then(|| confirmation(device, size));
+        let is_answered = self.mass.undoing.is_none() && left().next().is_none();
+        let closing = is_answered.then(|| confirmation(device, size));
         restore_drafts(dirs.chain(closing), answer)
     }
 

@@ -53,17 +53,18 @@ impl Peers {
         }
         folder.mass.evaluate(merge, cx);
         folder.update_holds(merge, cx);
-        let (mass, answer) = (folder.mass.target(), &mut run.answer);
+        let (mass, mut answer) = (folder.mass.target(), run.answer);
         answer.size = answer.size.min(merge.replica.log_size(answer.device));
         answer.from = answer.size;
         for (log, path, lost) in mass.pending_of(answer.device, merge) {
-            if lost.seq < answer.size {
+            if lost.seq < answer.size && run.covers(path) {
                 answer.from = answer.from.min(lost.seq);
                 run.queue.insert((log, path.clone()));
             }
         }
-        run.report = mass.left_alone(answer.device, merge, cx.store());
-        run.is_planned = true;
+        let mut report = mass.left_alone(answer.device, merge, cx.store());
+        report.retain(|(path, _)| run.covers(path));
+        (run.answer, run.report, run.is_planned) = (answer, report, true);
     }
 
     /// Returns the Put that restores a file, if it can be published now. Otherwise records the reason, or defers the file.

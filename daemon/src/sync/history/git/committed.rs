@@ -1,96 +1,134 @@
-//! Finds the files that git can recreate: those in a work tree's current commit, and in the one before `HEAD` last moved.
+//! Finds the local changes that lose nothing, because git has the replaced content at the same path in a recent commit.
+//!
+//! The replaced bytes are gone, so their git id is unknown. The candidates are therefore read from git and hashed. This runs
+//! on the scanner's thread; if git fails or is too slow, the content counts as lost.
+
+mod blobs;
+mod recent;
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
-use std::fs::{self, File};
-use std::io::{Read as _, Seek as _, SeekFrom};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use p2p_sync_core::engine::LocalChange;
+use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::tree::Node;
+use p2p_sync_folder::scanner::InstalledIndex;
 use p2p_sync_platform::ext::OsStrExt as _;
 
+use self::blobs::Blobs;
+use self::recent::Recent;
 use super::objects::ObjectStore;
 
-/// The longest wait for git. Without an answer, no file counts as committed.
-const PATIENCE: Duration = Duration::from_secs(3);
-const MAX_LINE: u64 = 16 << 10;
+/// The longest wait for one repository's answer about one batch of changes.
+const PATIENCE: Duration = Duration::from_secs(10);
 const MAX_CACHED: usize = 8;
 
-/// A cache of the file names in commits.
-#[derive(Debug, Default)]
-pub(crate) struct Committed(BTreeMap<(PathBuf, String), BTreeSet<Vec<u8>>>);
+/// A content that a change replaces.
+struct Lost<'a> {
+    path: &'a RelPath,
+    /// The path relative to the work tree.
+    name: &'a [u8],
+    content: ContentHash,
+}
+
+/// Checks the changes of one folder.
+pub(crate) struct Committed {
+    folder: PathBuf,
+    index: Arc<dyn InstalledIndex>,
+    /// By work tree.
+    cache: Mutex<BTreeMap<Option<RelPath>, (Recent, Blobs)>>,
+}
 
 impl Committed {
-    /// Returns for each path in a folder whether it is committed.
-    pub(crate) fn check(&mut self, folder: &Path, paths: &[&RelPath]) -> Vec<bool> {
-        let mut heads = BTreeMap::new();
-        let is_committed = |path: &&RelPath| {
-            let file = folder.join(OsStr::from_bytes(path.as_bytes()));
-            file.ancestors()
-                .skip(1)
-                .take_while(|dir| dir.starts_with(folder))
-                .any(|dir| {
-                    let name = file.strip_prefix(dir).unwrap_or(&file).as_os_str().as_bytes();
-                    let commits: &Vec<_> = heads
-                        .entry(dir.to_owned())
-                        .or_insert_with(|| commits(dir).unwrap_or_default());
-                    commits.iter().any(|commit| self.names(commit).contains(name))
-                })
-        };
-        paths.iter().map(is_committed).collect()
-    }
-
-    fn names(&mut self, commit: &(PathBuf, String)) -> &BTreeSet<Vec<u8>> {
-        if self.0.len() >= MAX_CACHED && !self.0.contains_key(commit) {
-            self.0.clear();
+    pub(crate) fn new(folder: PathBuf, index: Arc<dyn InstalledIndex>) -> Self {
+        Self {
+            folder,
+            index,
+            cache: Mutex::default(),
         }
-        self.0.entry(commit.clone()).or_insert_with_key(|(objects, id)| {
-            let end = Instant::now() + PATIENCE;
-            let store = ObjectStore {
-                objects: objects.clone(),
-                is_sha256: id.len() == 64,
-                shallow: None,
-                is_stopping: &|| Instant::now() > end,
-                scratch: OnceCell::new(),
+    }
+
+    /// Returns the paths whose content these changes replace, each with whether git has that content. Blocks.
+    pub(crate) fn check(&self, changes: &[LocalChange], stop: &AtomicBool) -> BTreeMap<RelPath, bool> {
+        let paths: Vec<_> = changes.iter().map(|change| &change.path).collect();
+        let written = |change: &LocalChange| content_of(&change.after.as_ref()?.entry.node);
+        let arrived: BTreeSet<_> = changes
+            .iter()
+            .filter_map(|it| Some((it.after.as_ref()?.fingerprint.ino, written(it)?)))
+            .collect();
+        let (mut answers, mut trees) = (BTreeMap::new(), BTreeMap::new());
+        for (change, row) in changes.iter().zip(self.index.installed_at(&paths)) {
+            let (path, Some(row)) = (&change.path, row) else {
+                continue;
             };
-            let names = store
-                .output(&["ls-tree", "-rz", "--name-only", id.as_str()], &[])
-                .unwrap_or_default();
-            names.split(|byte| *byte == 0).map(<[u8]>::to_vec).collect()
-        })
+            let Some(content) = content_of(&row.entry.node).filter(|it| Some(*it) != written(change)) else {
+                continue;
+            };
+            answers.insert(path.clone(), false);
+            let is_moved = arrived.contains(&(row.fingerprint.ino, content));
+            if is_moved || path.components().any(|name| name == b".git") {
+                continue;
+            }
+            for dir in path.ancestors().map(Some).chain([None]) {
+                let name = &path.as_bytes()[dir.as_ref().map_or(0, |dir| dir.as_bytes().len() + 1)..];
+                let tree = trees.entry(dir).or_insert_with_key(|dir| {
+                    let dir = dir.as_ref().map(RelPath::as_bytes).unwrap_or_default();
+                    Some((Recent::of(&self.folder.join(OsStr::from_bytes(dir)))?, Vec::new()))
+                });
+                if let Some((_, lost)) = tree {
+                    lost.push(Lost { path, name, content });
+                }
+            }
+        }
+        for (dir, (recent, lost)) in trees.into_iter().filter_map(|(dir, tree)| Some((dir, tree?))) {
+            let found = self.find(dir, recent, &lost, stop);
+            answers.extend(found.into_iter().map(|path| (path, true)));
+        }
+        answers
+    }
+
+    /// Returns the paths of the contents that one work tree's repository has.
+    fn find(
+        &self,
+        dir: Option<RelPath>,
+        recent: Recent,
+        lost: &[Lost<'_>],
+        stop: &AtomicBool,
+    ) -> Vec<RelPath> {
+        let end = Instant::now() + PATIENCE;
+        let store = ObjectStore {
+            objects: recent.common.join("objects"),
+            is_sha256: recent.commits.iter().any(|id| id.len() == 64),
+            shallow: None,
+            is_stopping: &|| Instant::now() > end || stop.load(Ordering::Relaxed),
+            scratch: OnceCell::new(),
+        };
+        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        let cached = cache.remove(&dir).filter(|(known, _)| *known == recent);
+        let mut blobs = cached.map_or_else(|| Blobs::list(&recent.commits, &store), |(_, blobs)| blobs);
+        if let Err(error) = blobs.read(lost.iter().map(|it| it.name), &store) {
+            tracing::debug!(work_tree = ?dir, %error, "Cannot read committed files");
+        }
+        let found = lost.iter().filter(|it| blobs.has(it.name, it.content));
+        let found = found.map(|it| it.path.clone()).collect();
+        if cache.len() >= MAX_CACHED {
+            cache.pop_first();
+        }
+        cache.insert(dir, (recent, blobs));
+        found
     }
 }
 
-/// Returns the two commits in the last line of a work tree's reflog, newest first, each with the directory of its objects.
-fn commits(work_tree: &Path) -> Option<Vec<(PathBuf, String)>> {
-    let link = last_line(&work_tree.join(".git"));
-    let git = work_tree.join(
-        link.as_deref()
-            .map_or(Some(".git"), |link| link.strip_prefix("gitdir: "))?,
-    );
-    let line = last_line(&git.join("logs/HEAD"))?;
-    let objects = git
-        .join(last_line(&git.join("commondir")).unwrap_or_default())
-        .join("objects");
-    let is_id = |id: &&str| id.bytes().all(|it| it.is_ascii_hexdigit()) && id.bytes().any(|it| it != b'0');
-    let ids: Vec<_> = line.split(' ').take(2).filter(is_id).collect();
-    Some(
-        ids.iter()
-            .rev()
-            .map(|id| (objects.clone(), (*id).to_owned()))
-            .collect(),
-    )
-}
-
-fn last_line(path: &Path) -> Option<String> {
-    let size = path.metadata().ok().filter(fs::Metadata::is_file)?.len();
-    let (mut file, mut bytes) = (File::open(path).ok()?, Vec::new());
-    file.seek(SeekFrom::Start(size.saturating_sub(MAX_LINE))).ok()?;
-    file.take(MAX_LINE).read_to_end(&mut bytes).ok()?;
-    String::from_utf8_lossy(&bytes)
-        .lines()
-        .next_back()
-        .map(str::to_owned)
+/// git stores a link as a blob with its target.
+fn content_of(node: &Node) -> Option<ContentHash> {
+    match node {
+        Node::Link { target } => Some(ContentHash::of(target)),
+        other => other.content(),
+    }
 }

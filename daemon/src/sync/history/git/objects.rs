@@ -114,6 +114,29 @@ impl ObjectStore<'_> {
         fs::read(path)
     }
 
+    /// Returns the files of all these commits. The first must exist.
+    pub(super) fn files_of(&self, commits: &[String]) -> io::Result<FileStates> {
+        let Some((first, others)) = commits.split_first() else {
+            return Ok(FileStates::new());
+        };
+        let tree = self.output(&["ls-tree", "-rz", first], &[])?;
+        // `<mode> <type> <id>\t<path>\0`
+        let files = tree.split(|byte| *byte == 0).filter_map(|entry| {
+            let mut fields = entry.splitn(4, |byte| b" \t".contains(byte));
+            let id = fields.nth(2)?;
+            Some((fields.next()?.to_vec(), id.to_vec()))
+        });
+        let mut files: FileStates = files.collect();
+        if !others.is_empty() {
+            // Each line compares a commit with the first; git skips a line whose commit was pruned.
+            let pairs: Vec<_> = others.iter().map(|other| format!("{other} {first}")).collect();
+            let diff = [["diff-tree", "--stdin", "-r", "--no-commit-id"], RAW_DIFF].concat();
+            let diff = self.output(&diff, &pairs.iter().map(String::as_str).collect::<Vec<_>>());
+            files.extend(read_diff(&diff.unwrap_or_default()).1);
+        }
+        Ok(files)
+    }
+
     /// Returns whether git is installed.
     pub(super) fn is_available(&self) -> bool {
         !self

@@ -2,6 +2,7 @@
 //! deletions that may be the first half of a save.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
 use p2p_sync_core::engine::LocalChange;
@@ -10,13 +11,15 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::ignore_rules::{IgnoreError, RuleSource, Rules};
 use tokio::sync::mpsc;
 
-use super::{ScanEvent, ScanReport, ScanWorker, Scanner, send};
+use super::{Committed, ScanEvent, ScanReport, ScanWorker, Scanner, send};
 use crate::watcher::FileWatcher;
 
 pub(super) struct Outlet<'s> {
     scanner: &'s Scanner,
     events: mpsc::Sender<ScanEvent>,
     watcher: Option<Arc<FileWatcher>>,
+    committed: Option<Arc<Committed>>,
+    stop: Arc<AtomicBool>,
     source: RuleSource,
     moved: Vec<MovedPattern>,
     rules_stamp: u64,
@@ -29,6 +32,8 @@ impl<'s> Outlet<'s> {
             scanner,
             events: worker.events.clone(),
             watcher: worker.watcher.clone(),
+            committed: worker.committed.clone(),
+            stop: worker.stop.clone(),
             source: worker.source.clone(),
             moved: worker.moved.clone(),
             rules_stamp: worker.rules_stamp,
@@ -44,6 +49,10 @@ impl<'s> Outlet<'s> {
             if changes.iter().any(is_new) {
                 watcher.wait_for_burst();
             }
+        }
+        let answers = self.committed.as_ref().map(|it| it.check(&changes, &self.stop));
+        if let Some(answers) = answers.filter(|answers| !answers.is_empty()) {
+            let _ = self.events.blocking_send(ScanEvent::Committed(answers));
         }
         let stamp = self.source.stamp();
         if std::mem::replace(&mut self.rules_stamp, stamp) != stamp {

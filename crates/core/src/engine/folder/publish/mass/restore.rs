@@ -35,6 +35,8 @@ pub(in crate::engine) struct Restoring {
     /// `None` if a member with release a19c34f asked for it.
     pub(in crate::engine) command: Option<CommandId>,
     pub(in crate::engine) answer: Restore,
+    /// The directory to which the user has limited it.
+    pub(in crate::engine) within: Option<RelPath>,
     pub(in crate::engine) wait_until: BootInstant,
     pub(in crate::engine) wake_at: Option<BootInstant>,
     pub(in crate::engine) is_planned: bool,
@@ -65,6 +67,7 @@ impl Restoring {
                 from: size,
                 size,
             },
+            within: None,
             wait_until: now.after(MAX_WAIT),
             wake_at: None,
             is_planned: false,
@@ -77,6 +80,10 @@ impl Restoring {
             fetched: BTreeMap::new(),
             report: Vec::new(),
         }
+    }
+
+    pub(in crate::engine) fn covers(&self, path: &RelPath) -> bool {
+        self.within.as_ref().is_none_or(|dir| path.is_within(dir))
     }
 
     pub(in crate::engine) fn fail(&mut self, path: RelPath, failure: RestoreFailure) {
