@@ -266,7 +266,7 @@ impl ScanWorker {
                 self.check_root(scanner);
             }
             if asked.full || asked.paths.len() + asked.hints.len() > MAX_PATHS {
-                self.full(scanner, &asked.hints, inbox);
+                self.full(scanner, &asked, inbox);
                 self.read_again(scanner, asked.doubted);
             } else {
                 self.look_at(scanner, asked, FoundBy::Watcher);
@@ -280,7 +280,7 @@ impl ScanWorker {
         }
         self.report_looked();
         if self.full_at <= Instant::now() {
-            self.full(scanner, &BTreeSet::new(), inbox);
+            self.full(scanner, &Asked::default(), inbox);
         }
         if let Some((ended, took)) = self.scanned.filter(|_| self.lacks || !scanner.is_watched()) {
             self.full_at = self.full_at.min(ended + self.unwatched_interval(took));

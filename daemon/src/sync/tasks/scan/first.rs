@@ -39,7 +39,6 @@ impl ScanWorker {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
     use std::fs;
     use std::path::Path;
     use std::sync::mpsc::channel;
@@ -94,7 +93,7 @@ mod tests {
         worker.first = vec![rel("gone"), rel("used")];
         let (_commands, inbox) = channel();
         for _ in 0..2 {
-            worker.full(&mut scanner, &BTreeSet::new(), &inbox);
+            worker.full(&mut scanner, &super::super::Asked::default(), &inbox);
         }
         drop(worker);
         let mut portions = Vec::new();

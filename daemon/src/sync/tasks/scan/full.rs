@@ -9,8 +9,8 @@ use tracing::{debug, info};
 
 use super::outlet::send_rules;
 use super::{
-    FULL_SCAN_INTERVAL, FoundBy, MAX_PATHS, Outlet, RelPath, ScanCommand, ScanError, ScanEvent, ScanReport,
-    ScanWorker, Scanner, witnessed,
+    Asked, Below, FULL_SCAN_INTERVAL, FoundBy, MAX_PATHS, Outlet, RelPath, ScanCommand, ScanError, ScanEvent,
+    ScanReport, ScanWorker, Scanner, witnessed,
 };
 
 /// The time between two checks for hints: each hands over the findings of the scan, and many small portions cost the
@@ -20,21 +20,20 @@ pub(super) const BETWEEN: Duration = Duration::from_millis(100);
 const FEW_COMMANDS: usize = 16;
 
 impl ScanWorker {
-    /// Scans everything; changes at `hints` were observed by the watcher.
-    pub(super) fn full(
-        &mut self,
-        scanner: &mut Scanner,
-        hints: &BTreeSet<RelPath>,
-        inbox: &Receiver<ScanCommand>,
-    ) {
+    /// Scans everything; this includes the paths that are `named`.
+    pub(super) fn full(&mut self, scanner: &mut Scanner, named: &Asked, inbox: &Receiver<ScanCommand>) {
         self.refresh_rules();
         scanner.set_rules(self.rules.clone());
         self.full_at = Instant::now() + FULL_SCAN_INTERVAL;
         self.lacks = false;
         let (started, asked) = (Instant::now(), self.asked);
+        // The engine may know a path that the index does not contain yet, so the scan cannot find it missing.
+        let paths = named.hints.union(&named.paths);
+        let unlisted = paths.filter(|path| scanner.is_gone(path) && !scanner.is_recorded(path));
+        let unlisted = unlisted.cloned().collect();
         self.between = Some(Vec::new());
         let result = match self.look_first(scanner) {
-            Ok(()) => self.scan_all(scanner, hints, inbox),
+            Ok(()) => self.scan_all(scanner, &named.hints, inbox),
             Err(error) => Err(error),
         };
         scanner.set_told(BTreeMap::new());
@@ -50,6 +49,7 @@ impl ScanWorker {
             }
             if !report.stopped {
                 self.set_problems(report.problems, &between);
+                self.paths(scanner, unlisted, Below::Changed, FoundBy::Look);
             }
             let _ = self.events.blocking_send(ScanEvent::Finished(asked));
             // Not before: what they found gone is only now believed to be.
@@ -193,10 +193,14 @@ pub(super) mod tests {
         }
     }
 
-    #[test]
-    fn a_save_during_a_full_scan_is_reported_before_its_end() {
-        let dir = tempfile::tempdir().unwrap();
-        let root = dir.path();
+    fn start(
+        root: &Path,
+    ) -> (
+        ScanWorker,
+        Scanner,
+        Receiver<ScanCommand>,
+        mpsc::Receiver<ScanEvent>,
+    ) {
         fs::create_dir(root.join(".p2p-sync")).unwrap();
         fs::write(root.join(".p2p-sync/root-id"), "a".repeat(64)).unwrap();
         for name in ["a", "b", "c"] {
@@ -210,11 +214,40 @@ pub(super) mod tests {
         });
         let source = RuleSource::new(true, Vec::new(), root);
         let rules = Arc::new(source.read().unwrap());
-        let mut scanner = Scanner::new(root, Arc::new(Unknown), Modes::Full, watch, rules.clone()).unwrap();
-        let (events, mut reported) = mpsc::channel(100);
-        let mut worker = ScanWorker::new(source, rules, events, Arc::default());
+        let scanner = Scanner::new(root, Arc::new(Unknown), Modes::Full, watch, rules.clone()).unwrap();
+        let (events, reported) = mpsc::channel(100);
+        (
+            ScanWorker::new(source, rules, events, Arc::default()),
+            scanner,
+            inbox,
+            reported,
+        )
+    }
+
+    #[test]
+    fn a_hinted_deletion_is_reported_although_the_index_lacks_the_path() {
+        let dir = tempfile::tempdir().unwrap();
+        let (mut worker, mut scanner, inbox, mut reported) = start(dir.path());
+        let gone = RelPath::parse("gone").unwrap();
+        let named = worker.gather([ScanCommand::Hint(vec![gone.clone()])].into_iter());
+        worker.full(&mut scanner, &named, &inbox);
+        loop {
+            match reported.try_recv().unwrap() {
+                ScanEvent::Changes(all) if all.iter().any(|it| it.path == gone && it.after.is_none()) => {
+                    break;
+                }
+                ScanEvent::Finished(_) => panic!("the deletion was dropped"),
+                _ => {}
+            }
+        }
+    }
+
+    #[test]
+    fn a_save_during_a_full_scan_is_reported_before_its_end() {
+        let dir = tempfile::tempdir().unwrap();
+        let (mut worker, mut scanner, inbox, mut reported) = start(dir.path());
         worker.between_every = Duration::ZERO;
-        worker.full(&mut scanner, &BTreeSet::new(), &inbox);
+        worker.full(&mut scanner, &Asked::default(), &inbox);
         drop(worker);
         let mut found = Vec::new();
         while let Some(event) = reported.blocking_recv() {
