@@ -132,11 +132,11 @@ def waiting_for_others_covers_earlier_commits_of_a_busy_writer(group: Group) -> 
     writer, count = Session(desk, f"PRAGMA journal_mode=WAL; {CREATE}"), 0
     wait = partial(group.devices[0].ctl, "wait", "--for", "others", "--timeout", "90s", patience=120)
     with ThreadPoolExecutor() as pool:
-        for _ in range(2):
+        for pause in (0.2, 0.02):
             writer.execute(insert("before", 1))
             count += 1
             waiting = pool.submit(wait)
-            while not futures.wait([waiting], 0.2).done:
+            while not futures.wait([waiting], pause).done:
                 writer.execute(insert("during", 1))
             expect(waiting.result().returncode, 0, f"waiting: {waiting.result().stderr}")
             for path in others:

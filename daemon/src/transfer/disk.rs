@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use p2p_sync_core::content::{CHUNK_SIZE, ChunkHash, chunk_count, chunk_len, hash_chunk};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::{OWN_DIR, RelPath};
+use p2p_sync_folder::file_set::find_snapshot;
 use p2p_sync_folder::free_space::{Reserve, SharedReserve};
 use p2p_sync_folder::root_dir::RootDir;
 use p2p_sync_platform::Errno;
@@ -146,6 +147,11 @@ impl Folder {
     /// Opens a user's regular file for reading and returns it with its size.
     pub(super) fn open_user(&self, path: &RelPath) -> io::Result<(File, u64)> {
         regular(File::from(self.root.open_file(path)?))
+    }
+
+    /// Returns the path of the database snapshot with a content, if there is one.
+    pub(super) fn snapshot(&self, content: &ContentHash) -> Option<RelPath> {
+        find_snapshot(&self.tmp_path, content)
     }
 
     /// Opens a temporary file for reading and writing and returns it with its size.

@@ -35,12 +35,11 @@ const PAUSE: Duration = Duration::from_millis(1);
 const BYTES_PER_SECOND: u64 = 2 << 20;
 const MAX_REST: Duration = Duration::from_secs(120);
 
-/// Returns the path of the snapshot with a content, if there is one. `versions` is the directory of the old versions, beside
-/// which the snapshots are.
+/// Returns the path of the snapshot with a content, if there is one. `sibling` is any directory in `.p2p-sync`.
 #[must_use]
-pub fn find_snapshot(versions: &Path, content: &ContentHash) -> Option<RelPath> {
+pub fn find_snapshot(sibling: &Path, content: &ContentHash) -> Option<RelPath> {
     let name = content.to_hex();
-    if !versions.with_file_name(DIR).join(&name).exists() {
+    if !sibling.with_file_name(DIR).join(&name).exists() {
         return None;
     }
     RelPath::parse(format!("{}/{DIR}/{name}", String::from_utf8_lossy(OWN_DIR))).ok()

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use p2p_sync_core::content::{ChunkHash, Manifest, chunk_count};
+use p2p_sync_core::file_set::sqlite::is_database_size;
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Installed;
@@ -86,10 +87,17 @@ impl Source {
         content: &ContentHash,
         files: Vec<(RelPath, Installed)>,
     ) -> impl Iterator<Item = Place> + use<> {
-        let files = files.into_iter();
+        // A busy database differs from its snapshot. Reporting that would publish a new state for each one that is fetched.
+        let may_be_database = files
+            .iter()
+            .any(|(_, row)| is_database_size(row.entry.node.size()));
+        let snapshot = may_be_database.then(|| self.folder.snapshot(content)).flatten();
+        let files = files.into_iter().map(|(path, _)| Place::User(path));
         let (source, content) = (Arc::clone(self), *content);
-        files
-            .map(|(path, _)| Place::User(path))
+        snapshot
+            .map(Place::Kept)
+            .into_iter()
+            .chain(files)
             .chain([Place::Temp(TempKind::Complete), Place::Temp(TempKind::Part)])
             .chain(
                 std::iter::once_with(move || source.index.kept(&content))
