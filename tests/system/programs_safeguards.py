@@ -137,6 +137,12 @@ def a_slow_git_does_not_delay_commands(group: Group) -> None:
     run("rm", "-r", group.paths("app/src")[1])
     expect_deleted_without_question(group, "app/src")
     expect((group.work / "asked").exists(), True, "the daemon ran this git")
+    shell(group, group.paths("app")[1], "git restore .; commit")
+    group.settle()
+    slow.write_text("#!/bin/sh\nexec sleep 60\n")
+    expect(laptop.ctl("lock", "app/src/1").returncode, 0, "locking")
+    group.paths("app/src/1")[1].write_text("edited\n")
+    expect(laptop.ctl("unlock", "app/src/1").returncode, 0, "unlocking beside a git that hangs")
 
 
 def removing_a_virtual_environment_is_not_a_mass_deletion(group: Group) -> None:

@@ -27,6 +27,8 @@ use super::objects::ObjectStore;
 
 /// The longest wait for one repository's answer about one batch of changes.
 const PATIENCE: Duration = Duration::from_secs(10);
+/// The same for each changed file. Other scans wait meanwhile, and only a large number of files needs the answer.
+const PATIENCE_PER_FILE: Duration = Duration::from_millis(200);
 const MAX_CACHED: usize = 8;
 
 /// A content that a change replaces.
@@ -101,7 +103,8 @@ impl Committed {
         lost: &[Lost<'_>],
         stop: &AtomicBool,
     ) -> Vec<RelPath> {
-        let end = Instant::now() + PATIENCE;
+        let count = u32::try_from(lost.len()).unwrap_or(u32::MAX);
+        let end = Instant::now() + PATIENCE.min(PATIENCE_PER_FILE * count);
         let store = ObjectStore {
             objects: recent.common.join("objects"),
             is_sha256: recent.commits.iter().any(|id| id.len() == 64),
@@ -111,7 +114,10 @@ impl Committed {
         };
         let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
         let cached = cache.remove(&dir).filter(|(known, _)| *known == recent);
-        let mut blobs = cached.map_or_else(|| Blobs::list(&recent.commits, &store), |(_, blobs)| blobs);
+        let list = || Blobs::list(&recent.commits, &store).ok();
+        let Some(mut blobs) = cached.map(|(_, blobs)| blobs).or_else(list) else {
+            return Vec::new();
+        };
         if let Err(error) = blobs.read(lost.iter().map(|it| it.name), &store) {
             tracing::debug!(work_tree = ?dir, %error, "Cannot read committed files");
         }

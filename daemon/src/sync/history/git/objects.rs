@@ -132,7 +132,10 @@ impl ObjectStore<'_> {
             let pairs: Vec<_> = others.iter().map(|other| format!("{other} {first}")).collect();
             let diff = [["diff-tree", "--stdin", "-r", "--no-commit-id"], RAW_DIFF].concat();
             let diff = self.output(&diff, &pairs.iter().map(String::as_str).collect::<Vec<_>>());
-            files.extend(read_diff(&diff.unwrap_or_default()).1);
+            match diff {
+                Err(error) if (self.is_stopping)() => return Err(error),
+                diff => files.extend(read_diff(&diff.unwrap_or_default()).1),
+            }
         }
         Ok(files)
     }

@@ -21,11 +21,11 @@ pub(super) struct Blobs {
 }
 
 impl Blobs {
-    pub(super) fn list(commits: &[String], store: &ObjectStore<'_>) -> Self {
-        Self {
-            files: store.files_of(commits).unwrap_or_default(),
+    pub(super) fn list(commits: &[String], store: &ObjectStore<'_>) -> io::Result<Self> {
+        Ok(Self {
+            files: store.files_of(commits)?,
             contents: BTreeMap::new(),
-        }
+        })
     }
 
     fn ids(&self, name: &[u8]) -> impl Iterator<Item = &str> {
@@ -66,7 +66,7 @@ impl Blobs {
                 let forms = [
                     Some(ContentHash::of(blob)),
                     with_crlf(blob),
-                    lfs_object(blob, store),
+                    lfs_object(blob, store)?,
                 ];
                 self.contents
                     .insert(id.to_owned(), forms.into_iter().flatten().collect());
@@ -103,7 +103,20 @@ fn with_crlf(blob: &[u8]) -> Option<ContentHash> {
 }
 
 /// Hashes the local object that a Git LFS pointer names.
-fn lfs_object(blob: &[u8], store: &ObjectStore<'_>) -> Option<ContentHash> {
+fn lfs_object(blob: &[u8], store: &ObjectStore<'_>) -> io::Result<Option<ContentHash>> {
+    let Some(file) = open_lfs_object(blob, store) else {
+        return Ok(None);
+    };
+    let mut hasher = blake3::Hasher::new();
+    while io::copy(&mut (&file).take(MAX_READ), &mut hasher)? > 0 {
+        if (store.is_stopping)() {
+            return Err(io::ErrorKind::TimedOut.into());
+        }
+    }
+    Ok(Some(ContentHash::new(hasher.finalize().into())))
+}
+
+fn open_lfs_object(blob: &[u8], store: &ObjectStore<'_>) -> Option<File> {
     let pointer = str::from_utf8(blob.strip_prefix(b"version https://git-lfs.")?).ok()?;
     let id = pointer
         .lines()
@@ -113,11 +126,5 @@ fn lfs_object(blob: &[u8], store: &ObjectStore<'_>) -> Option<ContentHash> {
         .objects
         .with_file_name(format!("lfs/objects/{}/{}/{id}", &id[..2], &id[2..4]));
     path.metadata().ok().filter(fs::Metadata::is_file)?;
-    let (file, mut hasher) = (File::open(path).ok()?, blake3::Hasher::new());
-    while !(store.is_stopping)() {
-        if io::copy(&mut (&file).take(MAX_READ), &mut hasher).ok()? == 0 {
-            return Some(ContentHash::new(hasher.finalize().into()));
-        }
-    }
-    None
+    File::open(path).ok()
 }
