@@ -4,7 +4,7 @@ use p2p_sync_core::engine::{CommandId, FoundBy, Reply};
 use p2p_sync_core::tree::Node;
 
 use super::listing::{assert_listed, listed, locked, undo};
-use super::restoring::{assert_everywhere, change, counts, reconnect};
+use super::restoring::{assert_everywhere, change, counts, one, reconnect};
 use super::{Found, answer, files, gone, group, path, there};
 
 #[test]
@@ -110,4 +110,30 @@ fn an_undo_of_one_directory_leaves_the_rest_to_decide() {
         }
         assert_everywhere(&peers, &photos_and_thesis(1, if restores_rest { 1 } else { 2 }));
     }
+}
+
+#[test]
+fn files_that_are_sorted_within_an_unguarded_directory_are_restored_there() {
+    let mut peers = group(&files("build", 150, 1));
+    let sorted = [files("build/x", 150, 1), gone("build", 150)].concat();
+    change(&mut peers, &sorted);
+    change(&mut peers, &files("build/x", 150, 2));
+    undo(&mut peers, 1, 0);
+    assert_everywhere(&peers, &sorted);
+}
+
+#[test]
+fn an_undo_in_a_work_tree_keeps_the_commit() {
+    let refs = |version| {
+        [
+            one(".git/reftable/tables.list", version),
+            one(".git/index", version + 10),
+        ]
+        .concat()
+    };
+    let mut peers = group(&[files("src", 150, 1), refs(1)].concat());
+    super::track(&mut peers, &gone("src", 150), true);
+    change(&mut peers, &[files("src", 150, 2), refs(2)].concat());
+    undo(&mut peers, 1, 0);
+    assert_everywhere(&peers, &[files("src", 150, 1), refs(2)].concat());
 }

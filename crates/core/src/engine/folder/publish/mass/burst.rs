@@ -289,10 +289,11 @@ impl Burst {
         let source = old.and_then(|old| old.source.as_ref());
         let is_traced = replaced.zip(source).is_some_and(|(before, source)| {
             // A file belongs where it last was, unless the move there was a step of its destruction.
+            let mut is_guarded = |path| excuses.find(path, before, &version) != Some(Excuse::Dispensable);
             let is_displaced = is_disguise(&source.0, path)
                 || moved_here
                 || self.changes.contains_key(path)
-                || excuses.find(path, before, &version) == Some(Excuse::Dispensable);
+                || (!is_guarded(path) && is_guarded(&source.0));
             is_displaced && self.add_traced(source, (path, before), &version, excuses)
         });
         let is_selected = self.selected.contains(path);

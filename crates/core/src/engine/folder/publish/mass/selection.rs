@@ -8,6 +8,8 @@ use super::burst::{Burst, PAUSE_MS, WINDOW_MS, elapsed_ms};
 use super::change::{Change, Kind};
 use super::excuse::{Excuse, destroyed_repository};
 use crate::engine::context::Store;
+use crate::file_set::Role;
+use crate::file_set::git::GitDir;
 use crate::file_set::sqlite::{Sidecar, is_database_size};
 use crate::rel_path::RelPath;
 use crate::time::Hlc;
@@ -145,10 +147,15 @@ pub(super) fn select(
                 && versions.any(|it| it.node().is_some_and(|node| is_database_size(node.size())))
         })
     };
+    // git's own writes are valid only together, and rolling them back would drop commits. Objects do no harm.
+    let is_git_state = |path: &RelPath| {
+        GitDir::member(path, |entry| env.store.has_history(entry))
+            .is_some_and(|(git, role)| role != Role::Object && !destroyed.contains(&git.work_tree()))
+    };
     selected
         .iter()
         .copied()
-        .filter(|path| !is_stale_log(path))
+        .filter(|path| !is_stale_log(path) && !is_git_state(path))
         .cloned()
         .collect()
 }
