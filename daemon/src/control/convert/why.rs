@@ -134,7 +134,7 @@ pub(in crate::control) fn why(answer: WhyAnswer, names: &StatusSnapshot) -> v1::
         (None, Cause::JoinHeld) => v1::PathCause::JoinHeld,
     };
     response.cause = cause.into();
-    response.hint = mode_hint(&response.reason).to_owned();
+    response.hint = hint(&response.reason).to_owned();
     response
 }
 
@@ -142,9 +142,10 @@ fn duration(time: Duration) -> Option<prost_types::Duration> {
     time.try_into().ok()
 }
 
-/// Returns the hint for a reason that `why` gives; empty unless the mode is the cause.
-fn mode_hint(reason: &str) -> &'static str {
+/// Returns the hint for a reason that `why` gives; empty if the client's own applies.
+fn hint(reason: &str) -> &'static str {
     match reason {
+        WITHHELD_REASON => "to publish it: syncctl ignore release PATH",
         SEND_ONLY_DIFFERS => "to undo the other devices' changes: syncctl override",
         RECEIVE_ONLY_LOCAL => "move it out of the folder, or change the mode to send-receive",
         _ => "",

@@ -107,8 +107,7 @@ pub(crate) const GROUP_RULES_UNKNOWN: &str = "GROUP_RULES_UNKNOWN";
 /// The code of the warning that lists withheld entries.
 pub(crate) const FILES_WITHHELD: &str = "FILES_WITHHELD";
 /// The reason that `why` gives for a withheld entry.
-pub(crate) const WITHHELD_REASON: &str =
-    "withheld because an ignore rule applied earlier; to publish it: syncctl ignore release PATH";
+pub(crate) const WITHHELD_REASON: &str = "withheld because an ignore rule applied earlier";
 
 /// Returns the members except this device.
 pub(crate) fn other_members(status: &Status) -> impl Iterator<Item = &PeerStatus> {

@@ -138,7 +138,7 @@ impl History {
         // The engine checks the locks of a merge.
         if plan.merge.is_none()
             && plan.node.is_some()
-            && let Some(why) = self.lock_refusal(choice.path.clone()).await?
+            && let Some(why) = self.write_refusal(choice.path.clone()).await?
         {
             let path = choice.path.clone();
             return Err(ControlError::NotChanged { path, why });

@@ -15,6 +15,7 @@ use p2p_sync_core::tree::{Entry, Node};
 use p2p_sync_folder::installer::{Installer, RestoreJob, RestoreOutcome};
 use tokio::sync::{mpsc, oneshot};
 
+use super::locked::WITHHELD;
 use super::renames::Scope;
 use super::{Ask, Held, History, TRIES, lookup};
 use crate::store::StoreView;
@@ -92,7 +93,7 @@ impl History {
             if stands {
                 total.unchanged = 1;
             } else {
-                self.restore_unlocked(vec![job], &mut total).await?;
+                self.restore_allowed(vec![job], false, &mut total).await?;
             }
         }
         total.version = Some(version);
@@ -119,7 +120,7 @@ impl History {
                 .await?;
             total.unchanged += batch.unchanged + batch.skipped.len() as u64;
             total.problems.extend(batch.skipped);
-            self.restore_unlocked(batch.jobs, &mut total).await?;
+            self.restore_allowed(batch.jobs, true, &mut total).await?;
             if batch.is_last {
                 break;
             }
@@ -160,10 +161,10 @@ impl History {
                 })
                 .await?;
             let mut jobs = std::mem::take(&mut batch.jobs);
-            let locked = self.take_locked(&mut jobs).await?;
-            preview.locked += locked.len() as u64;
+            let refused = self.take_refused(&mut jobs).await?;
+            preview.locked += refused.iter().filter(|it| it.reason != WITHHELD).count() as u64;
             let room = MAX_EXAMPLES.saturating_sub(preview.problems.len());
-            let problems = batch.skipped.into_iter().chain(locked).take(room);
+            let problems = batch.skipped.into_iter().chain(refused).take(room);
             preview.problems.extend(problems.map(|it| (it.path, it.reason)));
             preview.has_effect |= !jobs.is_empty();
             preview = self
@@ -186,15 +187,20 @@ impl History {
         }
     }
 
-    /// Restores a few paths; those that another device has locked fail.
-    async fn restore_unlocked(
+    /// Restores a few paths. Those that another device has locked fail; so do withheld ones, except as part of a tree.
+    async fn restore_allowed(
         self: &Arc<Self>,
         mut jobs: Vec<RestoreJob>,
+        is_tree: bool,
         total: &mut RestoreStep,
     ) -> Result<(), ControlError> {
-        let locked = self.take_locked(&mut jobs).await?;
-        total.failed += locked.len() as u64;
-        total.problems.extend(locked);
+        for problem in self.take_refused(&mut jobs).await? {
+            match is_tree && problem.reason == WITHHELD {
+                true => total.unchanged += 1,
+                false => total.failed += 1,
+            }
+            total.problems.push(problem);
+        }
         self.restore_batch(jobs, total).await
     }
 
