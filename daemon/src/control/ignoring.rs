@@ -3,7 +3,7 @@
 use std::ffi::OsStr;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use p2p_sync_core::ignore::IgnoreRules;
 use p2p_sync_core::rel_path::RelPath;
@@ -24,6 +24,9 @@ use crate::sync::api::{
 const MAX_PATHS: usize = 1000;
 /// The maximum number of withheld paths in a response. At 4 KiB each they stay below the message limit.
 const MAX_LISTED: usize = 1000;
+/// How long a new rule of the group may take to be published, and how often that is checked. Clients wait five seconds.
+const PUBLISH_TIMEOUT: Duration = Duration::from_secs(3);
+const PUBLISH_POLL: Duration = Duration::from_millis(20);
 
 #[tonic::async_trait]
 impl IgnoreService for Rpcs {
@@ -58,6 +61,7 @@ impl IgnoreService for Rpcs {
             add,
             remove,
         } = request.into_inner();
+        let deadline = Instant::now() + PUBLISH_TIMEOUT;
         for pattern in &add {
             ignore_rules::check(pattern).map_err(|why| invalid(reason::INVALID_ARGUMENT, why))?;
         }
@@ -102,6 +106,15 @@ impl IgnoreService for Rpcs {
                 reason::INVALID_ARGUMENT,
                 format!("The pattern {pattern} does not apply: {why}"),
             ));
+        }
+        if let Some((file, _)) = rules
+            .group_file()
+            .filter(|_| changed && of_group && !added.is_empty())
+        {
+            // Only a published rule outlasts the deletion of its file. A paused or read-only device cannot publish it.
+            while Instant::now() < deadline && !self.rules().await?.has_group_version(&file) {
+                tokio::time::sleep(PUBLISH_POLL).await;
+            }
         }
         Ok(Response::new(v1::ChangeIgnorePatternsResponse { changed }))
     }
