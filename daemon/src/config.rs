@@ -414,7 +414,10 @@ fn config_file(cli: &Cli, environment: &Environment) -> Result<Option<PathBuf>, 
     if let Some(path) = &cli.config {
         return environment.absolute(path).map(Some);
     }
-    Ok(environment.user_config().filter(|path| path.exists()))
+    // A dangling link is an error: its file may hold ignore patterns.
+    Ok(environment
+        .user_config()
+        .filter(|path| path.symlink_metadata().is_ok()))
 }
 
 /// Earlier versions took `~` for the name of a directory. What they keep there is not found by itself any more.

@@ -113,7 +113,6 @@ struct Watch {
     ino: u64,
     /// The last full scan during or after which the directory was found.
     scan: u64,
-    is_ignored: bool,
 }
 
 impl FileWatcher {

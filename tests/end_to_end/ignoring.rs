@@ -1,9 +1,11 @@
 //! Paths that only one device ignores, and hidden conflict copies.
 
+mod ordinary_work;
 mod withholding;
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use p2p_sync_tests::harness::{Device, DeviceOptions, Group, PATIENCE};
@@ -184,9 +186,13 @@ fn the_rules_of_a_deleted_group_file_apply_until_it_is_emptied() -> Result<()> {
 /// Returns a device whose group ignores `.env` by a file that it has deleted.
 fn with_deleted_rules() -> Result<Device> {
     let mut anna = Device::started("anna")?;
+    let began = Instant::now();
     anna.ctl_ok(["ignore", "add", "--group", ".env"])?;
+    // The command waits for the stored rules, unless the machine is too busy.
+    let has_waited = began.elapsed() < Duration::from_secs(3);
     anna.wait("the stored rules", PATIENCE, |anna| {
         let stored = fs::read_dir(anna.path(".p2p-sync/group-ignore")).map_or(0, Iterator::count);
+        ensure!(stored > 0 || !has_waited, "The command returned early");
         Ok((stored > 0).then_some(()).ok_or_else(String::new))
     })?;
     fs::remove_file(anna.path(".p2psyncignore"))?;

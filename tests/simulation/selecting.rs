@@ -38,6 +38,10 @@ impl Rig {
             ..Plan::quiet(2)
         };
         plan.devices[LAPTOP].role = role;
+        Self::with_plan(plan)
+    }
+
+    fn with_plan(plan: Plan) -> Self {
         let mut rig = Self(World::with_plan(plan, Sink::Drop, Vec::new()));
         rig.rest();
         ALL.iter().for_each(|file| rig.write(NAS, file));
@@ -358,9 +362,6 @@ fn a_pattern_follows_a_directory_that_leaves_an_ignored_one() {
                 rig.restart(LAPTOP);
             }
             let laptop = [&ALL[..], &["shop/.env=secret", "shop/page=p"]].concat();
-            rig.rest();
-            assert_eq!(rig.0.withheld(LAPTOP), [path("shop")]);
-            rig.0.release(LAPTOP, &[path("shop")]).unwrap();
             rig.expect(&[&ALL[..], &["shop/page=p"]].concat(), &laptop);
         });
     }

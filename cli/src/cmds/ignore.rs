@@ -10,9 +10,9 @@ use serde::Serialize;
 
 use crate::args::{IgnoreCommand, Patterns};
 use crate::client::{Channel, MAX_RESPONSE};
-use crate::cmds::place;
+use crate::cmds::{place, status};
 use crate::exit::{Exit, Failure};
-use crate::output::{JsonPath, Stop, escape, shell, table};
+use crate::output::{JsonPath, Stop, escape, prose, shell, table};
 use crate::{CALL_TIMEOUT, Session};
 
 #[derive(Debug, Serialize)]
@@ -149,6 +149,10 @@ async fn change(
             .await
     };
     let changed = session.call_on(CALL_TIMEOUT, call).await?.changed;
+    let warnings = status::fetch(session).await.unwrap_or_default().warnings;
+    for warning in warnings.iter().filter(|it| it.code == "BAD_PATTERN") {
+        session.warn(&prose(&warning.message));
+    }
     let schema = "p2psync.ignore_change/1";
     session.out.answer(&ChangeJson { schema, changed }, || {
         let whose = if of_group { "the group" } else { "this device" };

@@ -49,6 +49,9 @@ pub(crate) async fn run(
             "the group's recovery phrase is not backed up, and leaving erases it; first run: syncctl recovery show"
         });
     }
+    if let Some(withheld) = status.warnings.iter().find(|it| it.code == "FILES_WITHHELD") {
+        session.warn(&prose(&withheld.message));
+    }
     let question = "Leave the group? This device will stop syncing and keep its files.";
     confirm(session, yes, question)?;
     if to.is_some() {

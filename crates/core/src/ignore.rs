@@ -3,8 +3,12 @@
 //! An ignored path is *unknown* to this device: it neither publishes nor removes nor installs the path, regardless of its disk
 //! and the ledger. Each device has its own rules.
 
+mod naming;
+
 use std::sync::Arc;
 
+#[doc(hidden)]
+pub use self::naming::Naming;
 use crate::ids::ContentHash;
 use crate::rel_path::RelPath;
 use crate::tree::Fingerprint;
@@ -60,6 +64,15 @@ pub struct Sighting {
     pub mtime_ns: i64,
     /// Its creation time, if the file system records one.
     pub born_ns: Option<i64>,
+    /// Whether the file system keeps inode numbers across a mount.
+    #[doc(hidden)]
+    pub keeps_inodes: bool,
+    /// Checksums of the names in a directory that has no creation time.
+    #[doc(hidden)]
+    pub names: Vec<u32>,
+    /// Where the entry is now, if only the watcher saw it at `path`.
+    #[doc(hidden)]
+    pub renamed_to: Option<RelPath>,
 }
 
 impl Sighting {
@@ -73,6 +86,9 @@ impl Sighting {
             size: found.size,
             mtime_ns: found.mtime_ns,
             born_ns,
+            keeps_inodes: true,
+            names: Vec::new(),
+            renamed_to: None,
         }
     }
 }
@@ -93,6 +109,28 @@ pub trait IgnoreRules: std::fmt::Debug + Send + Sync {
     /// Returns whether an ignored file has a temporary name, so that renaming it publishes it.
     fn is_temporary(&self, _path: &RelPath) -> bool {
         false
+    }
+
+    /// Returns how the patterns name an ignored entry.
+    #[doc(hidden)]
+    fn naming(&self, path: &RelPath, _is_dir: bool) -> Naming {
+        match path.parent().is_some_and(|dir| self.is_ignored(&dir, true)) {
+            true => Naming::Contents,
+            false if self.is_temporary(path) => Naming::Temporary,
+            false => Naming::Private,
+        }
+    }
+
+    /// Returns whether patterns are missing because they exceed a limit or cannot be read.
+    #[doc(hidden)]
+    fn is_partial(&self) -> bool {
+        false
+    }
+
+    /// Returns the path of the configuration file from which patterns were read; empty if there is none.
+    #[doc(hidden)]
+    fn configuration(&self) -> &[u8] {
+        &[]
     }
 
     /// Returns whether entries that were kept back stay unpublished until a user releases them.

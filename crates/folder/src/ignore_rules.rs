@@ -22,13 +22,14 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::io::{self, Read as _};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use ignore::Match;
-use ignore::gitignore::{Gitignore, Glob};
+use ignore::gitignore::Gitignore;
 use p2p_sync_core::ids::ContentHash;
-use p2p_sync_core::ignore::{FILE_MAX, IgnoreRules, MovedPattern, OwnVerdict};
+use p2p_sync_core::ignore::{FILE_MAX, IgnoreRules, MovedPattern, Naming, OwnVerdict};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_platform::ext::{MetadataExt as _, OsStrExt as _};
 
@@ -76,6 +77,8 @@ pub struct RuleSource {
     group_versions: GroupVersions,
     /// The copy of `file` that outlasts `.p2p-sync`.
     backup: Option<PathBuf>,
+    /// The file from which `patterns` come; empty if there is none.
+    configuration: PathBuf,
     withholds: bool,
 }
 
@@ -112,6 +115,31 @@ pub struct Pattern {
     pub place: Place,
 }
 
+impl Pattern {
+    fn is_exception(&self) -> bool {
+        self.text.starts_with('!')
+    }
+
+    fn naming(&self) -> Naming {
+        match self.place {
+            Place::BuiltIn if !built_in::matches_dirs(&self.text) => Naming::BuiltIn,
+            _ if stignore::TEMPORARIES.contains(&self.text.as_str()) => Naming::Temporary,
+            _ => Naming::of(&self.text),
+        }
+    }
+}
+
+/// The state of the sources from which rules were read.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+struct Sources {
+    publishes_kept_back: bool,
+    is_partial: bool,
+    configuration: PathBuf,
+    group_versions: Vec<ContentHash>,
+    /// The content of the group's file in the folder, if the rules were read from there.
+    group_file: Option<ContentHash>,
+}
+
 /// Compiled rules.
 #[derive(Debug)]
 pub struct Rules {
@@ -122,7 +150,13 @@ pub struct Rules {
     own: Gitignore,
     /// Matches the directories on whose paths patterns depend.
     anchored: Gitignore,
-    withholds: bool,
+    /// The patterns that name entries, the decisive ones last.
+    naming: Gitignore,
+    /// The directories in or below which those are anchored.
+    naming_anchors: BTreeSet<RelPath>,
+    /// The lines of this device's file that disregard letter case.
+    caseless: Range<usize>,
+    sources: Sources,
     git_dirs: BTreeSet<PathBuf>,
     /// The patterns of `matcher` in its order, then those that only `others` have.
     patterns: Vec<Pattern>,
@@ -132,9 +166,6 @@ pub struct Rules {
     anchors: Vec<RelPath>,
     /// The rules under each other current version of the group's file.
     others: Vec<Self>,
-    group_versions: Vec<ContentHash>,
-    /// The content of the group's file in the folder, if the rules were read from there.
-    group_file: Option<ContentHash>,
     id: [u8; 32],
     problems: Vec<String>,
     /// The last path that was found to lie in no ignored directory. The next one mostly lies in the same directories.
@@ -153,6 +184,7 @@ impl RuleSource {
             group_file: folder.join(GROUP_FILE),
             group_versions: GroupVersions::of(folder),
             backup: None,
+            configuration: PathBuf::new(),
             withholds: true,
         }
     }
@@ -162,6 +194,16 @@ impl RuleSource {
     pub fn with_backup(self, path: PathBuf) -> Self {
         Self {
             backup: Some(path),
+            ..self
+        }
+    }
+
+    /// Names the configuration file of the patterns, so that its loss is not taken for an edit. Internal.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_configuration(self, configuration: PathBuf) -> Self {
+        Self {
+            configuration,
             ..self
         }
     }
@@ -227,13 +269,16 @@ impl RuleSource {
         let mut rules = self
             .compile(text, &own)?
             .united_with(others.into_iter().collect::<Result<_, _>>()?);
-        rules.group_file = Some(ContentHash::of(text));
-        rules.problems.extend(
-            installed
-                .err()
-                .map(|why| format!("{GROUP_FILE}: cannot be read: {why}")),
-        );
-        rules.group_versions = stored.into_keys().collect();
+        rules.sources.group_file = Some(ContentHash::of(text));
+        rules.sources.group_versions = stored.into_keys().collect();
+        let unescaped = rules.unescaped_paths(&self.folder);
+        rules.problems.splice(..0, unescaped);
+        if let Err(why) = installed {
+            rules.sources.is_partial = true;
+            (rules.problems).push(format!(
+                "{GROUP_FILE}: cannot be read: {why}, so new files are withheld"
+            ));
+        }
         Ok(rules)
     }
 
@@ -246,7 +291,10 @@ impl RuleSource {
     }
 
     fn compile(&self, of_group: &[u8], of_device: &[u8]) -> Result<Rules, IgnoreError> {
-        let mut rules = Building::new(git_dirs::listed(&self.folder));
+        let mut rules = Building::new(
+            git_dirs::listed(&self.folder),
+            stignore::caseless_lines(of_device),
+        );
         if self.built_in {
             BUILT_IN
                 .iter()
@@ -257,10 +305,10 @@ impl RuleSource {
         }
         rules.add_lines(of_group.to_vec(), Place::Group);
         rules.add_lines(of_device.to_vec(), Place::Device);
-        Ok(Rules {
-            withholds: self.withholds,
-            ..rules.build()?
-        })
+        let mut rules = rules.build()?;
+        rules.sources.publishes_kept_back = !self.withholds;
+        rules.sources.configuration.clone_from(&self.configuration);
+        Ok(rules)
     }
 }
 
@@ -270,7 +318,7 @@ impl Rules {
     /// # Errors
     /// [`IgnoreError::Compile`].
     pub fn of(pattern: &str) -> Result<Self, IgnoreError> {
-        let mut rules = Building::new(BTreeSet::new());
+        let mut rules = Building::default();
         rules.add(pattern, Place::Configuration);
         rules.build()
     }
@@ -309,23 +357,40 @@ impl Rules {
             || self.others.iter().any(|other| other.matches_bytes(path, is_dir))
     }
 
-    fn matched(&self, path: &[u8], is_dir: bool) -> Match<&Glob> {
-        let path = as_path(path);
-        let found = self.matcher.matched(path, is_dir);
+    fn matched(&self, path: &[u8], is_dir: bool) -> Match<&Pattern> {
+        let found = self.last_match(&self.matcher, path, is_dir);
         match &self.in_git {
-            Some(in_git) if found.is_ignore() && self.is_synced_git_history(path) => {
-                in_git.matched(path, is_dir)
+            Some(in_git) if found.is_ignore() && self.is_synced_git_history(as_path(path)) => {
+                self.last_match(in_git, path, is_dir)
             }
             _ => found,
         }
     }
 
+    fn last_match(&self, matcher: &Gitignore, path: &[u8], is_dir: bool) -> Match<&Pattern> {
+        let found = matcher.matched(as_path(path), is_dir);
+        let number = found
+            .inner()
+            .and_then(|glob| glob.from()?.to_str()?.parse::<usize>().ok());
+        // Built-in patterns come first, so no user's pattern matches if one of them is the last.
+        let applies =
+            |it: &&Pattern| !is_dir || it.place != Place::BuiltIn || built_in::matches_dirs(&it.text);
+        let pattern = number
+            .and_then(|number| self.patterns.get(number))
+            .filter(applies);
+        pattern.map_or(Match::None, |pattern| found.map(|_| pattern))
+    }
+
+    /// Returns whether a pattern spells out the path of a directory to name entries below it.
+    pub(crate) fn names_entries_in(&self, dir: &RelPath) -> bool {
+        self.naming_anchors.contains(dir) || self.others.iter().any(|other| other.names_entries_in(dir))
+    }
+
     /// Returns whether these rules were read from the same patterns and group versions as others.
     #[must_use]
     pub fn is_same_as(&self, other: &Self) -> bool {
-        (self.id, self.withholds, &self.patterns) == (other.id, other.withholds, &other.patterns)
-            && (&self.problems, &self.group_versions) == (&other.problems, &other.group_versions)
-            && self.group_file == other.group_file
+        (self.id, &self.sources) == (other.id, &other.sources)
+            && (&self.patterns, &self.problems) == (&other.patterns, &other.problems)
     }
 
     /// Returns the patterns in use; later ones take precedence.
@@ -353,9 +418,8 @@ impl Rules {
         }
         let above = above(path.as_bytes()).map(|dir| self.matched(dir, true));
         let ignored = above.into_iter().find(Match::is_ignore);
-        let glob = ignored.unwrap_or_else(|| self.matched(path.as_bytes(), is_dir));
-        let number = glob.inner()?.from()?.to_str()?.parse::<usize>().ok()?;
-        self.patterns.get(number)
+        let found = ignored.unwrap_or_else(|| self.matched(path.as_bytes(), is_dir));
+        found.inner().copied()
     }
 }
 
@@ -384,8 +448,8 @@ impl IgnoreRules for Rules {
         if self.is_listed_git_history(as_path(path.as_bytes())) {
             return OwnVerdict::Allowed;
         }
-        let mut above = above(path.as_bytes()).map(|dir| self.own.matched(as_path(dir), true));
-        let own = || self.own.matched(as_path(path.as_bytes()), is_dir);
+        let mut above = above(path.as_bytes()).map(|dir| self.last_match(&self.own, dir, true));
+        let own = || self.last_match(&self.own, path.as_bytes(), is_dir);
         match above.find(Match::is_ignore).unwrap_or_else(own) {
             Match::Ignore(_) => OwnVerdict::Ignored,
             Match::None => OwnVerdict::Unmatched,
@@ -394,14 +458,41 @@ impl IgnoreRules for Rules {
     }
 
     fn is_temporary(&self, path: &RelPath) -> bool {
-        self.decider(path, false).is_some_and(|pattern| {
-            let name = pattern.text.rsplit('/').next().unwrap_or_default();
-            pattern.place == Place::BuiltIn || whole_dir::dir_of(&format!("/{name}/")).is_none()
-        })
+        matches!(self.naming(path, false), Naming::BuiltIn | Naming::Temporary)
+    }
+
+    fn naming(&self, path: &RelPath, is_dir: bool) -> Naming {
+        let naming = match self.last_match(&self.naming, path.as_bytes(), is_dir).inner() {
+            // `*.env` matches `.env` by its whole name, not by an ending.
+            Some(pattern)
+                if pattern
+                    .text
+                    .as_bytes()
+                    .ends_with(&[b"*", path.file_name()].concat()) =>
+            {
+                Naming::Private
+            }
+            Some(pattern) => pattern.naming(),
+            // A directory has the name of a built-in pattern for files, which outranks the pattern that ignores it.
+            None if self.naming.matched(as_path(path.as_bytes()), is_dir).is_ignore() => Naming::Private,
+            None => Naming::Contents,
+        };
+        self.others
+            .iter()
+            .map(|other| other.naming(path, is_dir))
+            .fold(naming, Ord::max)
+    }
+
+    fn is_partial(&self) -> bool {
+        self.sources.is_partial
+    }
+
+    fn configuration(&self) -> &[u8] {
+        self.sources.configuration.as_os_str().as_bytes()
     }
 
     fn withholds(&self) -> bool {
-        self.withholds
+        !self.sources.publishes_kept_back
     }
 
     fn is_anchor(&self, dir: &RelPath) -> bool {
@@ -414,12 +505,15 @@ impl IgnoreRules for Rules {
     }
 
     fn has_group_version(&self, content: &ContentHash) -> bool {
-        self.group_versions.contains(content)
+        self.sources.group_versions.contains(content)
     }
 
     fn group_file(&self) -> Option<(ContentHash, bool)> {
-        let file = self.group_file?;
-        Some((file, self.group_versions.iter().any(|other| *other != file)))
+        let file = self.sources.group_file?;
+        Some((
+            file,
+            self.sources.group_versions.iter().any(|other| *other != file),
+        ))
     }
 
     fn anchors(&self) -> &[RelPath] {

@@ -27,7 +27,7 @@ mod hash;
 mod observe;
 mod walk;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -79,7 +79,7 @@ pub trait DirWatch: Send + Sync {
     /// Watches a directory, given relative to the folder (empty for the folder itself) with its inode, before it is read. Returns
     /// whether it was not watched before, so that earlier changes in it may have been missed.
     fn watch(&self, dir: &Path, ino: u64) -> bool;
-    /// Watches an ignored directory for new entries. Writes in it are of no interest.
+    /// Is not called: ignored directories are not watched.
     fn watch_ignored(&self, _dir: &Path, _ino: u64) {}
     /// Called at the start of a scan that reports every directory.
     fn scan_begins(&self);
@@ -165,8 +165,6 @@ pub struct Scanner {
     reported: BTreeMap<RelPath, Fingerprint>,
     reports_births: bool,
     sightings: Option<SightingSink>,
-    /// The inodes of the directories that are watched in each ignored one.
-    ignored_watches: Mutex<BTreeMap<RelPath, BTreeSet<u64>>>,
 }
 
 impl std::fmt::Debug for Scanner {
@@ -218,7 +216,6 @@ impl Scanner {
             reported: BTreeMap::new(),
             reports_births: false,
             sightings: None,
-            ignored_watches: Mutex::default(),
         })
     }
 
@@ -251,7 +248,7 @@ impl Scanner {
         }
     }
 
-    /// Passes ignored entries, the directories on which patterns depend, and the entries of each portion of changes to `send`,
+    /// Passes the topmost ignored entries, the directories on which patterns depend, and the entries of each portion of changes to `send`,
     /// before that portion. They are for [`SyncEngine::handle_sightings`](p2p_sync_core::engine::SyncEngine::handle_sightings).
     #[must_use]
     pub fn with_sightings(self, send: impl Fn(Vec<Sighting>) + Send + Sync + 'static) -> Self {
@@ -271,12 +268,6 @@ impl Scanner {
     #[must_use]
     pub fn is_recorded(&self, path: &RelPath) -> bool {
         self.index.installed(path).is_some()
-    }
-
-    fn ignored_watches(&self) -> MutexGuard<'_, BTreeMap<RelPath, BTreeSet<u64>>> {
-        self.ignored_watches
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Sets how much disk space snapshots of databases must leave free.
@@ -339,7 +330,6 @@ impl Scanner {
     ) -> Result<FullScan<'a>, ScanError> {
         let mut walk = Walk::new(self, FoundBy::Scan, stop, emit)?;
         self.watch.scan_begins();
-        self.ignored_watches().clear();
         walk.enter(None);
         Ok(FullScan(walk))
     }

@@ -6,6 +6,7 @@
 //! ```text
 //! # Translated from .stignore (HASH)
 //! # Note: .stignore:3: …
+//! # Letter case is disregarded in this block, except after !
 //! PATTERNS
 //! # End of .stignore
 //! ```
@@ -15,10 +16,12 @@
 mod glob;
 mod order;
 mod syntax;
+mod systems;
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, Permissions};
 use std::io::{self, Read as _};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use p2p_sync_platform::ext::PermissionsExt as _;
@@ -30,22 +33,20 @@ use crate::{saved_text, word_file};
 const STIGNORE: &str = ".stignore";
 const HEADER: &str = "# Translated from .stignore";
 const NOTE: &str = "# Note: ";
+/// Syncthing disregards letter case on Windows and macOS.
+const CASELESS: &str = "# Letter case is disregarded in this block, except after !";
 const FOOTER: &str = "# End of .stignore";
 /// The files that Syncthing never syncs, whatever its patterns say.
-const SYNCTHING_FILES: [&str; 5] = [
-    "/.stignore",
-    "/.stfolder",
-    "/.stversions",
-    ".syncthing.*",
-    "~syncthing~*",
-];
+const SYNCTHING_FILES: [&str; 3] = ["/.stignore", "/.stfolder", "/.stversions"];
+/// Its downloads.
+pub(crate) const TEMPORARIES: [&str; 2] = [".syncthing.*", "~syncthing~*"];
 /// The maximum size of a file that is read.
 const MAX_FILE: u64 = 1 << 20;
 /// The maximum number of files, including `.stignore`.
 const MAX_FILES: usize = 64;
 /// The maximum number of notes; a further one counts the rest.
 const MAX_NOTES: usize = 20;
-/// What the block and the user's own lines may take together. The rest of the rules' limits is left for the other sources and
+/// What the block and the user's own lines may take together. The rest of the rules' limits is left for later patterns and
 /// for the notes.
 const BUDGET: Budget = Budget {
     patterns: 800,
@@ -107,8 +108,15 @@ pub fn import(folder: &Path) -> io::Result<()> {
         tracing::warn!("{note}");
         block.push(format!("{NOTE}{note}"));
     }
+    block.push(CASELESS.to_owned());
     block.extend(patterns);
-    block.extend(SYNCTHING_FILES.into_iter().chain([FOOTER, ""]).map(str::to_owned));
+    block.extend(
+        SYNCTHING_FILES
+            .into_iter()
+            .chain(TEMPORARIES)
+            .chain([FOOTER, ""])
+            .map(str::to_owned),
+    );
     word_file::write(&path, [block.join("\n").into_bytes(), own.concat()].concat())?;
     let _unsupported = fs::set_permissions(&path, Permissions::from_mode(0o644));
     Ok(())
@@ -133,6 +141,17 @@ pub(crate) fn without_translation(text: &[u8]) -> Option<Vec<u8>> {
     let removed = text.split_inclusive(|byte| *byte == b'\n').count() - own.len();
     let own = [vec![b'\n'; removed], own.concat()].concat();
     (exceptions(&own) < exceptions(text)).then_some(own)
+}
+
+/// Returns the numbers of the lines of a device's patterns that disregard letter case.
+pub(crate) fn caseless_lines(text: &[u8]) -> Range<usize> {
+    let text = saved_text::to_utf8(text.to_vec());
+    let mut lines = text.split(|byte| *byte == b'\n').zip(1..);
+    let mut find = |wanted: &str| {
+        let found = lines.find(|(line, _)| line.trim_ascii_end() == wanted.as_bytes());
+        found.map_or(usize::MAX, |(_, number)| number)
+    };
+    find(CASELESS)..find(FOOTER)
 }
 
 /// Returns the header of the block, and the lines outside it. A block without its footer counts as the user's own.
@@ -218,7 +237,7 @@ impl Reader {
     }
 
     fn add_lines(&mut self, text: &str, file: &Path, name: &str) {
-        let mut escape = '\\';
+        let mut escape = None;
         for (index, line) in text.lines().enumerate() {
             if self.budget.is_none() {
                 return;
@@ -236,12 +255,12 @@ impl Reader {
             } else if let Some(rest) = line.strip_prefix("#escape") {
                 let value = rest.trim().strip_prefix('=').map(str::trim);
                 match value.and_then(|value| value.parse().ok()) {
-                    Some(character) => escape = character,
+                    Some(character) => escape = Some(character),
                     None => self.push(Line::everything(&place, "#escape needs one character")),
                 }
             } else {
                 let place = format!("{place}: {}", shortened(line));
-                self.push(syntax::parse(line, escape, place));
+                self.push(systems::parse(line, escape, place));
             }
         }
     }

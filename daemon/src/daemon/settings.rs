@@ -40,6 +40,7 @@ pub fn options(settings: &Settings, rebind: bool) -> Result<Options, libp2p::mul
             &settings.folder,
         )
         .with_backup(settings.state_dir.join("ignore"))
+        .with_configuration(settings.file.clone().unwrap_or_default())
         .with_withholding(!settings.folders.publishes_kept_back),
         retention: Retention {
             keep: settings.keep_versions,

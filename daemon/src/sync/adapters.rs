@@ -157,10 +157,6 @@ impl DirWatch for FileWatcher {
         Self::watch(self, dir, ino)
     }
 
-    fn watch_ignored(&self, dir: &Path, ino: u64) {
-        Self::watch_ignored(self, dir, ino);
-    }
-
     fn take_former_paths(&self, paths: &[&RelPath]) -> Vec<Vec<RelPath>> {
         Self::take_former_paths(self, paths)
     }

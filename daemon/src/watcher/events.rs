@@ -88,21 +88,10 @@ impl State {
             EventKind::Modify(_) | EventKind::Any | EventKind::Other => Kind::Written,
         };
         let is_new = matches!(kind, Kind::NewFile | Kind::NewDir);
-        let mut news = false;
+        let news = !paths.is_empty();
         for path in paths {
             if is_new {
                 self.former_paths.remove(&path);
-            }
-            if self.is_in_ignored_dir(&path) {
-                // The entry is only sighted, so nothing waits for its writer.
-                if is_new || kind == Kind::Closed {
-                    self.coalescer.hint(path, Kind::NewDir, now);
-                    news = true;
-                }
-                continue;
-            }
-            news = true;
-            if is_new {
                 self.note_new_entry(now);
             }
             if kind == Kind::Written {

@@ -85,16 +85,6 @@ impl FileWatcher {
         false
     }
 
-    /// Watches an ignored directory for new entries. It is no loss if the kernel refuses.
-    pub(crate) fn watch_ignored(&self, dir: &Path, ino: u64) {
-        self.watch(dir, ino);
-        let mut state = self.shared.lock();
-        state.refused.remove(&ino);
-        if let Some(watch) = state.watched.get_mut(dir) {
-            watch.is_ignored = true;
-        }
-    }
-
     /// Returns whether each directory that scans have found is watched.
     #[must_use]
     pub fn is_complete(&self) -> bool {
@@ -131,28 +121,15 @@ impl State {
     pub(super) fn claim(&mut self, dir: &Path, ino: u64) -> Option<Vec<PathBuf>> {
         let scan = self.scans;
         if let Some(watch) = self.watched.get_mut(dir).filter(|watch| watch.ino == ino) {
-            (watch.scan, watch.is_ignored) = (scan, false);
+            watch.scan = scan;
             return None;
         }
         if self.exhausted {
             self.refuse(ino);
             return None;
         }
-        self.watched.insert(
-            dir.to_owned(),
-            Watch {
-                ino,
-                scan,
-                is_ignored: false,
-            },
-        );
+        self.watched.insert(dir.to_owned(), Watch { ino, scan });
         Some(std::mem::take(&mut self.stale))
-    }
-
-    pub(super) fn is_in_ignored_dir(&self, path: &RelPath) -> bool {
-        let dir = Path::new(OsStr::from_bytes(path.as_bytes())).parent();
-        dir.and_then(|dir| self.watched.get(dir))
-            .is_some_and(|watch| watch.is_ignored)
     }
 
     fn refuse(&mut self, ino: u64) {

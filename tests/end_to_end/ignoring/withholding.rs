@@ -7,6 +7,7 @@ use anyhow::{Result, bail, ensure};
 use p2p_sync_tests::harness::{Device, DeviceOptions, Group, PATIENCE};
 
 use super::{IGNORE_FILE, exchange, wait_for, wait_warned, with_deleted_rules};
+use crate::history::between;
 
 /// Waits until a device withholds exactly these entries, and checks that no secret has reached the other one.
 fn expect_withheld(group: &mut Group, device: usize, paths: &[&str]) -> Result<()> {
@@ -64,7 +65,7 @@ fn a_program_that_rewrites_the_group_rules_publishes_nothing() -> Result<()> {
 }
 
 #[test]
-fn renames_publish_only_temporary_files() -> Result<()> {
+fn renames_publish_only_temporaries_and_what_leaves_an_ignored_directory() -> Result<()> {
     let mut group = Group::of(2)?;
     group[0].ctl_ok([
         "ignore",
@@ -95,7 +96,8 @@ fn renames_publish_only_temporary_files() -> Result<()> {
     rename(&group[0], "private", "Private 2026")?;
     group[1].ctl_ok(["ignore", "remove", "--group", "/www/.env"])?;
     group[0].start()?;
-    expect_withheld(&mut group, 0, &["Private 2026", "letter", "shop/.env", "site"])?;
+    expect_withheld(&mut group, 0, &["Private 2026", "shop/.env"])?;
+    ensure!(group[1].path("letter").exists() && group[1].path("site").exists());
     group[0].ctl_ok(["ignore", "release", "--all"])?;
     wait_for(&mut group[1], "Private 2026/diary", true)?;
     expect_private(&mut group, 0, &["site/.env"])
@@ -105,19 +107,19 @@ fn renames_publish_only_temporary_files() -> Result<()> {
 fn a_file_that_leaves_an_ignored_path_at_once_is_withheld() -> Result<()> {
     let mut group = Group::of(2)?;
     group[0].write("first", "m")?;
-    group[0].ctl_ok(["ignore", "add", ".env", "/private/", "*.key"])?;
-    fs::create_dir(group[0].path("private"))?;
+    group[0].ctl_ok(["ignore", "add", ".env", "note*", "*.key"])?;
     group[0].ctl_ok(["wait", "--for", "in-sync"])?;
-    for (from, to) in [
-        (".env", "env2"),
-        ("private/note", "note"),
-        ("id.key", "id.key.bak"),
-    ] {
+    for (from, to) in [(".env", "env2"), ("note", "memo"), ("id.key", "id.key.bak")] {
         fs::write(group[0].path(from), "secret")?;
         rename(&group[0], from, "passing")?;
         rename(&group[0], "passing", to)?;
     }
-    expect_withheld(&mut group, 0, &["env2", "id.key.bak", "note"])
+    expect_withheld(&mut group, 0, &["env2", "id.key.bak", "memo"])?;
+    // A save gives a withheld file an inode that no scan has seen.
+    fs::write(group[0].path("saving"), "edited secret")?;
+    rename(&group[0], "saving", "memo")?;
+    rename(&group[0], "memo", "moved")?;
+    expect_withheld(&mut group, 0, &["env2", "id.key.bak", "moved"])
 }
 
 #[test]
@@ -166,15 +168,23 @@ fn rules_apply_to_the_burst_that_they_end() -> Result<()> {
 
 #[test]
 fn a_joiner_without_the_deleted_rules_waits_for_them() -> Result<()> {
-    let mut anna = with_deleted_rules()?;
-    let mut ben = Device::new("ben")?;
-    ben.write(".env", "secret")?;
-    ben.write("notes", "public")?;
-    ben.start_with(&["--join", &anna.invite()?])?;
-    wait_warned(&mut ben, "FILES_WITHHELD", ".env, notes")?;
-    anna.ctl_ok(["restore", ".p2psyncignore"])?;
-    wait_for(&mut anna, "notes", true)?;
-    ensure!(!anna.ctl_ok(["log", "--json"])?.contains("\".env"));
+    for is_running in [false, true] {
+        let mut anna = with_deleted_rules()?;
+        let mut ben = Device::new("ben")?;
+        ben.write(".env", "secret")?;
+        ben.write("notes", "public")?;
+        if is_running {
+            ben.start()?;
+            ben.wait_in_sync()?;
+            ben.join(&anna.invite()?)?;
+        } else {
+            ben.start_with(&["--join", &anna.invite()?])?;
+        }
+        wait_warned(&mut ben, "FILES_WITHHELD", ".env, notes")?;
+        anna.ctl_ok(["restore", ".p2psyncignore"])?;
+        wait_for(&mut anna, "notes", true)?;
+        ensure!(!anna.ctl_ok(["log", "--json"])?.contains("\".env"));
+    }
     Ok(())
 }
 
@@ -211,4 +221,79 @@ fn an_unattended_device_can_publish_without_consent() -> Result<()> {
     exchange(&mut group, 0, 1, "first")?;
     group[1].ctl_ok(["ignore", "remove", "--group", "out"])?;
     wait_for(&mut group[1], "out", true)
+}
+
+#[test]
+fn a_lost_configuration_is_no_consent_and_an_edited_one_is() -> Result<()> {
+    let mut group = Group::of(2)?;
+    group[0].configure("[folder]\nignore = [\".env\", \"draft\"]\n")?;
+    group[0].restart()?;
+    group[0].write(".env", "secret")?;
+    group[0].write("draft", "public")?;
+    exchange(&mut group, 0, 1, "first")?;
+    group[0].configure("[folder]\nignore = [\".env\"]\n")?;
+    group[0].restart()?;
+    wait_for(&mut group[1], "draft", true)?;
+    group[0].stop()?;
+    let config = group[0].config_path();
+    fs::remove_file(&config)?;
+    std::os::unix::fs::symlink("unmounted/config.toml", &config)?;
+    ensure!(group[0].start().is_err(), "It started with a dangling link");
+    fs::remove_file(&config)?;
+    group[0].start()?;
+    expect_withheld(&mut group, 0, &[".env"])?;
+    group[0].restart()?;
+    expect_withheld(&mut group, 0, &[".env"])
+}
+
+#[test]
+fn an_oversized_group_file_holds_back_new_files_until_it_is_corrected() -> Result<()> {
+    let mut anna = Device::started("anna")?;
+    anna.write(".p2psyncignore", ".env\n".repeat(20_000))?;
+    wait_warned(&mut anna, "BAD_PATTERN", "new files are withheld")?;
+    anna.ctl_ok(["wait", "--for", "in-sync"])?;
+    let mut ben = Device::new("ben")?;
+    ben.write(".env", "secret")?;
+    ben.write("notes", "public")?;
+    ben.start_with(&["--join", &anna.invite()?])?;
+    wait_warned(&mut ben, "FILES_WITHHELD", ".env, notes")?;
+    anna.write(".p2psyncignore", ".env\n")?;
+    wait_for(&mut anna, "notes", true)?;
+    ensure!(!anna.ctl_ok(["log", "--json"])?.contains("\".env"));
+    Ok(())
+}
+
+#[test]
+fn restore_why_and_leave_name_a_withheld_edit() -> Result<()> {
+    let mut group = Group::of(2)?;
+    exchange(&mut group, 0, 1, "d/config")?;
+    exchange(&mut group, 0, 1, "d/other")?;
+    let time = between()?;
+    group[1].ctl_ok(["ignore", "add", "--group", "config"])?;
+    group[1].write("d/config", "secret")?;
+    fs::remove_file(group[1].path("d/other"))?;
+    wait_for(&mut group[0], "d/other", false)?;
+    group[1].write(".p2psyncignore", "")?;
+    wait_warned(&mut group[1], "FILES_WITHHELD", "d/config")?;
+
+    let tree = group[1].ctl(["restore", "--before", &time, "d"])?;
+    ensure!(
+        tree.code == Some(0) && tree.stderr.contains("Skipped d/config: it is withheld"),
+        "{tree:?}"
+    );
+    wait_for(&mut group[0], "d/other", true)?;
+    let why = group[1].ctl(["why", "d/config"])?.stdout;
+    ensure!(
+        why.contains("ignore release d/config") && !why.contains("write access"),
+        "{why}"
+    );
+    let left = group[1].ctl(["leave", "--yes", "--json"])?;
+    ensure!(
+        left.stdout.contains("withheld") && left.stderr.contains("d/config"),
+        "{left:?}"
+    );
+    ensure!(
+        fs::read(group[1].path("d/config"))? == b"secret" && fs::read(group[0].path("d/config"))? == b"m"
+    );
+    Ok(())
 }

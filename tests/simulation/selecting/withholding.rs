@@ -3,12 +3,36 @@
 use std::sync::Arc;
 
 use p2p_sync_folder::ignore_rules::{GROUP_FILE, Rules};
+use p2p_sync_sim::disk::Habits;
 
 use super::*;
 
 const WITH_LOGS: &str = ".env\n*.log";
 
+/// Runs a case with and without creation times and lasting inode numbers.
+fn each_disk(case: impl Fn(&mut Rig)) {
+    ["linux", "ext4", "sshfs"]
+        .into_iter()
+        .for_each(|disk| case(&mut Rig::on(Habits::of(disk).unwrap())));
+}
+
 impl Rig {
+    fn on(disk: Habits) -> Self {
+        let mut plan = Plan::quiet(2);
+        plan.devices[LAPTOP].disk = disk;
+        Self::with_plan(plan)
+    }
+
+    /// Ignores the words of `patterns`, saves a file, and makes the renames along `names`.
+    fn save_and_rename(&mut self, patterns: &str, file: &str, names: &str) {
+        self.set_rules(&[], &patterns.replace(' ', "\n"));
+        self.write(LAPTOP, file);
+        for pair in names.split(' ').collect::<Vec<_>>().windows(2) {
+            self.rest();
+            self.rename(LAPTOP, pair[0], pair[1]);
+        }
+    }
+
     /// Sets the laptop's own patterns and those that it has from the group.
     fn set_rules(&mut self, own: &[&str], group: &str) {
         let own = own.iter().map(ToString::to_string).collect();
@@ -81,28 +105,153 @@ fn a_file_outlasts_its_rule_saves_renames_and_restarts_until_it_is_released() {
 }
 
 #[test]
-fn only_a_temporary_file_is_published_by_a_rename() {
-    each_timing(|rig| {
-        rig.set_rules(&[".env", "/private/", "*.part", "/data/*.key"], "");
-        for file in [".env", "private/a", "private/deep/b", "data/id.key"] {
-            rig.write(LAPTOP, &format!("{file}=secret"));
-        }
-        rig.write(LAPTOP, "film.part=film");
+fn an_entry_that_a_pattern_names_stays_private_when_it_is_renamed() {
+    for (patterns, file, names) in [
+        (".env*", ".env", ".env env.bak"),
+        (".*", ".env.local", ".env.local env"),
+        ("*.env", ".env", ".env settings"),
+        ("[Pp]asswords.txt *.txt", "passwords.txt", "passwords.txt list"),
+        ("*secret*", "my-secrets", "my-secrets list"),
+        ("/data/*.key", "data/id.key", "data/id.key id.key"),
+        ("*.key", "id.key", "id.key id.key~ id"),
+        (".env *.part", ".env", ".env env.part data/report"),
+        (".env tmp/", ".env", ".env tmp/env env"),
+        (".env tmp/*", ".env", ".env tmp/env env"),
+        ("/tmp/ /tmp/a/key", "tmp/a/key", "tmp/a/key key"),
+        ("Private/", "Private/deep/a", "Private Other"),
+    ] {
+        each_disk(|rig| {
+            rig.save_and_rename(patterns, &format!("{file}=secret"), names);
+            rig.expect_withheld(&[names.rsplit(' ').next().unwrap()]);
+        });
+    }
+}
+
+#[test]
+fn finished_temporaries_and_what_leaves_an_ignored_directory_are_published() {
+    for (patterns, file, names, result) in [
+        ("*.part", "film.part", "film.part data/film.part film", "film"),
+        ("*.o", "a.o", "a.o a.out", "a.out"),
+        ("*.tmp", "site.tmp/a/b", "site.tmp site", "site/a/b"),
+        ("*.tmp.*", "a.tmp.71", "a.tmp.71 a", "a"),
+        (".*", ".a.txt.x7Ab9q", ".a.txt.x7Ab9q a.txt", "a.txt"),
+        (".*.??????", ".a.qwerty", ".a.qwerty a", "a"),
+        ("new", "new", "new data/report", "data/report"),
+        ("tmp/", "tmp/x", "tmp/x data/report", "data/report"),
+        ("in/", "in/film", "in/film done/film", "done/film"),
+        ("in/*", "in/film", "in/film done/film", "done/film"),
+        ("in/**", "in/show/1", "in/show show", "show/1"),
+        ("in/** *.part", "in/show.part/1", "in/show.part show", "show/1"),
+        ("/* !/data", "note", "note data/note", "data/note"),
+    ] {
+        each_disk(|rig| {
+            rig.save_and_rename(patterns, &format!("{file}=done"), names);
+            rig.expect_published(&format!("{result}=done"));
+            rig.expect_withheld(&[]);
+        });
+    }
+}
+
+#[test]
+fn a_private_directory_that_was_changed_unseen_and_replaces_a_synced_one_is_withheld() {
+    each_disk(|rig| {
+        rig.save_and_rename("Private/", "Private/a=secret", "");
         rig.rest();
-        for (from, to) in [
-            (".env", "env.part"),
-            ("private/deep/b", "b"),
-            ("private", "Private 2026"),
-            ("data/id.key", "id.key~"),
-            ("film.part", "film"),
-        ] {
-            rig.rename(LAPTOP, from, to);
-        }
-        rig.expect_published("film=film");
-        rig.rename(LAPTOP, "env.part", "data/report");
-        rig.expect_withheld(&["Private 2026", "b", "data/report", "id.key~"]);
-        rig.expect_published("data/report=r");
+        rig.write(LAPTOP, "Private/later=secret");
+        rig.0.devices[LAPTOP].disk.remove_all(&path("data/archive"));
+        rig.rename(LAPTOP, "Private", "data/archive");
+        rig.restart(LAPTOP);
+        rig.expect_withheld(&["data/archive/a", "data/archive/later"]);
     });
+}
+
+#[test]
+fn a_rule_for_contents_that_ends_during_a_restart_withholds_them() {
+    each_disk(|rig| {
+        rig.save_and_rename("cache/*", "cache/a=secret", "");
+        rig.rest();
+        rig.write(LAPTOP, "cache/deep/b=secret");
+        rig.0.restart_with(LAPTOP, device::rules(&[])).unwrap();
+        rig.expect_withheld(&["cache/a", "cache/deep"]);
+        rig.write(LAPTOP, "cache/later=l");
+        rig.expect_published("cache/later=l");
+    });
+}
+
+#[test]
+fn a_shared_directory_in_the_place_of_a_deleted_ignored_one_syncs() {
+    each_disk(|rig| {
+        rig.save_and_rename("reports/", "reports/old=secret", "");
+        rig.rest();
+        rig.0.devices[LAPTOP].disk.remove_all(&path("reports"));
+        rig.set_rules(&[], "");
+        rig.rest();
+        rig.write(NAS, "reports/theirs=t");
+        rig.command(NAS, Command::Rescan { path: None });
+        rig.0.pass(10_000).unwrap();
+        rig.write(LAPTOP, "reports/mine=m");
+        rig.expect_published("reports/mine=m");
+    });
+}
+
+#[test]
+fn new_inode_numbers_neither_end_nor_pass_on_a_record() {
+    for (shift, has_birth_times) in (1..12).flat_map(|shift| [(shift, false), (shift, true)]) {
+        let mut rig = Rig::on(Habits {
+            has_birth_times,
+            ..Habits::of("sshfs").unwrap()
+        });
+        let private = ["a/.env", "b/.env", "c/.env", "d/.env"];
+        rig.set_rules(&[], ".env");
+        private
+            .iter()
+            .for_each(|name| rig.write(LAPTOP, &format!("{name}=secret")));
+        rig.set_rules(&[], "");
+        rig.expect_withheld(&private);
+        rig.write(LAPTOP, "e/new=public file");
+        rig.0.devices[LAPTOP].disk.renumber(shift);
+        rig.restart(LAPTOP);
+        rig.expect_withheld(&private);
+        rig.expect_published("e/new=public file");
+    }
+}
+
+#[test]
+fn nothing_new_is_published_while_the_patterns_exceed_a_limit() {
+    let many: String = (0..1000).map(|number| format!("p{number}\n")).collect();
+    let mut rig = Rig::new(0, Role::Editor);
+    rig.save_and_rename("old", "old=secret", "");
+    rig.rest();
+    rig.set_rules(&[], &format!("{many}old\n.env"));
+    for file in [".env=secret", "dir/new=n", "data/report=edited"] {
+        rig.write(LAPTOP, file);
+    }
+    rig.expect_withheld(&[".env", "dir", "old"]);
+    rig.expect_published("data/report=edited");
+    rig.restart(LAPTOP);
+    rig.set_rules(&[], ".env");
+    rig.expect_published("dir/new=n");
+    rig.expect_withheld(&["old"]);
+}
+
+#[test]
+fn one_entry_rewrites_one_page_of_the_record_and_ignored_directories_none() {
+    let mut rig = Rig::on(Habits::of("ext4").unwrap());
+    rig.set_rules(&["*.o", "cache/", "out/*"], "");
+    (0..500).for_each(|number| rig.write(LAPTOP, &format!("data/{number}.o=o")));
+    let mut pages_after = |files: &[&str]| {
+        files.iter().for_each(|file| rig.write(LAPTOP, file));
+        rig.rest();
+        let settings = rig.0.devices[LAPTOP].store.durable().settings.clone().into_iter();
+        settings
+            .filter(|(name, _)| name.starts_with("kept_back"))
+            .collect::<Vec<_>>()
+    };
+    let before = pages_after(&["cache/a=a", "out/a=a"]);
+    assert_eq!(pages_after(&["cache/b/c=c", "out/b=b"]), before);
+    let after = pages_after(&["data/new.o=o"]);
+    assert!(before.len() > 10);
+    assert_eq!(after.iter().filter(|page| !before.contains(page)).count(), 1);
 }
 
 #[test]

@@ -394,6 +394,13 @@ impl Disk {
         }
     }
 
+    /// Rotates the inode numbers, as a new mount of FAT or FUSE may.
+    pub fn renumber(&self, shift: usize) {
+        let mut state = self.state();
+        state.files.renumber(shift);
+        state.tree = None;
+    }
+
     /// Somebody removes an entry and all below it.
     pub fn remove_all(&self, path: &RelPath) {
         let mut state = self.state();

@@ -226,6 +226,7 @@ impl Parts {
     fn stop(&mut self, cx: &mut Context<'_>) {
         self.end_all_leases(cx);
         self.choosing.save_presence(&self.merge, &self.peers, cx);
+        self.folder.ignoring.record.save(cx);
         self.folder.stopping = true;
     }
 

@@ -1,8 +1,13 @@
 //! The default ignore patterns, which can be disabled. They match program-specific and machine-specific
 //! files, by names that users are unlikely to choose.
 
+/// Returns whether a built-in pattern matches directories. One for files must not hide a user's `#Archive#`.
+pub(super) fn matches_dirs(pattern: &str) -> bool {
+    pattern.ends_with('/') || pattern == ".stfolder"
+}
+
 /// The patterns.
-pub(super) const BUILT_IN: [&str; 29] = [
+pub(super) const BUILT_IN: [&str; 31] = [
     // vim
     ".?*.sw[opx]",
     // emacs: locks and unsaved work
@@ -38,6 +43,9 @@ pub(super) const BUILT_IN: [&str; 29] = [
     "lost+found/",
     ".DS_Store",
     "Thumbs.db",
+    // thumbnails of Synology and QNAP
+    "@eaDir/",
+    ".@__thumb/",
     // what belongs to another synced folder that lies in this one
     ".p2p-sync/",
     ".stfolder",

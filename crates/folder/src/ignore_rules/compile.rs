@@ -1,17 +1,19 @@
 //! Checks and compiles patterns.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Mutex;
 
 use ignore::gitignore::{Gitignore, GitignoreBuilder};
+use p2p_sync_core::ignore::Naming;
 use p2p_sync_core::rel_path::RelPath;
 
 use super::git_dirs::{self, applies_in_git};
-use super::{IgnoreError, Pattern, Place, Rules, git_syntax, renames};
+use super::{IgnoreError, Pattern, Place, Rules, Sources, git_syntax, renames};
 use crate::saved_text;
 
-/// The maximum number of patterns from all sources; many patterns hardly slow down matching, but they do slow down compiling.
+/// The maximum number of patterns from one source; many patterns hardly slow down matching, but they do slow down compiling.
 pub(super) const PATTERNS_MAX: usize = 1000;
 /// The maximum length of one pattern in bytes.
 const PATTERN_MAX: usize = 1024;
@@ -47,15 +49,6 @@ fn builder() -> GitignoreBuilder {
     builder
 }
 
-fn matcher_of(patterns: impl Iterator<Item = String>) -> Result<Gitignore, IgnoreError> {
-    let mut builder = builder();
-    for pattern in patterns {
-        // Only part of a valid pattern can be invalid, such as half of a class with a slash.
-        let _ = builder.add_line(None, &git_syntax::translate(&pattern));
-    }
-    builder.build().map_err(|e| IgnoreError::Compile(e.to_string()))
-}
-
 /// Returns the reason without the pattern, which is displayed next to it.
 fn reason(error: &ignore::Error) -> String {
     match error {
@@ -64,29 +57,25 @@ fn reason(error: &ignore::Error) -> String {
     }
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Building {
-    builder: GitignoreBuilder,
-    in_git: GitignoreBuilder,
     git_dirs: BTreeSet<PathBuf>,
+    caseless: Range<usize>,
     patterns: Vec<Pattern>,
-    written: Vec<Pattern>,
-    hasher: blake3::Hasher,
-    count: usize,
+    /// The numbers of the patterns that are not moved ones.
+    written: Vec<usize>,
+    /// The number of patterns so far from each kind of [`Place`].
+    counts: [usize; 4],
     problems: Vec<String>,
 }
 
 impl Building {
-    pub(super) fn new(git_dirs: BTreeSet<PathBuf>) -> Self {
+    /// The patterns in the `caseless` lines of this device's file ignore names in any letter case.
+    pub(super) fn new(git_dirs: BTreeSet<PathBuf>, caseless: Range<usize>) -> Self {
         Self {
-            builder: builder(),
-            in_git: builder(),
             git_dirs,
-            patterns: Vec::new(),
-            written: Vec::new(),
-            hasher: blake3::Hasher::new(),
-            count: 0,
-            problems: Vec::new(),
+            caseless,
+            ..Self::default()
         }
     }
 
@@ -110,90 +99,121 @@ impl Building {
     }
 
     pub(super) fn add(&mut self, pattern: &str, place: Place) {
-        if self.count == PATTERNS_MAX {
+        let count = &mut self.counts[match place {
+            Place::BuiltIn => 0,
+            Place::Configuration => 1,
+            Place::Group(_) => 2,
+            Place::Device(_) => 3,
+        }];
+        *count += 1;
+        if *count <= PATTERNS_MAX {
+            let before = self.patterns.len();
+            self.add_moved(pattern, place);
+            self.written.extend(before..self.patterns.len());
+        } else if *count == PATTERNS_MAX + 1 {
             self.problems.push(format!(
-                "{place}: only the first {PATTERNS_MAX} patterns are used"
+                "{place}: only the first {PATTERNS_MAX} patterns are used, so new files are withheld"
             ));
         }
-        self.count += 1;
-        if self.count > PATTERNS_MAX {
-            return;
-        }
-        let before = self.patterns.len();
-        self.compile(pattern, place);
-        self.written.extend_from_slice(&self.patterns[before..]);
     }
 
-    pub(super) fn compile(&mut self, pattern: &str, place: Place) {
-        let translated = git_syntax::translate(pattern);
-        let added = check(pattern).and_then(|()| {
-            let number = PathBuf::from(self.patterns.len().to_string());
-            if applies_in_git(pattern, place) {
-                self.in_git
-                    .add_line(Some(number.clone()), &translated)
-                    .map_err(|e| reason(&e))?;
-            }
-            let result = self.builder.add_line(Some(number), &translated);
-            result.map(drop).map_err(|e| reason(&e))
-        });
-        match added {
-            Ok(()) => {
-                let text = git_syntax::without_spaces(pattern).to_owned();
-                self.patterns.push(Pattern { text, place });
-                self.hasher.update(translated.as_bytes());
-                self.hasher.update(b"\n");
-            }
+    /// Adds a pattern that does not count as written.
+    pub(super) fn add_moved(&mut self, pattern: &str, place: Place) {
+        let text = git_syntax::without_spaces(pattern).to_owned();
+        match check(pattern) {
+            Ok(()) => self.patterns.push(Pattern { text, place }),
             Err(why) => self.problems.push(format!("{place}: {why}")),
         }
     }
 
-    pub(super) fn build(mut self) -> Result<Rules, IgnoreError> {
-        let matcher = self
-            .builder
-            .build()
-            .map_err(|e| IgnoreError::Compile(e.to_string()))?;
-        let differs = self
-            .patterns
-            .iter()
-            .any(|pattern| !applies_in_git(&pattern.text, pattern.place));
-        let in_git = differs
-            .then(|| self.in_git.build())
-            .transpose()
-            .map_err(|e| IgnoreError::Compile(e.to_string()))?;
+    fn is_caseless(&self, pattern: &Pattern) -> bool {
+        matches!(pattern.place, Place::Device(line) if self.caseless.contains(&line))
+            && !pattern.is_exception()
+    }
+
+    /// Compiles the texts that `select` derives from the patterns with these numbers. Each glob has that number as its source.
+    fn matcher<T: IntoIterator<Item = String>>(
+        &self,
+        numbers: &[usize],
+        select: impl Fn(&Pattern) -> T,
+    ) -> Result<Gitignore, IgnoreError> {
+        let failed = |error: ignore::Error| IgnoreError::Compile(error.to_string());
+        let mut builder = builder();
+        for number in numbers {
+            let pattern = &self.patterns[*number];
+            builder
+                .case_insensitive(self.is_caseless(pattern))
+                .map_err(failed)?;
+            for text in select(pattern) {
+                // Only part of a valid pattern can be invalid, such as half of a class with a slash.
+                let _ = builder.add_line(Some(number.to_string().into()), &git_syntax::translate(&text));
+            }
+        }
+        builder.build().map_err(failed)
+    }
+
+    pub(super) fn build(self) -> Result<Rules, IgnoreError> {
+        let mut hasher = blake3::Hasher::new();
+        for pattern in &self.patterns {
+            hasher.update(git_syntax::translate(&pattern.text).as_bytes());
+            hasher.update(if self.is_caseless(pattern) { b"\0\n" } else { b"\n" });
+        }
+        let is_for_git = |it: &Pattern| applies_in_git(&it.text, it.place);
+        let differs = !self.patterns.iter().all(is_for_git);
         if differs {
             // Earlier releases ignored more with the same patterns. A new id makes the engine fetch those files.
-            self.hasher
+            hasher
                 .update(b"\0*.git")
                 .update(&git_dirs::encode(&self.git_dirs));
         }
-        let anchors = self
-            .patterns
-            .iter()
-            .filter_map(|pattern| renames::anchor_of(&pattern.text));
-        let anchors: BTreeSet<RelPath> = anchors.collect();
-        let own = self
-            .written
-            .iter()
-            .filter(|pattern| !matches!(pattern.place, Place::Group(_)));
-        let users = self
-            .patterns
-            .iter()
-            .filter(|pattern| pattern.place != Place::BuiltIn);
+        let names = |it: &Pattern| !it.is_exception() && it.naming() != Naming::Contents;
+        let anchors = |is_wanted: fn(&Pattern) -> bool| -> BTreeSet<RelPath> {
+            let wanted = self.patterns.iter().filter(|it| is_wanted(it));
+            wanted.filter_map(|it| renames::anchor_of(&it.text)).collect()
+        };
+        let matcher = |numbers: &[usize], is_wanted: fn(&Pattern) -> bool| {
+            self.matcher(numbers, |it| is_wanted(it).then(|| it.text.clone()))
+        };
+        let all: Vec<usize> = (0..self.patterns.len()).collect();
+        let mut by_naming = all.clone();
+        by_naming.sort_by_cached_key(|number| {
+            let it = &self.patterns[*number];
+            // A built-in temporary name stays one under a user's wildcard.
+            (
+                !it.text.contains(['*', '?']),
+                it.place == Place::BuiltIn && it.text.contains('*'),
+                it.naming(),
+            )
+        });
         Ok(Rules {
-            matcher,
-            own: matcher_of(own.map(|pattern| pattern.text.clone()))?,
-            anchored: matcher_of(users.flat_map(|pattern| renames::dir_patterns(&pattern.text)))?,
-            withholds: true,
-            in_git,
+            matcher: matcher(&all, |_| true)?,
+            in_git: differs.then(|| matcher(&all, is_for_git)).transpose()?,
+            own: matcher(&self.written, |it| !matches!(it.place, Place::Group(_)))?,
+            naming: matcher(&by_naming, names)?,
+            anchored: self.matcher(&all, |it| match it.place {
+                Place::BuiltIn => Vec::new(),
+                _ => renames::dir_patterns(&it.text),
+            })?,
+            anchors: anchors(|_| true).into_iter().collect(),
+            naming_anchors: anchors(names)
+                .iter()
+                .flat_map(|dir| dir.ancestors().chain([dir.clone()]))
+                .collect(),
+            written: self
+                .written
+                .iter()
+                .map(|number| self.patterns[*number].clone())
+                .collect(),
+            sources: Sources {
+                is_partial: self.counts.iter().any(|count| *count > PATTERNS_MAX),
+                ..Sources::default()
+            },
             git_dirs: self.git_dirs,
-            written: self.written,
+            caseless: self.caseless,
             moved: Vec::new(),
-            anchors: anchors.into_iter().collect(),
             others: Vec::new(),
-            group_versions: Vec::new(),
-            group_file: None,
             patterns: self.patterns,
-            id: *self.hasher.finalize().as_bytes(),
+            id: *hasher.finalize().as_bytes(),
             problems: self.problems,
             last_clear: Mutex::default(),
         })

@@ -94,6 +94,7 @@ impl Rules {
     /// Adds the rules that result from other versions of the group's file. A path is ignored if any version ignores it, so a
     /// `!pattern` in one version cannot cancel a rule that its author had not seen.
     pub(super) fn united_with(mut self, mut others: Vec<Self>) -> Self {
+        self.sources.is_partial |= others.iter().any(|other| other.sources.is_partial);
         others.retain(|other| other.id != self.id);
         if others.is_empty() {
             return self;

@@ -36,7 +36,8 @@ impl<'p> Anchored<'p> {
             let mut next = BTreeSet::new();
             for mut at in positions {
                 while self.components.get(at) == Some(&"**") {
-                    next.insert(at);
+                    // `DIR/**` does not follow a directory that leaves `DIR`.
+                    next.extend((at + 1 < self.components.len() || !self.sign.is_empty()).then_some(at));
                     at += 1;
                 }
                 if at + 1 < self.components.len() && matches_name(self.components[at], name) {
@@ -109,12 +110,12 @@ impl Rules {
         let mut used = BTreeSet::new();
         let mut rebuild = |version: &Self| {
             let is_written = |text: &str| version.written.iter().any(|pattern| pattern.text == text);
-            let mut rules = Building::new(version.git_dirs.clone());
+            let mut rules = Building::new(version.git_dirs.clone(), version.caseless.clone());
             for pattern in &version.written {
                 rules.add(&pattern.text, pattern.place);
                 for (index, moved) in moved.iter().enumerate() {
                     if moved.origin == pattern.text && !is_written(&moved.text) {
-                        rules.compile(&moved.text, pattern.place);
+                        rules.add_moved(&moved.text, pattern.place);
                         used.insert(index);
                     }
                 }
@@ -124,9 +125,8 @@ impl Rules {
         let others = self.others.iter().map(&mut rebuild).collect::<Result<_, _>>()?;
         let mut rules = rebuild(self)?.united_with(others);
         rules.moved = used.into_iter().map(|index| moved[index].clone()).collect();
-        (rules.withholds, rules.group_file) = (self.withholds, self.group_file);
+        rules.sources.clone_from(&self.sources);
         rules.problems.extend_from_slice(&self.problems);
-        rules.group_versions.clone_from(&self.group_versions);
         Ok(rules)
     }
 

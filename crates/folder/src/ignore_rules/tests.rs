@@ -83,6 +83,9 @@ fn temporary_names_are_ignored_unless_switched_off() {
         // Users' own.
         "door.part",
         "4913/",
+        "#Archive#/a",
+        "lu2024.tmp/",
+        "~$old.docs/",
         "4913",
         "~$budget",
         "lunch.tmp",
@@ -324,4 +327,17 @@ fn work_tree_patterns_do_not_apply_to_the_history_in_bare_repositories() {
     );
     fs::remove_file(folder.join("hub/HEAD")).unwrap();
     assert_eq!(rig.rules(false, &[]).id(), before.id());
+}
+
+#[test]
+fn a_known_temporary_name_stays_one_under_a_wildcard() {
+    let rules = Rig::new("").rules(true, &[".gout*", ".syncthing.*", "\\#*", "\\#mine#"]);
+    for (name, is_dir, naming) in [
+        (".goutputstream-A1", false, Naming::BuiltIn),
+        (".syncthing.a.tmp", false, Naming::Temporary),
+        ("#mine#", false, Naming::Private),
+        ("#Archive#", true, Naming::Private),
+    ] {
+        assert_eq!(rules.naming(&rel(name), is_dir), naming, "{name}");
+    }
 }

@@ -2,6 +2,8 @@
 //!
 //! These files are ignored, so no other device knows of them, and they would otherwise block the deletion forever.
 
+use std::collections::BTreeSet;
+
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_platform::fs::FileType;
 
@@ -9,7 +11,10 @@ use super::Installer;
 use super::change::Spot;
 use super::versions::Keep;
 use crate::journal::Tx;
-use crate::vfs::lstat_at;
+use crate::vfs::{Handle, lstat_at};
+
+/// The directories in which a NAS keeps thumbnails.
+const THUMBNAIL_DIRS: [&str; 2] = ["@eaDir", ".@__thumb"];
 
 /// Returns whether a name is that of a lock, a swap file or a half save of an editor, or of what a desktop notes of a directory.
 fn is_leftover(name: &str) -> bool {
@@ -44,30 +49,53 @@ impl Installer {
         let Ok(dir) = spot.dir.open_dir(spot.name()) else {
             return false;
         };
-        let mut files = Vec::new();
-        for name in dir.names().unwrap_or_default() {
-            let stat = lstat_at(&dir, &name).ok().flatten();
-            let path = spot.path.join(&name).ok();
-            let (Some(stat), Some(path), Ok(name)) = (stat, path, String::from_utf8(name)) else {
-                return false;
-            };
-            if !is_leftover(&name) || stat.file_type() != FileType::RegularFile {
-                return false;
+        let is_junk = |name: &Vec<u8>| {
+            let kind = lstat_at(&dir, name).ok().flatten().map(|stat| stat.file_type());
+            match (kind, std::str::from_utf8(name)) {
+                (Some(FileType::RegularFile), Ok(name)) => is_leftover(name),
+                (Some(FileType::Directory), Ok(name)) => THUMBNAIL_DIRS.contains(&name),
+                _ => false,
             }
-            files.push((name, path, stat.fingerprint()));
-        }
-        let keep = |(slot, path, fingerprint): &(String, RelPath, _)| {
-            let item = Keep {
-                slot,
-                tx,
-                path: Some(path),
-                fingerprint: *fingerprint,
-                content: None,
-                noted_on: None,
-            };
-            self.own.kept.keep(&dir, &[item])
         };
-        !files.is_empty() && files.iter().all(|file| keep(file).is_ok())
+        let names = dir.names().unwrap_or_default();
+        let mut taken = BTreeSet::new();
+        let clear = |name: &Vec<u8>| self.clear(&dir, spot.path, name, tx, &mut taken).is_some();
+        !names.is_empty() && names.iter().all(is_junk) && names.iter().all(clear)
+    }
+
+    /// Moves a file, or the files of a tree, to the old versions. Those of one transaction need distinct names.
+    fn clear(
+        &self,
+        dir: &Handle,
+        parent: &RelPath,
+        name: &[u8],
+        tx: Tx,
+        taken: &mut BTreeSet<Vec<u8>>,
+    ) -> Option<()> {
+        let (stat, mut path) = (lstat_at(dir, name).ok()??, parent.join(name).ok()?);
+        if stat.is_dir() {
+            let inner = dir.open_dir(name).ok()?;
+            for name in inner.names().ok()? {
+                self.clear(&inner, &path, &name, tx, taken)?;
+            }
+            return dir.remove_dir(name).ok();
+        }
+        while !taken.insert(path.file_name().to_vec()) {
+            path = parent
+                .join(&[format!("{}-", taken.len()).as_bytes(), path.file_name()].concat())
+                .ok()?;
+        }
+        let item = Keep {
+            slot: std::str::from_utf8(name)
+                .ok()
+                .filter(|_| stat.file_type() == FileType::RegularFile)?,
+            tx,
+            path: Some(&path),
+            fingerprint: stat.fingerprint(),
+            content: None,
+            noted_on: None,
+        };
+        self.own.kept.keep(dir, &[item]).ok().map(drop)
     }
 }
 

@@ -70,8 +70,6 @@ pub(super) struct Walk<'a> {
     /// Files that only their inode numbers distinguish; filled on first use.
     lookalikes: Option<Lookalikes>,
     sightings: Vec<Sighting>,
-    /// The number of entries that were sighted inside ignored directories.
-    sighted_inside: usize,
     arrivals: search::Arrivals,
     unwatched: Option<Unwatched>,
     /// Whether a file changed without a new time. The next full scan checks again, in case the report is lost.
@@ -104,7 +102,6 @@ impl<'a> Walk<'a> {
             reads_unchanged: !scanner.root.volume().notes_changes,
             lookalikes: None,
             sightings: Vec::new(),
-            sighted_inside: 0,
             arrivals: search::Arrivals::default(),
             unwatched: (found_by == FoundBy::Scan)
                 .then(|| Unwatched::until_now(&scanner.root))
@@ -224,7 +221,7 @@ impl<'a> Walk<'a> {
         match self.scanner.root.lstat(path) {
             // The usual case after an install; ignored or not, there is nothing to report.
             Ok(Some(stat)) if !self.reads_unchanged && is_as_known(&stat) => self.report.files += 1,
-            Ok(Some(stat)) if self.is_below_ignored(path, stat.is_dir()) => self.sight_named(path, &stat),
+            Ok(Some(stat)) if self.is_below_ignored(path, stat.is_dir()) => self.sight_ignored(path),
             Ok(Some(stat)) => {
                 if installed.is_none() && !stat.is_dir() {
                     self.push_deletions_below(path, true);
@@ -296,10 +293,6 @@ impl<'a> Walk<'a> {
         self.scanner.watch.watch(dir_path(dir), ino)
     }
 
-    fn is_full_scan(&self) -> bool {
-        self.found_by == FoundBy::Scan
-    }
-
     fn dir_failed(&mut self, dir: Option<&RelPath>, e: &io::Error) -> Result<(), ScanError> {
         let Some(dir) = dir else {
             let source = io::Error::new(e.kind(), e.to_string());
@@ -351,7 +344,7 @@ impl<'a> Walk<'a> {
             // The name comes from the directory listing, so its spelling is exact.
             match lstat_at(&fd, path.file_name()) {
                 Ok(Some(stat)) if self.scanner.rules.matches(&path, stat.is_dir()) => {
-                    self.pass_by(path, &stat);
+                    self.pass_by(path);
                 }
                 Ok(Some(stat)) => {
                     if matches!(believed, Some(None)) && !stat.is_dir() {
@@ -390,8 +383,8 @@ impl<'a> Walk<'a> {
     }
 
     /// Notes an ignored entry.
-    fn pass_by(&mut self, path: RelPath, stat: &Stat) {
-        self.sight_ignored(&path, stat);
+    fn pass_by(&mut self, path: RelPath) {
+        self.sight_ignored(&path);
         if is_lock_file(&path) && self.report.lock_files.len() < LOCK_FILES_MAX {
             self.report.lock_files.push(path);
         }

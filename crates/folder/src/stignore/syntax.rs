@@ -13,7 +13,7 @@ use super::order::Line;
 /// The maximum number of patterns for one line.
 const MAX_GLOBS: usize = 256;
 /// The maximum length of a line, and of each of its patterns, in bytes.
-const MAX_LENGTH: usize = 1000;
+pub(super) const MAX_LENGTH: usize = 1000;
 /// The number of letters beyond ASCII that `(?i)` is exact for. Each doubles the number of patterns.
 const MAX_FOLDED: usize = 4;
 /// The maximum number of characters beyond ASCII that a class is expanded to.
@@ -57,7 +57,7 @@ pub(super) fn parse(line: &str, escape: char, place: String) -> Line {
         };
         parser.globs(text)
     };
-    let (mut globs, note) = match read(text) {
+    let (globs, note) = match read(text) {
         Ok((globs, inexact)) => {
             let effect = if ignores { "ignores" } else { "keeps" };
             let amount = if ignores { "more" } else { "fewer" };
@@ -74,16 +74,6 @@ pub(super) fn parse(line: &str, escape: char, place: String) -> Line {
         }
         Err(why) => (Vec::new(), Some(format!("{why}, so it is left out"))),
     };
-    // On Windows a backslash separates names. Before these characters it would be a pointless escape.
-    let is_name = |rest: &str| {
-        rest.chars()
-            .next()
-            .is_none_or(|c| c.is_alphanumeric() || "._".contains(c))
-    };
-    if ignores && text.contains('\\') && (escape != '\\' || text.split('\\').skip(1).any(is_name)) {
-        let windows = read(&text.replace('\\', "/"));
-        globs.extend(windows.into_iter().flat_map(|(globs, _)| globs));
-    }
     Line {
         place,
         ignores,

@@ -70,8 +70,19 @@ fn exact_translations_have_no_notes() {
             "-1 z1 ]2 !2 a3 \u{e4}4 o4",
             "y1 a2 !3 a4",
         ),
-        ("a\\*b\n\\{c\\}\n\\!d", "a*b {c} !d", "axb c d"),
+        ("#escape=\\\na\\*b\n\\{c\\}\n\\!d", "a*b {c} !d", "axb c d"),
         ("#escape=|\na|*b\nc||d", "a*b c|d", "axb cd"),
+        (
+            "!/keep.pem\n*.pem\n/Private",
+            "A.PEM KEEP.pem private/a",
+            "keep.pem",
+        ),
+        (
+            "B\u{fc}ro\nCafe\u{301}",
+            "B\u{dc}RO bu\u{308}ro caf\u{e9}",
+            "Buro Cafe",
+        ),
+        ("a\\b|[1|]", "a/b[1]", "a/b1"),
         ("/**/a", "x/a x/y/a", "a"),
         ("a.log\n!a.log", "a.log", "b.log"),
         ("!/a.log\n*.log", "b.log x/a.log", "a.log"),
@@ -106,6 +117,20 @@ fn other_lines_are_named_and_ignore_more() {
         (&b"!*.jpg\n*"[..], ":1: !*.jpg", "a x/a.jpg", "a.jpg"),
         (b"(?i)!/A/b\n/a", ":1: (?i)!/A/b", "a/b", "x"),
         (b"a\nkey[1\n", ":2: key[1", "a key1 key[1", "ke"),
+        (
+            b"Keys\\*.pem",
+            ":1: Keys",
+            "Keys/a.pem x/keys/B.PEM Keys*.pem",
+            "Keys/a a.pem",
+        ),
+        (b"a\\*b", ":1: a", "a*b a/b", "axb"),
+        (&word.as_bytes()[4..], ":1: ", &capitals, "a"),
+        (
+            b"!Docs\\pub\nDocs",
+            ":1: !Docs\\pub: a backslash",
+            "Docs/pub",
+            "a",
+        ),
         (b"![a\nb*", ":1: ![a", "b", "a"),
         (b"B\xfcro", ":1: B", "B\u{fc}ro", "Bar"),
         (
@@ -175,4 +200,24 @@ fn a_folder_without_the_file_is_left_alone() {
     let folder = folder(&[]);
     assert!(!folder.path().join(IGNORE_FILE).exists());
     assert_eq!(imported(folder.path()), None);
+}
+
+#[test]
+fn a_long_file_applies_beside_many_rules_of_the_group_and_folds_only_its_own_lines() {
+    let lines = |start: &str, count| {
+        (0..count)
+            .map(|number| format!("{start}{number}\n"))
+            .collect::<String>()
+    };
+    let (stignore, group) = (lines("some-longer-name-", 790), lines("g*-", 1000));
+    let folder = folder(&[
+        (STIGNORE, stignore.as_bytes()),
+        (GROUP_FILE, group.as_bytes()),
+        (IGNORE_FILE, b"mine"),
+    ]);
+    check(
+        &folder,
+        "Some-Longer-Name-0 some-longer-name-789 g-999 mine",
+        "G-1 Mine",
+    );
 }

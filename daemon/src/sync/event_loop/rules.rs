@@ -1,5 +1,6 @@
 //! Keeps the scanner's ignore rules in step with the engine: the group's current versions, and patterns that followed a rename.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -7,7 +8,7 @@ use p2p_sync_core::engine::Input;
 use p2p_sync_core::ignore::MovedPattern;
 use p2p_sync_folder::clock;
 use p2p_sync_folder::ignore_rules::{GROUP_FILE, Pattern, Place, Rules};
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tracing::info;
 
 use super::{EventLoop, LoopError};
@@ -25,8 +26,8 @@ pub(super) struct RuleFeed {
     versions: Option<watch::Sender<CurrentRules>>,
     /// When the current rules were read. Readings of different threads can arrive out of order.
     read_at: Option<Instant>,
-    /// The newest record of kept-back entries, for the task that writes its copy.
-    pub(super) record: Option<watch::Sender<Vec<u8>>>,
+    /// The changed pages of the record of kept-back entries, for the task that writes its copy.
+    pub(super) record: Option<mpsc::UnboundedSender<BTreeMap<u8, Vec<u8>>>>,
     /// Why a version of the group's ignore file is not stored.
     pub(super) missing: Option<String>,
 }
@@ -73,6 +74,8 @@ impl EventLoop {
                 for pattern in waived {
                     self.with_engine(|engine, now, view| engine.waive_pattern(pattern, now, view))?;
                 }
+                // The caller reads the problems of its patterns from the status.
+                self.publish_status();
                 let _ = reply.send(Ok(()));
             }
             RulesCommand::Withheld(reply) => drop(reply.send(Ok(self.engine.withheld().cloned().collect()))),

@@ -97,6 +97,7 @@ impl EventLoop {
             .chain(self.rule_feed.warnings(self.engine.waits_for_group_rules()))
             .chain(self.deleted_rules_warning())
             .chain(self.withheld_warning())
+            .chain(self.hidden_warnings())
             .chain(self.mode_warning(&engine))
             .chain(self.local_only_warning())
             .chain(self.stignore_warnings())

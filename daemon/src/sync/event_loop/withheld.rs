@@ -1,20 +1,24 @@
 //! Entries that ignore rules have kept back: their warning, their release, and a copy of their record in the folder, which
 //! outlasts a lost or rebuilt database.
 
-use std::collections::BTreeSet;
-use std::io::ErrorKind;
-use std::path::PathBuf;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
 
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::word_file;
+use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::words::counted;
-use tokio::sync::watch;
+use tokio::sync::mpsc;
 use tracing::debug;
 
 use super::{EventLoop, LoopError};
 use crate::sync::api::{FILES_WITHHELD, Warning};
 
-const COPY: &str = ".p2p-sync/kept-back";
+/// The first page of the copy, and the directory of the others.
+const FIRST_PAGE: &str = ".p2p-sync/kept-back";
+const PAGES: &str = ".p2p-sync/kept-back.d";
 /// The number of entries that the warning names.
 const MAX_LISTED: usize = 10;
 
@@ -31,6 +35,23 @@ impl EventLoop {
                  private: syncctl ignore add PATTERN",
                 counted(count as u64, "entry is", "entries are"),
                 names.join(", ")
+            ),
+        })
+    }
+
+    pub(super) fn hidden_warnings(&self) -> impl Iterator<Item = Warning> {
+        // The scanner does not report the deletion of an ignored file.
+        let exists = |path: &&RelPath| {
+            self.folder_path()
+                .join(OsStr::from_bytes(path.as_bytes()))
+                .exists()
+        };
+        let hidden = self.engine.hidden_by_built_in().take(MAX_LISTED);
+        hidden.filter(exists).map(|path| Warning {
+            code: "FILE_NOW_IGNORED",
+            message: format!(
+                "A synced file was renamed to {path}, which a built-in pattern ignores, so other devices delete it. To sync \
+                 it, rename it again or run: syncctl ignore add '!PATTERN'"
             ),
         })
     }
@@ -59,39 +80,76 @@ impl EventLoop {
     }
 
     pub(super) fn restore_kept_back(&mut self) {
-        match std::fs::read(self.copy_path()) {
-            Err(error) if error.kind() == ErrorKind::NotFound => {}
-            // An unreadable copy counts as damaged.
-            copy => self.engine.restore_kept_back(&copy.unwrap_or_default()),
+        let folder = self.folder_path();
+        let last = if folder.join(PAGES).exists() { u8::MAX } else { 0 };
+        for page in 0..=last {
+            match std::fs::read(page_path(&folder, page)) {
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                // An unreadable page counts as damaged.
+                copy => self.engine.restore_kept_back(&copy.unwrap_or_default()),
+            }
         }
     }
 
     pub(super) fn copy_kept_back(&mut self) {
-        let Some(record) = self.engine.poll_kept_back() else {
+        let pages = self.engine.poll_kept_back_pages();
+        if pages.is_empty() {
             return;
-        };
-        let path = self.copy_path();
+        }
+        let folder = self.folder_path();
         let start = || {
-            let (sender, mut newest) = watch::channel(Vec::new());
-            tokio::spawn(async move {
-                while newest.changed().await.is_ok() {
-                    let (path, record) = (path.clone(), newest.borrow_and_update().clone());
-                    let written = tokio::task::spawn_blocking(move || word_file::write(&path, record)).await;
-                    if let Ok(Err(error)) = written {
-                        // The store has the record, and the next change or start copies it again.
-                        debug!(%error, "Cannot copy the record of kept-back entries");
-                    }
-                }
-            });
+            let (sender, receiver) = mpsc::unbounded_channel();
+            tokio::spawn(copy_pages(folder, receiver));
             sender
         };
-        self.rule_feed
-            .record
-            .get_or_insert_with(start)
-            .send_replace(record);
+        // The task ends only at shutdown.
+        let _ = self.rule_feed.record.get_or_insert_with(start).send(pages);
     }
 
-    fn copy_path(&self) -> PathBuf {
-        self.services.status.borrow().folder.join(COPY)
+    fn folder_path(&self) -> PathBuf {
+        self.services.status.borrow().folder.clone()
+    }
+}
+
+async fn copy_pages(folder: PathBuf, mut changes: mpsc::UnboundedReceiver<BTreeMap<u8, Vec<u8>>>) {
+    while let Some(mut pages) = changes.recv().await {
+        pages.extend(std::iter::from_fn(|| changes.try_recv().ok()).flatten());
+        let folder = folder.clone();
+        // The first page goes last, since in version 1 it holds the whole record.
+        let write = move || {
+            pages
+                .iter()
+                .rev()
+                .try_for_each(|(page, bytes)| write_page(&folder, *page, bytes))
+        };
+        if let Ok(Err(error)) = tokio::task::spawn_blocking(write).await {
+            // The store has the record, and the next start copies it again.
+            debug!(%error, "Cannot copy the record of kept-back entries");
+        }
+    }
+}
+
+fn write_page(folder: &Path, page: u8, bytes: &[u8]) -> io::Result<()> {
+    let path = page_path(folder, page);
+    if bytes.is_empty() {
+        return if path.exists() {
+            std::fs::remove_file(path)
+        } else {
+            Ok(())
+        };
+    }
+    if std::fs::read(&path).is_ok_and(|old| old == bytes) {
+        return Ok(());
+    }
+    if page > 0 && !folder.join(PAGES).exists() {
+        std::fs::create_dir(folder.join(PAGES))?;
+    }
+    word_file::write(&path, bytes)
+}
+
+fn page_path(folder: &Path, page: u8) -> PathBuf {
+    match page {
+        0 => folder.join(FIRST_PAGE),
+        _ => folder.join(PAGES).join(page.to_string()),
     }
 }

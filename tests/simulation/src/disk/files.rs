@@ -134,6 +134,19 @@ impl Files {
             .unwrap_or(u64::MAX)
     }
 
+    /// Gives each entry the inode number of the one that is `shift` places later.
+    pub(super) fn renumber(&mut self, shift: usize) {
+        let numbers: Vec<u64> = self.inodes.values().skip(1).map(|inode| inode.number).collect();
+        for (inode, number) in self
+            .inodes
+            .values_mut()
+            .skip(1)
+            .zip(numbers.iter().cycle().skip(shift))
+        {
+            inode.number = *number;
+        }
+    }
+
     pub(super) fn named(&self, name: &Name) -> Option<&Inode> {
         self.inodes.get(self.names.get(name)?)
     }

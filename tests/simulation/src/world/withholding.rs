@@ -1,8 +1,8 @@
 //! The invariant that a file which an ignore rule has kept back is published only after consent on its device.
 //!
 //! The check sees only disks and ledgers. A save at an ignored path counts as kept back once its daemon has had the time to see
-//! it. From then on its bytes must not enter a ledger, however it is renamed and whatever happens to the rules, until the user
-//! of that device removes an own pattern for it or releases it.
+//! it. From then on its bytes must not enter a ledger, whatever happens to the rules, until the user of that device removes an
+//! own pattern for it, releases it, moves it out of its ignored directory, or renames it from an ignored name over another file.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,9 +10,10 @@ use p2p_sync_core::engine::FolderState;
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::ignore_rules::Rules;
 
 use super::{REST_MS, World};
-use crate::disk::Kind;
+use crate::disk::{Kind, Tree};
 use crate::rng::Rng;
 
 /// Longer than the simulated watcher takes to report a change.
@@ -28,6 +29,21 @@ pub(super) struct PrivateSave {
     unseen_since: Option<u64>,
 }
 
+/// Returns whether a file has left its outermost ignored directory, or an ignored name for the place of another file.
+fn is_publishing_move(
+    rules: &Rules,
+    (from, before): (&RelPath, &Tree),
+    (to, after): (&RelPath, &Tree),
+) -> bool {
+    let inode = |tree: &Tree, path: &RelPath| tree.get(path).map(|inode| inode.ino);
+    match from.ancestors().filter(|dir| rules.is_ignored(dir, true)).last() {
+        Some(top) => to
+            .ancestors()
+            .all(|dir| inode(after, &dir) != inode(before, &top)),
+        None => rules.is_ignored(from, false) && before.get(to).is_some_and(|old| !old.is_dir()),
+    }
+}
+
 impl World {
     /// Performs a user's action, and checks and follows the private saves around it.
     pub(super) fn watch_private_saves(
@@ -40,8 +56,21 @@ impl World {
             return act(self);
         }
         let before = self.files_of(device);
+        let here = &self.devices[device];
+        let (tree, rules) = (here.disk.tree(), here.rules.clone());
+        let moved = here
+            .engine
+            .as_ref()
+            .map(|engine| engine.moved_patterns().to_vec());
         act(self)?;
         for (content, path) in self.files_of(device) {
+            if let Some(from) = before.get(&content).filter(|from| **from != path)
+                && self.private_saves.contains_key(&content)
+                && let Ok(rules) = rules.following(moved.as_deref().unwrap_or_default())
+                && is_publishing_move(&rules, (from, &tree), (&path, &self.devices[device].disk.tree()))
+            {
+                self.private_saves.remove(&content);
+            }
             if !before.contains_key(&content) && self.devices[device].rules.is_ignored(&path, false) {
                 let (paths, unseen_since) = (vec![path], Some(self.time_ms));
                 self.private_saves.insert(

@@ -1,6 +1,7 @@
 //! Sends signals to a running daemon.
 
 use std::fs;
+use std::path::PathBuf;
 
 use anyhow::{Context, Result};
 use rustix::process::{Pid, Signal, kill_process};
@@ -37,9 +38,15 @@ impl Device {
     /// # Errors
     /// Fails if it cannot be written.
     pub fn configure(&self, text: &str) -> Result<()> {
-        let dir = self.home.path().join("home/.config/p2p-sync");
-        fs::create_dir_all(&dir).context("Making the directory of the configuration")?;
-        fs::write(dir.join("config.toml"), text).context("Writing the configuration")
+        let path = self.config_path();
+        fs::create_dir_all(path.with_file_name("")).context("Making the directory of the configuration")?;
+        fs::write(path, text).context("Writing the configuration")
+    }
+
+    /// Returns the path of that file.
+    #[must_use]
+    pub fn config_path(&self) -> PathBuf {
+        self.home.path().join("home/.config/p2p-sync/config.toml")
     }
 
     pub(super) fn signal(&self, signal: Signal) -> Result<()> {

@@ -136,13 +136,13 @@ impl SyncEngine {
     /// Returns the entries that no rule ignores, and that stay unpublished because one has kept them back. The contents of a
     /// withheld directory are left out.
     pub fn withheld(&self) -> impl Iterator<Item = &RelPath> {
-        self.parts.folder.ignoring.withholding.outermost()
+        self.parts.folder.ignoring.withheld()
     }
 
     /// Returns whether an entry is [withheld](Self::withheld), also inside a withheld directory.
     #[must_use]
     pub fn is_withheld(&self, path: &RelPath) -> bool {
-        self.parts.folder.ignoring.withholding.contains(path)
+        self.parts.folder.ignoring.is_withheld(path)
     }
 
     /// Publishes the withheld entries at and below these paths; returns their number.
@@ -162,12 +162,25 @@ impl SyncEngine {
 
     /// Returns the record of kept-back entries if it has changed, for a copy that outlasts the store.
     pub const fn poll_kept_back(&mut self) -> Option<Vec<u8>> {
-        self.parts.folder.ignoring.withholding.written.take()
+        self.parts.folder.ignoring.record.written.take()
     }
 
-    /// Adds such a copy to the record. Call it before the first ignore rules.
+    /// Returns the pages of that record that have changed; an empty one is to be removed. From the first call on, this replaces
+    /// [`poll_kept_back`](Self::poll_kept_back). Internal.
+    #[doc(hidden)]
+    pub fn poll_kept_back_pages(&mut self) -> BTreeMap<u8, Vec<u8>> {
+        self.parts.folder.ignoring.record.take_pages()
+    }
+
+    /// Returns the paths to which synced files were renamed although a built-in pattern ignores them. Internal.
+    #[doc(hidden)]
+    pub fn hidden_by_built_in(&self) -> impl Iterator<Item = &RelPath> {
+        self.parts.folder.ignoring.hidden()
+    }
+
+    /// Adds a copy to the record of kept-back entries. Call it before the first ignore rules.
     pub fn restore_kept_back(&mut self, copy: &[u8]) {
-        self.parts.folder.ignoring.withholding.restore(copy);
+        self.parts.folder.ignoring.restore_record(copy);
     }
 
     /// Declares that the caller compiles [`group_rule_versions`](Self::group_rule_versions) into the ignore rules, so that the

@@ -13,9 +13,11 @@
 //! beginning.
 
 mod anchors;
+mod consent;
 mod group_rules;
 mod inferred;
 mod record;
+mod table;
 mod withholding;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,8 +25,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use self::anchors::Anchors;
+use self::consent::Consent;
 use self::group_rules::GroupRules;
-use self::withholding::{KEPT_BACK, Withholding};
+use self::record::Record;
 use super::{Folder, Phase};
 use crate::engine::context::{Context, Store};
 use crate::engine::io::Observed;
@@ -77,7 +80,10 @@ pub(in crate::engine) struct Ignoring {
     walk: Option<Walk>,
     pub(in crate::engine) group: GroupRules,
     pub(in crate::engine) anchors: Anchors,
-    pub(in crate::engine) withholding: Withholding,
+    pub(in crate::engine) record: Record,
+    consent: Consent,
+    /// Paths whose needs must be updated because they are withheld now, or no longer.
+    stale: Vec<RelPath>,
     /// Paths that are no longer ignored and have not been scanned since.
     unseen: BTreeSet<RelPath>,
     /// Whether the scan that covers them has not ended yet.
@@ -89,12 +95,10 @@ impl Ignoring {
         let applied = settings
             .get(IGNORED_BY)
             .and_then(|id| id.as_slice().try_into().ok());
-        let mut withholding = Withholding::default();
-        settings
-            .get(KEPT_BACK)
-            .inspect(|bytes| withholding.record.merge(bytes));
         Self {
-            withholding,
+            record: Record::recover(settings),
+            consent: Consent::recover(settings),
+            stale: Vec::new(),
             rules: Arc::new(IgnoreNothing),
             applied: applied.unwrap_or_default(),
             walk: None,
@@ -132,12 +136,12 @@ impl Ignoring {
             self.applied
         };
         let old = std::mem::replace(&mut self.rules, self.anchors.extend(rules, cx));
-        let ended = &mut self.withholding.ended;
+        let ended = &mut self.consent.ended;
         if old.id() != self.rules.id() && ended.iter().all(|known| known.id() != old.id()) {
             ended.push(old);
         }
-        for dir in self.rules.anchors() {
-            self.withholding.note_anchor(dir, cx);
+        for dir in Arc::clone(&self.rules).anchors() {
+            self.note_anchor(dir, cx);
         }
         if self.rules.id() != before {
             self.restart_walk(cx);
@@ -161,11 +165,11 @@ impl Folder {
     /// Returns when the next portion is due, or the record of kept-back entries needs attention.
     pub(in crate::engine) fn ignoring_deadline(&self) -> Option<(BootInstant, &'static str)> {
         let Ignoring {
-            walk, withholding, ..
+            walk, record, stale, ..
         } = &self.ignoring;
         let walk = walk.as_ref().filter(|_| self.may_walk()).map(|walk| walk.at);
-        let stale = (self.may_walk() && !withholding.stale.is_empty()).then(BootInstant::default);
-        let save = withholding.is_changed.then_some(withholding.save_at);
+        let stale = (self.may_walk() && !stale.is_empty()).then(BootInstant::default);
+        let save = record.is_changed().then_some(record.save_at);
         let at = [walk, stale, save].into_iter().flatten().min()?;
         Some((at, "apply the ignore rules"))
     }
@@ -188,17 +192,17 @@ impl Folder {
 
     /// Applies new rules to the next portion of paths.
     pub(in crate::engine) fn ignoring_timeout(&mut self, merge: &Merge, cx: &mut Context<'_>) {
-        if self.ignoring.withholding.save_at <= cx.now.boot {
-            self.ignoring.withholding.save(cx);
+        if self.ignoring.record.save_at <= cx.now.boot {
+            self.ignoring.record.save(cx);
         }
         if !self.may_walk() {
             return;
         }
-        for path in std::mem::take(&mut self.ignoring.withholding.stale) {
+        for path in std::mem::take(&mut self.ignoring.stale) {
             if cx.store().is_live(&path) || cx.store().installed(&path).is_some() {
                 self.update_need(&path, merge, cx);
                 // After a crash, only the record shows that the path lacks a need.
-                self.ignoring.withholding.save(cx);
+                self.ignoring.record.save(cx);
             }
         }
         let Some(mut walk) = self.ignoring.walk.take_if(|walk| walk.at <= cx.now.boot) else {
@@ -226,9 +230,11 @@ impl Folder {
     pub(in crate::engine) fn ignoring_left_group(&mut self, cx: &mut Context<'_>) {
         self.ignoring.unseen.clear();
         self.ignoring.anchors.save(cx);
-        let kept = &mut self.ignoring.withholding;
-        kept.is_changed |= !kept.record.paths.is_empty() || !kept.record.inodes.is_empty();
-        kept.save(cx);
+        self.ignoring.consent.save(cx);
+        if !self.ignoring.record.is_empty() {
+            self.ignoring.record.rewrite();
+            self.ignoring.record.save(cx);
+        }
         self.selection.left_group(cx);
         match &mut self.ignoring.walk {
             Some(walk) => *walk = Walk::new(),
@@ -317,7 +323,7 @@ impl Folder {
             .is_some_and(|origin| rules.is_ignored(origin, dir));
         by_origin
             || !path.is_own() && rules.is_ignored(path, dir)
-            || self.ignoring.withholding.is_withheld_file(path)
+            || (self.ignoring.is_withheld(path) && self.ignoring.is_kept_file(path))
     }
 
     /// Returns whether a report has no effect because its path is ignored or kept back.
@@ -336,10 +342,9 @@ impl Folder {
         } else {
             Some(path)
         };
-        let kept = &self.ignoring.withholding;
         judged.is_some_and(|path| self.ignoring.rules.is_ignored(path, is_dir))
-            || kept.contains(path)
-            || (after.is_some() && kept.is_kept_file(path))
+            || self.ignoring.is_withheld(path)
+            || (after.is_some() && self.ignoring.is_kept_file(path))
     }
 
     /// Retains the installed row of an ignored path for when it is no longer ignored.

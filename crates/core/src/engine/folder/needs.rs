@@ -191,7 +191,7 @@ impl Folder {
         if let Some(row) = &installed {
             self.local.vanished.note_recorded(row);
             self.local.forget_local_only(path);
-            self.ignoring.withholding.note_installed(path, row);
+            self.ignoring.note_installed(path, row);
             self.ignoring.seen(path);
             self.scrub.findings.follow(path, row);
         }

@@ -232,6 +232,11 @@ impl Attempt {
                 let older = merge.replica.display_names(&older).join(", ");
                 self.report.unverified = if folder.local.has_local_only() {
                     Some("this device may not publish some of its files".to_owned())
+                } else if folder.ignoring.withheld().next().is_some() {
+                    Some(
+                        "some files are withheld and exist only here; see: syncctl ignore withheld"
+                            .to_owned(),
+                    )
                 } else {
                     (!older.is_empty())
                         .then(|| format!("an older release on {older} cannot verify its copies"))

@@ -41,7 +41,7 @@ fn ignored_and_special_entries_are_neither_published_nor_deleted() {
         .0
         .lock()
         .unwrap()
-        .insert(rel("other.crdownload"), installed.clone());
+        .insert(rel("lost+found"), installed.clone());
     rig.index.0.lock().unwrap().insert(rel("socket"), installed);
     assert_eq!(rig.scan(), []);
 }

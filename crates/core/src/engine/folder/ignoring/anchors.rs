@@ -86,7 +86,7 @@ impl Ignoring {
         to: &RelPath,
         cx: &mut Context<'_>,
     ) {
-        self.withholding.follow_rename(from, to, &*self.rules, cx.store());
+        self.copy_paths(from, to, cx.store());
         if self.lacks_group_rules() {
             if self.anchors.early.len() == MAX_MOVED {
                 self.anchors.early.pop_front();

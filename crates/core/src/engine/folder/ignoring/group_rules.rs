@@ -29,6 +29,8 @@ pub(in crate::engine) struct GroupRules {
     pub(in crate::engine) versions: Vec<(ContentHash, u64)>,
     /// Whether the file was deleted. Programs such as `git stash -u` do that in passing, so its rules stay in force.
     pub(in crate::engine) is_deleted: bool,
+    /// Whether the file exceeds [`FILE_MAX`], so that its rules are unknown.
+    pub(super) is_too_large: bool,
     /// The last content of the deleted file, and the time of the deletion.
     deleted: Option<(ContentHash, Hlc)>,
     /// The versions that other devices wrote. An own version may be lost, with no member to return it.
@@ -46,6 +48,8 @@ impl Ignoring {
             return;
         }
         let state = store.path_state(path).unwrap_or_default();
+        let node = state.winner().and_then(|winner| winner.node());
+        self.group.is_too_large = node.is_some_and(|node| node.size() > FILE_MAX);
         let deletion = state.winner().filter(|winner| winner.entry.is_none());
         self.group.is_deleted = deletion.is_some();
         self.group.deleted = deletion.and_then(|deletion| {
@@ -78,7 +82,7 @@ impl Ignoring {
         self.group.foreign = foreign.map(|(content, ..)| *content).collect();
         self.group.versions = files.iter().map(|(content, size, _)| (*content, *size)).collect();
         if self.pending_group_file().is_none() {
-            self.withholding.pending_removals.clear();
+            self.consent.pending.clear();
         }
         let installed = store.installed(path).and_then(|have| have.entry.node.content());
         self.group.installed = installed.filter(|have| files.iter().any(|(content, ..)| content == have));

@@ -110,7 +110,7 @@ impl Folder {
             let stays_refused = !merge.replica.may_write(from)
                 && !merge.replica.may_write(&to)
                 && merge.want(&to, store).is_none();
-            if stays_ignored || stays_refused || self.ignoring.withholding.contains(from) {
+            if stays_ignored || stays_refused || self.ignoring.is_withheld(from) {
                 self.work
                     .unrecorded
                     .push(InstallJob::move_untracked(from.clone(), to));
