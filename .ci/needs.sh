@@ -108,7 +108,7 @@ needs() {
       ;;
     programs)
       need python3 git sqlite3
-      want sqlcipher
+      want sqlcipher rsync make vim curl zip
       ;;
     mount)
       [ -w /dev/fuse ] || skip "needs FUSE"
