@@ -118,8 +118,8 @@ fn a_file_that_leaves_an_ignored_path_at_once_is_withheld() -> Result<()> {
     // A save gives a withheld file an inode that no scan has seen.
     fs::write(group[0].path("saving"), "edited secret")?;
     rename(&group[0], "saving", "memo")?;
-    rename(&group[0], "memo", "moved")?;
-    expect_withheld(&mut group, 0, &["env2", "id.key.bak", "moved"])
+    rename(&group[0], "memo", "jotting")?;
+    expect_withheld(&mut group, 0, &["env2", "id.key.bak", "jotting"])
 }
 
 #[test]
