@@ -49,7 +49,7 @@ pub(crate) use self::voters::VotersCommand;
 pub(crate) use self::wait::Awaited;
 pub(crate) use self::web::WebCommand;
 
-/// Help for a path argument; `cmds::place` resolves it.
+/// Help for a path argument; `place` resolves it.
 const PATH: &str = "Path in the synced folder";
 
 /// Control the p2p-sync daemon.

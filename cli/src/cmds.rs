@@ -1,8 +1,8 @@
-//! One module per command.
+//! One module per command. Commands never use each other; what they share is outside this module.
 
+pub(crate) mod approve;
 pub(crate) mod cat;
 pub(crate) mod choose;
-pub(crate) mod confirm;
 pub(crate) mod conflict;
 pub(crate) mod device;
 pub(crate) mod doctor;
@@ -22,15 +22,11 @@ pub(crate) mod member;
 pub(crate) mod mount;
 pub(crate) mod open;
 pub(crate) mod overriding;
-pub(crate) mod overview;
-pub(crate) mod pairing;
 pub(crate) mod peers;
-pub(crate) mod place;
 pub(crate) mod policy;
 pub(crate) mod progress;
 pub(crate) mod purge;
 pub(crate) mod quarantine;
-mod reach;
 pub(crate) mod recovery;
 pub(crate) mod rescan;
 pub(crate) mod restore;

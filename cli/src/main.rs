@@ -7,11 +7,19 @@ mod announce;
 mod args;
 mod client;
 mod cmds;
+mod confirm;
 mod exit;
+mod folders;
 mod hints;
+mod joining;
+mod lan;
 mod layout;
 mod on_demand;
 mod output;
+mod place;
+mod progress;
+mod queries;
+mod roles;
 mod view;
 mod when;
 
@@ -272,7 +280,7 @@ pub(crate) async fn within(
 
 async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result<(), Stop> {
     match command {
-        None => cmds::overview::run(session).await,
+        None => cmds::status::overview::run(session).await,
         Some(Command::Status) => cmds::status::run(session).await,
         Some(Command::Doctor) => cmds::doctor::run(session).await,
         Some(Command::Folder { command }) => cmds::folder::run(session, command).await,
@@ -333,7 +341,7 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
             let ticket = cmds::join::ticket_text(&ticket)?;
             match directory {
                 Some(directory) => {
-                    cmds::folder::join_at(
+                    joining::join_at(
                         session,
                         &directory,
                         new,
@@ -344,7 +352,7 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
                     .await
                 }
                 None if exclude_all => {
-                    cmds::join::excluding_all(session, ticket.unwrap_or_default(), choice, false).await
+                    joining::excluding_all(session, ticket.unwrap_or_default(), choice, false).await
                 }
                 None => cmds::join::run(session, ticket, choice, dry_run).await,
             }
@@ -356,9 +364,9 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
             role,
             person,
         }) => match (device, code) {
-            (Some(device), _) if refuse => cmds::pairing::refuse(session, device).await,
-            (Some(device), Some(code)) => cmds::pairing::approve(session, device, code, role, person).await,
-            _ => cmds::pairing::list_requests(session).await,
+            (Some(device), _) if refuse => cmds::approve::refuse(session, device).await,
+            (Some(device), Some(code)) => cmds::approve::approve(session, device, code, role, person).await,
+            _ => cmds::approve::list_requests(session).await,
         },
         Some(Command::Rescan { path }) => cmds::rescan::run(session, path).await,
         Some(Command::Scrub(args)) => cmds::scrub::run(session, args).await,

@@ -1,11 +1,19 @@
-//! JSON representations shared by several commands.
+//! Text and JSON representations shared by several commands.
+
+pub(crate) mod folder;
+pub(crate) mod join;
+pub(crate) mod lock;
+pub(crate) mod member;
+pub(crate) mod policy;
+pub(crate) mod reach;
+pub(crate) mod version;
 
 use p2p_sync_proto::v1;
 pub(crate) use p2p_sync_proto::words::{device_text, folder_state, listed, role};
 use serde::Serialize;
 
-use crate::cmds::conflict::MergeJson;
 use crate::output::{JsonPath, or_null};
+use crate::view::version::MergeJson;
 
 /// `p2psync.status/1`.
 #[derive(Debug, Serialize)]
@@ -239,4 +247,26 @@ pub(crate) fn peer_state(state: v1::PeerState) -> &'static str {
 #[expect(clippy::ptr_arg, reason = "serde passes the field's own type")]
 fn or_null_owned<S: serde::Serializer>(text: &String, to: S) -> Result<S::Ok, S::Error> {
     or_null(text, to)
+}
+
+/// What the daemon says where there is no limit.
+pub(crate) const NO_LIMIT: &str = "none";
+
+/// Returns a speed in the units in which lines are sold.
+pub(crate) fn speed_limit(bytes_per_second: Option<u64>) -> String {
+    let Some(bytes) = bytes_per_second else {
+        return NO_LIMIT.to_owned();
+    };
+    let (unit, name) = if bytes >= 1_000_000 {
+        (1_000_000, "MB/s")
+    } else {
+        (1_000, "kB/s")
+    };
+    let hundredths = (u128::from(bytes) * 100 + unit / 2) / unit;
+    let (whole, part) = (hundredths / 100, hundredths % 100);
+    let part = format!(".{part:02}");
+    format!(
+        "{whole}{}{name}",
+        part.trim_end_matches('0').trim_end_matches('.')
+    )
 }

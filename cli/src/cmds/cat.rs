@@ -2,12 +2,11 @@
 
 use p2p_sync_proto::{reason, v1};
 
-use super::place;
-use crate::Session;
 use crate::args::CatArgs;
 use crate::exit::{Exit, Failure};
 use crate::on_demand::{Chunks, Tree};
 use crate::output::{Stop, escape};
+use crate::{Session, place};
 
 pub(crate) async fn run(session: &mut Session<'_>, args: CatArgs) -> Result<(), Stop> {
     let path = place::of(session, &args.path).await?;

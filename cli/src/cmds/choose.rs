@@ -4,17 +4,15 @@ use std::ffi::OsString;
 
 use p2p_sync_proto::v1::PartHeld;
 use p2p_sync_proto::v1::choose_service_client::ChooseServiceClient;
-use p2p_sync_proto::v1::selection_service_client::SelectionServiceClient;
 use p2p_sync_proto::{reason, v1};
 use serde::Serialize;
 
 use crate::args::ChooseCommand;
 use crate::client::{Channel, MAX_RESPONSE};
-use crate::cmds::place;
-use crate::cmds::progress::counted;
 use crate::exit::{Exit, Failure};
 use crate::output::{JsonPath, Stop, escape, prose, shell, size, table};
-use crate::{CALL_TIMEOUT, Session};
+use crate::progress::counted;
+use crate::{CALL_TIMEOUT, Session, place, queries};
 
 /// Paths of one kind that people are shown.
 const SHOWN: usize = 10;
@@ -259,17 +257,8 @@ async fn with(session: &mut Session<'_>, typed: Vec<OsString>) -> Result<(), Sto
     session.out.answer(&json, || render_with(&taken))
 }
 
-/// Starts or ends opt-in mode; returns whether that was a change.
-pub(super) async fn set_opt_in(session: &Session<'_>, opt_in: bool) -> Result<bool, Failure> {
-    let call = async |channel: Channel| {
-        let mut client = SelectionServiceClient::new(channel);
-        client.set_opt_in(v1::SetOptInRequest { opt_in }).await
-    };
-    Ok(session.call_on(CALL_TIMEOUT, call).await?.changed)
-}
-
 async fn ends_opt_in(session: &Session<'_>) -> Result<bool, Failure> {
-    match set_opt_in(session, false).await {
+    match queries::set_opt_in(session, false).await {
         Err(failure) if failure.grpc == Some(tonic::Code::Unimplemented) => Ok(false),
         result => result,
     }

@@ -17,14 +17,12 @@ use p2p_sync_proto::v1::read_version_response::Part;
 use p2p_sync_proto::{reason, v1};
 use serde::Serialize;
 
-pub(crate) use self::unmerge::MergeJson;
 use crate::args::ConflictCommand;
 use crate::client::{Channel, Conflicts, MAX_RESPONSE};
-use crate::cmds::history::{VersionJson, author, kind, time};
-use crate::cmds::place;
 use crate::exit::{Exit, Failure};
 use crate::output::{JsonPath, Stop, counted, escape, shell, size, table};
-use crate::{CALL_TIMEOUT, Session};
+use crate::view::version::{VersionJson, author, kind, time};
+use crate::{CALL_TIMEOUT, Session, place};
 
 /// Conflicts asked for at once.
 const PAGE: i32 = 1_000;

@@ -3,11 +3,10 @@
 use p2p_sync_proto::v1;
 use serde::Serialize;
 
-use super::status;
 use crate::client::{Channel, Members};
 use crate::output::{Stop, escape, short};
 use crate::view::DeviceJson;
-use crate::{CALL_TIMEOUT, Session};
+use crate::{CALL_TIMEOUT, Session, queries};
 
 #[derive(Debug, Serialize)]
 struct Json {
@@ -18,7 +17,7 @@ struct Json {
 
 /// Shows who this device is.
 pub(crate) async fn id(session: &mut Session<'_>) -> Result<(), Stop> {
-    let device = status::fetch(session).await?.device.unwrap_or_default();
+    let device = queries::status(session).await?.device.unwrap_or_default();
     let text = render(&device);
     let json = Json {
         schema: "p2psync.device/1",

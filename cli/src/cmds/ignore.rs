@@ -10,10 +10,9 @@ use serde::Serialize;
 
 use crate::args::{IgnoreCommand, Patterns};
 use crate::client::{Channel, MAX_RESPONSE};
-use crate::cmds::{place, status};
 use crate::exit::{Exit, Failure};
 use crate::output::{JsonPath, Stop, escape, prose, shell, table};
-use crate::{CALL_TIMEOUT, Session};
+use crate::{CALL_TIMEOUT, Session, place, queries};
 
 #[derive(Debug, Serialize)]
 struct ListJson {
@@ -149,7 +148,7 @@ async fn change(
             .await
     };
     let changed = session.call_on(CALL_TIMEOUT, call).await?.changed;
-    let warnings = status::fetch(session).await.unwrap_or_default().warnings;
+    let warnings = queries::status(session).await.unwrap_or_default().warnings;
     for warning in warnings.iter().filter(|it| it.code == "BAD_PATTERN") {
         session.warn(&prose(&warning.message));
     }

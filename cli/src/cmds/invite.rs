@@ -5,12 +5,13 @@ mod qr;
 use p2p_sync_proto::v1;
 use serde::Serialize;
 
-use crate::args::{InviteRole, InviteWanted};
+use crate::args::InviteWanted;
 use crate::client::{Channel, Invites};
-use crate::cmds::confirm::confirm;
-use crate::cmds::member::{self, NamedJson};
+use crate::confirm::confirm;
 use crate::exit::{Exit, Failure};
 use crate::output::{JsonPath, Stop, escape, or_null, short, table};
+use crate::roles::{self, of_invite};
+use crate::view::member::{self, NamedJson};
 use crate::view::{device_text, role};
 use crate::{CALL_TIMEOUT, Client, Session, when};
 
@@ -53,9 +54,9 @@ struct InviteJson<'a> {
 pub(crate) async fn create(session: &mut Session<'_>, wanted: InviteWanted) -> Result<(), Stop> {
     let valid_for = prost_types::Duration::try_from(wanted.expires)
         .map_err(|_| Failure::new(Exit::Usage, "INVALID_ARGUMENT", "--expires is too long"))?;
-    let scopes = member::paths(session, &wanted.scopes).await?;
+    let scopes = roles::scopes(session, &wanted.scopes).await?;
     let request = v1::CreateInviteRequest {
-        role: to_proto(wanted.role).into(),
+        role: of_invite(wanted.role).into(),
         valid_for: Some(valid_for),
         max_uses: wanted.uses,
         scopes: scopes.clone(),
@@ -112,10 +113,6 @@ pub(crate) async fn create(session: &mut Session<'_>, wanted: InviteWanted) -> R
         session.note(&format!("\n{advice}"));
     }
     Ok(())
-}
-
-pub(crate) fn to_proto(role: Option<InviteRole>) -> v1::Role {
-    role.map_or(v1::Role::Unspecified, |role| member::to_proto(role.into()))
 }
 
 pub(crate) async fn list(session: &mut Session<'_>) -> Result<(), Stop> {

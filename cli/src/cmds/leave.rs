@@ -6,10 +6,9 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::words::counted;
 use serde::Serialize;
 
-use crate::cmds::confirm::confirm;
-use crate::cmds::{status, voters};
+use crate::confirm::confirm;
 use crate::output::{Stop, escape, or_null, prose, short};
-use crate::{Client, Session};
+use crate::{Client, Session, queries};
 
 /// The daemon fails the command when the handover stalls, so this only bounds a transfer that keeps making progress.
 const LEAVE_TIMEOUT: Duration = Duration::from_hours(7 * 24);
@@ -37,7 +36,7 @@ pub(crate) async fn run(
     to: Option<String>,
     force: bool,
 ) -> Result<(), Stop> {
-    let status = status::fetch(session).await.unwrap_or_default();
+    let status = queries::status(session).await.unwrap_or_default();
     if status
         .warnings
         .iter()
@@ -55,7 +54,7 @@ pub(crate) async fn run(
     let question = "Leave the group? This device will stop syncing and keep its files.";
     confirm(session, yes, question)?;
     if to.is_some() {
-        voters::require_handover(session).await?;
+        queries::require_handover(session).await?;
     }
     if !force && !session.out.json && session.err_width().is_some() {
         session.note(

@@ -7,11 +7,8 @@ use serde::Serialize;
 use crate::args::LimitArgs;
 use crate::client::Channel;
 use crate::output::{Stop, escape, table};
-use crate::view::{DeviceJson, device_text};
+use crate::view::{DeviceJson, NO_LIMIT, device_text, speed_limit};
 use crate::{CALL_TIMEOUT, Session};
-
-/// What the daemon says where there is no limit.
-const NONE: &str = "none";
 
 #[derive(Debug, Serialize)]
 struct LimitsJson {
@@ -108,7 +105,7 @@ fn render(limits: &v1::Limits) -> String {
     let both = |of: &v1::LimitsOf| [of.upload.clone(), of.download.clone()].into_iter().flatten();
     // A device may have none in place of what holds for each.
     let is_shown = |(number, (_, of)): &(usize, (String, &v1::LimitsOf))| {
-        *number == 0 || of.device.is_some() || both(of).any(|limit| limit.rule != NONE)
+        *number == 0 || of.device.is_some() || both(of).any(|limit| limit.rule != NO_LIMIT)
     };
     let rows: Vec<_> = all
         .chain(each)
@@ -120,7 +117,7 @@ fn render(limits: &v1::Limits) -> String {
     if rows
         .iter()
         .flat_map(|(_, of)| both(of))
-        .all(|limit| limit.rule == NONE)
+        .all(|limit| limit.rule == NO_LIMIT)
     {
         return "No bandwidth limits; to set one: syncctl limit --up 1MB/s".to_owned();
     }
@@ -148,29 +145,10 @@ fn shown(limit: Option<&v1::SpeedLimit>) -> String {
     };
     let rule = escape(limit.rule.as_bytes());
     if limit.rule.contains(' ') {
-        format!("{rule} (now {})", speed(limit.bytes_per_second))
+        format!("{rule} (now {})", speed_limit(limit.bytes_per_second))
     } else {
         rule
     }
-}
-
-/// Returns a speed in the units in which lines are sold.
-pub(crate) fn speed(bytes_per_second: Option<u64>) -> String {
-    let Some(bytes) = bytes_per_second else {
-        return NONE.to_owned();
-    };
-    let (unit, name) = if bytes >= 1_000_000 {
-        (1_000_000, "MB/s")
-    } else {
-        (1_000, "kB/s")
-    };
-    let hundredths = (u128::from(bytes) * 100 + unit / 2) / unit;
-    let (whole, part) = (hundredths / 100, hundredths % 100);
-    let part = format!(".{part:02}");
-    format!(
-        "{whole}{}{name}",
-        part.trim_end_matches('0').trim_end_matches('.')
-    )
 }
 
 #[cfg(test)]
@@ -234,7 +212,8 @@ To revert to the configured limits: syncctl limit --reset
 
     #[test]
     fn speeds_have_the_units_of_lines() {
-        let speeds = [50_000, 1_000_000, 1_250_000, 1 << 20, 123_456_789].map(|bytes| speed(Some(bytes)));
+        let speeds =
+            [50_000, 1_000_000, 1_250_000, 1 << 20, 123_456_789].map(|bytes| speed_limit(Some(bytes)));
         assert_eq!(speeds, ["50kB/s", "1MB/s", "1.25MB/s", "1.05MB/s", "123.46MB/s"]);
     }
 

@@ -7,11 +7,11 @@ use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::v1;
 use serde::Serialize;
 
-use crate::client::{Channel, Locks, MAX_RESPONSE};
-use crate::cmds::{place, voters};
-use crate::output::{JsonPath, Stop, escape, table};
+use crate::client::{Channel, Locks};
+use crate::output::{Stop, escape, table};
+use crate::view::lock::{self, OneJson, one, since, what};
 use crate::view::{DeviceJson, device_text};
-use crate::{CALL_TIMEOUT, Client, Session, when};
+use crate::{CALL_TIMEOUT, Client, Session, place, queries, when};
 
 /// What the daemon may take beside the waiting: it has the newest version first, or publishes the last change.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(35);
@@ -52,25 +52,6 @@ struct ListJson {
 struct VoterJson {
     device: Option<DeviceJson>,
     reachable: bool,
-}
-
-#[derive(Debug, Serialize)]
-pub(crate) struct OneJson {
-    paths: Vec<PathJson>,
-    holder: Option<DeviceJson>,
-    token: String,
-    since: String,
-    until: Option<String>,
-    note: String,
-    mine: bool,
-    confirmed: bool,
-}
-
-#[derive(Debug, Serialize)]
-struct PathJson {
-    #[serde(flatten)]
-    path: JsonPath,
-    directory: bool,
 }
 
 pub(crate) async fn lock(session: &mut Session<'_>, wanted: Wanted) -> Result<(), Stop> {
@@ -155,25 +136,9 @@ fn ended(session: &mut Session<'_>, lock: Option<v1::Lock>, by_majority: bool) -
     session.out.answer(&json, || text)
 }
 
-async fn fetch(session: &Session<'_>) -> Result<v1::ListLocksResponse, Stop> {
-    let call = async |channel: Channel| {
-        Locks::new(channel)
-            .max_decoding_message_size(MAX_RESPONSE)
-            .list_locks(v1::ListLocksRequest {})
-            .await
-    };
-    Ok(session.call_on(CALL_TIMEOUT, call).await?)
-}
-
-/// Returns the number of locks that this device holds.
-pub(super) async fn count_own(session: &Session<'_>) -> Result<u64, Stop> {
-    let all = fetch(session).await?;
-    Ok(all.locks.iter().filter(|lock| lock.mine).count() as u64)
-}
-
 /// Lists the locks; `mine`: this device's only, or others' only.
 pub(crate) async fn list(session: &mut Session<'_>, mine: Option<bool>) -> Result<(), Stop> {
-    let mut all = fetch(session).await?;
+    let mut all = queries::locks(session).await?;
     all.locks.retain(|lock| mine.is_none_or(|mine| lock.mine == mine));
     let text = render(&all);
     let voter = |voter: v1::Voter| VoterJson {
@@ -189,7 +154,7 @@ pub(crate) async fn list(session: &mut Session<'_>, mine: Option<bool>) -> Resul
 }
 
 fn render(all: &v1::ListLocksResponse) -> String {
-    let voters = voters::summary(&all.voters);
+    let voters = lock::voters_text(&all.voters);
     if all.locks.is_empty() {
         return format!("No active locks\n{voters}");
     }
@@ -213,56 +178,6 @@ fn row(lock: &v1::Lock) -> Vec<String> {
         lock.until.map_or_else(|| "-".to_owned(), when::local),
         escape(lock.note.as_bytes()),
     ]
-}
-
-/// Returns what is locked, by whom, since when and what for, in one line.
-pub(crate) fn sentence(lock: &v1::Lock) -> String {
-    let holder = match &lock.holder {
-        Some(_) if lock.mine => "this device".to_owned(),
-        Some(device) => device_text(device),
-        None => "-".to_owned(),
-    };
-    let mut text = format!("{}, by {holder} since {}", what(lock), since(lock));
-    if !lock.note.is_empty() {
-        text.push_str(": ");
-        text.push_str(&escape(lock.note.as_bytes()));
-    }
-    text
-}
-
-fn since(lock: &v1::Lock) -> String {
-    lock.since.map(when::local).unwrap_or_default()
-}
-
-/// Returns the paths of a lock as text.
-fn what(lock: &v1::Lock) -> String {
-    let name = |path: &v1::LockedPath| {
-        let slash = if path.directory { "/" } else { "" };
-        format!("{}{slash}", escape(&path.path))
-    };
-    lock.paths.iter().map(name).collect::<Vec<_>>().join(", ")
-}
-
-fn seconds(time: Option<prost_types::Timestamp>) -> String {
-    time.map(|time| prost_types::Timestamp { nanos: 0, ..time }.to_string())
-        .unwrap_or_default()
-}
-
-pub(crate) fn one(lock: v1::Lock) -> OneJson {
-    let path = |path: &v1::LockedPath| PathJson {
-        path: JsonPath::new(&path.path),
-        directory: path.directory,
-    };
-    OneJson {
-        paths: lock.paths.iter().map(path).collect(),
-        holder: lock.holder.map(DeviceJson::from),
-        token: format!("{}.{}", lock.epoch, lock.number),
-        since: seconds(lock.since),
-        until: lock.until.map(|until| seconds(Some(until))),
-        note: lock.note,
-        mine: lock.mine,
-        confirmed: lock.confirmed,
-    }
 }
 
 /// Reads what was typed: a slash at the end names a directory with all that is below it.

@@ -1,18 +1,17 @@
 //! `syncctl member`.
 
-use std::ffi::OsString;
-
 use p2p_sync_proto::v1;
 use serde::Serialize;
 
-use crate::args::{PersonWanted, RemovalWanted, RoleName, RoleWanted};
+use crate::args::{PersonWanted, RemovalWanted, RoleWanted};
 use crate::client::{Channel, Members};
-use crate::cmds::confirm::confirm;
-use crate::cmds::{place, voters};
+use crate::confirm::confirm;
 use crate::exit::Failure;
 use crate::output::{JsonPath, Stop, escape, number, or_null, short, table};
+use crate::roles::{scopes, to_proto};
+use crate::view::member::{NamedJson, scope_text};
 use crate::view::role as role_label;
-use crate::{CALL_TIMEOUT, Session};
+use crate::{CALL_TIMEOUT, Session, queries};
 
 #[derive(Debug, Serialize)]
 struct ListJson<'a> {
@@ -39,23 +38,6 @@ struct MemberJson<'a> {
     removal_reason: &'a str,
 }
 
-/// A device, as it is named beside others.
-#[derive(Debug, Serialize)]
-pub(crate) struct NamedJson<'a> {
-    id: &'a str,
-    #[serde(serialize_with = "or_null")]
-    name: &'a str,
-}
-
-impl<'a> NamedJson<'a> {
-    pub(crate) fn of(device: &'a v1::Device) -> Self {
-        Self {
-            id: &device.id,
-            name: &device.name,
-        }
-    }
-}
-
 pub(crate) async fn list(session: &mut Session<'_>) -> Result<(), Stop> {
     let call = async |channel: Channel| {
         Members::new(channel)
@@ -65,7 +47,7 @@ pub(crate) async fn list(session: &mut Session<'_>) -> Result<(), Stop> {
     let members = session.call_on(CALL_TIMEOUT, call).await?.members;
     // A removed device no longer receives the ledger, so it may still list itself.
     if !session.out.json
-        && let Ok(status) = super::status::fetch(session).await
+        && let Ok(status) = queries::status(session).await
         && status
             .folder
             .as_ref()
@@ -85,7 +67,7 @@ pub(crate) async fn role(session: &mut Session<'_>, wanted: RoleWanted) -> Resul
         scopes: Vec<JsonPath>,
         now: bool,
     }
-    let scopes = paths(session, &wanted.scopes).await?;
+    let scopes = scopes(session, &wanted.scopes).await?;
     let request = v1::ChangeRoleRequest {
         device: wanted.device,
         role: to_proto(wanted.role).into(),
@@ -134,7 +116,7 @@ pub(crate) async fn remove(session: &mut Session<'_>, wanted: RemovalWanted) -> 
     request.devices = listed.into_iter().map(|device| device.id).collect();
     request.only_list = false;
     let done = remove_call(session, request).await?;
-    let voters = voters::among(session, &done.removed).await;
+    let voters = queries::voters_among(session, &done.removed).await;
     let json = Json {
         schema: "p2psync.member-remove/1",
         removed: done.removed.iter().map(NamedJson::of).collect(),
@@ -188,33 +170,6 @@ pub(crate) async fn person(session: &mut Session<'_>, wanted: PersonWanted) -> R
         "" => format!("{} is no longer assigned to a person", called(&device)),
         person => format!("{} now belongs to {}", called(&device), escape(person.as_bytes())),
     })
-}
-
-/// Returns paths as they were typed as paths below the folder.
-pub(crate) async fn paths(session: &mut Session<'_>, typed: &[OsString]) -> Result<Vec<Vec<u8>>, Stop> {
-    let mut paths = Vec::new();
-    for path in typed {
-        paths.push(place::of(session, path).await?);
-    }
-    Ok(paths)
-}
-
-pub(crate) fn to_proto(role: RoleName) -> v1::Role {
-    match role {
-        RoleName::Viewer => v1::Role::Viewer,
-        RoleName::Editor => v1::Role::Editor,
-        RoleName::Admin => v1::Role::Admin,
-        RoleName::Owner => v1::Role::Owner,
-    }
-}
-
-/// Returns the paths that a device may write, for people.
-pub(crate) fn scope_text(scopes: &[Vec<u8>]) -> String {
-    if scopes.is_empty() {
-        return "all files".to_owned();
-    }
-    let list: Vec<String> = scopes.iter().map(|path| escape(path)).collect();
-    list.join(", ")
 }
 
 /// Returns a device's name, and the beginning of its id.

@@ -7,8 +7,8 @@ use p2p_sync_proto::v1::{self, OverrideOutcome};
 use serde::Serialize;
 use tonic::Response;
 
-use super::confirm::confirm;
 use crate::Session;
+use crate::confirm::confirm;
 use crate::exit::{Exit, Failure};
 use crate::output::{JsonPath, Stop, counted, escape, number, prose};
 

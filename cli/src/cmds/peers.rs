@@ -6,11 +6,10 @@ use p2p_sync_proto::v1;
 use serde::Serialize;
 
 use self::health::{HealthJson, RelayJson};
-use super::reach::{host_port, is_relayed, relay};
-use crate::exit::Failure;
 use crate::output::{Stop, counted, escape, or_null, short, table};
+use crate::view::reach::{host_port, is_relayed, relay};
 use crate::view::{peer_state, role};
-use crate::{CALL_TIMEOUT, Client, Session};
+use crate::{CALL_TIMEOUT, Client, Session, queries};
 
 #[derive(Debug, Serialize)]
 struct PeersJson<'a> {
@@ -45,20 +44,10 @@ struct PeerJson<'a> {
 
 /// Lists the members, or `all` devices. JSON always lists all.
 pub(crate) async fn list(session: &mut Session<'_>, all: bool) -> Result<(), Stop> {
-    let v1::ListPeersResponse { peers, relays } = fetch_with_relays(session).await?;
+    let v1::ListPeersResponse { peers, relays } = queries::peers_and_relays(session).await?;
     session
         .out
         .answer(&json(&peers, &relays), || render(&peers, &relays, all))
-}
-
-/// Asks for all devices.
-pub(crate) async fn fetch(session: &Session<'_>) -> Result<Vec<v1::Peer>, Failure> {
-    Ok(fetch_with_relays(session).await?.peers)
-}
-
-async fn fetch_with_relays(session: &Session<'_>) -> Result<v1::ListPeersResponse, Failure> {
-    let call = async |mut client: Client| client.list_peers(v1::ListPeersRequest {}).await;
-    session.call(CALL_TIMEOUT, call).await
 }
 
 pub(crate) async fn connect(session: &mut Session<'_>, address: String) -> Result<(), Stop> {

@@ -5,31 +5,14 @@ use serde::Serialize;
 
 use crate::args::{PolicyCommand, PolicyName};
 use crate::client::{Channel, Locks};
-use crate::cmds::place;
-use crate::output::{JsonPath, Stop, escape, table};
-use crate::{CALL_TIMEOUT, Session};
+use crate::output::{Stop, table};
+use crate::view::policy::{PolicyJson, label, place_text};
+use crate::{CALL_TIMEOUT, Session, place};
 
 #[derive(Debug, Serialize)]
 struct PoliciesJson {
     schema: &'static str,
     policies: Vec<PolicyJson>,
-}
-
-#[derive(Debug, Serialize)]
-pub(crate) struct PolicyJson {
-    /// Empty: the whole folder.
-    #[serde(flatten)]
-    path: JsonPath,
-    policy: &'static str,
-}
-
-impl From<&v1::PathPolicy> for PolicyJson {
-    fn from(rule: &v1::PathPolicy) -> Self {
-        Self {
-            path: JsonPath::new(&rule.path),
-            policy: label(rule.policy()),
-        }
-    }
 }
 
 pub(crate) async fn run(session: &mut Session<'_>, command: PolicyCommand) -> Result<(), Stop> {
@@ -63,24 +46,6 @@ const fn to_proto(policy: PolicyName) -> v1::LockPolicy {
         PolicyName::Auto => v1::LockPolicy::Auto,
         PolicyName::Required => v1::LockPolicy::Required,
         PolicyName::Off => v1::LockPolicy::Off,
-    }
-}
-
-pub(crate) const fn label(policy: v1::LockPolicy) -> &'static str {
-    match policy {
-        v1::LockPolicy::Unspecified => "unknown",
-        v1::LockPolicy::Auto => "auto",
-        v1::LockPolicy::Required => "required",
-        v1::LockPolicy::Off => "off",
-    }
-}
-
-/// Returns the path of a policy as text.
-pub(crate) fn place_text(rule: &v1::PathPolicy) -> String {
-    if rule.path.is_empty() {
-        "the whole folder".to_owned()
-    } else {
-        escape(&rule.path)
     }
 }
 

@@ -1,27 +1,17 @@
 //! `syncctl progress`: transfer progress on this device and its peers.
 
-mod devices;
-mod live;
-mod text;
-
 use std::time::Duration;
 
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::Progress;
-use p2p_sync_proto::v1::progress_service_client::ProgressServiceClient;
 use serde::Serialize;
 use tokio::time::Instant;
-use tonic::{Code, Streaming};
 
-pub(crate) use self::devices::{is_nobody_whole, lack, names, standing};
-pub(crate) use self::live::{Block, can_move, show};
-use self::text::Style;
-pub(crate) use self::text::{counted, left, speed};
-use crate::client::Channel;
-use crate::exit::{Exit, Failure, TOO_OLD};
+use crate::Session;
 use crate::output::{JsonPath, Stop};
+use crate::progress::text::{self, Style};
+use crate::progress::{Block, can_move, fetch, follow, too_old};
 use crate::view::{DeviceJson, folder_state};
-use crate::{CALL_TIMEOUT, Session};
 
 /// Columns of what is printed once.
 const WIDTH: usize = 80;
@@ -149,38 +139,6 @@ pub(crate) async fn run(session: &mut Session<'_>, follows: bool) -> Result<(), 
     session.out.answer(&Json::from(progress), || text)
 }
 
-/// Requests the progress; `None` if the daemon is too old to report it.
-pub(crate) async fn fetch(session: &Session<'_>) -> Result<Option<Progress>, Failure> {
-    let call = async |channel: Channel| {
-        let mut client = ProgressServiceClient::new(channel);
-        client.get_progress(v1::GetProgressRequest {}).await
-    };
-    match session.call_on(CALL_TIMEOUT, call).await {
-        Ok(response) => Ok(Some(response.progress.unwrap_or_default())),
-        Err(failure) if failure.grpc == Some(Code::Unimplemented) => Ok(None),
-        Err(failure) => Err(failure),
-    }
-}
-
-/// Subscribes to the progress.
-pub(crate) async fn follow(channel: Channel) -> Result<Streaming<v1::FollowProgressResponse>, Failure> {
-    let mut client = ProgressServiceClient::new(channel);
-    match client.follow_progress(v1::FollowProgressRequest {}).await {
-        Ok(response) => Ok(response.into_inner()),
-        Err(status) if status.code() == Code::Unimplemented => Err(too_old()),
-        Err(status) => Err(status.into()),
-    }
-}
-
-fn too_old() -> Failure {
-    Failure::new(
-        Exit::Unavailable,
-        TOO_OLD,
-        "The daemon is too old to report progress",
-    )
-    .hint("restart or upgrade the daemon, or use: syncctl status")
-}
-
 /// Shows how far everything is until interrupted: in place on a terminal, else in lines that are added.
 async fn keep_showing(session: &mut Session<'_>) -> Result<(), Stop> {
     let mut stream = follow(session.channel().await?).await?;
@@ -213,4 +171,18 @@ async fn keep_showing(session: &mut Session<'_>) -> Result<(), Stop> {
 }
 
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests {
+    use super::*;
+    use crate::progress::tests::sample;
+
+    #[test]
+    fn the_progress_as_json() {
+        let mut progress = sample();
+        progress.files.truncate(1);
+        progress.devices.truncate(1);
+        assert_eq!(
+            serde_json::to_string(&Json::from(progress)).unwrap(),
+            r#"{"schema":"p2psync.progress/1","state":"syncing","folder":{"files_done":3,"files_to_go":1204,"bytes_done":859832320,"bytes_to_go":1184890880,"percent":42,"bytes_per_second":47185920,"seconds_left":25},"unpublished":3,"held":0,"files":[{"path":"films/2026/summer/a film with a name that is rather long.mkv","path_hex":null,"to":null,"bytes_total":2147483648,"bytes_done":1073741824,"percent":50,"bytes_per_second":0,"seconds_left":null}],"devices":[{"device":{"id":"0b0b0b0b0b0b","name":"nas","peer_id":null,"person":null},"holds":"lacks","lacks":{"files_done":0,"files_to_go":2,"bytes_done":1073741824,"bytes_to_go":1073741824,"percent":50,"bytes_per_second":47185920,"seconds_left":23}}],"elsewhere":"not_yet"}"#
+        );
+    }
+}

@@ -8,12 +8,11 @@ use p2p_sync_proto::words::{counted, device_text, escape};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::confirm::confirm;
-use super::place;
 use crate::args::PurgeArgs;
+use crate::confirm::confirm;
 use crate::exit::Failure;
 use crate::output::{JsonPath, Stop};
-use crate::{Session, when};
+use crate::{Session, place, when};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the command waits for confirmations before it shows the state.

@@ -6,12 +6,11 @@ use p2p_sync_proto::{reason, v1};
 use serde::Serialize;
 
 use crate::client::{Channel, MAX_RESPONSE, Quarantine};
-use crate::cmds::confirm::confirm;
-use crate::cmds::history::{VersionJson, author, size_or_kind, stored, time};
-use crate::cmds::place;
+use crate::confirm::confirm;
 use crate::exit::Failure;
 use crate::output::{JsonPath, Stop, counted, escape, size, table};
-use crate::{CALL_TIMEOUT, Session};
+use crate::view::version::{VersionJson, author, size_or_kind, stored, time};
+use crate::{CALL_TIMEOUT, Session, place};
 
 /// Versions asked for at once.
 const PAGE: i32 = 1_000;

@@ -11,7 +11,7 @@ use p2p_sync_proto::v1;
 use serde::Serialize;
 
 use crate::client::{Channel, Recovery};
-use crate::cmds::confirm::ask;
+use crate::confirm::ask;
 use crate::exit::{Exit, Failure};
 use crate::output::{Stop, counted};
 use crate::{CALL_TIMEOUT, Session};

@@ -5,9 +5,8 @@ use std::ffi::OsString;
 use p2p_sync_proto::v1;
 use serde::Serialize;
 
-use crate::cmds::place;
 use crate::output::{JsonPath, Stop, escape};
-use crate::{CALL_TIMEOUT, Client, Session};
+use crate::{CALL_TIMEOUT, Client, Session, place};
 
 #[derive(Debug, Serialize)]
 struct Json {

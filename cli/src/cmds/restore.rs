@@ -11,11 +11,10 @@ use p2p_sync_proto::v1::read_version_response::Part;
 use p2p_sync_proto::{reason, v1};
 use serde::Serialize;
 
-use crate::Session;
-use crate::cmds::history::{VersionJson, author, time};
-use crate::cmds::place;
 use crate::exit::{Exit, Failure};
 use crate::output::{JsonPath, Stop, counted, escape, number, prose, size};
+use crate::view::version::{VersionJson, author, time};
+use crate::{Session, place};
 
 /// Paths named that could not be restored; the rest is counted.
 const PROBLEMS_SHOWN: usize = 20;

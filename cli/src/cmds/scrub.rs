@@ -7,12 +7,11 @@ use p2p_sync_proto::v1::{self, DamageKind, DamageState};
 use p2p_sync_proto::words::{counted, escape, size};
 use serde_json::{Value, json};
 
-use super::place;
 use crate::args::ScrubArgs;
 use crate::client::MAX_RESPONSE;
 use crate::exit::{Exit, Failure};
 use crate::output::{JsonPath, Stop, prose, table};
-use crate::{CALL_TIMEOUT, Session};
+use crate::{CALL_TIMEOUT, Session, place};
 
 /// The default time limit; the daemon reads every file.
 const TIMEOUT: Duration = Duration::from_hours(30 * 24);

@@ -1,23 +1,19 @@
 //! `syncctl status`.
 
+pub(crate) mod overview;
 mod text;
 
 use std::time::SystemTime;
 
-use p2p_sync_proto::v1;
-
-pub(crate) use self::text::state;
-use super::{folder, peers, progress};
-use crate::exit::{Exit, Failure};
 use crate::output::{Stop, escape};
-use crate::view::StatusJson;
-use crate::{CALL_TIMEOUT, Session};
+use crate::view::{StatusJson, folder};
+use crate::{Session, folders, progress, queries};
 
 pub(crate) async fn run(session: &mut Session<'_>) -> Result<(), Stop> {
-    if let Some(list) = folder::unselected(session).await? {
+    if let Some(list) = folders::unselected(session).await? {
         return folder::show_status(session, &list);
     }
-    let status = fetch(session).await?;
+    let status = queries::status(session).await?;
     if status.version != env!("CARGO_PKG_VERSION") {
         let _ = writeln!(
             session.err,
@@ -31,29 +27,22 @@ pub(crate) async fn run(session: &mut Session<'_>) -> Result<(), Stop> {
     } else {
         // Without it, because the daemon is older or stops just now, there is still the rest.
         let progress = progress::fetch(session).await.ok().flatten();
-        let peers = peers::fetch(session).await.unwrap_or_default();
+        let peers = queries::peers(session).await.unwrap_or_default();
         let rest = text::Rest {
             progress: progress.as_ref(),
             peers: &peers,
         };
-        let offers = folder::fetch(session, true).await.unwrap_or_default();
+        let offers = folders::fetch(session, true).await.unwrap_or_default();
         let text = text::render(&status, &rest, SystemTime::now());
         text + &folder::render_offers(&offers)
     };
     session.out.answer(&StatusJson::from(status), || text)
 }
 
-/// Asks for the status.
-pub(crate) async fn fetch(session: &Session<'_>) -> Result<v1::Status, Failure> {
-    let call = async |mut client: crate::Client| client.get_status(v1::GetStatusRequest {}).await;
-    let response = session.call(CALL_TIMEOUT, call).await?;
-    response
-        .status
-        .ok_or_else(|| Failure::new(Exit::Protocol, "EMPTY_STATUS", "The daemon sent an empty status"))
-}
-
 #[cfg(test)]
 mod tests {
+    use p2p_sync_proto::v1;
+
     use super::*;
     use crate::tests::sample_status;
 

@@ -9,10 +9,9 @@ use p2p_sync_proto::words::{counted, size};
 use serde::Serialize;
 
 use crate::client::Channel;
-use crate::cmds::place;
 use crate::exit::{Exit, Failure};
 use crate::output::{JsonPath, Stop, escape, prose};
-use crate::{CALL_TIMEOUT, Session, when};
+use crate::{CALL_TIMEOUT, Session, place, when};
 
 /// How long `fetch` waits unless `--timeout` is given.
 const FETCH_TIMEOUT: Duration = Duration::from_hours(7 * 24);

@@ -10,10 +10,9 @@ use p2p_sync_proto::words::{counted, files_by_directory};
 use serde::Serialize;
 use tonic::{Code, Response};
 
-use crate::Session;
-use crate::cmds::place;
 use crate::exit::{Exit, Failure};
 use crate::output::{JsonPath, Stop, escape, prose};
+use crate::{Session, place};
 
 /// The default time limit; a restore includes the transfer of the files.
 const RESTORE_TIMEOUT: Duration = Duration::from_hours(24);
@@ -76,9 +75,9 @@ pub(crate) async fn run(
     let report = match session.call_on(RESTORE_TIMEOUT, call).await {
         // An older daemon restores without a report.
         Err(failure) if failure.grpc == Some(Code::Unimplemented) && !dry_run && is_whole => {
-            return super::guards::confirm_deletes(session, device, true).await;
+            return crate::cmds::guards::confirm_deletes(session, device, true).await;
         }
-        report => report.map_err(|failure| super::guards::point_to_holder(failure, &device))?,
+        report => report.map_err(|failure| crate::cmds::guards::point_to_holder(failure, &device))?,
     };
     let files = report.files.iter().map(|file| FileJson {
         path: JsonPath::new(&file.path),

@@ -2,9 +2,8 @@
 
 use serde::Serialize;
 
-use super::status;
-use crate::Session;
 use crate::output::{Stop, escape};
+use crate::{Session, queries};
 
 #[derive(Debug, Serialize)]
 struct Json {
@@ -17,7 +16,7 @@ pub(crate) async fn run(session: &mut Session<'_>) -> Result<(), Stop> {
     let json = Json {
         schema: "p2psync.version/1",
         syncctl: env!("CARGO_PKG_VERSION"),
-        daemon: status::fetch(session).await.ok().map(|status| status.version),
+        daemon: queries::status(session).await.ok().map(|status| status.version),
     };
     let daemon = json
         .daemon

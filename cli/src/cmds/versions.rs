@@ -7,12 +7,11 @@ use p2p_sync_proto::v1::version_service_client::VersionServiceClient;
 use p2p_sync_proto::words::{counted, escape, number, size, span};
 use serde_json::{Value, json};
 
-use super::confirm::confirm;
-use super::place;
-use crate::Session;
 use crate::args::{PruneArgs, VersionsCommand};
+use crate::confirm::confirm;
 use crate::exit::Failure;
 use crate::output::{JsonPath, Stop, table};
+use crate::{Session, place};
 
 /// The default time limit; the daemon visits every version.
 const TIMEOUT: Duration = Duration::from_hours(1);

@@ -7,10 +7,10 @@ use serde::Serialize;
 
 use crate::args::VotersCommand;
 use crate::client::{Channel, Locks};
-use crate::exit::{Exit, Failure, TOO_OLD};
 use crate::output::{Stop, table};
+use crate::view::lock::voter_state;
 use crate::view::{DeviceJson, device_text};
-use crate::{CALL_TIMEOUT, Session};
+use crate::{Session, queries};
 
 /// What the daemon may take: it asks the new voters, and then those before.
 const SET_TIMEOUT: Duration = Duration::from_secs(35);
@@ -35,13 +35,13 @@ struct VoterJson {
 pub(crate) async fn run(session: &mut Session<'_>, command: VotersCommand) -> Result<(), Stop> {
     match command {
         VotersCommand::List => {
-            let voters = list(session).await?;
+            let voters = queries::voters(session).await?;
             let text = render(&voters);
             session.out.answer(&json(voters), || text)
         }
         VotersCommand::Set { devices, force } => set(session, Some(devices), force).await,
         VotersCommand::Auto { force } => {
-            require_handover(session).await?;
+            queries::require_handover(session).await?;
             set(session, None, force).await
         }
     }
@@ -65,39 +65,6 @@ async fn set(session: &mut Session<'_>, devices: Option<Vec<String>>, force: boo
     session.out.answer(&json(voters), || text)
 }
 
-/// Fails if the daemon predates automatic voters and the handover on leaving, because it would ignore their parameters.
-pub(crate) async fn require_handover(session: &Session<'_>) -> Result<(), Failure> {
-    if list(session).await?.automatic.is_some() {
-        return Ok(());
-    }
-    let failure = Failure::new(
-        Exit::Protocol,
-        TOO_OLD,
-        "The running daemon is too old for this command",
-    );
-    Err(failure.hint("upgrade and restart it; compare the versions: syncctl version"))
-}
-
-async fn list(session: &Session<'_>) -> Result<v1::ListVotersResponse, Failure> {
-    let call = async |channel: Channel| Locks::new(channel).list_voters(v1::ListVotersRequest {}).await;
-    session.call_on(CALL_TIMEOUT, call).await
-}
-
-/// Returns those of these devices that are voters and will not be replaced automatically; none if that is unknown.
-pub(crate) async fn among(session: &Session<'_>, devices: &[v1::Device]) -> Vec<v1::Device> {
-    let known = list(session).await.unwrap_or_default();
-    let online = known
-        .voters
-        .iter()
-        .filter(|voter| voter.reachable && !voter.removed);
-    if known.automatic == Some(true) && online.count() > known.voters.len() / 2 {
-        return Vec::new();
-    }
-    let voters = known.voters.into_iter().filter_map(|voter| voter.device);
-    let is_named = |voter: &v1::Device| devices.iter().any(|device| device.id == voter.id);
-    voters.filter(is_named).collect()
-}
-
 fn json(voters: v1::ListVotersResponse) -> VotersJson {
     let voter = |voter: v1::Voter| VoterJson {
         device: voter.device.map(DeviceJson::from),
@@ -118,7 +85,7 @@ fn render(voters: &v1::ListVotersResponse) -> String {
     let mut rows = vec![["VOTER", "STATE"].map(str::to_owned).to_vec()];
     for voter in &voters.voters {
         let name = voter.device.as_ref().map_or_else(|| "-".to_owned(), device_text);
-        rows.push(vec![name, state(voter).to_owned()]);
+        rows.push(vec![name, voter_state(voter).to_owned()]);
     }
     let count = voters.voters.len();
     let chosen = match &voters.chosen_by {
@@ -135,33 +102,10 @@ fn render(voters: &v1::ListVotersResponse) -> String {
     format!("{}A new lock needs {needed} online ({chosen})", table(&rows))
 }
 
-/// Names the voters in one line, marking those that cannot vote now.
-pub(crate) fn summary(voters: &[v1::Voter]) -> String {
-    if voters.is_empty() {
-        return "The lock voters are not known yet".to_owned();
-    }
-    let names = voters.iter().map(|voter| {
-        let name = voter.device.as_ref().map(device_text).unwrap_or_default();
-        if voter.reachable && !voter.removed {
-            name
-        } else {
-            format!("{name} ({})", state(voter))
-        }
-    });
-    format!("Locks are granted by {}", names.collect::<Vec<_>>().join(", "))
-}
-
-const fn state(voter: &v1::Voter) -> &'static str {
-    match (voter.removed, voter.reachable) {
-        (true, _) => "removed from the group",
-        (false, true) => "online",
-        (false, false) => "offline",
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::view::lock::voters_text;
 
     fn voter(name: &str, reachable: bool, removed: bool) -> v1::Voter {
         v1::Voter {
@@ -191,7 +135,7 @@ mod tests {
         assert!(text.contains("de\\x1bsk") && text.contains("offline"), "{text}");
         assert!(text.contains("removed from the group"), "{text}");
         assert_eq!(
-            summary(&voters.voters[..2]),
+            voters_text(&voters.voters[..2]),
             "Locks are granted by nas, de\\x1bsk (offline)"
         );
         assert!(

@@ -14,11 +14,11 @@ use serde::Serialize;
 use tokio::time::Instant;
 
 use self::state::Condition;
-use super::progress::{Block, can_move, show};
 use crate::args::{Awaited, Global};
 use crate::client::{self, Environment};
 use crate::exit::{Exit, Failure, TOO_OLD};
 use crate::output::{Output, Stop, prose};
+use crate::progress::{Block, can_move, show};
 use crate::{Keyboard, Session};
 
 /// Between two tries while the daemon restarts.

@@ -6,13 +6,12 @@ use std::fmt::Write as _;
 use p2p_sync_proto::v1;
 use serde::Serialize;
 
-use crate::cmds::conflict::MergeJson;
-use crate::cmds::locks::{OneJson, one, sentence};
-use crate::cmds::place;
 use crate::exit::{Exit, Failure};
 use crate::output::{JsonPath, Stop, escape, or_null, prose, short, size};
 use crate::view::DeviceJson;
-use crate::{CALL_TIMEOUT, Client, Session};
+use crate::view::lock::{OneJson, one, sentence};
+use crate::view::version::MergeJson;
+use crate::{CALL_TIMEOUT, Client, Session, place};
 
 #[derive(Debug, Serialize)]
 struct Json {

@@ -12,9 +12,9 @@ use serde::Serialize;
 use super::{Named, is_copy, version, who};
 use crate::Session;
 use crate::args::KeepArgs;
-use crate::cmds::history::VersionJson;
 use crate::exit::{Exit, Failure};
 use crate::output::{JsonPath, Stop, escape, unescape};
+use crate::view::version::VersionJson;
 
 /// Digits of an id that name a device.
 const MIN_ID: usize = 4;

@@ -7,11 +7,9 @@ use p2p_sync_proto::v1::merge_service_client::MergeServiceClient;
 use serde::Serialize;
 
 use super::READ_TIMEOUT;
-use crate::Session;
 use crate::client::Channel;
-use crate::cmds::place;
 use crate::output::{JsonPath, Stop};
-use crate::view::DeviceJson;
+use crate::{Session, place};
 
 #[derive(Debug, Serialize)]
 struct Json {
@@ -20,41 +18,6 @@ struct Json {
     path: JsonPath,
     restored: bool,
     files: Vec<JsonPath>,
-}
-
-/// A merge in the JSON of `status`, `log`, `history` and `why`.
-#[derive(Debug, Serialize)]
-pub(crate) struct MergeJson {
-    #[serde(flatten)]
-    path: JsonPath,
-    version: String,
-    kind: &'static str,
-    authors: Vec<DeviceJson>,
-    parents: Vec<String>,
-    device: Option<DeviceJson>,
-    time: Option<String>,
-    undo: Option<String>,
-}
-
-impl MergeJson {
-    pub(crate) fn of(merge: &v1::Merge) -> Self {
-        Self {
-            path: JsonPath::new(&merge.path),
-            version: merge.version.clone(),
-            kind: match merge.kind() {
-                v1::MergeKind::Unspecified => "unknown",
-                v1::MergeKind::Lines => "lines",
-                v1::MergeKind::Program => "program",
-                v1::MergeKind::Manual => "manual",
-                v1::MergeKind::Undo => "undo",
-            },
-            authors: merge.authors.iter().cloned().map(DeviceJson::from).collect(),
-            parents: merge.parents.clone(),
-            device: merge.device.clone().map(DeviceJson::from),
-            time: merge.time.map(|time| time.to_string()),
-            undo: merge.undo_command(),
-        }
-    }
 }
 
 pub(super) async fn run(

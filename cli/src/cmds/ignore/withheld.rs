@@ -7,10 +7,9 @@ use p2p_sync_proto::v1::ignore_service_client::IgnoreServiceClient;
 use serde::Serialize;
 
 use crate::client::{Channel, MAX_RESPONSE};
-use crate::cmds::place;
 use crate::exit::{Exit, Failure};
 use crate::output::{JsonPath, Stop, escape};
-use crate::{CALL_TIMEOUT, Session};
+use crate::{CALL_TIMEOUT, Session, place};
 
 #[derive(Debug, Serialize)]
 struct Json {

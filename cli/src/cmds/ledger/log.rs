@@ -6,10 +6,9 @@ use serde::Serialize;
 
 use super::event::{EventJson, heading, lines};
 use crate::args::LogArgs;
-use crate::cmds::place;
 use crate::exit::Failure;
 use crate::output::{Stop, table};
-use crate::{CALL_TIMEOUT, LedgerClient, Session};
+use crate::{CALL_TIMEOUT, LedgerClient, Session, place};
 
 /// Events shown by default.
 const DEFAULT_LIMIT: u32 = 100;

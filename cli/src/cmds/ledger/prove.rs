@@ -10,10 +10,9 @@ use p2p_sync_proto::{reason, v1};
 use serde::Serialize;
 
 use super::file::{NewFile, check_absent};
-use crate::cmds::place;
 use crate::exit::Failure;
 use crate::output::{JsonPath, Stop, escape, shell, short, size};
-use crate::{LedgerClient, Session};
+use crate::{LedgerClient, Session, place};
 
 /// The default time-out of a proof: the ids of whole logs are read for it.
 const PROVE_TIMEOUT: Duration = Duration::from_secs(60);

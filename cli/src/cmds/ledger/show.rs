@@ -6,11 +6,10 @@ use p2p_sync_proto::v1;
 use serde::Serialize;
 
 use super::event::{EventJson, author, judged, kind, role_then, time};
-use crate::cmds::status;
 use crate::exit::{Exit, Failure};
 use crate::output::{Stop, counted, escape, hex, short, table};
 use crate::view::role;
-use crate::{CALL_TIMEOUT, LedgerClient, Session};
+use crate::{CALL_TIMEOUT, LedgerClient, Session, queries};
 
 #[derive(Debug, Serialize)]
 struct Json {
@@ -58,7 +57,7 @@ pub(super) async fn run(session: &mut Session<'_>, event: Option<String>) -> Res
 
 /// The group's id is the id of its Genesis event.
 async fn genesis(session: &Session<'_>) -> Result<String, Failure> {
-    let id = status::fetch(session).await?.group_id;
+    let id = queries::status(session).await?.group_id;
     if id.is_empty() {
         let text = "This device is not in a group";
         return Err(Failure::new(Exit::No, "NO_GROUP", text).hint("join a group: syncctl join TICKET"));

@@ -5,9 +5,9 @@ use std::fmt::Write as _;
 use p2p_sync_proto::v1;
 use serde::Serialize;
 
-use crate::cmds::reach::host_port;
 use crate::output::prose;
 use crate::view::device_text;
+use crate::view::reach::host_port;
 use crate::when;
 
 #[derive(Debug, Serialize)]

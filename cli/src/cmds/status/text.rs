@@ -8,11 +8,10 @@ use p2p_sync_proto::v1::{FolderState, Progress};
 pub(crate) use p2p_sync_proto::words::state;
 use p2p_sync_proto::words::{mass_change, typed_device, undo_command};
 
-use crate::cmds::limit::speed as speed_limit;
-use crate::cmds::progress::{counted, lack, left, speed, standing};
-use crate::cmds::reach::{host_port, ways};
 use crate::output::{escape, number, prose, short, span};
-use crate::view::role;
+use crate::progress::{counted, lack, left, speed, standing};
+use crate::view::reach::{host_port, ways};
+use crate::view::{role, speed_limit};
 use crate::when;
 
 /// Columns of a line's name.

@@ -7,9 +7,9 @@ use p2p_sync_proto::{reason, v1};
 use tonic::{Code, Status};
 
 use crate::client::Channel;
-use crate::cmds::progress::counted;
 use crate::exit::Failure;
 use crate::output::size;
+use crate::progress::counted;
 
 /// Returns `None` if the daemon does not know the call.
 fn if_known<T>(result: Result<T, Status>) -> Result<Option<T>, Failure> {

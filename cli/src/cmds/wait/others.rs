@@ -13,9 +13,9 @@ use p2p_sync_proto::v1::{Elsewhere, FolderState, Holds, Progress, SettleRequest}
 
 use super::{Met, daemon};
 use crate::client::Channel;
-use crate::cmds::progress::{counted, follow, is_nobody_whole, lack, names};
 use crate::exit::{Exit, Failure};
 use crate::output::{escape, prose};
+use crate::progress::{counted, follow, is_nobody_whole, lack, names};
 
 /// How long progress must stand still before local-only files end the wait. They may have just been removed.
 const LOCAL_ONLY_GRACE: Duration = Duration::from_secs(3);
@@ -198,7 +198,7 @@ fn what_is_missing(progress: &Progress) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cmds::progress::tests::sample;
+    use crate::progress::tests::sample;
 
     #[test]
     fn the_answer_names_who_has_it_and_who_is_off() {

@@ -4,10 +4,9 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::event_item::What;
 use serde::Serialize;
 
-use crate::cmds::conflict::MergeJson;
-use crate::cmds::history;
-use crate::cmds::policy::PolicyJson;
 use crate::output::{JsonPath, hex};
+use crate::view::policy::PolicyJson;
+use crate::view::version::{self, MergeJson};
 use crate::view::{DeviceJson, role};
 
 #[derive(Debug, Serialize)]
@@ -248,7 +247,7 @@ impl WhatJson {
             },
             What::Put(item) => Self::Put(Box::new(PutJson {
                 path: JsonPath::new(&item.path),
-                kind: history::kind(item.kind()),
+                kind: version::kind(item.kind()),
                 size: item.size,
                 content: hex_or_null(&item.content),
                 target: path_or_null(&item.target),

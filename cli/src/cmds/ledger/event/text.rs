@@ -3,10 +3,9 @@
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::event_item::What;
 
-use crate::cmds::history;
-use crate::cmds::policy::{self, place_text};
 use crate::output::{counted, escape, hex, short, size};
-use crate::view::{device_text, role};
+use crate::view::policy::{self, place_text};
+use crate::view::{device_text, role, version};
 use crate::when;
 
 /// Digits of an event's id that people are shown: enough to name it by.
@@ -137,7 +136,7 @@ fn put_text(item: &v1::PutItem) -> (&'static str, String, String) {
     let mut more = match item.kind() {
         v1::VersionKind::File => size(item.size),
         v1::VersionKind::Link => format!("link to {}", escape(&item.target)),
-        other => history::kind(other).to_owned(),
+        other => version::kind(other).to_owned(),
     };
     if !item.moved_from.is_empty() {
         more.push_str(&format!(", moved from {}", escape(&item.moved_from)));

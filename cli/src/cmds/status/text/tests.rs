@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use super::*;
-use crate::cmds::progress::tests::sample;
+use crate::progress::tests::sample;
 use crate::tests::sample_status;
 
 /// Returns the status as a terminal of this width shows it.

@@ -1,3 +1,5 @@
+//! Sample progress for tests.
+
 use super::*;
 
 const MIB: u64 = 1 << 20;
@@ -74,15 +76,4 @@ pub(crate) fn sample() -> Progress {
         differing: 0,
         awaiting: 0,
     }
-}
-
-#[test]
-fn the_progress_as_json() {
-    let mut progress = sample();
-    progress.files.truncate(1);
-    progress.devices.truncate(1);
-    assert_eq!(
-        serde_json::to_string(&Json::from(progress)).unwrap(),
-        r#"{"schema":"p2psync.progress/1","state":"syncing","folder":{"files_done":3,"files_to_go":1204,"bytes_done":859832320,"bytes_to_go":1184890880,"percent":42,"bytes_per_second":47185920,"seconds_left":25},"unpublished":3,"held":0,"files":[{"path":"films/2026/summer/a film with a name that is rather long.mkv","path_hex":null,"to":null,"bytes_total":2147483648,"bytes_done":1073741824,"percent":50,"bytes_per_second":0,"seconds_left":null}],"devices":[{"device":{"id":"0b0b0b0b0b0b","name":"nas","peer_id":null,"person":null},"holds":"lacks","lacks":{"files_done":0,"files_to_go":2,"bytes_done":1073741824,"bytes_to_go":1073741824,"percent":50,"bytes_per_second":47185920,"seconds_left":23}}],"elsewhere":"not_yet"}"#
-    );
 }

@@ -3,11 +3,11 @@
 use p2p_sync_proto::v1;
 use serde::Serialize;
 
-use crate::Session;
-use crate::cmds::{folder, status};
+use super::text;
 use crate::exit::Failure;
 use crate::output::{Stop, escape, prose};
-use crate::view::StatusJson;
+use crate::view::{StatusJson, folder};
+use crate::{Session, folders, queries};
 
 pub(crate) async fn run(session: &mut Session<'_>) -> Result<(), Stop> {
     #[derive(Serialize)]
@@ -16,12 +16,12 @@ pub(crate) async fn run(session: &mut Session<'_>) -> Result<(), Stop> {
         running: bool,
         status: Option<StatusJson>,
     }
-    if let Ok(Some(list)) = folder::unselected(session).await
+    if let Ok(Some(list)) = folders::unselected(session).await
         && !session.out.json
     {
         return folder::show_status(session, &list);
     }
-    let status = status::fetch(session).await;
+    let status = queries::status(session).await;
     let text = render(status.as_ref());
     let status = status.ok().map(StatusJson::from);
     let json = Json {
@@ -36,7 +36,7 @@ fn render(status: Result<&v1::Status, &Failure>) -> String {
     let state = match status {
         Ok(status) => {
             let folder = status.folder.clone().unwrap_or_default();
-            format!("{}: {}", escape(&folder.path), status::state(status))
+            format!("{}: {}", escape(&folder.path), text::state(status))
         }
         Err(failure) => match &failure.hint {
             Some(hint) => format!("{}\n  {}", prose(&failure.message), hint.replace('\n', "\n  ")),

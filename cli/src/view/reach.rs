@@ -2,12 +2,12 @@
 
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{escape, way};
-pub(super) use p2p_sync_proto::words::{is_relayed, relay};
+pub(crate) use p2p_sync_proto::words::{is_relayed, relay};
 
 use crate::view::{device_text, listed};
 
 /// Returns a line for each way in which connected members are reached, with their names.
-pub(super) fn ways(peers: &[v1::Peer]) -> Vec<String> {
+pub(crate) fn ways(peers: &[v1::Peer]) -> Vec<String> {
     let mut ways: Vec<(String, Vec<String>)> = Vec::new();
     for peer in peers {
         if peer.state() != v1::PeerState::Connected {
@@ -31,7 +31,7 @@ pub(super) fn ways(peers: &[v1::Peer]) -> Vec<String> {
 }
 
 /// Formats a TCP multiaddress as `host:port`. For a relayed address, these are the relay's.
-pub(super) fn host_port(address: &str) -> String {
+pub(crate) fn host_port(address: &str) -> String {
     let note = if address.contains("/p2p-circuit") {
         " (relay)"
     } else {

@@ -13,15 +13,15 @@ const CELLS: u32 = 16;
 
 /// How lines are to look.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Style {
+pub(crate) struct Style {
     /// Whether there are bars.
-    pub(super) bars: bool,
+    pub(crate) bars: bool,
     /// Columns; longer paths lose their beginning.
-    pub(super) width: usize,
+    pub(crate) width: usize,
 }
 
 /// Returns one line for each thing that is under way, and how the other devices stand.
-pub(super) fn lines(progress: &v1::Progress, style: Style) -> Vec<String> {
+pub(crate) fn lines(progress: &v1::Progress, style: Style) -> Vec<String> {
     if progress.state() == v1::FolderState::Removed {
         return vec!["Not syncing: this device is no longer a member".to_owned()];
     }
@@ -143,7 +143,7 @@ fn shortened(path: &str, room: usize) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cmds::progress::tests::sample;
+    use crate::progress::tests::sample;
 
     #[test]
     fn what_is_under_way_has_a_line_each() {

@@ -40,7 +40,7 @@ pub(crate) struct Block {
 
 impl Block {
     /// Returns what has to be written for this to stand there instead of what does.
-    pub(super) fn replace(&mut self, progress: &v1::Progress, (width, rows): (usize, usize)) -> String {
+    pub(crate) fn replace(&mut self, progress: &v1::Progress, (width, rows): (usize, usize)) -> String {
         let style = Style { bars: true, width };
         let mut lines = text::lines(progress, style);
         let room = rows.saturating_sub(1).max(1);
@@ -69,7 +69,7 @@ impl Block {
         }
     }
 
-    pub(super) fn replace_on(&mut self, progress: &v1::Progress, terminal: impl AsFd) -> String {
+    pub(crate) fn replace_on(&mut self, progress: &v1::Progress, terminal: impl AsFd) -> String {
         self.replace(progress, dimensions(terminal))
     }
 }
@@ -96,7 +96,7 @@ pub(crate) async fn show(global: &Global, environment: &Environment, block: &mut
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cmds::progress::tests::sample;
+    use crate::progress::tests::sample;
 
     #[test]
     fn what_stood_there_is_written_over_and_never_more_than_a_screen() {

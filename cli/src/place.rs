@@ -10,14 +10,13 @@ use std::path::{Component, Path, PathBuf};
 use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::socket_path::real_path;
 
-use crate::Session;
-use crate::cmds::status;
 use crate::exit::{Exit, Failure};
 use crate::output::{Stop, shell, unescape};
+use crate::{Session, queries};
 
 /// Returns the path below the folder; empty: the folder itself.
 pub(crate) async fn of(session: &mut Session<'_>, typed: &OsString) -> Result<Vec<u8>, Stop> {
-    let folder = status::fetch(session).await?.folder.unwrap_or_default().path;
+    let folder = queries::status(session).await?.folder.unwrap_or_default().path;
     let folder = Path::new(OsStr::from_bytes(&folder));
     Ok(resolve(
         folder,

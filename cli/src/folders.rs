@@ -1,0 +1,111 @@
+//! Requests that list, add and remove the daemon's folders.
+
+use std::path::Path;
+use std::time::Duration;
+
+use p2p_sync_platform::ext::OsStrExt as _;
+use p2p_sync_proto::socket_path::real_path;
+use p2p_sync_proto::v1;
+
+use crate::args::{Mode, NewFolder};
+use crate::client::{self, Folders};
+use crate::exit::Failure;
+use crate::output::prose;
+use crate::{CALL_TIMEOUT, Session, lan};
+
+/// Adding, moving and removing wait for a folder to start or stop.
+pub(crate) const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
+
+pub(crate) const fn mode_to_proto(mode: Mode) -> v1::FolderMode {
+    match mode {
+        Mode::SendReceive => v1::FolderMode::SendReceive,
+        Mode::SendOnly => v1::FolderMode::SendOnly,
+        Mode::ReceiveOnly => v1::FolderMode::ReceiveOnly,
+    }
+}
+
+pub(crate) async fn call<T>(
+    session: &Session<'_>,
+    timeout: Duration,
+    call: impl AsyncFnOnce(Folders) -> Result<tonic::Response<T>, tonic::Status>,
+) -> Result<T, Failure> {
+    let answer = async {
+        Ok(call(Folders::new(session.device_channel().await?))
+            .await?
+            .into_inner())
+    };
+    // The daemon puts the remedies on further lines.
+    session.in_time(timeout, answer).await.map_err(|mut failure| {
+        if let Some((first, remedies)) = failure.message.clone().split_once('\n') {
+            failure.message = first.to_owned();
+            failure.hint = Some(remedies.lines().map(prose).collect::<Vec<_>>().join("\n"));
+        }
+        failure
+    })
+}
+
+pub(crate) fn absolute(session: &Session<'_>, directory: &Path) -> Vec<u8> {
+    let path = session.environment.current_dir.join(directory);
+    real_path(&path).unwrap_or(path).as_os_str().as_bytes().to_vec()
+}
+
+/// Adds a folder. `join` is the ticket or device name with which it will join a group.
+pub(crate) async fn add(
+    session: &mut Session<'_>,
+    directory: &Path,
+    new: NewFolder,
+    join: Option<&str>,
+) -> Result<v1::AddFolderResponse, Failure> {
+    let mode = new.mode.map_or(v1::FolderMode::Unspecified, mode_to_proto);
+    let ticket = join.filter(|join| lan::lan_name(join).is_none());
+    let request = v1::AddFolderRequest {
+        path: absolute(session, directory),
+        name: new.name.unwrap_or_default(),
+        mode: mode.into(),
+        ticket: ticket.unwrap_or_default().to_owned(),
+        for_join: join.is_some(),
+    };
+    let added = call(session, CHANGE_TIMEOUT, async |mut client| {
+        client.add_folder(request).await
+    })
+    .await?;
+    if added.has_stignore && !session.out.json {
+        session.note("The patterns of .stignore apply on this device; see: syncctl ignore list");
+    }
+    for problem in &added.stignore_problems {
+        session.warn(&prose(problem));
+    }
+    Ok(added)
+}
+
+pub(crate) async fn remove(session: &Session<'_>, name: String) -> Result<v1::Folder, Failure> {
+    let request = async |mut client: Folders| client.remove_folder(v1::RemoveFolderRequest { name }).await;
+    Ok(call(session, CHANGE_TIMEOUT, request)
+        .await?
+        .folder
+        .unwrap_or_default())
+}
+
+pub(crate) async fn fetch(
+    session: &Session<'_>,
+    without_status: bool,
+) -> Result<v1::ListFoldersResponse, Failure> {
+    let request = v1::ListFoldersRequest { without_status };
+    call(session, CALL_TIMEOUT, async |mut client| {
+        client.list_folders(request).await
+    })
+    .await
+}
+
+/// Returns all folders if the command line selects none of several, or the daemon has none.
+pub(crate) async fn unselected(session: &Session<'_>) -> Result<Option<v1::ListFoldersResponse>, Failure> {
+    match session
+        .in_time(CALL_TIMEOUT, session.connect(client::Ambiguity::List))
+        .await
+    {
+        Err(failure) if failure.reason == p2p_sync_proto::reason::FOLDER_AMBIGUOUS => {
+            fetch(session, false).await.map(Some)
+        }
+        result => result.map(|_| None),
+    }
+}

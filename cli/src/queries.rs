@@ -1,0 +1,86 @@
+//! Requests to the daemon that several commands make.
+
+use p2p_sync_proto::v1;
+use p2p_sync_proto::v1::selection_service_client::SelectionServiceClient;
+
+use crate::client::{Channel, Locks, MAX_RESPONSE};
+use crate::exit::{Exit, Failure, TOO_OLD};
+use crate::output::Stop;
+use crate::{CALL_TIMEOUT, Client, Session};
+
+/// Asks for the status.
+pub(crate) async fn status(session: &Session<'_>) -> Result<v1::Status, Failure> {
+    let call = async |mut client: crate::Client| client.get_status(v1::GetStatusRequest {}).await;
+    let response = session.call(CALL_TIMEOUT, call).await?;
+    response
+        .status
+        .ok_or_else(|| Failure::new(Exit::Protocol, "EMPTY_STATUS", "The daemon sent an empty status"))
+}
+
+/// Asks for all devices.
+pub(crate) async fn peers(session: &Session<'_>) -> Result<Vec<v1::Peer>, Failure> {
+    Ok(peers_and_relays(session).await?.peers)
+}
+
+pub(crate) async fn peers_and_relays(session: &Session<'_>) -> Result<v1::ListPeersResponse, Failure> {
+    let call = async |mut client: Client| client.list_peers(v1::ListPeersRequest {}).await;
+    session.call(CALL_TIMEOUT, call).await
+}
+
+/// Fails if the daemon predates automatic voters and the handover on leaving, because it would ignore their parameters.
+pub(crate) async fn require_handover(session: &Session<'_>) -> Result<(), Failure> {
+    if voters(session).await?.automatic.is_some() {
+        return Ok(());
+    }
+    let failure = Failure::new(
+        Exit::Protocol,
+        TOO_OLD,
+        "The running daemon is too old for this command",
+    );
+    Err(failure.hint("upgrade and restart it; compare the versions: syncctl version"))
+}
+
+pub(crate) async fn voters(session: &Session<'_>) -> Result<v1::ListVotersResponse, Failure> {
+    let call = async |channel: Channel| Locks::new(channel).list_voters(v1::ListVotersRequest {}).await;
+    session.call_on(CALL_TIMEOUT, call).await
+}
+
+/// Returns those of these devices that are voters and will not be replaced automatically; none if that is unknown.
+pub(crate) async fn voters_among(session: &Session<'_>, devices: &[v1::Device]) -> Vec<v1::Device> {
+    let known = voters(session).await.unwrap_or_default();
+    let online = known
+        .voters
+        .iter()
+        .filter(|voter| voter.reachable && !voter.removed);
+    if known.automatic == Some(true) && online.count() > known.voters.len() / 2 {
+        return Vec::new();
+    }
+    let voters = known.voters.into_iter().filter_map(|voter| voter.device);
+    let is_named = |voter: &v1::Device| devices.iter().any(|device| device.id == voter.id);
+    voters.filter(is_named).collect()
+}
+
+pub(crate) async fn locks(session: &Session<'_>) -> Result<v1::ListLocksResponse, Stop> {
+    let call = async |channel: Channel| {
+        Locks::new(channel)
+            .max_decoding_message_size(MAX_RESPONSE)
+            .list_locks(v1::ListLocksRequest {})
+            .await
+    };
+    Ok(session.call_on(CALL_TIMEOUT, call).await?)
+}
+
+/// Returns the number of locks that this device holds.
+pub(crate) async fn count_own_locks(session: &Session<'_>) -> Result<u64, Stop> {
+    let all = locks(session).await?;
+    Ok(all.locks.iter().filter(|lock| lock.mine).count() as u64)
+}
+
+/// Starts or ends opt-in mode; returns whether that was a change.
+pub(crate) async fn set_opt_in(session: &Session<'_>, opt_in: bool) -> Result<bool, Failure> {
+    let call = async |channel: Channel| {
+        let mut client = SelectionServiceClient::new(channel);
+        client.set_opt_in(v1::SetOptInRequest { opt_in }).await
+    };
+    Ok(session.call_on(CALL_TIMEOUT, call).await?.changed)
+}
