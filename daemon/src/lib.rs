@@ -10,14 +10,18 @@ pub mod control;
 pub mod daemon;
 mod device;
 pub mod lock;
-pub mod network;
 pub mod node;
 pub mod program;
-pub mod store;
-pub mod support;
 pub mod sync;
-pub mod transfer;
 pub mod watcher;
 
 #[doc(hidden)]
 pub use compat::*;
+#[doc(inline)]
+pub use p2p_sync_daemon_network as network;
+#[doc(inline)]
+pub use p2p_sync_daemon_store as store;
+#[doc(inline)]
+pub use p2p_sync_daemon_support as support;
+#[doc(inline)]
+pub use p2p_sync_daemon_transfer as transfer;

@@ -4,7 +4,7 @@ use std::{fs, io};
 
 use p2p_sync_core::{ledger, merkle, ticket};
 
-#[path = "../../daemon/src/network"]
+#[path = "../../crates/network/src"]
 mod network {
     #[allow(dead_code, reason = "the daemon uses the rest")]
     mod convert;

@@ -2,7 +2,7 @@
 
 #![no_main]
 
-#[path = "../../daemon/src/transfer"]
+#[path = "../../crates/transfer/src"]
 mod transfer {
     #[allow(dead_code, reason = "the daemon uses the rest")]
     mod wire;

@@ -2,7 +2,7 @@
 
 #![no_main]
 
-#[path = "../../daemon/src/network"]
+#[path = "../../crates/network/src"]
 mod network {
     #[allow(dead_code, reason = "the daemon uses the rest")]
     mod secure {

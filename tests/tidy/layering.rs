@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::source::{self, none};
 
 /// The crates of the project and which of them each may depend on.
-const CRATE_ARROWS: [(&str, &[&str]); 12] = [
+const CRATE_ARROWS: [(&str, &[&str]); 16] = [
     ("p2p_sync_core", &["p2p_sync_texts"]),
     ("p2p_sync_folder", &["p2p_sync_core", "p2p_sync_platform"]),
     ("p2p_sync_platform", &[]),
@@ -18,9 +18,40 @@ const CRATE_ARROWS: [(&str, &[&str]); 12] = [
     ("p2p_sync_proto", &[]),
     ("p2p_sync_item_messages", &["p2p_sync_core", "p2p_sync_proto"]),
     (
+        "p2p_sync_daemon_support",
+        &["p2p_sync_folder", "p2p_sync_platform", "p2p_sync_proto"],
+    ),
+    (
+        "p2p_sync_daemon_network",
+        &[
+            "p2p_sync_core",
+            "p2p_sync_daemon_support",
+            "p2p_sync_folder",
+            "p2p_sync_platform",
+            "p2p_sync_proto",
+        ],
+    ),
+    (
+        "p2p_sync_daemon_store",
+        &[
+            "p2p_sync_core",
+            "p2p_sync_daemon_support",
+            "p2p_sync_folder",
+            "p2p_sync_platform",
+        ],
+    ),
+    (
+        "p2p_sync_daemon_transfer",
+        &["p2p_sync_core", "p2p_sync_folder", "p2p_sync_platform"],
+    ),
+    (
         "p2p_sync_daemon",
         &[
             "p2p_sync_core",
+            "p2p_sync_daemon_network",
+            "p2p_sync_daemon_store",
+            "p2p_sync_daemon_support",
+            "p2p_sync_daemon_transfer",
             "p2p_sync_folder",
             "p2p_sync_item_messages",
             "p2p_sync_manual",
@@ -123,10 +154,12 @@ const CORE_ORDER: [&str; 18] = [
 /// Modules in rows, from the bottom up. A module uses only those in earlier rows.
 type Layers = &'static [&'static [&'static str]];
 
+/// The crates that the daemon re-exports as modules, below all its own.
+const DAEMON_CRATES: [&str; 4] = ["network", "store", "support", "transfer"];
+
 /// The daemon's top-level modules.
 const DAEMON_LAYERS: Layers = &[
-    &["support", "lock"],
-    &["network", "transfer", "store", "watcher"],
+    &["lock", "watcher"],
     &["config"],
     &["sync"],
     &["control"],
@@ -271,7 +304,11 @@ fn sync_modules_use_only_lower_layers() -> Result<()> {
 #[test]
 fn only_control_and_device_name_grpc_types() -> Result<()> {
     let mut findings = Vec::new();
-    for path in source::rust_files("daemon/src")? {
+    let mut files = source::rust_files("daemon/src")?;
+    for name in DAEMON_CRATES {
+        files.extend(source::rust_files(&format!("crates/{name}"))?);
+    }
+    for path in files {
         let module = path.with_extension("");
         if GRPC_USERS.iter().any(|user| module.starts_with(user)) {
             continue;
@@ -313,7 +350,7 @@ fn layer_violations(src: &str, prefix: &str, layers: Layers) -> Result<Vec<Strin
     let layer = |name: &str| layers.iter().position(|row| row.contains(&name));
     for Edge { from, to, place } in edges(src, prefix)? {
         let points_down = layer(&to).is_some() && layer(&to) < layer(&from);
-        if from != to && !points_down {
+        if from != to && !points_down && !DAEMON_CRATES.contains(&to.as_str()) {
             findings.push(format!("{place}: {from} uses {to}"));
         }
     }

@@ -38,7 +38,7 @@ const EXCEPTIONS: &[(&str, &[&str])] = &[
     ("daemon/src/control/server", &["UnixStream", "UnixListener"]),
     ("cli/src/client.rs", &["UnixStream"]),
     ("daemon/src/program/signals.rs", &["signal::unix"]),
-    ("daemon/src/support/systemd.rs", &["sd_notify"]),
+    ("crates/support/src/systemd.rs", &["sd_notify"]),
     ("cli/src/cmds/mount", &["fuser::", "signal::unix"]),
 ];
 

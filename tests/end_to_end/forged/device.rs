@@ -21,7 +21,7 @@ use p2p_sync_tests::harness::{Device, PATIENCE, wait_until};
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc::Sender;
 
-/// What a provider of content is told first, and answers (`daemon/src/transfer/wire.rs`).
+/// What a provider of content is told first, and answers (`crates/transfer/src/wire.rs`).
 const PREAMBLE: [u8; 5] = *b"p2pc\x01";
 /// The answer kind for a whole content.
 const DATA: u8 = 1;

@@ -1,0 +1,168 @@
+//! Failed dials and the relays in use. The network writes them and the event loop reads them.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant, SystemTime};
+
+use libp2p::multiaddr::Protocol;
+use libp2p::{Multiaddr, PeerId};
+
+/// How long a relay may take to grant a reservation before it counts as down.
+const RESERVATION_TIME: Duration = Duration::from_secs(30);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[doc(hidden)] // Internal.
+pub struct DialFailure {
+    pub message: String,
+    pub at: SystemTime,
+}
+
+/// The state of this device's reservation at a relay.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[doc(hidden)] // Internal.
+pub enum RelayState {
+    Connecting,
+    Up,
+    Down,
+}
+
+#[derive(Debug, Clone)]
+#[doc(hidden)] // Internal.
+pub struct RelayHealth {
+    pub address: Multiaddr,
+    pub state: RelayState,
+    pub last_error: Option<DialFailure>,
+}
+
+/// A cloneable handle. Only members and relays are recorded, which bounds its size.
+#[derive(Debug, Clone, Default)]
+#[doc(hidden)] // Internal.
+pub struct DialLog(Arc<Mutex<Log>>);
+
+#[derive(Debug, Default)]
+struct Log {
+    /// By peer and by whether the dial was relayed: the two kinds alternate, and each has its own cause.
+    failures: BTreeMap<(PeerId, bool), DialFailure>,
+    /// Each relay's address, and when it was added or last up.
+    relays: BTreeMap<PeerId, (Multiaddr, Instant)>,
+}
+
+impl DialLog {
+    pub(crate) fn failed(&self, peer: PeerId, is_relayed: bool, message: String) {
+        let at = SystemTime::now();
+        self.lock()
+            .failures
+            .insert((peer, is_relayed), DialFailure { message, at });
+    }
+
+    pub(crate) fn add_relay(&self, peer: PeerId, address: Multiaddr) {
+        self.lock().relays.insert(peer, (address, Instant::now()));
+    }
+
+    /// Returns why a peer cannot be reached. A connection clears the record.
+    pub fn failure(&self, peer: PeerId, is_connected: bool) -> Option<DialFailure> {
+        self.lock().failure(peer, is_connected)
+    }
+
+    /// Returns the relays. A reservation shows as a relayed address among those that this device is `listening` on.
+    pub fn relays(&self, listening: &[Multiaddr], now: Instant) -> Vec<RelayHealth> {
+        let mut log = self.lock();
+        let mut relays = std::mem::take(&mut log.relays);
+        let health = relays.iter_mut().map(|(peer, (address, last_up))| {
+            let circuit = Multiaddr::from(Protocol::P2p(*peer)).with(Protocol::P2pCircuit);
+            let is_up = listening.iter().any(|address| address.ends_with(&circuit));
+            let last_error = log.failure(*peer, is_up);
+            let state = if is_up {
+                *last_up = now;
+                RelayState::Up
+            } else if last_error.is_some() || now.duration_since(*last_up) > RESERVATION_TIME {
+                RelayState::Down
+            } else {
+                RelayState::Connecting
+            };
+            RelayHealth {
+                address: address.clone(),
+                state,
+                last_error,
+            }
+        });
+        let health = health.collect();
+        log.relays = relays;
+        health
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Log> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Log {
+    fn failure(&mut self, peer: PeerId, is_connected: bool) -> Option<DialFailure> {
+        let keys = [(peer, false), (peer, true)];
+        if is_connected {
+            for key in &keys {
+                self.failures.remove(key);
+            }
+        }
+        let failures = keys.iter().filter_map(|key| self.failures.get(key).cloned());
+        failures.reduce(|direct, relayed| DialFailure {
+            message: format!("{}; {}", direct.message, relayed.message),
+            at: direct.at.max(relayed.at),
+        })
+    }
+}
+
+#[doc(hidden)] // Internal.
+pub fn port_of(address: &Multiaddr) -> Option<u16> {
+    address.iter().find_map(|part| match part {
+        Protocol::Tcp(port) => Some(port),
+        _ => None,
+    })
+}
+
+/// Formats a TCP multiaddress as `host:port`. For a relayed address, these are the relay's.
+#[doc(hidden)] // Internal.
+pub fn host_port(address: &Multiaddr) -> String {
+    match (address.iter().next(), port_of(address)) {
+        (Some(Protocol::Ip4(ip)), Some(port)) => format!("{ip}:{port}"),
+        (Some(Protocol::Ip6(ip)), Some(port)) => format!("[{ip}]:{port}"),
+        (Some(Protocol::Dns(host) | Protocol::Dns4(host) | Protocol::Dns6(host)), Some(port)) => {
+            format!("{host}:{port}")
+        }
+        _ => address.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_relayed_failure_does_not_hide_the_direct_one_and_a_connection_clears_both() {
+        let (log, peer) = (DialLog::default(), PeerId::random());
+        log.failed(peer, false, "refused".to_owned());
+        log.failed(peer, true, "no reservation".to_owned());
+        assert_eq!(
+            log.failure(peer, false).unwrap().message,
+            "refused; no reservation"
+        );
+        assert_eq!(log.failure(peer, true), None);
+        assert_eq!(log.failure(peer, false), None);
+    }
+
+    #[test]
+    fn a_relay_that_answers_but_grants_no_reservation_is_down() {
+        let (log, peer) = (DialLog::default(), PeerId::random());
+        let address: Multiaddr = format!("/ip4/192.0.2.7/tcp/1/p2p/{peer}").parse().unwrap();
+        log.add_relay(peer, address.clone());
+        let (now, later) = (Instant::now(), Instant::now() + 2 * RESERVATION_TIME);
+        let state = |listening: &[Multiaddr], at| log.relays(listening, at)[0].state;
+        assert_eq!(state(&[], now), RelayState::Connecting);
+        assert_eq!(state(&[], later), RelayState::Down);
+        assert_eq!(
+            state(&[address.with(Protocol::P2pCircuit)], later),
+            RelayState::Up
+        );
+        assert_eq!(state(&[], later), RelayState::Connecting);
+    }
+}

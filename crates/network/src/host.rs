@@ -1,0 +1,268 @@
+//! The part of the network that all folders of one key share: the listening port, mDNS and port mapping.
+//!
+//! The host authenticates inbound connections and passes each to its folder ([`super::routing`]). It never waits for a
+//! folder, and publishes everything else as one [`HostState`].
+
+mod listen;
+mod mapping;
+
+use std::collections::BTreeSet;
+use std::panic::AssertUnwindSafe;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use futures::{FutureExt as _, StreamExt as _};
+use libp2p::connection_limits::{self, ConnectionLimits};
+use libp2p::identity::Keypair;
+use libp2p::swarm::behaviour::toggle::Toggle;
+use libp2p::swarm::{self, NetworkBehaviour, SwarmEvent};
+use libp2p::{Multiaddr, PeerId, Swarm, mdns};
+use p2p_sync_core::ids::GroupId;
+use tokio::sync::watch;
+
+use self::mapping::Mapping;
+use super::NetworkError;
+use super::address::ip_of;
+use super::announcer::Announcer;
+use super::forwarded::Forwarding;
+use super::identity::keypair_of;
+use super::own::{OwnAddresses, own_ip};
+use super::routing::{Routing, Slot};
+use super::sockets::Sockets;
+use super::transport;
+use super::upgrade::{Owner, Upgrader};
+
+/// Inbound handshakes at a time, for all folders together; further ones are refused and retried by their dialers.
+const MAX_HANDSHAKES: u32 = 128;
+/// Addresses found by mDNS that are kept. Its answers can be forged.
+const MAX_DISCOVERED: usize = 4096;
+/// mDNS asks this often. Devices announce themselves when they start (`announcer`), so this only finds what was lost.
+const MDNS_QUERY_INTERVAL: Duration = Duration::from_secs(60);
+const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(1);
+/// The delay before the host starts again after a panic in a library.
+const RESTART_DELAY: Duration = Duration::from_secs(5);
+
+/// The settings of a host.
+#[derive(Clone)]
+#[expect(missing_debug_implementations, reason = "it holds the secret key")]
+#[doc(hidden)] // Internal.
+pub struct HostConfig {
+    pub secret: [u8; 32],
+    pub listen: Vec<Multiaddr>,
+    /// Whether to use another port if the one in `listen` is taken.
+    pub fallback_port: bool,
+    /// The file that keeps a port which the system chose, so that it stays the same across restarts.
+    pub port_file: Option<PathBuf>,
+    pub mdns: bool,
+    pub map_port: bool,
+}
+
+/// What the folders know of the host.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct HostState {
+    /// The listen addresses as libp2p reports them.
+    pub(super) listening: BTreeSet<Multiaddr>,
+    /// The addresses that cannot be listened on, each with the reason.
+    pub(super) failed: BTreeSet<(Multiaddr, String)>,
+    pub(super) discovered: BTreeSet<(PeerId, Multiaddr)>,
+    /// The public address that the router forwards.
+    pub(super) mapped: Option<Multiaddr>,
+}
+
+/// A handle to a host.
+#[derive(Debug, Clone)]
+#[doc(hidden)] // Internal.
+pub struct Host {
+    routing: Routing,
+    state: watch::Receiver<HostState>,
+}
+
+/// A folder's connection to its host.
+#[derive(Debug, Clone)]
+#[doc(hidden)] // Internal.
+pub struct Attachment {
+    pub(super) host: Host,
+    pub slot: Slot,
+}
+
+/// The task behind a [`Host`].
+#[expect(missing_debug_implementations, reason = "it holds the secret key")]
+#[doc(hidden)] // Internal.
+pub struct HostTask {
+    pub(super) config: HostConfig,
+    keypair: Keypair,
+    upgrader: Upgrader,
+    state: watch::Sender<HostState>,
+}
+
+#[derive(NetworkBehaviour)]
+struct Behaviour {
+    limits: connection_limits::Behaviour,
+    mdns: Toggle<mdns::tokio::Behaviour>,
+    /// The same over IPv6; each finds devices that the other cannot.
+    mdns6: Toggle<mdns::tokio::Behaviour>,
+}
+
+impl Host {
+    /// Nothing is listened on before [`HostTask::run`].
+    ///
+    /// # Errors
+    /// If the key cannot be used.
+    pub fn new(config: HostConfig) -> Result<(Self, HostTask), NetworkError> {
+        let keypair = keypair_of(config.secret)?;
+        let routing = Routing::default();
+        let owner = Owner::Port(routing.clone());
+        let upgrader = Upgrader::new(&keypair, owner, Sockets::default(), Forwarding::default())
+            .map_err(NetworkError::Noise)?;
+        let (state, view) = watch::channel(HostState::default());
+        let task = HostTask {
+            config,
+            keypair,
+            upgrader,
+            state,
+        };
+        Ok((Self { routing, state: view }, task))
+    }
+
+    /// Adds a folder. The primary folder answers strangers.
+    pub fn attach(&self, is_primary: bool) -> Attachment {
+        Attachment {
+            host: self.clone(),
+            slot: self.routing.add(is_primary),
+        }
+    }
+
+    pub fn has_folders(&self) -> bool {
+        !self.routing.is_empty()
+    }
+
+    /// Sets the groups of removed folders, which no other folder may join.
+    pub fn set_retired(&self, groups: BTreeSet<GroupId>) {
+        self.routing.set_retired(groups);
+    }
+
+    pub(super) fn state(&self) -> watch::Receiver<HostState> {
+        let mut state = self.state.clone();
+        state.mark_changed();
+        state
+    }
+}
+
+impl HostTask {
+    /// Runs until `stop` completes, then removes the port mapping.
+    pub async fn run(self, stop: impl Future<Output = ()>) {
+        let mut mapping = Mapping::new(&self.config);
+        let serve = async {
+            loop {
+                let _panicked = AssertUnwindSafe(self.serve(&mut mapping)).catch_unwind().await;
+                tracing::error!("The listener crashed; restarting it");
+                self.state.send_modify(|state| {
+                    state.listening.clear();
+                    state.discovered.clear();
+                });
+                tokio::time::sleep(RESTART_DELAY).await;
+            }
+        };
+        tokio::select! {
+            () = serve => {}
+            () = stop => {}
+        }
+        mapping.close().await;
+    }
+
+    /// Never returns.
+    async fn serve(&self, mapping: &mut Mapping) {
+        let mut swarm = self.swarm();
+        let (_claims, failed) = listen::start(&self.config, |address| {
+            swarm
+                .listen_on(address)
+                .map(drop)
+                .map_err(|error| error.to_string())
+        });
+        self.state.send_modify(|state| state.failed = failed);
+        let (mut own, mut announcer) = (OwnAddresses::default(), Announcer::default());
+        let mut ticks = tokio::time::interval(ANNOUNCE_INTERVAL);
+        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        loop {
+            tokio::select! {
+                _ = ticks.tick(), if self.config.mdns && announcer.is_waiting() => announcer.announce(),
+                mapped = mapping.next() => self.state.send_modify(|state| state.mapped = mapped),
+                event = swarm.select_next_some() => {
+                    self.handle(event, &mut own, &mut announcer);
+                    mapping.set_listening(&own);
+                }
+            }
+        }
+    }
+
+    fn handle(&self, event: SwarmEvent<BehaviourEvent>, own: &mut OwnAddresses, announcer: &mut Announcer) {
+        match event {
+            SwarmEvent::NewListenAddr { address, .. } => {
+                if let Some(ip) = own.appeared(address.clone(), own_ip).as_ref().and_then(ip_of) {
+                    announcer.appeared(ip);
+                }
+                self.state
+                    .send_if_modified(|state| state.listening.insert(address));
+            }
+            SwarmEvent::ExpiredListenAddr { address, .. } => {
+                if let Some(ip) = own.vanished(&address).as_ref().and_then(ip_of) {
+                    announcer.vanished(ip);
+                }
+                self.state
+                    .send_if_modified(|state| state.listening.remove(&address));
+            }
+            SwarmEvent::ListenerClosed {
+                addresses,
+                reason: Err(error),
+                ..
+            } => self.state.send_modify(|state| {
+                for address in addresses {
+                    own.vanished(&address);
+                    state.listening.remove(&address);
+                    state.failed.insert((address, error.to_string()));
+                }
+            }),
+            SwarmEvent::ListenerError { error, .. } => {
+                tracing::debug!(%error, "Accepting a connection failed");
+            }
+            SwarmEvent::IncomingConnectionError { error, .. } => tracing::debug!(?error, "A handshake ended"),
+            SwarmEvent::Behaviour(BehaviourEvent::Mdns(event) | BehaviourEvent::Mdns6(event)) => {
+                self.state.send_modify(|state| match event {
+                    mdns::Event::Discovered(found) => {
+                        let room = MAX_DISCOVERED.saturating_sub(state.discovered.len());
+                        state.discovered.extend(found.into_iter().take(room));
+                    }
+                    mdns::Event::Expired(lost) => state.discovered.retain(|known| !lost.contains(known)),
+                });
+            }
+            _ => {}
+        }
+    }
+
+    fn swarm(&self) -> Swarm<Behaviour> {
+        let limits = ConnectionLimits::default().with_max_pending_incoming(Some(MAX_HANDSHAKES));
+        let behaviour = Behaviour {
+            limits: connection_limits::Behaviour::new(limits),
+            mdns: self.mdns(false).into(),
+            mdns6: self.mdns(true).into(),
+        };
+        let local = self.keypair.public().to_peer_id();
+        let transport = transport::listening(self.upgrader.clone());
+        Swarm::new(transport, behaviour, local, swarm::Config::with_tokio_executor())
+    }
+
+    /// A machine without multicast still syncs with the addresses that it is given, so a failure is only a warning.
+    fn mdns(&self, enable_ipv6: bool) -> Option<mdns::tokio::Behaviour> {
+        if !self.config.mdns {
+            return None;
+        }
+        let config = mdns::Config {
+            query_interval: MDNS_QUERY_INTERVAL,
+            enable_ipv6,
+            ..mdns::Config::default()
+        };
+        mdns::tokio::Behaviour::new(config, self.keypair.public().to_peer_id())
+            .inspect_err(|error| tracing::warn!(%error, "Local discovery is unavailable: mDNS failed"))
+            .ok()
+    }
+}

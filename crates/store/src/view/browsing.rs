@@ -1,0 +1,102 @@
+//! Queries for the file browser. SQLite filters the rows, so that few of them are decoded.
+
+use std::collections::BTreeMap;
+
+use p2p_sync_core::fold::Version;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::tree::Entry;
+use rusqlite::Row;
+
+use super::super::codec::{CodecError, read_path_state};
+use super::super::rows::{RowError, path_column};
+use super::{StoreView, range_below};
+
+impl StoreView {
+    /// Returns the children of a directory that are live but not installed. A child with live paths below it is included in any
+    /// case, and has no entry unless it is missing itself.
+    #[doc(hidden)] // Internal.
+    pub fn missing_children(&self, dir: Option<&RelPath>) -> BTreeMap<RelPath, Option<Entry>> {
+        self.read("a directory's missing entries", |c| {
+            let mut statement = c.prepare_cached(
+                "SELECT path, instr(substr(path, ?3), x'2f'), (SELECT state FROM paths WHERE path = p.path)
+                 FROM paths p INDEXED BY paths_live WHERE live = 1 AND path >= ?1 AND path < ?2
+                 AND (instr(substr(path, ?3), x'2f') OR NOT EXISTS (SELECT 1 FROM installed WHERE path = p.path))
+                 ORDER BY path",
+            )?;
+            let (start, end) = range_below(dir);
+            let name_at = i64::try_from(start.len() + 1).unwrap_or(i64::MAX);
+            let mut children = BTreeMap::new();
+            let mut from = Some(start.clone());
+            while let Some(first) = from.take() {
+                let mut rows = statement.query((first, &end, name_at))?;
+                while let Some(row) = rows.next()? {
+                    let path = path_column(row, 0)?;
+                    let Some(length) = usize::from(row.get::<_, u16>(1)?).checked_sub(1) else {
+                        children.extend(entry(row, 2)?.map(|entry| (path, Some(entry))));
+                        continue;
+                    };
+                    let child = &path.as_bytes()[..start.len() + length];
+                    let child = RelPath::parse(child).map_err(CodecError::from)?;
+                    from = Some(child.below_range().1);
+                    children.entry(child).or_insert(None);
+                    break;
+                }
+            }
+            Ok(children)
+        })
+    }
+
+    /// Passes the live paths and conflict copies below a directory that contain `part`, which is lowercase ASCII, until `each`
+    /// returns `false`. Paths that are not installed come with their entry.
+    #[doc(hidden)] // Internal.
+    pub fn for_each_containing(
+        &self,
+        dir: Option<&RelPath>,
+        part: &str,
+        mut each: impl FnMut(RelPath, Option<Entry>) -> bool,
+    ) {
+        self.read("paths by name", |c| {
+            let mut statement = c.prepare_cached(
+                "SELECT path, CASE WHEN NOT EXISTS (SELECT 1 FROM installed WHERE path = p.path)
+                     THEN (SELECT state FROM paths WHERE path = p.path) END
+                 FROM paths p INDEXED BY paths_live
+                 WHERE live = 1 AND path > ?1 AND path < ?2 AND instr(lower(CAST(path AS TEXT)), ?3)
+                 UNION ALL SELECT path, NULL FROM installed INDEXED BY installed_copies
+                 WHERE copy = 1 AND path > ?1 AND path < ?2 AND instr(lower(CAST(path AS TEXT)), ?3)",
+            )?;
+            let (start, end) = range_below(dir);
+            let mut rows = statement.query((start, end, part))?;
+            while let Some(row) = rows.next()? {
+                if !each(path_column(row, 0)?, entry(row, 1)?) {
+                    break;
+                }
+            }
+            Ok(())
+        });
+    }
+
+    /// Passes each deleted path below a directory with its deletion, in byte order.
+    #[doc(hidden)] // Internal.
+    pub fn for_each_deleted(&self, dir: Option<&RelPath>, mut each: impl FnMut(RelPath, &Version)) {
+        self.read("deleted paths", |c| {
+            let sql =
+                "SELECT path, state FROM paths WHERE live = 0 AND path > ?1 AND path < ?2 ORDER BY path";
+            let mut statement = c.prepare_cached(sql)?;
+            let mut rows = statement.query(range_below(dir))?;
+            while let Some(row) = rows.next()? {
+                let state = read_path_state(row.get_ref(1)?.as_blob()?)?;
+                if let Some(deletion) = state.winner().filter(|winner| winner.entry.is_none()) {
+                    each(path_column(row, 0)?, deletion);
+                }
+            }
+            Ok(())
+        });
+    }
+}
+
+/// Reads the winning entry from a column that holds a path's state or NULL.
+fn entry(row: &Row<'_>, column: usize) -> Result<Option<Entry>, RowError> {
+    let state = row.get_ref(column)?.as_blob_or_null()?;
+    let state = state.map(read_path_state).transpose()?;
+    Ok(state.and_then(|state| state.winner()?.entry.clone()))
+}
