@@ -43,11 +43,10 @@ pub use layer::{Layer, Modes};
 use mistakes::Mistakes;
 pub(crate) use monitoring::DEFAULT_ABSENT_AFTER;
 pub(crate) use notify::NOTICE;
+pub use p2p_sync_daemon_web::Web;
 pub use retention::MaxSize;
 pub(crate) use scrub::DEFAULT as DEFAULT_SCRUB_INTERVAL;
 use values::Values;
-pub(crate) use web::Origin;
-pub use web::Web;
 
 /// The exit code for a configuration error (EX_CONFIG); systemd does not start the daemon again after it.
 pub const EXIT_CONFIG: u8 = 78;
@@ -287,7 +286,7 @@ impl Settings {
             return Err(mistakes.into_error());
         };
         merge_with::check_outside(&places.folder, &values.merge_with, environment)?;
-        values.web.check()?;
+        web::check(&values.web)?;
         let (log, passed_over) = log(layer.daemon.log, environment);
         Ok(Self {
             name: values.name,

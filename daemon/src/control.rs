@@ -1,4 +1,4 @@
-//! The control service: the gRPC API `p2psync.v1` on a Unix socket, the web UI on top of it, and the metrics endpoint.
+//! The control service: the gRPC API `p2psync.v1` on a Unix socket, the same API in process for the web UI, and the metrics endpoint.
 //!
 //! The service is stateless. Queries are answered from the published [`StatusSnapshot`]. Actions become a
 //! [`ControlCommand`] with a oneshot reply, which the event loop passes to the engine, the network or the
@@ -20,6 +20,7 @@ mod doctor;
 mod health;
 mod history;
 mod ignoring;
+mod in_process;
 mod ledger;
 mod limits;
 mod locks;
@@ -29,7 +30,6 @@ mod merges;
 pub(crate) mod metrics;
 mod modes;
 mod naming;
-mod page;
 mod pairing;
 mod permission;
 mod progress;
@@ -53,7 +53,6 @@ pub(crate) use caller::require_own_user;
 pub use caller::{Access, Reach};
 pub(crate) use convert::summary;
 pub(crate) use merges::describe as describe_merge;
-pub(crate) use page::{FolderSource, Pages, WebAccess, WebUi};
 pub use server::{ControlService, ServeError, refuse_waiting};
 pub(crate) use server::{Router, Served, Target, serve_folders};
 pub use socket::{ControlSocket, SocketError};

@@ -21,6 +21,7 @@ mod supervisor;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use p2p_sync_daemon_web::{WebAccess, WebUi};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
@@ -33,7 +34,6 @@ use self::registry::Registry;
 pub use self::supervisor::runtime;
 use crate::config::Settings;
 use crate::control::metrics::Exporter;
-use crate::control::{WebAccess, WebUi};
 use crate::daemon::DaemonError;
 use crate::network::ReceivedOffer;
 use crate::support::systemd;

@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::source::{self, none};
 
 /// The crates of the project and which of them each may depend on.
-const CRATE_ARROWS: [(&str, &[&str]); 16] = [
+const CRATE_ARROWS: [(&str, &[&str]); 18] = [
     ("p2p_sync_core", &["p2p_sync_texts"]),
     ("p2p_sync_folder", &["p2p_sync_core", "p2p_sync_platform"]),
     ("p2p_sync_platform", &[]),
@@ -45,13 +45,36 @@ const CRATE_ARROWS: [(&str, &[&str]); 16] = [
         &["p2p_sync_core", "p2p_sync_folder", "p2p_sync_platform"],
     ),
     (
+        "p2p_sync_daemon_api",
+        &[
+            "p2p_sync_core",
+            "p2p_sync_folder",
+            "p2p_sync_platform",
+            "p2p_sync_proto",
+        ],
+    ),
+    (
+        "p2p_sync_daemon_web",
+        &[
+            "p2p_sync_core",
+            "p2p_sync_daemon_api",
+            "p2p_sync_daemon_support",
+            "p2p_sync_folder",
+            "p2p_sync_platform",
+            "p2p_sync_proto",
+            "p2p_sync_texts",
+        ],
+    ),
+    (
         "p2p_sync_daemon",
         &[
             "p2p_sync_core",
+            "p2p_sync_daemon_api",
             "p2p_sync_daemon_network",
             "p2p_sync_daemon_store",
             "p2p_sync_daemon_support",
             "p2p_sync_daemon_transfer",
+            "p2p_sync_daemon_web",
             "p2p_sync_folder",
             "p2p_sync_item_messages",
             "p2p_sync_manual",

@@ -112,27 +112,6 @@ impl Log {
     }
 }
 
-#[doc(hidden)] // Internal.
-pub fn port_of(address: &Multiaddr) -> Option<u16> {
-    address.iter().find_map(|part| match part {
-        Protocol::Tcp(port) => Some(port),
-        _ => None,
-    })
-}
-
-/// Formats a TCP multiaddress as `host:port`. For a relayed address, these are the relay's.
-#[doc(hidden)] // Internal.
-pub fn host_port(address: &Multiaddr) -> String {
-    match (address.iter().next(), port_of(address)) {
-        (Some(Protocol::Ip4(ip)), Some(port)) => format!("{ip}:{port}"),
-        (Some(Protocol::Ip6(ip)), Some(port)) => format!("[{ip}]:{port}"),
-        (Some(Protocol::Dns(host) | Protocol::Dns4(host) | Protocol::Dns6(host)), Some(port)) => {
-            format!("{host}:{port}")
-        }
-        _ => address.to_string(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,4 +1,4 @@
-//! Parses peer addresses entered by users.
+//! Parses and formats peer addresses for users.
 
 use std::net::{IpAddr, Ipv6Addr};
 use std::num::NonZeroU16;
@@ -166,6 +166,27 @@ fn named(host: &str) -> Result<Protocol<'_>, AddressError> {
         });
     }
     Ok(Protocol::Dns(host.into()))
+}
+
+#[doc(hidden)] // Internal.
+pub fn port_of(address: &Multiaddr) -> Option<u16> {
+    address.iter().find_map(|part| match part {
+        Protocol::Tcp(port) => Some(port),
+        _ => None,
+    })
+}
+
+/// Formats a TCP multiaddress as `host:port`. For a relayed address, these are the relay's.
+#[doc(hidden)] // Internal.
+pub fn host_port(address: &Multiaddr) -> String {
+    match (address.iter().next(), port_of(address)) {
+        (Some(Protocol::Ip4(ip)), Some(port)) => format!("{ip}:{port}"),
+        (Some(Protocol::Ip6(ip)), Some(port)) => format!("[{ip}]:{port}"),
+        (Some(Protocol::Dns(host) | Protocol::Dns4(host) | Protocol::Dns6(host)), Some(port)) => {
+            format!("{host}:{port}")
+        }
+        _ => address.to_string(),
+    }
 }
 
 #[cfg(test)]

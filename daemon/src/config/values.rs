@@ -63,7 +63,7 @@ impl Values {
         let max_versions = mistakes.take(retention::max_size(versions.max_size.as_deref()));
         let author_quota = mistakes.take(ledger::author_quota(layer.ledger.author_quota.as_deref()));
         let speed_limits = limit::limits(&layer.limit, mistakes);
-        let web = Web::read(&layer.web, environment, mistakes);
+        let web = super::web::read(&layer.web, environment, mistakes);
         ignore?;
         Some(Self {
             name: name?,

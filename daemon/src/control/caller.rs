@@ -10,13 +10,15 @@
 use std::task::{Context, Poll};
 
 use futures::future::{Either, Ready, ready};
+pub use p2p_sync_daemon_api::Reach;
+pub(crate) use p2p_sync_daemon_api::caller::{Caller, require_own_user};
 use p2p_sync_platform::users::{group_id, groups_of};
 use p2p_sync_proto::method::Method;
 use tonic::Status;
 use tonic::codegen::http::{Request, Response};
 use tower::{Layer, Service};
 
-use super::status::{not_permitted, reads_only, with_reason};
+use super::status::{not_permitted, reads_only};
 
 /// The users and groups that may call.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,28 +29,6 @@ pub struct Access {
     pub group: Option<String>,
     /// The name of a group whose members may call what only reads.
     pub read_only_group: Option<String>,
-}
-
-/// The rights of a caller.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reach {
-    /// No calls.
-    Nothing,
-    /// Calls that only read.
-    Reads,
-    /// All calls.
-    Everything,
-}
-
-/// A connection's other end.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Caller {
-    /// Its user.
-    pub(super) uid: u32,
-    /// Its process; `None` if it lies in another namespace.
-    pub(super) pid: Option<i32>,
-    /// Its rights.
-    pub(super) reach: Reach,
 }
 
 impl Access {
@@ -92,29 +72,6 @@ impl Access {
             (false, false) => Reach::Nothing,
         }
     }
-}
-
-/// The user id of a web UI session that `[web] add_folders` restricts. No real user has it.
-pub(super) const RESTRICTED_SESSION: u32 = u32::MAX;
-
-/// Refuses callers other than root and the daemon's user. A member of the socket's group must not be able to share that user's
-/// other files.
-pub(crate) fn require_own_user<T>(request: &tonic::Request<T>, action: &str) -> Result<(), Status> {
-    let is_own = |caller: &Caller| caller.uid == 0 || caller.uid == p2p_sync_platform::users::user_id();
-    if request.extensions().get::<Caller>().is_some_and(is_own) {
-        return Ok(());
-    }
-    let message = match request.extensions().get::<Caller>().map(|caller| caller.uid) {
-        Some(RESTRICTED_SESSION) => {
-            format!("[web] add_folders is off, so this session may not {action}; use syncctl")
-        }
-        _ => format!("Only root and the daemon's own user may {action}; use sudo"),
-    };
-    Err(with_reason(
-        tonic::Code::PermissionDenied,
-        p2p_sync_proto::reason::CALLER_NOT_OWNER,
-        message,
-    ))
 }
 
 /// Methods of other packages that only read: whether the daemon serves, and what it can be asked.

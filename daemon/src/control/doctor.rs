@@ -7,6 +7,7 @@ mod tests;
 
 use std::time::{Duration, SystemTime};
 
+use p2p_sync_daemon_api::status::split_advice;
 use p2p_sync_proto::v1::doctor_service_server::DoctorService;
 use p2p_sync_proto::v1::lock_service_server::LockService as _;
 use p2p_sync_proto::v1::{self, Finding, Severity};
@@ -102,18 +103,6 @@ fn add_other_warnings(findings: &mut Vec<Finding>, mut warnings: Vec<Warning>) {
             Check("status").warning(code, message, fix)
         }
     }));
-}
-
-/// Splits a status warning into the problem and the advice, which begins with the clause that names the first command.
-pub(super) fn split_advice(code: &str, message: &str) -> (String, String) {
-    let before_command = message.find(": syncctl ").map_or("", |at| &message[..at]);
-    match before_command.rfind(". ").max(before_command.rfind("; ")) {
-        Some(at) => (message[..at].to_owned(), message[at + 2..].to_owned()),
-        None => (
-            message.to_owned(),
-            format!("look up {code} in the manual (troubleshooting.md)"),
-        ),
-    }
 }
 
 /// Builds the findings of the check with this name.

@@ -6,8 +6,8 @@ use std::time::{Duration, SystemTime};
 
 use p2p_sync_core::engine::PeerStatus;
 use p2p_sync_core::ids::ShortId;
-use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
+pub(super) use p2p_sync_daemon_api::argument::path;
 use p2p_sync_proto::{reason, v1};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -56,12 +56,6 @@ pub(super) fn limit(wanted: u32) -> usize {
         0 => DEFAULT_LIMIT,
         wanted => wanted.min(MAX_LIMIT),
     }
-}
-
-/// Reads a path that must be there.
-pub(super) fn path(bytes: Vec<u8>) -> Result<RelPath, Status> {
-    convert::rel_path(bytes)?
-        .ok_or_else(|| invalid(reason::BAD_PATH, "Specify a path inside the synced folder"))
 }
 
 /// Reads which version is meant.

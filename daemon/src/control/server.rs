@@ -12,6 +12,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::{FutureExt as _, StreamExt as _};
+use p2p_sync_daemon_web::{Pages, Site};
 use p2p_sync_proto::conflict::MAX_CONTENT;
 use p2p_sync_proto::v1::choose_service_server::ChooseServiceServer;
 use p2p_sync_proto::v1::conflict_service_server::ConflictServiceServer;
@@ -52,7 +53,6 @@ use super::ControlSocket;
 use super::authority::FixAuthority;
 use super::caller::{Access, Caller, CheckLayer, Reach};
 use super::deadline::DeadlineLayer;
-use super::page::{Pages, Site};
 use super::service::Rpcs;
 use crate::sync::api::{Backend, LoopRequest, MergeBackend, StatusSnapshot, VersionsBackend};
 use crate::sync::health::Health;
@@ -163,8 +163,8 @@ impl ControlService {
     ) -> Result<(), ServeError> {
         let (stop, stopping) = latest::channel(false);
         let access = self.access.clone();
-        let served = self.into_served(stopping);
-        let pages = PageServiceServer::new(Pages::of_folder(Arc::clone(&served.site)));
+        let served = self.into_served(stopping.clone());
+        let pages = PageServiceServer::new(Pages::of_folder(Arc::clone(&served.site), stopping));
         let router = Router::new(Routes::new(pages), move |_| {
             std::future::ready(Ok(served.clone())).boxed()
         });
@@ -213,9 +213,11 @@ impl ControlService {
             .add_service(WaitServiceServer::new(rpcs.clone()))
             .add_service(RecoveryServiceServer::new(rpcs.clone()))
             .add_service(health);
+        let runtime = tokio::runtime::Handle::current();
         Served {
             routes: routes.prepare(),
-            site: Arc::new(Site::new(rpcs, tokio::runtime::Handle::current())),
+            site: Arc::new(Site::new(Arc::new(rpcs), runtime.clone())),
+            runtime,
         }
     }
 }

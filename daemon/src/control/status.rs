@@ -2,9 +2,9 @@
 
 use p2p_sync_core::engine::{CommandError, PairError, RefuseReason, VotersError};
 use p2p_sync_core::lock::LockError;
+pub(crate) use p2p_sync_daemon_api::status::{invalid, not_permitted, refused, with_reason};
 use p2p_sync_proto::reason;
 use tonic::{Code, Status};
-use tonic_types::{ErrorDetails, StatusExt as _};
 
 use crate::sync::api::{ControlError, error_text};
 
@@ -50,12 +50,6 @@ pub(super) fn with_message(error: &ControlError, message: impl Into<String>) -> 
     with_reason(code, reason, message)
 }
 
-/// Returns the status for a caller that may not call.
-pub(super) fn not_permitted() -> Status {
-    let message = "Only root, the daemon's own user and members of its groups may use the control socket";
-    with_reason(Code::PermissionDenied, reason::CALLER_NOT_PERMITTED, message)
-}
-
 /// Returns the status for a caller that may only read, and asks for more.
 pub(super) fn reads_only(call: Option<&str>) -> Status {
     let call = call.unwrap_or("This");
@@ -71,16 +65,6 @@ pub(super) fn cannot_run(why: &str) -> Status {
     let why: Vec<&str> = why.lines().collect();
     let message = format!("The daemon cannot run: {}", why.join("; "));
     with_reason(Code::Unavailable, reason::CANNOT_RUN, message)
-}
-
-/// Returns the status for what is not possible as things are.
-pub(super) fn refused(reason: &'static str, message: impl Into<String>) -> Status {
-    with_reason(Code::FailedPrecondition, reason, message)
-}
-
-/// Returns the status for an argument that cannot be read.
-pub(super) fn invalid(reason: &'static str, message: impl Into<String>) -> Status {
-    with_reason(Code::InvalidArgument, reason, message)
 }
 
 /// Returns the status for what is named and not there.
@@ -151,11 +135,6 @@ fn of_refusal(by: RefuseReason) -> (Code, &'static str) {
     }
 }
 
-pub(crate) fn with_reason(code: Code, reason: &'static str, message: impl Into<String>) -> Status {
-    let details = ErrorDetails::with_error_info(reason, reason::DOMAIN, std::collections::HashMap::new());
-    Status::with_error_details(code, message, details)
-}
-
 /// Chooses code and reason for a join or an approval that came to nothing.
 const fn of_pairing(error: &PairError) -> (Code, &'static str) {
     match error {
@@ -174,6 +153,7 @@ const fn of_pairing(error: &PairError) -> (Code, &'static str) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use tonic_types::StatusExt as _;
 
     fn check(error: impl Into<ControlError>, code: Code, reason: &str) {
         let status = from_error(&error.into());

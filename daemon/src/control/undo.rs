@@ -137,7 +137,7 @@ impl Rpcs {
     }
 
     /// Previews or runs the restore of a device's held changes, or of the listed change `DEVICE@NUMBER`.
-    pub(super) async fn undo_named(
+    async fn undo_named(
         &self,
         name: &str,
         within: Option<RelPath>,

@@ -3,6 +3,7 @@
 use std::sync::{Arc, Weak};
 
 use futures::FutureExt as _;
+use p2p_sync_daemon_web::{FolderSource, Pages, Site};
 use p2p_sync_folder::error_chain;
 use p2p_sync_proto::socket_path::folder_socket_name;
 use p2p_sync_proto::v1::folder_service_server::FolderServiceServer;
@@ -15,7 +16,7 @@ use tonic::service::Routes;
 use super::rpc::{FolderRpcs, status_of};
 use super::{Device, Folder, FolderError, locked};
 use crate::config::paths::SocketPlace;
-use crate::control::{Access, ControlSocket, FolderSource, Pages, Router, Served, Target, serve_folders};
+use crate::control::{Access, ControlSocket, Router, Served, Target, serve_folders};
 use crate::daemon::{DaemonError, bind_socket};
 use crate::sync::api::ControlError;
 
@@ -135,8 +136,8 @@ impl Device {
 }
 
 impl FolderSource for FolderRpcs {
-    fn served(&self, name: &str) -> Option<Served> {
-        Some(self.device.upgrade()?.folder(name).ok()?.current()?.served)
+    fn site(&self, name: &str) -> Option<Arc<Site>> {
+        Some(self.device.upgrade()?.folder(name).ok()?.current()?.served.site)
     }
 }
 

@@ -17,7 +17,8 @@ use p2p_sync_folder::free_space::Reserve;
 pub(crate) use self::disks::{Disk, DiskSpace};
 pub(crate) use self::presence::{LogSizes, Presence, Sighting};
 use crate::config::DEFAULT_ABSENT_AFTER;
-use crate::network::{DialFailure, RelayHealth, port_of};
+use crate::network::{DialFailure, RelayHealth};
+use crate::support::address::port_of;
 
 /// The code of the warning that no other member is connected.
 pub(crate) const ALL_PEERS_OFFLINE: &str = "ALL_PEERS_OFFLINE";

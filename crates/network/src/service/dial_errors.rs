@@ -4,10 +4,11 @@ use std::io;
 
 use libp2p::swarm::DialError;
 use libp2p::{Multiaddr, PeerId, TransportError};
+use p2p_sync_daemon_support::address::host_port;
 
 use super::NetworkService;
+use crate::DialLog;
 use crate::address::{Reach, is_relayed};
-use crate::{DialLog, host_port};
 
 /// Addresses that one error names.
 const MAX_ADDRESSES: usize = 2;

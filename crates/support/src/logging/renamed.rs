@@ -22,12 +22,22 @@ const CRATES: [&str; 4] = ["network", "store", "support", "transfer"];
 
 /// Returns a filter with current module paths.
 pub(super) fn update(filter: &str) -> String {
-    let filter = RENAMED.iter().fold(filter.to_owned(), |filter, (old, new)| {
+    let directives: Vec<String> = filter.split(',').map(with_web).collect();
+    let filter = RENAMED.iter().fold(directives.join(","), |filter, (old, new)| {
         filter.replace(&format!("{CRATE}{old}"), &format!("{CRATE}{new}"))
     });
     CRATES.iter().fold(filter, |filter, name| {
         filter.replace(&format!("{CRATE}{name}"), &format!("p2p_sync_daemon_{name}"))
     })
+}
+
+/// The web UI was `control::page`, so a directive for `control` applies to it too.
+fn with_web(directive: &str) -> String {
+    const WEB: &str = "p2p_sync_daemon_web";
+    match directive.strip_prefix(&format!("{CRATE}control")) {
+        Some(level) if level.is_empty() || level.starts_with('=') => format!("{WEB}{level},{directive}"),
+        _ => directive.replace(&format!("{CRATE}control::page"), WEB),
+    }
 }
 
 #[cfg(test)]
@@ -44,6 +54,14 @@ mod tests {
             current
         );
         assert_eq!(update(current), current);
+    }
+
+    #[test]
+    fn filters_for_the_control_service_still_select_the_web_ui() {
+        assert_eq!(
+            update("p2p_sync_daemon::control=info,p2p_sync_daemon::control::page::login=debug"),
+            "p2p_sync_daemon_web=info,p2p_sync_daemon::control=info,p2p_sync_daemon_web::login=debug"
+        );
     }
 
     #[test]

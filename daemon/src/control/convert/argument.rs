@@ -5,8 +5,8 @@ use std::time::{Duration, SystemTime};
 use p2p_sync_core::access::{Role, Scopes};
 use p2p_sync_core::engine::JoinChoice;
 use p2p_sync_core::ledger::Person;
-use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::ticket::Ticket;
+pub(in crate::control) use p2p_sync_daemon_api::argument::rel_path;
 use p2p_sync_proto::{reason, v1};
 use tonic::Status;
 
@@ -80,21 +80,6 @@ pub(in crate::control) fn join_choice(code: i32) -> Result<Option<JoinChoice>, S
         Ok(v1::JoinChoice::PreferGroup) => Ok(Some(JoinChoice::PreferGroup)),
         Err(_) => Err(invalid(reason::INVALID_ARGUMENT, "Unknown join choice")),
     }
-}
-
-/// Reads a path of the folder; `None` if it is empty.
-pub(in crate::control) fn rel_path(bytes: Vec<u8>) -> Result<Option<RelPath>, Status> {
-    if bytes.is_empty() {
-        return Ok(None);
-    }
-    let path = RelPath::parse(bytes).map_err(|e| invalid(reason::BAD_PATH, e.to_string()))?;
-    if path.is_own() {
-        return Err(invalid(
-            reason::BAD_PATH,
-            "The directory .p2p-sync is internal and is never synced",
-        ));
-    }
-    Ok(Some(path))
 }
 
 /// Reads the paths at and below which a device may write.

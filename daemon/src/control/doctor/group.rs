@@ -7,7 +7,7 @@ use p2p_sync_proto::words::{counted, device_text, listed, span};
 
 use super::{Check, split_advice};
 use crate::control::convert::named;
-use crate::network::host_port;
+use crate::support::address::host_port;
 use crate::sync::api::StatusSnapshot;
 use crate::sync::health::{ALL_PEERS_OFFLINE, DEVICE_ABSENT, RELAY_DOWN, Report};
 

@@ -6,7 +6,7 @@ use p2p_sync_proto::v1::{self, Finding, FolderState};
 use p2p_sync_proto::words::{escape, size};
 
 use super::Check;
-use crate::network::port_of;
+use crate::support::address::port_of;
 use crate::sync::health::Disk;
 
 /// A disk is nearly full when less than a twentieth of it, and less than this, is usable.

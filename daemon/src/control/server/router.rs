@@ -6,14 +6,15 @@ use std::task::{Context, Poll};
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
+use p2p_sync_daemon_api::folder::run_on;
+use p2p_sync_daemon_web::Site;
 use p2p_sync_proto::FOLDER_METADATA;
+use tokio::runtime::Handle;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
 use tonic::service::Routes;
 use tower::Service;
-
-use crate::control::page::Site;
 
 /// The prefixes of the calls that the device answers itself.
 const DEVICE_SERVICES: [&str; 3] = [
@@ -44,8 +45,10 @@ fn reflection() -> Routes {
 #[derive(Debug, Clone)]
 pub(crate) struct Served {
     pub(super) routes: Routes,
-    /// The same services, for the web UI, and the runtime on which all calls run.
-    pub(in crate::control) site: Arc<Site>,
+    /// The runtime on which all calls run.
+    pub(super) runtime: Handle,
+    /// The same services, for the web UI.
+    pub(crate) site: Arc<Site>,
 }
 
 /// The folder that a call is meant for.
@@ -98,11 +101,13 @@ impl Service<Request<Body>> for Router {
             None => Target::Default,
         });
         async move {
-            let Served { mut routes, site } = match found.await {
+            let Served {
+                mut routes, runtime, ..
+            } = match found.await {
                 Ok(served) => served,
                 Err(status) => return Ok(status.into_http()),
             };
-            let response = site.run(async move { routes.call(request).await }).await;
+            let response = run_on(&runtime, async move { routes.call(request).await }).await;
             response.unwrap_or_else(|status| Ok(status.into_http()))
         }
         .boxed()

@@ -1,23 +1,12 @@
 //! Requests and responses about versions, conflicts and the quarantine.
 
 use std::collections::BTreeSet;
-use std::time::SystemTime;
 
 use p2p_sync_core::access::Role;
 use p2p_sync_core::ids::{Dot, EventId, ShortId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Entry;
-
-/// The selection of a version of a path.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Pick {
-    /// The newest that is not current.
-    Newest,
-    /// The one with this id, or an unambiguous beginning of it.
-    Id(String),
-    /// The one that stood there before this time.
-    Before(SystemTime),
-}
+pub use p2p_sync_daemon_api::Pick;
 
 /// Versions of a path, newest first.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -13,7 +13,8 @@ use tokio::task::JoinHandle;
 use tracing::warn;
 
 use super::EventLoop;
-use crate::network::{DialLog, RelayState, host_port, unchecked_peer_of};
+use crate::network::{DialLog, RelayState, unchecked_peer_of};
+use crate::support::address::host_port;
 use crate::sync::api::Warning;
 use crate::sync::health::{self, DeviceHealth, Health, LogSizes, Presence, Report, Sighting};
 

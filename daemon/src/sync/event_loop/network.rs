@@ -5,7 +5,8 @@ use p2p_sync_core::ids::DeviceId;
 use tracing::{debug, info, warn};
 
 use super::{EventLoop, LoopError};
-use crate::network::{NetworkEvent, host_port};
+use crate::network::NetworkEvent;
+use crate::support::address::host_port;
 
 impl EventLoop {
     pub(super) fn network(&mut self, event: NetworkEvent) -> Result<(), LoopError> {

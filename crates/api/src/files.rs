@@ -1,0 +1,196 @@
+//! The file browser's access to a folder. These calls pass open files, or listings that exceed a gRPC message.
+
+use std::any::Any;
+use std::fs::File;
+use std::io;
+use std::time::SystemTime;
+
+use p2p_sync_core::ids::{ContentHash, ShortId};
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::tree::{Entry, Fingerprint};
+use p2p_sync_folder::installer::Incoming;
+use tonic::Status;
+
+/// Listings from the ledger, versions and uploads. A directory of `None` is the whole folder.
+#[tonic::async_trait]
+pub trait Files {
+    /// Lists the children of a directory that may not be on this device.
+    async fn list_missing(&self, dir: Option<RelPath>) -> Result<Vec<Listed>, Status>;
+
+    /// Lists up to [`MAX_MATCHES`] paths below a directory.
+    async fn search(&self, dir: Option<RelPath>, filter: NameFilter) -> Result<Vec<Listed>, Status>;
+
+    /// Lists the children that a directory had before a time.
+    async fn list_before(&self, dir: Option<RelPath>, time: SystemTime) -> Result<Vec<Listed>, Status>;
+
+    /// Lists deletions below a directory, newest first.
+    async fn list_deleted(
+        &self,
+        dir: Option<RelPath>,
+        filter: NameFilter,
+        skip: usize,
+        limit: usize,
+    ) -> Result<Vec<Deleted>, Status>;
+
+    async fn preview_restore(&self, dir: Option<RelPath>, time: SystemTime)
+    -> Result<RestorePreview, Status>;
+
+    /// Opens a version, or else the current one. A version of over `max_size` bytes is described but not retrieved.
+    async fn open_version(
+        &self,
+        path: RelPath,
+        pick: Option<Pick>,
+        max_size: u64,
+    ) -> Result<OpenVersion, Status>;
+
+    async fn begin_upload(&self, request: UploadRequest) -> Result<Upload, WriteError>;
+
+    async fn finish_upload(&self, upload: Upload) -> Result<Uploaded, WriteError>;
+
+    async fn make_directory(&self, path: RelPath) -> Result<(), WriteError>;
+}
+
+/// Why a file or directory was not written. The strings are messages for the user.
+#[derive(Debug)]
+pub enum WriteError {
+    Refused(Status),
+    /// Another device has the lock, or this device must take it first.
+    Lock(String),
+    Exists(String),
+    Disk(io::Error),
+}
+
+/// The selection of a version of a path.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Pick {
+    /// The newest that is not current.
+    Newest,
+    /// The one with this id, or an unambiguous beginning of it.
+    Id(String),
+    /// The one that stood there before this time.
+    Before(SystemTime),
+}
+
+/// Bounds the memory of a search; nobody pages through more.
+pub const MAX_MATCHES: usize = 200_000;
+
+#[derive(Debug)]
+pub struct Listed {
+    pub path: RelPath,
+    /// `None` for a directory that exists because of its contents, and for a search result that is installed.
+    pub entry: Option<Entry>,
+}
+
+/// A path that was deleted, not moved.
+#[derive(Debug)]
+pub struct Deleted {
+    pub path: RelPath,
+    /// The last version before the deletion, and its id.
+    pub entry: Entry,
+    pub version: String,
+    pub by: ShortId,
+    pub time_ms: u64,
+    /// When the deletion of a directory's contents began.
+    pub began_ms: u64,
+}
+
+/// The effect of a restore by time on files and links.
+#[derive(Debug, Default)]
+pub struct RestorePreview {
+    pub recreated: u64,
+    pub reverted: u64,
+    /// Some of the paths, and whether each exists now.
+    pub examples: Vec<(RelPath, bool)>,
+    /// Paths that stay as they are because another device has locked them.
+    pub locked: u64,
+    /// Some of those paths, each with the reason.
+    pub problems: Vec<(RelPath, String)>,
+    /// Whether anything changes, including directories.
+    pub has_effect: bool,
+}
+
+/// A version that is a regular file.
+#[derive(Debug)]
+pub struct OpenVersion {
+    /// `None` if it is empty or was not retrieved.
+    pub file: Option<File>,
+    pub size: u64,
+    pub content: ContentHash,
+    /// Keeps the file in the temporary directory.
+    pub guard: Box<dyn Any + Send + Sync>,
+}
+
+/// Words that a file name must all contain, ignoring case.
+#[derive(Debug, Clone, Default)]
+pub struct NameFilter(Vec<String>);
+
+impl NameFilter {
+    const MAX_WORDS: usize = 8;
+
+    pub fn new(text: &str) -> Self {
+        let words = text.split_whitespace().take(Self::MAX_WORDS);
+        Self(words.map(str::to_lowercase).collect())
+    }
+
+    pub const fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub fn matches(&self, path: &RelPath) -> bool {
+        if self.is_empty() {
+            return true;
+        }
+        let name = String::from_utf8_lossy(path.file_name()).to_lowercase();
+        self.0.iter().all(|word| name.contains(word.as_str()))
+    }
+
+    /// Returns ASCII text that every match contains.
+    pub fn ascii_part(&self) -> &str {
+        let parts = self.0.iter().flat_map(|word| word.split(|c: char| !c.is_ascii()));
+        parts.max_by_key(|part| part.len()).unwrap_or_default()
+    }
+}
+
+#[derive(Debug, Clone)]
+pub struct UploadRequest {
+    pub path: RelPath,
+    pub size: u64,
+    pub mtime_ns: i64,
+    /// Whether an existing file becomes an old version. Otherwise the upload gets a numbered name.
+    pub replaces: bool,
+}
+
+/// An upload that was permitted. Dropping it leaves nothing behind.
+#[derive(Debug)]
+pub struct Upload {
+    pub request: UploadRequest,
+    /// The file that it may replace.
+    pub replaced: Option<Fingerprint>,
+    pub incoming: Incoming,
+}
+
+#[derive(Debug)]
+pub enum Uploaded {
+    Created(RelPath),
+    Replaced,
+    /// The path already has this content.
+    Unchanged,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_filter_matches_all_words_in_the_name_in_any_case() {
+        let filter = NameFilter::new(" \u{dc}BERsicht 24 ");
+        assert_eq!(filter.ascii_part(), "bersicht");
+        for (path, matches) in [
+            ("a/2024 \u{fc}bersicht.txt", true),
+            ("24/\u{dc}bersicht.txt", false),
+            ("24 ubersicht", false),
+        ] {
+            assert_eq!(filter.matches(&RelPath::parse(path).unwrap()), matches, "{path}");
+        }
+    }
+}

@@ -1,0 +1,43 @@
+//! Builds gRPC statuses with a machine-readable reason, and splits warnings for display.
+
+use p2p_sync_proto::reason;
+use tonic::{Code, Status};
+use tonic_types::{ErrorDetails, StatusExt as _};
+
+pub fn with_reason(code: Code, reason: &'static str, message: impl Into<String>) -> Status {
+    let details = ErrorDetails::with_error_info(reason, reason::DOMAIN, std::collections::HashMap::new());
+    Status::with_error_details(code, message, details)
+}
+
+/// Returns the status for a caller that may not call.
+pub fn not_permitted() -> Status {
+    let message = "Only root, the daemon's own user and members of its groups may use the control socket";
+    with_reason(Code::PermissionDenied, reason::CALLER_NOT_PERMITTED, message)
+}
+
+/// Returns the status for what is not possible as things are.
+pub fn refused(reason: &'static str, message: impl Into<String>) -> Status {
+    with_reason(Code::FailedPrecondition, reason, message)
+}
+
+/// Returns the status for an argument that cannot be read.
+pub fn invalid(reason: &'static str, message: impl Into<String>) -> Status {
+    with_reason(Code::InvalidArgument, reason, message)
+}
+
+/// Splits a status warning into the problem and the advice, which begins with the clause that names the first command.
+pub fn split_advice(code: &str, message: &str) -> (String, String) {
+    let before_command = message.find(": syncctl ").map_or("", |at| &message[..at]);
+    match before_command.rfind(". ").max(before_command.rfind("; ")) {
+        Some(at) => (message[..at].to_owned(), message[at + 2..].to_owned()),
+        None => (
+            message.to_owned(),
+            format!("look up {code} in the manual (troubleshooting.md)"),
+        ),
+    }
+}
+
+/// Returns the status for a call that ended with its folder's run.
+pub fn stopping() -> Status {
+    with_reason(Code::Unavailable, reason::STOPPING, "The daemon is stopping")
+}

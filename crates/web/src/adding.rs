@@ -1,0 +1,371 @@
+//! Adds a directory as a new folder, or joins another device's folder in it, as `syncctl folder add` and `join` do.
+
+use std::ffi::OsStr;
+use std::path::{Component, Path};
+use std::sync::Arc;
+
+use maud::{Markup, html};
+use p2p_sync_daemon_api::caller::Caller;
+use p2p_sync_daemon_api::caller::{Reach, require_own_user};
+use p2p_sync_platform::ext::OsStrExt as _;
+use p2p_sync_proto::socket_path::real_path;
+use p2p_sync_proto::v1;
+use p2p_sync_proto::words::escape;
+use tonic::{Request, Status};
+
+use super::folders::{Folders, List, base_of};
+use super::frame::{self, Reply};
+use super::guard::Refusal;
+use super::query::Query;
+use super::sessions::Visitor;
+use super::ui;
+
+pub(super) const ADD: &str = "/add";
+pub(super) const JOIN: &str = "/join";
+/// Like [`JOIN`], in the directory of the current folder.
+pub(super) const JOIN_HERE: &str = "/join-here";
+pub(super) const SUGGESTIONS: &str = "/add/suggestions";
+
+/// Directory entries that are read, and directories that are offered, to complete a path.
+const MAX_SCANNED: usize = 5_000;
+const MAX_SUGGESTED: usize = 50;
+
+pub(super) const MODES: [(v1::FolderMode, &str, &str); 3] = [
+    (
+        v1::FolderMode::SendReceive,
+        "Send and receive",
+        "Changes sync in both directions.",
+    ),
+    (
+        v1::FolderMode::SendOnly,
+        "Send only",
+        "Changes from other devices are not applied here.",
+    ),
+    (
+        v1::FolderMode::ReceiveOnly,
+        "Receive only",
+        "Changes made here are not sent.",
+    ),
+];
+
+/// Returns a request with the identity of the session's user, whom the RPCs that take a local path check.
+pub(super) fn as_user<T>(visitor: &Visitor, message: T) -> Request<T> {
+    let mut request = Request::new(message);
+    request.extensions_mut().insert(Caller {
+        uid: visitor.issuer,
+        pid: None,
+        reach: Reach::Everything,
+    });
+    request
+}
+
+/// Returns the form's path, in which a leading `~/` is the home directory of the daemon's user.
+fn path_of(form: &Query) -> Vec<u8> {
+    let path = form.get("path").unwrap_or_default().trim_ascii();
+    match (path.strip_prefix(b"~/"), directories::BaseDirs::new()) {
+        (Some(rest), Some(dirs)) => [dirs.home_dir().as_os_str().as_bytes(), b"/", rest].concat(),
+        _ => path.to_vec(),
+    }
+}
+
+/// Returns the form's path for a folder. Hidden directories of the home are refused: an upload there could configure hooks, or
+/// make another program run code.
+pub(super) fn folder_path(form: &Query) -> Result<Vec<u8>, Status> {
+    let path = path_of(form);
+    let home = directories::BaseDirs::new();
+    if home.is_some_and(|dirs| is_hidden_in(dirs.home_dir(), Path::new(OsStr::from_bytes(&path)))) {
+        return Err(Status::invalid_argument(
+            "Hidden directories of the home directory hold the settings of programs, and cannot be synced from the browser. \
+             Use syncctl folder add.",
+        ));
+    }
+    Ok(path)
+}
+
+fn is_hidden_in(home: &Path, path: &Path) -> bool {
+    let (Ok(home), Ok(path)) = (real_path(home), real_path(path)) else {
+        return path.components().any(|part| part == Component::ParentDir);
+    };
+    let below = path.strip_prefix(home);
+    below.is_ok_and(|below| below.as_os_str().as_bytes().starts_with(b"."))
+}
+
+/// Returns the field for a local directory, which the script completes.
+pub(super) fn path_field(label: &str, entered: &Query, hint: &str) -> Markup {
+    html! {
+        label for="path" { (label) }
+        input id="path" name="path" type="text" value=(entered.text("path")) placeholder="~/Documents" required
+            autocomplete="off" autocapitalize="none" spellcheck="false" list="directories" aria-describedby="path-hint" data-suggest;
+        datalist id="directories" {}
+        p.hint id="path-hint" { (hint) }
+    }
+}
+
+/// Returns the fields of a new folder.
+pub(super) fn fields(entered: &Query, is_join: bool) -> Markup {
+    let hint = if is_join {
+        "It is created if it is missing. Files that are already in it are shared with the folder's members."
+    } else {
+        "It is created if it is missing. Nothing is shared until you invite a device."
+    };
+    let chosen = mode_of(entered).max(1);
+    html! {
+        (path_field("Directory on this device", entered, hint))
+        label for="name" { "Name (optional)" }
+        input id="name" name="name" type="text" value=(entered.text("name")) autocomplete="off" autocapitalize="none"
+            spellcheck="false";
+        fieldset {
+            legend { "Direction" }
+            @for (mode, label, about) in MODES {
+                (ui::radio("mode", i32::from(mode), i32::from(mode) == chosen, label, about))
+            }
+        }
+    }
+}
+
+fn mode_of(form: &Query) -> i32 {
+    i32::try_from(form.number("mode")).unwrap_or(i32::MAX)
+}
+
+fn ticket_field(entered: &Query) -> Markup {
+    html! {
+        label for="ticket" { "Invite" }
+        textarea id="ticket" name="ticket" rows="3" placeholder="p2ps1\u{2026}" required autocapitalize="none"
+            spellcheck="false" aria-describedby="ticket-hint" { (entered.text("ticket")) }
+        p.hint id="ticket-hint" { "Create it on the other device, under Members. That device must be online." }
+    }
+}
+
+/// Accepts a ticket with line breaks, and one that was copied with its command.
+fn ticket_of(form: &Query) -> Result<String, Status> {
+    let text = form.text("ticket");
+    let ticket: String = text
+        .trim_start_matches("syncctl join")
+        .split_whitespace()
+        .collect();
+    if ticket.is_empty() {
+        return Err(Status::invalid_argument(
+            "Enter the invite from the other device.",
+        ));
+    }
+    Ok(ticket)
+}
+
+/// Serves [`ADD`] and [`JOIN`]. A refused form is shown again with what was entered.
+pub(super) async fn answer(
+    folders: &Folders,
+    list: &List,
+    visitor: &Visitor,
+    path: &str,
+    form: Option<&Query>,
+) -> Reply {
+    let is_join = path == JOIN;
+    let mut error = None;
+    if let Some(form) = form {
+        let added = async {
+            let ticket = is_join.then(|| ticket_of(form)).transpose()?;
+            add(folders, list, visitor, form, ticket).await
+        };
+        match added.await {
+            Ok(reply) => return reply,
+            Err(status) => error = Some(status),
+        }
+    }
+    let empty = Query::default();
+    let entered = form.unwrap_or(&empty);
+    let (title, button) = if is_join {
+        ("Join a folder", "Join")
+    } else {
+        ("Add a folder", "Add folder")
+    };
+    let fields = html! {
+        @if is_join { (ticket_field(entered)) }
+        (fields(entered, is_join))
+        (ui::submit(button, "/"))
+    };
+    Reply::view(
+        title,
+        "",
+        ui::dialog(title, error.as_ref(), &visitor.form(path, &fields)),
+    )
+}
+
+/// Serves [`JOIN_HERE`].
+pub(super) async fn join_here(
+    folders: &Folders,
+    folder: &v1::Folder,
+    visitor: &Visitor,
+    form: Option<&Query>,
+) -> Reply {
+    let mut error = None;
+    if let Some(form) = form {
+        match async { join(folders, &folder.name, ticket_of(form)?).await }.await {
+            Ok(()) => return added(folder),
+            Err(status) => error = Some(status),
+        }
+    }
+    let fields = html! {
+        p { "The files in " strong { (escape(&folder.path)) } " will be shared with the members of the folder that you join." }
+        (ticket_field(form.unwrap_or(&Query::default())))
+        (ui::submit("Join", &visitor.at("/")))
+    };
+    let view = ui::dialog("Join a folder", error.as_ref(), &visitor.form(JOIN_HERE, &fields));
+    Reply::view("Join a folder", "/", view)
+}
+
+fn added(folder: &v1::Folder) -> Reply {
+    Reply::Done {
+        back: format!("{}/", base_of(&folder.name)),
+        notice: format!("Syncing {} as {}.", escape(&folder.path), folder.name),
+    }
+}
+
+/// Adds the folder of a form with [`fields`], and redeems the ticket in it.
+pub(super) async fn add(
+    folders: &Folders,
+    list: &List,
+    visitor: &Visitor,
+    form: &Query,
+    ticket: Option<String>,
+) -> Result<Reply, Status> {
+    let request = v1::AddFolderRequest {
+        path: folder_path(form)?,
+        name: form.text("name"),
+        mode: mode_of(form),
+        for_join: ticket.is_some(),
+        ticket: ticket.unwrap_or_default(),
+    };
+    let is_meant = |folder: &&v1::Folder| {
+        Path::new(OsStr::from_bytes(&folder.path)) == Path::new(OsStr::from_bytes(&request.path))
+            && (request.name.is_empty() || request.name.eq_ignore_ascii_case(&folder.name))
+            && request.mode == folder.mode
+    };
+    if let Some(folder) = list.folders.iter().find(is_meant).filter(|_| request.for_join) {
+        join(folders, &folder.name, request.ticket).await?;
+        return Ok(added(folder));
+    }
+    // In a task, so that a closed tab does not leave a folder that was added but never joined.
+    let task = tokio::spawn(add_and_join(folders.clone(), as_user(visitor, request)));
+    let folder = task
+        .await
+        .map_err(|error| Status::internal(error.to_string()))??;
+    Ok(added(&folder))
+}
+
+/// Removes the folder again if it cannot join.
+async fn add_and_join(
+    folders: Folders,
+    request: Request<v1::AddFolderRequest>,
+) -> Result<v1::Folder, Status> {
+    let service = folders.service()?;
+    let ticket = request.get_ref().ticket.clone();
+    let folder = service
+        .add_folder(request)
+        .await?
+        .into_inner()
+        .folder
+        .unwrap_or_default();
+    if ticket.is_empty() {
+        return Ok(folder);
+    }
+    if let Err(error) = join(&folders, &folder.name, ticket).await {
+        let request = v1::RemoveFolderRequest { name: folder.name };
+        service.remove_folder(Request::new(request)).await?;
+        return Err(error);
+    }
+    Ok(folder)
+}
+
+async fn join(folders: &Folders, name: &str, ticket: String) -> Result<(), Status> {
+    let slow = || Status::unavailable(format!("The folder {name} did not start in time; try again"));
+    let site = folders.site(name).ok_or_else(slow)?;
+    let request = Request::new(v1::JoinRequest {
+        ticket,
+        ..v1::JoinRequest::default()
+    });
+    let own = Arc::clone(&site);
+    site.run(async move { own.rpcs.join(request).await.map(drop) })
+        .await?
+}
+
+/// Returns the options that complete a path, for those who may add folders.
+pub(super) async fn suggestions(visitor: &Visitor, query: &Query) -> Result<Reply, Refusal> {
+    require_own_user(&as_user(visitor, ()), "list directories")?;
+    let (typed, path) = (query.text("path"), path_of(query));
+    let names = tokio::task::spawn_blocking(move || completions(&path))
+        .await
+        .unwrap_or_default();
+    let parent = typed.rfind('/').map_or("", |end| &typed[..=end]);
+    let options = html! { @for name in names { option value={ (parent) (name) } {} } };
+    Ok(Reply::Raw(frame::page_of(&options)))
+}
+
+/// Lists the directories whose absolute paths complete the last part of `path`. Hidden ones need their dot.
+fn completions(path: &[u8]) -> Vec<String> {
+    let Some(end) = path
+        .iter()
+        .rposition(|byte| *byte == b'/')
+        .filter(|_| path.starts_with(b"/"))
+    else {
+        return Vec::new();
+    };
+    let (parent, start) = path.split_at(end + 1);
+    let start = String::from_utf8_lossy(start).to_lowercase();
+    let entries = std::fs::read_dir(OsStr::from_bytes(parent)).into_iter().flatten();
+    let entries = entries.take(MAX_SCANNED).flatten();
+    let mut names: Vec<String> = entries
+        .filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()))
+        .filter_map(|entry| entry.file_name().into_string().ok())
+        .filter(|name| {
+            name.to_lowercase().starts_with(&start) && name.starts_with('.') == start.starts_with('.')
+        })
+        .collect();
+    names.sort();
+    names.truncate(MAX_SUGGESTED);
+    names
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_visible_directories_complete_an_absolute_path() {
+        let home = tempfile::tempdir().unwrap();
+        for name in ["Photos", "plans", ".private", "Work"] {
+            std::fs::create_dir(home.path().join(name)).unwrap();
+        }
+        std::fs::write(home.path().join("photo.jpg"), "").unwrap();
+        let complete = |rest: &str| completions(format!("{}/{rest}", home.path().display()).as_bytes());
+        assert_eq!(complete(""), ["Photos", "Work", "plans"]);
+        assert_eq!(complete("p"), ["Photos", "plans"]);
+        assert_eq!(complete("."), [".private"]);
+        assert!(complete("missing/").is_empty() && completions(b"src/").is_empty());
+    }
+
+    #[test]
+    fn hidden_directories_of_the_home_are_recognized_through_links() {
+        let home = tempfile::tempdir().unwrap();
+        let at = |path: &str| home.path().join(path);
+        std::fs::create_dir(at(".config")).unwrap();
+        std::fs::create_dir(at("Work")).unwrap();
+        std::os::unix::fs::symlink(".config", at("settings")).unwrap();
+        for path in [
+            ".config/p2p-sync",
+            ".ssh",
+            "settings/new",
+            "Work/../.config",
+            "new/../.config",
+        ] {
+            assert!(is_hidden_in(home.path(), &at(path)), "{path}");
+        }
+        assert!(!is_hidden_in(home.path(), &at("Work/.notes")));
+    }
+
+    #[test]
+    fn a_pasted_ticket_may_have_its_command_and_line_breaks() {
+        let ticket = |text: &str| ticket_of(&Query::parse(format!("ticket={text}").as_bytes()));
+        assert_eq!(ticket("+syncctl+join+p2ps1ab%0D%0Acd").unwrap(), "p2ps1abcd");
+        assert!(ticket("+").is_err());
+    }
+}

@@ -1,0 +1,62 @@
+//! The buttons that pause, resume and rescan a folder.
+
+use maud::{Markup, html};
+use p2p_sync_proto::v1;
+use p2p_sync_proto::v1::FolderState;
+use tonic::{Request, Status};
+
+use super::Site;
+use super::adding::JOIN_HERE;
+use super::lifecycle::{MOVE, REMOVE};
+use super::sessions::Visitor;
+use super::ui::icon;
+
+/// The form field that leads back to the overview of all folders.
+pub(super) const FROM_DASHBOARD: &str = "dashboard";
+
+/// Returns the buttons that apply in a state. `listed` is the folder's name if they are among those of other folders.
+pub(super) fn buttons(visitor: &Visitor, state: FolderState, listed: Option<&str>) -> Markup {
+    let button = |action: &str, label: &str, symbol: &str| {
+        let fields = html! {
+            @if listed.is_some() { input type="hidden" name=(FROM_DASHBOARD) value="1"; }
+            // The script finds the focused button again by its id.
+            button.quiet[state != FolderState::Paused] id=(visitor.at(action))
+                aria-label=[listed.map(|name| format!("{label} {name}"))] { (icon(symbol)) (label) }
+        };
+        visitor.form(action, &fields)
+    };
+    html! {
+        @match state {
+            FolderState::Paused => (button("/resume", "Resume", "play")),
+            FolderState::Scanning | FolderState::Syncing | FolderState::InSync => {
+                (button("/pause", "Pause", "pause"))
+                (button("/rescan", "Rescan", "sync"))
+            },
+            FolderState::Failed if listed.is_none() => {
+                a.button.quiet href=(visitor.at(MOVE)) { "Locate folder" }
+                a.button.quiet href=(visitor.at(REMOVE)) { "Remove folder" }
+            },
+            FolderState::Removed if listed.is_none() => {
+                a.button href=(visitor.at(JOIN_HERE)) { "Enter a new invite" }
+            },
+            _ => {},
+        }
+    }
+}
+
+pub(super) async fn pause(site: &Site) -> Result<String, Status> {
+    site.rpcs.pause(Request::new(v1::PauseRequest {})).await?;
+    Ok("Sync paused.".to_owned())
+}
+
+pub(super) async fn resume(site: &Site) -> Result<String, Status> {
+    site.rpcs.resume(Request::new(v1::ResumeRequest {})).await?;
+    Ok("Sync resumed.".to_owned())
+}
+
+pub(super) async fn rescan(site: &Site) -> Result<String, Status> {
+    site.rpcs
+        .rescan(Request::new(v1::RescanRequest::default()))
+        .await?;
+    Ok("Rescan started.".to_owned())
+}

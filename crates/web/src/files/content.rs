@@ -1,0 +1,260 @@
+//! Reads the file in the folder or one of its versions, and serves downloads.
+
+use std::any::Any;
+use std::fs::File;
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::http::header::{ACCEPT_RANGES, CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_RANGE, ETAG};
+use axum::http::{HeaderValue, Response, StatusCode};
+use futures::stream;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_daemon_api::argument;
+use p2p_sync_daemon_api::files::Pick;
+use p2p_sync_folder::file_set::is_incomplete_database;
+use p2p_sync_folder::root_dir::RootDir;
+use p2p_sync_folder::vfs::Root;
+use p2p_sync_platform::ext::{FileExt as _, MetadataExt as _};
+use p2p_sync_proto::words::escape;
+use tokio::runtime::Handle;
+use tonic::Status;
+
+use super::blocking;
+use crate::guard::Refusal;
+use crate::query::{Query, encoded};
+use crate::routes::Call;
+use crate::{Site, frame, time};
+
+/// Bytes of a download that are read at once.
+const CHUNK: u64 = 256 << 10;
+
+/// An open regular file.
+#[derive(Debug)]
+pub(crate) struct Content {
+    /// `None` for a version that is empty or was too large to retrieve.
+    file: Option<File>,
+    pub(super) size: u64,
+    /// Differs whenever the bytes do.
+    pub(super) tag: String,
+    /// The modification time of a file in the folder, which may be written while it is read.
+    mtime: Option<(i64, i64)>,
+    _guard: Box<dyn Any + Send + Sync>,
+}
+
+impl Content {
+    /// Opens what the parameters `path`, `version` and `at` name.
+    pub(super) async fn of(site: &Site, query: &Query, most: u64) -> Result<(RelPath, Self), Status> {
+        let path = argument::path(query.get("path").unwrap_or_default().to_vec())?;
+        let pick = match (query.get("version"), time::parse(&query.text("at"))?) {
+            (Some(_), _) => Some(Pick::Id(query.text("version"))),
+            (None, at) => at.map(|at| Pick::Before(time::system(at))),
+        };
+        let content = Self::open(site, path.clone(), pick, most).await?;
+        Ok((path, content))
+    }
+
+    /// Opens a version, or else the file in the folder. A version is copied or downloaded first, unless it has over `most` bytes.
+    /// A database whose file is incomplete is read from its current version, as `syncctl cat` does.
+    pub(crate) async fn open(
+        site: &Site,
+        path: RelPath,
+        pick: Option<Pick>,
+        most: u64,
+    ) -> Result<Self, Status> {
+        if pick.is_some() {
+            return Self::version(site, path, pick, most).await;
+        }
+        let (folder, file) = (site.rpcs.root(), path.clone());
+        let opened = blocking(move || -> io::Result<Option<Self>> {
+            // Opened before the check, so that a later write fails the read.
+            let content = Self::in_folder(&RootDir::open(&folder).map_err(io::Error::other)?, &file)?;
+            let root = Root::open(&folder).map_err(io::Error::other)?;
+            Ok((!is_incomplete_database(&root, &file)).then_some(content))
+        });
+        let opened = opened
+            .await?
+            .map_err(|error| Status::not_found(format!("Cannot read {path}: {error}")))?;
+        if let Some(content) = opened {
+            return Ok(content);
+        }
+        let current = Self::version(site, path.clone(), None, most).await;
+        current.map_err(|status| {
+            let why = format!(
+                "Cannot read the database {path} until its program closes it. {}",
+                status.message()
+            );
+            Status::new(status.code(), why)
+        })
+    }
+
+    async fn version(site: &Site, path: RelPath, pick: Option<Pick>, most: u64) -> Result<Self, Status> {
+        let version = site.rpcs.open_version(path, pick, most).await?;
+        Ok(Self {
+            file: version.file,
+            size: version.size,
+            tag: version.content.to_hex(),
+            mtime: None,
+            _guard: version.guard,
+        })
+    }
+
+    fn in_folder(root: &RootDir, path: &RelPath) -> io::Result<Self> {
+        let file = File::from(root.open_file(path)?);
+        let meta = file.metadata()?;
+        if !meta.is_file() {
+            return Err(io::Error::other("it is not a regular file"));
+        }
+        let mtime = (meta.mtime(), meta.mtime_nsec());
+        let identity = (
+            meta.dev(),
+            meta.ino(),
+            meta.len(),
+            mtime,
+            meta.ctime(),
+            meta.ctime_nsec(),
+        );
+        Ok(Self {
+            file: Some(file),
+            size: meta.len(),
+            tag: blake3::hash(format!("{identity:?}").as_bytes())
+                .to_hex()
+                .to_string(),
+            mtime: Some(mtime),
+            _guard: Box::new(()),
+        })
+    }
+
+    /// Blocks. Fails if the file was written since it was opened, so that a download never mixes two versions.
+    pub(super) fn read(&self, range: Range<u64>) -> io::Result<Vec<u8>> {
+        let mut bytes = vec![0; usize::try_from(range.end - range.start).map_err(io::Error::other)?];
+        let Some(file) = &self.file else {
+            return match self.size {
+                0 => Ok(bytes),
+                _ => Err(io::Error::other("this version is too large; download it instead")),
+            };
+        };
+        file.read_exact_at(&mut bytes, range.start)?;
+        let meta = file.metadata()?;
+        if meta.len() != self.size
+            || self
+                .mtime
+                .is_some_and(|it| it != (meta.mtime(), meta.mtime_nsec()))
+        {
+            return Err(io::Error::other("the file changed while it was read"));
+        }
+        Ok(bytes)
+    }
+
+    /// Returns the first bytes.
+    pub(crate) async fn start(self, most: u64) -> Result<Vec<u8>, Status> {
+        let read = blocking(move || self.read(0..self.size.min(most))).await?;
+        read.map_err(|error| Status::aborted(format!("Cannot read the file: {error}")))
+    }
+}
+
+pub(super) async fn download(site: &Site, call: &Call) -> Result<Response<Body>, Refusal> {
+    let (path, content) = Content::of(site, &call.query, u64::MAX).await?;
+    let (size, tag, asked) = (content.size, format!("\"{}\"", content.tag), &call.transfer);
+    let is_same = asked.if_range.as_ref().is_none_or(|known| *known == *tag);
+    let range = asked.range.as_ref().filter(|_| is_same);
+    let range = range.and_then(|range| parse_range(range.to_str().ok()?, size));
+    let (status, extent) = match &range {
+        None => (StatusCode::OK, None),
+        Some(range) if range.is_empty() => (StatusCode::RANGE_NOT_SATISFIABLE, Some("*".to_owned())),
+        Some(range) => (
+            StatusCode::PARTIAL_CONTENT,
+            Some(format!("{}-{}", range.start, range.end - 1)),
+        ),
+    };
+    let range = range.unwrap_or(0..size);
+    let name = encoded(escape(path.file_name()).as_bytes());
+    let headers = [
+        (CONTENT_LENGTH, (range.end - range.start).to_string()),
+        (
+            CONTENT_DISPOSITION,
+            format!("attachment; filename*=UTF-8''{name}"),
+        ),
+        (ACCEPT_RANGES, "bytes".to_owned()),
+        (ETAG, tag),
+    ];
+    let extent = extent.map(|extent| (CONTENT_RANGE, format!("bytes {extent}/{size}")));
+    let mut response = frame::typed("application/octet-stream", body(content, range));
+    *response.status_mut() = status;
+    for (name, value) in headers.into_iter().chain(extent) {
+        let value = HeaderValue::try_from(value).map_err(|error| Status::internal(error.to_string()))?;
+        response.headers_mut().insert(name, value);
+    }
+    Ok(response)
+}
+
+/// The reads run on the folder's runtime, so a hanging disk blocks no other folder.
+fn body(content: Content, range: Range<u64>) -> Body {
+    let (content, runtime) = (Arc::new(content), Handle::current());
+    Body::from_stream(stream::try_unfold(range, move |rest| {
+        let (content, runtime) = (Arc::clone(&content), runtime.clone());
+        async move {
+            if rest.is_empty() {
+                return Ok(None);
+            }
+            let end = rest.end.min(rest.start + CHUNK);
+            let bytes = runtime
+                .spawn_blocking(move || content.read(rest.start..end))
+                .await??;
+            Ok::<_, io::Error>(Some((bytes, end..rest.end)))
+        }
+    }))
+}
+
+/// Reads a single byte range, which is empty if it cannot be satisfied. Other forms are ignored, as RFC 9110 allows.
+fn parse_range(header: &str, size: u64) -> Option<Range<u64>> {
+    let (first, last) = header.strip_prefix("bytes=")?.trim().split_once('-')?;
+    let number = |text: &str| text.parse::<u64>().ok();
+    let (start, end) = match (first, last) {
+        ("", count) => (size.saturating_sub(number(count)?), size),
+        (first, "") => (number(first)?, size),
+        (first, last) => {
+            let first = number(first)?;
+            (
+                first,
+                number(last).filter(|last| *last >= first)?.saturating_add(1),
+            )
+        }
+    };
+    Some(start.min(size)..end.min(size))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_range_is_cut_to_the_file_and_a_malformed_one_is_ignored() {
+        for (header, range) in [
+            ("bytes=2-4", Some(2..5)),
+            ("bytes=2-", Some(2..10)),
+            ("bytes=-3", Some(7..10)),
+            ("bytes=-30", Some(0..10)),
+            ("bytes=0-18446744073709551615", Some(0..10)),
+            ("bytes=12-", Some(10..10)),
+            ("bytes=4-2", None),
+            ("bytes=0-1,3-4", None),
+            ("bytes=-", None),
+            ("lines=1-2", None),
+        ] {
+            assert_eq!(parse_range(header, 10), range, "{header}");
+        }
+    }
+
+    #[test]
+    fn a_file_that_is_written_during_a_download_ends_it() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("a"), "first").unwrap();
+        let root = RootDir::open(dir.path()).unwrap();
+        let content = Content::in_folder(&root, &RelPath::parse("a").unwrap()).unwrap();
+        assert_eq!(content.read(0..2).unwrap(), b"fi");
+        std::fs::write(dir.path().join("a"), "second").unwrap();
+        assert!(content.read(2..5).is_err());
+    }
+}

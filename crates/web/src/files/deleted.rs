@@ -1,0 +1,86 @@
+//! The list of deleted files.
+
+use jiff::Timestamp;
+use maud::{Markup, html};
+use p2p_sync_core::tree::Node;
+use p2p_sync_daemon_api::files::{Deleted, NameFilter};
+use p2p_sync_proto::words::{device_text, escape, size};
+
+use super::{PAGE, bytes, dir_of, may_write, pager, path_field, search_field, steps_to, tabs};
+use crate::guard::Refusal;
+use crate::query::{Query, link};
+use crate::sessions::Visitor;
+use crate::ui::{self, Mood, icon};
+use crate::{Site, time};
+
+pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Refusal> {
+    let (dir, words) = (dir_of(query)?, query.text("q"));
+    let skip = usize::try_from(query.number("skip")).unwrap_or_default();
+    let found = site
+        .rpcs
+        .list_deleted(dir.clone(), NameFilter::new(&words), skip, PAGE + 1)
+        .await?;
+    let dir = bytes(dir.as_ref());
+    let here = link(&link(&visitor.at("/deleted"), "path", dir), "q", words.as_bytes());
+    Ok(html! {
+        div.heading { (steps_to(&visitor.at("/deleted"), dir)) }
+        (tabs(visitor, dir, "/deleted"))
+        section {
+            div.file-tools {
+                form.acts.grow role="search" method="get" action=(visitor.at("/deleted")) {
+                    (path_field(dir)) (search_field(query, "Search deleted files"))
+                }
+            }
+            @if found.is_empty() {
+                (ui::empty("trash", "No deleted files found", "Files that any device deletes from this directory appear here."))
+            } @else {
+                ul.rows { @for deleted in found.iter().take(PAGE) { (row(site, visitor, dir, deleted)) } }
+                (pager(&here, skip, found.len() > PAGE, "Newest first. Restoring needs a device that still stores the file."))
+            }
+        }
+    })
+}
+
+fn row(site: &Site, visitor: &Visitor, dir: &[u8], deleted: &Deleted) -> Markup {
+    let (path, node) = (deleted.path.as_bytes(), &deleted.entry.node);
+    let name = escape(path) + if node.is_dir() { "/" } else { "" };
+    let by = site.rpcs.author(deleted.by);
+    let moment = |ms| Timestamp::from_millisecond(i64::try_from(ms).unwrap_or_default()).unwrap_or_default();
+    let before = |view: &str| {
+        let at = moment(deleted.began_ms).to_string();
+        link(&link(&visitor.at(view), "path", path), "at", at.as_bytes())
+    };
+    let target = match node {
+        Node::Dir => before("/files"),
+        _ => link(&visitor.at("/file"), "path", path),
+    };
+    let content = html! {
+        div.title {
+            a href=(target) { strong { (name) } }
+            @if let Node::File { size: bytes, .. } = node { span.faint { (size(*bytes)) } }
+        }
+        p {
+            "Deleted by " (by.as_ref().map(device_text).unwrap_or_default()) ", "
+            span.nowrap { (time::exact(moment(deleted.time_ms))) }
+        }
+    };
+    let restore = link(
+        &link("/restore", "path", path),
+        "version",
+        deleted.version.as_bytes(),
+    );
+    let label = format!("Restore {name}");
+    let actions = html! {
+        @if may_write(site) {
+            @if node.is_dir() {
+                a.button.quiet href=(before("/restore")) aria-label=(label) { (icon("restore")) "Restore\u{2026}" }
+            } @else {
+                (visitor.form(&link(&restore, "deleted", dir), &html! {
+                    button.quiet aria-label=(label) { (icon("restore")) "Restore" }
+                }))
+            }
+        }
+    };
+    let symbol = if node.is_dir() { "folder" } else { "file" };
+    ui::row(&ui::tile(Mood::Idle, symbol), &content, &actions)
+}

@@ -1,0 +1,332 @@
+//! The view of a directory, now or at an earlier time, and of a search below it.
+
+use std::collections::BTreeMap;
+
+use futures::future::join_all;
+use jiff::Timestamp;
+use maud::{Markup, html};
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_daemon_api::files::{MAX_MATCHES, NameFilter};
+use p2p_sync_proto::words::{counted, escape, number, size};
+
+use super::listing::{self, Column, Details, Kind, Listing, Wanted};
+use super::state::{self, State};
+use super::{
+    PAGE, bytes, dir_of, may_write, pager, path_field, search_field, steps_to, tabs, thumbnails, upload,
+};
+use crate::guard::Refusal;
+use crate::locks::Locks;
+use crate::query::{Query, link};
+use crate::sessions::Visitor;
+use crate::ui::{self, icon};
+use crate::{Site, parts, time};
+
+/// Directory sizes need a pass over the ledger's tree, so larger folders show them only under "Selective sync".
+const MAX_FILES_FOR_SIZES: u64 = 10_000;
+
+/// Each column's value of `sort`, and its heading.
+const COLUMNS: [(Column, &str, &str); 3] = [
+    (Column::Name, "name", "Name"),
+    (Column::Size, "size", "Size"),
+    (Column::Modified, "modified", "Modified"),
+];
+
+/// The parameters of the view, from which its links are made.
+struct Place<'a> {
+    visitor: &'a Visitor,
+    query: &'a Query,
+    wanted: Wanted,
+    at: Option<Timestamp>,
+}
+
+struct Row {
+    path: RelPath,
+    details: Details,
+    state: Option<State>,
+    lock: Markup,
+    /// Of a directory, including its contents.
+    size: Option<u64>,
+}
+
+pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Refusal> {
+    let at = time::parse(&query.text("at"))?;
+    let sort = query.text("sort");
+    let column = COLUMNS
+        .iter()
+        .find(|(_, name, _)| *name == sort.trim_start_matches('-'));
+    let wanted = Wanted {
+        dir: dir_of(query)?,
+        filter: NameFilter::new(&query.text("q")),
+        at: at.map(time::system),
+        column: column.map_or(Column::Name, |(column, ..)| *column),
+        descending: sort.starts_with('-'),
+        skip: usize::try_from(query.number("skip")).unwrap_or(usize::MAX),
+    };
+    let listing = listing::list(site, wanted.clone()).await?;
+    let rows = rows(site, &wanted, &listing).await;
+    let place = Place {
+        visitor,
+        query,
+        wanted,
+        at,
+    };
+    let dir = bytes(place.wanted.dir.as_ref());
+    Ok(html! {
+        div.heading { (steps_to(&place.with(&["at", "view", "sort"]), dir)) }
+        (tabs(visitor, dir, "/files"))
+        @if let Some(at) = at { (place.past(at, may_write(site))) }
+        @else if may_write(site) && place.wanted.filter.is_empty() { (upload::panel(visitor, dir)) }
+        section {
+            (place.toolbar())
+            div #listing {
+                @if rows.is_empty() { (place.empty()) }
+                @else if query.text("view") == "grid" { ul.gallery { @for row in &rows { (place.card(row)) } } }
+                @else { (place.table(&rows)) }
+                @if listing.total > 0 { (place.pager(&listing)) }
+            }
+        }
+    })
+}
+
+async fn rows(site: &Site, wanted: &Wanted, listing: &Listing) -> Vec<Row> {
+    let is_now = wanted.at.is_none();
+    let locks = if is_now {
+        Locks::held(site).await
+    } else {
+        Locks::default()
+    };
+    let is_small = site.rpcs.last_status().folder.unwrap_or_default().files_total <= MAX_FILES_FOR_SIZES;
+    let mut sizes = BTreeMap::new();
+    if is_now && is_small && listing.rows.iter().any(|(_, it)| it.kind == Kind::Directory) {
+        let parts = parts::list(site, bytes(wanted.dir.as_ref())).await.parts;
+        sizes.extend(parts.into_iter().map(|part| (part.path, part.bytes)));
+    }
+    let (locks, sizes) = (&locks, &sizes);
+    let rows = listing.rows.iter().map(|(path, details)| async move {
+        let is_dir = details.kind == Kind::Directory;
+        Row {
+            state: if is_now {
+                state::of(site, path, is_dir).await
+            } else {
+                None
+            },
+            lock: locks.on(path.as_bytes()),
+            size: sizes.get(path.as_bytes()).copied(),
+            path: path.clone(),
+            details: *details,
+        }
+    });
+    join_all(rows).await
+}
+
+impl Place<'_> {
+    /// Returns the view's URL with the given parameters of this request, and no path.
+    fn with(&self, kept: &[&str]) -> String {
+        kept.iter().fold(self.visitor.at("/files"), |url, name| {
+            match self.query.get(name).filter(|value| !value.is_empty()) {
+                Some(value) => link(&url, name, value),
+                None => url,
+            }
+        })
+    }
+
+    fn here(&self, kept: &[&str]) -> String {
+        link(&self.with(kept), "path", bytes(self.wanted.dir.as_ref()))
+    }
+
+    /// Returns the URL of another view of a path at the time that is shown.
+    fn of(&self, view: &str, path: &[u8]) -> String {
+        let url = link(&self.visitor.at(view), "path", path);
+        match self.at {
+            Some(at) => link(&url, "at", at.to_string().as_bytes()),
+            None => url,
+        }
+    }
+
+    fn hidden(&self, kept: &[&str]) -> Markup {
+        html! {
+            (path_field(bytes(self.wanted.dir.as_ref())))
+            @for name in kept.iter().filter(|name| !self.query.text(name).is_empty()) {
+                input type="hidden" name=(name) value=(self.query.text(name));
+            }
+        }
+    }
+
+    fn toolbar(&self) -> Markup {
+        let label = if self.at.is_some() {
+            "Filter by name"
+        } else {
+            "Search by name"
+        };
+        let other = self.here(&["q", "at", "sort", "skip"]);
+        html! {
+            div.file-tools {
+                form.acts.grow role="search" method="get" action=(self.visitor.at("/files")) {
+                    (self.hidden(&["at", "view", "sort"])) (search_field(self.query, label))
+                }
+                form.acts method="get" action=(self.visitor.at("/files")) {
+                    (self.hidden(&["view", "sort"]))
+                    input #at type="datetime-local" name="at" step="1" required aria-label="Date and time to browse"
+                        value=[self.at.map(time::field)];
+                    button.quiet { (icon("clock")) "Browse as of" }
+                }
+                @if self.query.text("view") == "grid" { a.button.quiet href=(other) { (icon("log")) "List" } }
+                @else { a.button.quiet href=(link(&other, "view", b"grid")) { (icon("image")) "Gallery" } }
+            }
+        }
+    }
+
+    fn past(&self, at: Timestamp, may_write: bool) -> Markup {
+        let dir = bytes(self.wanted.dir.as_ref());
+        html! {
+            div.notice.look.past {
+                (icon("clock"))
+                p { "You are viewing the files as of " strong.nowrap { (time::exact(at)) } "." }
+                div.acts {
+                    @if may_write { a.button href=(self.of("/restore", dir)) { (icon("restore")) "Restore these files\u{2026}" } }
+                    a.button.quiet href=(self.here(&["view", "sort"])) { "Back to now" }
+                }
+            }
+        }
+    }
+
+    fn empty(&self) -> Markup {
+        match (self.wanted.filter.is_empty(), self.at) {
+            (false, Some(_)) => ui::empty("search", "No matching names", "Only this directory was searched."),
+            (false, None) => ui::empty(
+                "search",
+                "No matching names",
+                "Ignored and deleted files are not searched.",
+            ),
+            (true, Some(_)) => ui::empty("clock", "Nothing was here at that time", "Choose another date."),
+            (true, None) => ui::empty(
+                "folder",
+                "This directory is empty",
+                "Files that you add appear here.",
+            ),
+        }
+    }
+
+    fn pager(&self, listing: &Listing) -> Markup {
+        let Listing { total, skip, .. } = *listing;
+        let mut summary = counted(total as u64, "item", "items");
+        if total > PAGE {
+            let last = total.min(skip + PAGE);
+            summary = format!(
+                "{} to {} of {summary}",
+                number(skip as u64 + 1),
+                number(last as u64)
+            );
+        }
+        if total >= MAX_MATCHES && !self.wanted.filter.is_empty() {
+            summary.push_str("; more names match, so add a word");
+        }
+        pager(
+            &self.here(&["q", "at", "view", "sort"]),
+            skip,
+            skip + PAGE < total,
+            &summary,
+        )
+    }
+
+    fn table(&self, rows: &[Row]) -> Markup {
+        html! {
+            table.files {
+                thead { tr {
+                    @for (column, value, name) in COLUMNS { (self.heading(column, value, name)) }
+                    th { span.unseen { "Actions" } }
+                } }
+                tbody { @for row in rows { (self.line(row)) } }
+            }
+        }
+    }
+
+    fn heading(&self, column: Column, value: &str, name: &str) -> Markup {
+        let current = (self.wanted.column == column).then_some(self.wanted.descending);
+        // The largest and the newest files are the interesting ones.
+        let descending = current.map_or(column != Column::Name, |descending| !descending);
+        let sort = format!("{}{value}", if descending { "-" } else { "" });
+        let order = current.map(|descending| if descending { "descending" } else { "ascending" });
+        html! {
+            th.right[column != Column::Name] aria-sort=[order] {
+                a href=(link(&self.here(&["q", "at"]), "sort", sort.as_bytes())) {
+                    (name) @if order.is_some() { (icon("chevron")) }
+                }
+            }
+        }
+    }
+
+    fn target(&self, row: &Row) -> String {
+        match row.details.kind {
+            Kind::Directory => link(&self.with(&["at", "view", "sort"]), "path", row.path.as_bytes()),
+            _ => self.of("/file", row.path.as_bytes()),
+        }
+    }
+
+    /// In a search, the name includes the subdirectory.
+    fn name(&self, row: &Row) -> String {
+        let start = self.wanted.dir.as_ref().map_or(0, |dir| dir.as_bytes().len() + 1);
+        let slash = if row.details.kind == Kind::Directory {
+            "/"
+        } else {
+            ""
+        };
+        escape(&row.path.as_bytes()[start..]) + slash
+    }
+
+    fn has_bytes(&self, row: &Row) -> bool {
+        row.details.kind == Kind::File && (row.details.is_on_disk || self.at.is_some())
+    }
+
+    fn picture(&self, row: &Row) -> Markup {
+        let has_thumbnail =
+            self.has_bytes(row) && thumbnails::is_offered(row.path.as_bytes(), row.details.size);
+        let url = has_thumbnail.then(|| self.of("/thumbnail", row.path.as_bytes()));
+        thumbnails::small(
+            row.details.kind == Kind::Directory,
+            row.path.as_bytes(),
+            url.as_deref(),
+        )
+    }
+
+    fn line(&self, row: &Row) -> Markup {
+        let name = self.name(row);
+        html! {
+            tr {
+                td { div.entry {
+                    (self.picture(row))
+                    div { a href=(self.target(row)) { (name) } (row.lock) }
+                    (badge(row))
+                } }
+                td.right.faint {
+                    @match row.details.kind {
+                        Kind::File => { (size(row.details.size)) }
+                        Kind::Directory => { (row.size.map(size).unwrap_or_default()) }
+                        Kind::Link => "link",
+                        Kind::Special => "special file",
+                    }
+                }
+                td.right.faint { @if row.details.mtime_ns != 0 { (time::of_nanos(row.details.mtime_ns)) } }
+                td.right {
+                    @if self.has_bytes(row) {
+                        a.tool href=(self.of("/download", row.path.as_bytes())) aria-label={ "Download " (name) } title="Download" {
+                            (icon("download"))
+                        }
+                    }
+                }
+            }
+        }
+    }
+
+    fn card(&self, row: &Row) -> Markup {
+        html! { li { a href=(self.target(row)) { (self.picture(row)) (self.name(row)) } (badge(row)) (row.lock) } }
+    }
+}
+
+fn badge(row: &Row) -> Markup {
+    html! {
+        @if let Some(state) = row.state.as_ref().filter(|_| row.details.kind != Kind::Special) {
+            span.sync-state title=[(!state.detail.is_empty()).then_some(&state.detail)] { (ui::badge(state.mood, state.label)) }
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! The sync state of a path, from the same answer as `syncctl why`.
+
+use std::time::Duration;
+
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_proto::v1::{self, PathCause};
+use p2p_sync_proto::words::{device_text, listed};
+
+use crate::Site;
+use crate::ui::Mood;
+
+/// A busy folder's files are shown without a state after this time.
+const PATIENCE: Duration = Duration::from_secs(3);
+
+#[derive(Debug)]
+pub(super) struct State {
+    pub(super) mood: Mood,
+    pub(super) label: &'static str,
+    /// May be empty.
+    pub(super) detail: String,
+    /// The file whose conflict this path is part of.
+    pub(super) conflict: Option<Vec<u8>>,
+}
+
+/// Returns `None` if the state is unknown. A directory that is in sync has none either, because its contents may not be.
+pub(super) async fn of(site: &Site, path: &RelPath, is_dir: bool) -> Option<State> {
+    let why = site.rpcs.path_state(path.clone());
+    let why = tokio::time::timeout(PATIENCE, why).await.ok()?.ok()?;
+    let is_plain = matches!(why.cause(), PathCause::InSync | PathCause::Unknown) && why.copies.is_empty();
+    (!(is_dir && is_plain)).then(|| describe(why))
+}
+
+fn describe(why: v1::WhyResponse) -> State {
+    let conflict = match (why.copy_of.is_empty(), why.copies.is_empty()) {
+        (false, _) => Some(why.copy_of.clone()),
+        (true, false) => Some(why.path.clone()),
+        (true, true) => None,
+    };
+    let lacking = listed(why.behind.iter().chain(&why.offline).map(device_text).collect());
+    let lacking = lacking.map(|names| format!("Up to date here; not confirmed by {names}."));
+    let (mood, label, detail) = match why.cause() {
+        _ if !why.failure.is_empty() => (Mood::Bad, "Not syncing", &*why.failure),
+        PathCause::InSync if !why.copy_of.is_empty() => (Mood::Look, "Conflict copy", ""),
+        PathCause::InSync if conflict.is_some() => (Mood::Look, "Conflict", ""),
+        PathCause::InSync => match &lacking {
+            Some(detail) => (Mood::Idle, "Up to date here", &**detail),
+            None => (Mood::Well, "Synced", ""),
+        },
+        PathCause::Ignored if why.reason.is_empty() => {
+            (Mood::Idle, "Ignored", "An ignore pattern matches it.")
+        }
+        PathCause::Ignored => (Mood::Idle, "Excluded", ""),
+        PathCause::LocalOnly => (Mood::Look, "Only here", ""),
+        PathCause::Unreadable => (Mood::Bad, "Unreadable", ""),
+        PathCause::NeedsLock => (Mood::Look, "Needs a lock", "Lock it to publish the change."),
+        PathCause::DeletionHeld => (Mood::Look, "Deletion paused", "Confirm or undo it under Pending."),
+        PathCause::JoinHeld => (Mood::Look, "Differs", "Choose a version under Pending."),
+        PathCause::Deleted => (Mood::Idle, "Deleted", ""),
+        _ if why.paused => (Mood::Idle, "Paused", ""),
+        PathCause::Parked if why.reason.is_empty() => (Mood::Busy, "Retrying", ""),
+        PathCause::Parked => (Mood::Look, "Not synced", ""),
+        PathCause::NoSource => (Mood::Look, "Unavailable", "No connected device has this version."),
+        PathCause::Unknown | PathCause::Starting | PathCause::Unspecified => (Mood::Idle, "Not scanned", ""),
+        PathCause::Publishing | PathCause::Leased => (Mood::Busy, "Publishing", ""),
+        _ if why.removal => (Mood::Busy, "Deleting", ""),
+        PathCause::Waiting => (Mood::Busy, "Queued", ""),
+        PathCause::Fetching | PathCause::Queued | PathCause::Installing => (Mood::Busy, "Downloading", ""),
+    };
+    State {
+        mood,
+        label,
+        detail: if detail.is_empty() { &why.reason } else { detail }.to_owned(),
+        conflict,
+    }
+}

@@ -1,0 +1,121 @@
+//! The folders that the web UI serves. They are looked up for each request, so changes need no new session.
+
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use p2p_sync_daemon_api::status::with_reason;
+use p2p_sync_platform::ext::OsStrExt as _;
+use p2p_sync_proto::v1::folder_service_server::FolderService;
+use p2p_sync_proto::words::escape;
+use p2p_sync_proto::{reason, v1};
+use tonic::{Code, Request, Status};
+
+use super::Site;
+
+/// The start of the URL paths of one folder; its name follows.
+const PREFIX: &str = "/folder/";
+
+/// A device's `FolderService`, and the way to each folder's own services.
+pub trait FolderSource: FolderService + Debug {
+    /// Returns `None` while the folder is starting or between two runs. Never waits.
+    fn site(&self, name: &str) -> Option<Arc<Site>>;
+}
+
+#[derive(Debug, Clone)]
+pub(super) enum Folders {
+    Device(Arc<dyn FolderSource>),
+    /// A folder that runs without a device.
+    Only(Arc<Site>),
+}
+
+impl Folders {
+    /// Lists the folders and offers without waiting for any folder.
+    pub(super) async fn list(&self) -> Result<List, Status> {
+        let listed = match self {
+            Self::Device(device) => {
+                let request = Request::new(v1::ListFoldersRequest { without_status: true });
+                device.list_folders(request).await?.into_inner()
+            }
+            Self::Only(site) => v1::ListFoldersResponse {
+                folders: vec![v1::Folder {
+                    name: "folder".to_owned(),
+                    path: (site.rpcs.root().as_os_str().as_bytes()).to_vec(),
+                    is_default: true,
+                    ..v1::Folder::default()
+                }],
+                ..v1::ListFoldersResponse::default()
+            },
+        };
+        Ok(List {
+            folders: listed.folders,
+            offers: listed.offers,
+        })
+    }
+
+    pub(super) fn site(&self, name: &str) -> Option<Arc<Site>> {
+        match self {
+            Self::Device(device) => device.site(name),
+            Self::Only(site) => Some(Arc::clone(site)),
+        }
+    }
+
+    pub(super) fn service(&self) -> Result<&dyn FolderSource, Status> {
+        match self {
+            Self::Device(device) => Ok(&**device),
+            Self::Only(_) => Err(Status::not_found("This daemon cannot add folders.")),
+        }
+    }
+}
+
+/// The folders and offers at the time of one request.
+#[derive(Debug, Default)]
+pub(super) struct List {
+    pub(super) folders: Vec<v1::Folder>,
+    pub(super) offers: Vec<v1::Offer>,
+}
+
+impl List {
+    pub(super) fn is_single(&self) -> bool {
+        self.folders.len() == 1
+    }
+
+    pub(super) fn find(&self, name: &str) -> Result<&v1::Folder, Status> {
+        let mut folders = self.folders.iter();
+        let found = folders.find(|folder| folder.name.eq_ignore_ascii_case(name));
+        found.ok_or_else(|| {
+            let why = format!("There is no folder named {}", escape(name.as_bytes()));
+            with_reason(Code::NotFound, reason::NO_SUCH_FOLDER, why)
+        })
+    }
+
+    /// Returns the prefix of a folder's URL paths; empty for the only folder.
+    pub(super) fn base(&self, folder: &v1::Folder) -> String {
+        if self.is_single() {
+            String::new()
+        } else {
+            base_of(&folder.name)
+        }
+    }
+
+    /// Returns a text that changes whenever a page's navigation does. The script then reloads the page.
+    pub(super) fn layout(&self) -> String {
+        let names: Vec<&str> = self.folders.iter().map(|folder| &*folder.name).collect();
+        format!("{};{}", names.join(","), self.offers.len())
+    }
+}
+
+/// Folder names need no escaping in a URL.
+pub(super) fn base_of(name: &str) -> String {
+    format!("{PREFIX}{name}")
+}
+
+/// Splits a URL path into the folder's name, if it has one, and the rest.
+pub(super) fn split(path: &str) -> (Option<&str>, &str) {
+    let Some(rest) = path.strip_prefix(PREFIX) else {
+        return (None, path);
+    };
+    match rest.find('/') {
+        Some(end) => (Some(&rest[..end]), &rest[end..]),
+        None => (Some(rest), "/"),
+    }
+}

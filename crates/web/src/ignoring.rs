@@ -1,0 +1,149 @@
+//! Lists, adds and removes ignore rules, and releases withheld entries.
+
+use maud::{Markup, html};
+use p2p_sync_proto::v1::{self, IgnoreSource};
+use p2p_sync_proto::words::{counted, escape};
+use tonic::{Request, Status};
+
+use super::Site;
+use super::query::{Query, link};
+use super::sessions::Visitor;
+
+pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
+    let listed = site
+        .rpcs
+        .list_ignore_patterns(Request::new(v1::ListIgnorePatternsRequest {}))
+        .await?;
+    let is_built_in = |pattern: &v1::IgnorePattern| pattern.source() == IgnoreSource::BuiltIn;
+    let (built_in, own): (Vec<_>, Vec<_>) = listed.into_inner().patterns.into_iter().partition(is_built_in);
+    let withheld = site
+        .rpcs
+        .list_withheld(Request::new(v1::ListWithheldRequest {}))
+        .await?;
+    let fields = html! {
+        label for="pattern" { "New rule" }
+        div.acts {
+            input id="pattern" name="pattern" type="text" placeholder="*.iso or node_modules/" required autocomplete="off"
+                autocapitalize="none" spellcheck="false";
+            select name="group" aria-label="Applies to" {
+                option value="0" { "This device" }
+                option value="1" { "All devices" }
+            }
+            button.quiet { "Add rule" }
+        }
+    };
+    Ok(html! {
+        p.faint { "Matching files are neither sent nor received, and are not deleted. Rules use .gitignore syntax." }
+        @if !own.is_empty() {
+            table {
+                thead { tr { th { "Rule" } th { "Applies to" } th { span.unseen { "Action" } } } }
+                tbody { @for pattern in &own { (row(visitor, pattern)) } }
+            }
+        }
+        (visitor.form("/ignore", &fields))
+        (withheld_table(visitor, withheld.get_ref()))
+        @if !built_in.is_empty() {
+            details {
+                summary { (counted(built_in.len() as u64, "built-in rule", "built-in rules")) }
+                p { @for pattern in &built_in { code { (pattern.text) } " " } }
+            }
+        }
+    })
+}
+
+fn withheld_table(visitor: &Visitor, withheld: &v1::ListWithheldResponse) -> Markup {
+    let more = withheld.total.saturating_sub(withheld.paths.len() as u64);
+    html! {
+        @if withheld.total > 0 {
+            h3 { "Withheld" }
+            p.faint { "A rule applied to these entries earlier, so they stay on this device. Publish them, or add a rule to keep them private." }
+            table {
+                thead { tr { th { "Entry" } th { span.unseen { "Action" } } } }
+                tbody {
+                    @for path in &withheld.paths {
+                        @let button = html! { button.quiet aria-label={ "Publish " (escape(path)) } { "Publish" } };
+                        tr { td { code { (escape(path)) } } td.right { (visitor.form(&link("/ignore/release", "path", path), &button)) } }
+                    }
+                }
+            }
+            @if more > 0 { p.faint { "and " (more) " more" } }
+        }
+    }
+}
+
+pub(super) async fn release(site: &Site, query: &Query) -> Result<String, Status> {
+    let path = query.get("path").filter(|path| !path.is_empty());
+    let paths = path.map(<[u8]>::to_vec).into_iter().collect();
+    let released = site
+        .rpcs
+        .release_withheld(Request::new(v1::ReleaseWithheldRequest { paths }))
+        .await?;
+    let name = escape(path.unwrap_or_default());
+    Ok(match released.get_ref().total {
+        0 => format!("{name} is no longer withheld."),
+        _ => format!("Publishing {name}"),
+    })
+}
+
+fn row(visitor: &Visitor, pattern: &v1::IgnorePattern) -> Markup {
+    let is_group = pattern.source() == IgnoreSource::Group;
+    let text = escape(pattern.text.as_bytes());
+    let action = link("/ignore/remove", "pattern", pattern.text.as_bytes());
+    let action = link(&action, "group", if is_group { b"1" } else { b"0" });
+    html! {
+        tr {
+            td { code { (text) } }
+            td.nowrap { @if is_group { "All devices" } @else { "This device" } }
+            td.right {
+                @if pattern.source() == IgnoreSource::Configuration {
+                    span.faint { "configured" }
+                } @else {
+                    (visitor.form(&action, &html! { button.quiet aria-label={ "Remove " (text) } { "Remove" } }))
+                }
+            }
+        }
+    }
+}
+
+pub(super) async fn add(site: &Site, form: &Query) -> Result<String, Status> {
+    let pattern = form.text("pattern");
+    let text = escape(pattern.as_bytes());
+    Ok(match change(site, form, vec![pattern], Vec::new()).await? {
+        true => format!("Added the rule {text}"),
+        false => format!("The rule {text} already exists."),
+    })
+}
+
+pub(super) async fn remove(site: &Site, query: &Query) -> Result<String, Status> {
+    let pattern = query.get("pattern").unwrap_or_default();
+    let text = escape(pattern);
+    Ok(
+        match change(
+            site,
+            query,
+            Vec::new(),
+            vec![String::from_utf8_lossy(pattern).into_owned()],
+        )
+        .await?
+        {
+            true => format!("Removed the rule {text}"),
+            false => format!("The rule {text} was already removed."),
+        },
+    )
+}
+
+/// Returns whether anything changed.
+async fn change(site: &Site, fields: &Query, add: Vec<String>, remove: Vec<String>) -> Result<bool, Status> {
+    let of_group = fields.number("group") == 1;
+    let request = Request::new(v1::ChangeIgnorePatternsRequest {
+        of_group,
+        add,
+        remove,
+    });
+    Ok(site
+        .rpcs
+        .change_ignore_patterns(request)
+        .await?
+        .into_inner()
+        .changed)
+}

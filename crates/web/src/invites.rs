@@ -1,0 +1,193 @@
+//! Creates, lists and revokes invites.
+
+use std::fmt::Write as _;
+
+use maud::{Markup, html};
+use p2p_sync_proto::v1;
+use p2p_sync_proto::words::{device_text, role, short};
+use qrcode::{Color, EcLevel, QrCode};
+use tonic::{Request, Status};
+
+use super::admin::MEMBERS;
+use super::query::{Query, link};
+use super::sessions::Visitor;
+use super::ui::{self, Mood, icon};
+use super::{Site, lifecycle, time};
+
+/// The lifetimes that an invite can have, in hours; the first is the default.
+const LIFETIMES: [(u32, &str); 3] = [(24, "1 day"), (1, "1 hour"), (168, "1 week")];
+/// Rows of light around a code, without which readers do not find it.
+const EDGE: usize = 4;
+
+pub(super) const ROLES: [(v1::Role, &str, &str); 4] = [
+    (v1::Role::Viewer, "Viewer", "read-only"),
+    (v1::Role::Editor, "Editor", "read and write"),
+    (v1::Role::Admin, "Admin", "also manages editors and viewers"),
+    (v1::Role::Owner, "Owner", "full control, including admins"),
+];
+
+/// Returns a choice of the roles that a new device can get.
+pub(super) fn roles(id: &str, default: v1::Role) -> Markup {
+    html! {
+        label for=(id) { "Role" }
+        select id=(id) name="role" {
+            @for (role, name, about) in ROLES.into_iter().filter(|(role, ..)| *role != v1::Role::Owner) {
+                option value=(i32::from(role)) selected[role == default] { (name) " (" (about) ")" }
+            }
+        }
+    }
+}
+
+pub(super) fn role_of(form: &Query) -> i32 {
+    i32::try_from(form.number("role")).unwrap_or(i32::MAX)
+}
+
+/// Returns the form for a new invite, and the open ones.
+pub(super) async fn sections(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
+    let listed = site
+        .rpcs
+        .list_invites(Request::new(v1::ListInvitesRequest {}))
+        .await?;
+    let mut open = listed.into_inner().invites;
+    open.retain(|invite| invite.state() == v1::InviteState::Open);
+    let default = site.rpcs.default_role().await;
+    let default = v1::Role::try_from(default)
+        .ok()
+        .filter(|role| *role != v1::Role::Unspecified);
+    let fields = html! {
+        (roles("role", default.unwrap_or(v1::Role::Editor)))
+        label for="hours" { "Expires after" }
+        select id="hours" name="hours" { @for (hours, label) in LIFETIMES { option value=(hours) { (label) } } }
+        details {
+            summary { "The other device is on another network" }
+            label for="public" { "Public address of this device" }
+            input id="public" name="address" type="text" placeholder="home.example.org:22010" autocapitalize="none";
+            p.hint { "Needed only if you forward a port on your router and use no relay." }
+        }
+        div.acts {
+            button { (icon("plus")) "Create invite" }
+            @if !visitor.base.is_empty() {
+                a.button.quiet href=(visitor.at(lifecycle::SHARE)) { "Share with a known device" }
+            }
+        }
+    };
+    Ok(html! {
+        section {
+            h2 { "Invite a device" }
+            p.faint { "An invite lets one device join this folder." }
+            (visitor.form("/invite", &fields))
+        }
+        @if !open.is_empty() {
+            section { h2 { "Open invites" } ul.rows { @for invite in &open { (row(visitor, invite)) } } }
+        }
+    })
+}
+
+fn row(visitor: &Visitor, invite: &v1::Invite) -> Markup {
+    let content = html! {
+        div.title { strong { (short(&invite.key)) } (ui::badge(Mood::Idle, role(invite.role()).unwrap_or("none"))) }
+        p {
+            @if let Some(device) = &invite.made_by { "By " (device_text(device)) ", " }
+            @match invite.expires_at {
+                Some(at) => { "expires " span.nowrap { (time::local(at)) } },
+                None => "never expires",
+            }
+            @if invite.max_uses > 1 { ", used " (invite.uses) " of " (invite.max_uses) " times" }
+        }
+    };
+    let action = link("/invite/revoke", "key", invite.key.as_bytes());
+    ui::row(
+        &html! {},
+        &content,
+        &visitor.form(&action, &html! { button.quiet { "Revoke" } }),
+    )
+}
+
+/// Creates an invite, and shows its ticket this once.
+pub(super) async fn create(site: &Site, visitor: &Visitor, form: &Query) -> Result<Markup, Status> {
+    let chosen = LIFETIMES.iter().find(|(hours, _)| *hours == form.number("hours"));
+    let (hours, _) = chosen.unwrap_or(&LIFETIMES[0]);
+    let request = v1::CreateInviteRequest {
+        role: role_of(form),
+        valid_for: Some(prost_types::Duration {
+            seconds: i64::from(*hours) * 3_600,
+            nanos: 0,
+        }),
+        max_uses: 1,
+        extra_addresses: form
+            .text("address")
+            .split_whitespace()
+            .map(str::to_owned)
+            .collect(),
+        ..Default::default()
+    };
+    let invite = site.rpcs.create_invite(Request::new(request)).await?.into_inner();
+    let until = invite.expires_at.map(time::local).unwrap_or_default();
+    let content = html! {
+        p {
+            "It grants the role " strong { (role(invite.role()).unwrap_or("none")) } " and expires at "
+            span.nowrap { (until) } ". Share it privately: anyone who has it can join. It is shown only once."
+        }
+        div.ticket {
+            (code(&invite.short_ticket)?)
+            div {
+                label for="ticket" { "Invite" }
+                textarea id="ticket" rows="8" readonly { (invite.ticket) }
+                div.acts { button type="button" data-copy="ticket" hidden { (icon("copy")) span aria-live="polite" { "Copy" } } }
+            }
+        }
+        p {
+            "On the other device, choose " strong { "Join a folder" } " and paste the invite, or pass it to "
+            code { "syncctl join" } "."
+        }
+        @if invite.private_only {
+            p.faint { "The invite has only private addresses. A device on another network needs a forwarded port or a relay." }
+        }
+        div.acts { a.button.quiet href=(visitor.at(MEMBERS)) { "Back to members" } }
+    };
+    Ok(ui::dialog("Single-use invite", None, &content))
+}
+
+pub(super) async fn revoke(site: &Site, query: &Query) -> Result<String, Status> {
+    let invite = query.text("key");
+    site.rpcs
+        .revoke_invite(Request::new(v1::RevokeInviteRequest { invite }))
+        .await?;
+    Ok("Invite revoked.".to_owned())
+}
+
+/// Returns a text as a QR code. Capital letters take little more than half of the room, and a ticket may have them.
+fn code(text: &str) -> Result<Markup, Status> {
+    let code = QrCode::with_error_correction_level(text.to_ascii_uppercase(), EcLevel::L)
+        .map_err(|error| Status::internal(format!("Cannot make a QR code: {error}")))?;
+    let width = code.width();
+    let mut dark = String::new();
+    for (at, colour) in code.to_colors().into_iter().enumerate() {
+        if colour == Color::Dark {
+            let _ = write!(dark, "M{} {}h1v1h-1z", at % width + EDGE, at / width + EDGE);
+        }
+    }
+    let side = width + 2 * EDGE;
+    Ok(html! {
+        svg.code viewBox={ "0 0 " (side) " " (side) } role="img" aria-label="The ticket as a QR code" shape-rendering="crispEdges" {
+            path fill="#fff" d={ "M0 0h" (side) "v" (side) "h-" (side) "z" } {}
+            path fill="#000" d=(dark) {}
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_code_has_its_corners_within_a_light_edge() {
+        let code = code("p2ps1abc").unwrap().0;
+        assert!(code.contains(r#"viewBox="0 0 29 29""#), "{code}");
+        assert!(
+            code.contains("M4 4h1v1h-1z") && code.contains("M24 4h1v1h-1z"),
+            "{code}"
+        );
+        assert!(!code.contains("M3 ") && !code.contains("M25 "), "{code}");
+    }
+}

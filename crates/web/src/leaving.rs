@@ -1,0 +1,66 @@
+//! Leaves a folder's group after a preview, as `syncctl leave` does.
+
+use maud::{Markup, html};
+use p2p_sync_proto::v1;
+use p2p_sync_proto::words::{device_text, escape, short};
+use tonic::{Request, Status};
+
+use super::admin::SETTINGS;
+use super::query::Query;
+use super::sessions::Visitor;
+use super::{Site, members, ui};
+
+pub(super) async fn preview(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
+    let status = site.rpcs.last_status();
+    let mut others = members::all(site).await?;
+    others.retain(|member| !member.this_device && member.role() != v1::Role::Unspecified);
+    let is_only_owner =
+        status.role() == v1::Role::Owner && others.iter().all(|it| it.role() != v1::Role::Owner);
+    let fields = html! {
+        ul.effects {
+            li { "This device first sends its remaining changes to another member, and releases its locks." }
+            li { "It then stops being a member. Its files are kept, but no longer sync." }
+            @if status.warnings.iter().any(|warning| warning.code == "RECOVERY_UNREAD") {
+                li {
+                    strong { "The recovery phrase is erased. " }
+                    a href=(visitor.at("/recovery")) { "Back it up" } " first."
+                }
+            }
+            li { "It needs a new invite to come back." }
+        }
+        @if is_only_owner && !others.is_empty() {
+            label for="successor" { "Next owner" }
+            select id="successor" name="successor" {
+                @for device in others.iter().flat_map(|member| &member.device) {
+                    option value=(device.id) { (device_text(device)) " (" (short(&device.id)) ")" }
+                }
+            }
+        }
+        (ui::confirm("Leave group", &visitor.at(SETTINGS)))
+    };
+    Ok(ui::dialog(
+        "Leave the group",
+        None,
+        &visitor.form("/leave-group", &fields),
+    ))
+}
+
+pub(super) async fn leave(site: &Site, form: &Query) -> Result<String, Status> {
+    let request = v1::LeaveRequest {
+        force: false,
+        successor: form.text("successor"),
+    };
+    let left = site.rpcs.leave(Request::new(request)).await?.into_inner();
+    let mut lines = vec!["This device left the group. Its files were kept.".to_owned()];
+    if !left.new_owner.is_empty() {
+        lines.push(format!("{} is now an owner.", escape(left.new_owner.as_bytes())));
+    }
+    if !left.unverified.is_empty() {
+        let reason = escape(left.unverified.as_bytes());
+        lines.push(format!("Some files may be intact only here: {reason}."));
+    }
+    if left.still_listed {
+        lines.push("The other devices were not told. Remove this device on one of them.".to_owned());
+    }
+    Ok(lines.join("\n"))
+}

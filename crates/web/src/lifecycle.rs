@@ -1,0 +1,168 @@
+//! Shares, moves and removes a folder. These calls go to the device, so the last two also work for a failed folder.
+
+use std::collections::BTreeMap;
+
+use maud::{Markup, html};
+use p2p_sync_proto::v1;
+use p2p_sync_proto::words::{device_text, escape, role, short};
+use tonic::{Request, Status};
+
+use super::admin::{MEMBERS, SETTINGS};
+use super::dashboard::DASHBOARD;
+use super::folders::{Folders, List};
+use super::frame::Reply;
+use super::query::Query;
+use super::sessions::Visitor;
+use super::{adding, invites, ui};
+
+pub(super) const SHARE: &str = "/share";
+pub(super) const MOVE: &str = "/move";
+pub(super) const REMOVE: &str = "/remove";
+
+/// One folder among those of the device.
+#[derive(Debug)]
+pub(super) struct Subject<'a> {
+    pub(super) folders: &'a Folders,
+    pub(super) list: &'a List,
+    pub(super) folder: &'a v1::Folder,
+    pub(super) visitor: &'a Visitor,
+}
+
+impl Subject<'_> {
+    /// Returns `None` for other paths. A refused form is shown again with the reason.
+    pub(super) async fn answer(&self, path: &str, form: Option<&Query>) -> Option<Reply> {
+        let outcome = match (path, form) {
+            (adding::JOIN_HERE, _) => {
+                return Some(adding::join_here(self.folders, self.folder, self.visitor, form).await);
+            }
+            (SHARE, Some(form)) => Some(self.share(form).await),
+            (MOVE, Some(form)) => Some(self.relocate(form).await),
+            (REMOVE, Some(_)) => Some(self.remove().await),
+            _ => None,
+        };
+        let error = match outcome {
+            Some(Ok(reply)) => return Some(reply),
+            Some(Err(status)) => Some(status),
+            None => None,
+        };
+        let (verb, place, fields) = match path {
+            SHARE => ("Share", MEMBERS, self.share_fields()),
+            MOVE => (
+                "Move",
+                SETTINGS,
+                self.move_fields(form.unwrap_or(&Query::default())),
+            ),
+            REMOVE => ("Remove", SETTINGS, self.removal_fields()),
+            _ => return None,
+        };
+        let title = format!("{verb} {}", self.folder.name);
+        let view = ui::dialog(&title, error.as_ref(), &self.visitor.form(path, &fields));
+        Some(Reply::view(title, place, view))
+    }
+
+    /// Returns the other members of a folder by id, without waiting for it.
+    fn members(&self, folder: &v1::Folder) -> BTreeMap<String, v1::Peer> {
+        let peers = self
+            .folders
+            .site(&folder.name)
+            .map(|site| site.rpcs.last_peers().peers);
+        let peers = peers.into_iter().flatten();
+        peers
+            .filter(|peer| peer.role() != v1::Role::Unspecified && peer.state() != v1::PeerState::ThisDevice)
+            .filter_map(|peer| Some((peer.device.as_ref()?.id.clone(), peer)))
+            .collect()
+    }
+
+    fn share_fields(&self) -> Markup {
+        let own = self.members(self.folder);
+        let known = self.list.folders.iter().flat_map(|folder| self.members(folder));
+        let candidates: BTreeMap<String, v1::Device> = known
+            .filter(|(id, peer)| !own.contains_key(id) && peer.state() == v1::PeerState::Connected)
+            .filter_map(|(id, peer)| Some((id, peer.device?)))
+            .collect();
+        let back = self.visitor.at(MEMBERS);
+        let is_send_only = self.folder.mode() == v1::FolderMode::SendOnly;
+        html! {
+            @if candidates.is_empty() {
+                p { "All connected members of your other folders already have this one. Any other device needs an invite." }
+                div.acts { a.button href=(back) { "Back to members" } }
+            } @else {
+                p { "The device gets an offer on its dashboard, and has a week to accept it." }
+                label for="device" { "Device" }
+                select id="device" name="device" {
+                    @for (id, device) in &candidates { option value=(id) { (device_text(device)) " (" (short(id)) ")" } }
+                }
+                (invites::roles("role", if is_send_only { v1::Role::Viewer } else { v1::Role::Editor }))
+                (ui::submit("Share", &back))
+            }
+        }
+    }
+
+    async fn share(&self, form: &Query) -> Result<Reply, Status> {
+        let request = Request::new(v1::ShareFolderRequest {
+            name: self.folder.name.clone(),
+            device: form.text("device"),
+            role: invites::role_of(form),
+        });
+        let shared = self.folders.service()?.share_folder(request).await?.into_inner();
+        let role = role(shared.role()).unwrap_or("member");
+        let device = device_text(&shared.device.unwrap_or_default());
+        Ok(Reply::Done {
+            back: self.visitor.at(MEMBERS),
+            notice: format!("Offered {} to {device} as {role}.", self.folder.name),
+        })
+    }
+
+    fn move_fields(&self, entered: &Query) -> Markup {
+        let hint = "A new or empty directory on the same disk. If you have already moved the folder, enter where it is now.";
+        html! {
+            p { "The folder's path is " strong { (escape(&self.folder.path)) } ". Other devices are not affected." }
+            (adding::path_field("New path", entered, hint))
+            (ui::submit("Move folder", &self.visitor.at(SETTINGS)))
+        }
+    }
+
+    async fn relocate(&self, form: &Query) -> Result<Reply, Status> {
+        let request = v1::MoveFolderRequest {
+            name: self.folder.name.clone(),
+            path: adding::folder_path(form)?,
+        };
+        let moved = self
+            .folders
+            .service()?
+            .move_folder(adding::as_user(self.visitor, request))
+            .await?;
+        let path = moved.into_inner().folder.unwrap_or_default().path;
+        Ok(Reply::Done {
+            back: self.visitor.at("/"),
+            notice: format!("The folder is now at {}.", escape(&path)),
+        })
+    }
+
+    fn removal_fields(&self) -> Markup {
+        let is_shared = !self.members(self.folder).is_empty();
+        html! {
+            ul.effects {
+                li { "This device stops syncing " strong { (escape(&self.folder.path)) } "." }
+                li { "No files are deleted, here or on other devices." }
+                @if is_shared {
+                    li {
+                        "Changes that have not synced yet stay on this device. It remains a member and keeps its locks; "
+                        "to end that, " a href=(self.visitor.at("/leave-group")) { "leave the group" } " first."
+                    }
+                }
+                li { "If you add the directory again with the same direction, it resumes where it stopped." }
+            }
+            (ui::confirm("Remove folder", &self.visitor.at(SETTINGS)))
+        }
+    }
+
+    async fn remove(&self) -> Result<Reply, Status> {
+        let name = self.folder.name.clone();
+        let notice = format!("Stopped syncing {name}. Its files were kept.");
+        let request = Request::new(v1::RemoveFolderRequest { name });
+        self.folders.service()?.remove_folder(request).await?;
+        let back = DASHBOARD.to_owned();
+        Ok(Reply::Done { back, notice })
+    }
+}

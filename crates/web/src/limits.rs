@@ -1,0 +1,78 @@
+//! Shows and sets the device's bandwidth limits.
+
+use maud::{Markup, html};
+use p2p_sync_proto::v1;
+use p2p_sync_proto::words::device_text;
+use tonic::{Request, Status};
+
+use super::Site;
+use super::query::Query;
+use super::sessions::Visitor;
+
+/// The rule for no limit, which the form shows as an empty field.
+const NONE: &str = "none";
+
+async fn current(site: &Site) -> Result<v1::Limits, Status> {
+    let listed = site
+        .rpcs
+        .get_limits(Request::new(v1::GetLimitsRequest {}))
+        .await?;
+    Ok(listed.into_inner().limits.unwrap_or_default())
+}
+
+fn rule(limit: Option<&v1::SpeedLimit>) -> &str {
+    limit.map_or(NONE, |limit| &limit.rule)
+}
+
+pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
+    let limits = current(site).await?;
+    let all = limits.all.unwrap_or_default();
+    let field = |name: &str, label: &str, limit: &Option<v1::SpeedLimit>| {
+        html! {
+            label for=(name) { (label) }
+            input id=(name) name=(name) type="text" value=[Some(rule(limit.as_ref())).filter(|rule| *rule != NONE)]
+                placeholder="Unlimited" autocomplete="off" autocapitalize="none" aria-describedby="limit-hint";
+        }
+    };
+    let fields = html! {
+        (field("download", "Download", &all.download))
+        (field("upload", "Upload", &all.upload))
+        p.hint id="limit-hint" {
+            "A rate such as " code { "5MB/s" } ", or a schedule such as " code { "1MB/s mon-fri 8-18, 5MB/s" } "."
+        }
+        label.check {
+            input type="checkbox" name="exempt" value="1" checked[limits.exempt_lan];
+            "Do not limit devices on the local network"
+        }
+        button { "Save limits" }
+    };
+    let others = limits.each.iter().chain(&limits.devices);
+    Ok(html! {
+        p.faint { "These apply to all folders of this device together." }
+        (visitor.form("/limits", &fields))
+        @for of in others.filter(|of| rule(of.upload.as_ref()) != NONE || rule(of.download.as_ref()) != NONE) {
+            p.hint {
+                "Limit for " (of.device.as_ref().map_or_else(|| "each device".to_owned(), device_text))
+                ": download " (rule(of.download.as_ref())) ", upload " (rule(of.upload.as_ref()))
+            }
+        }
+    })
+}
+
+/// Sends only the values that changed, so that the others keep following the configuration.
+pub(super) async fn save(site: &Site, form: &Query) -> Result<String, Status> {
+    let limits = current(site).await?;
+    let all = limits.all.unwrap_or_default();
+    let changed = |name: &str, limit: &Option<v1::SpeedLimit>| {
+        let entered = Some(form.text(name)).filter(|text| !text.is_empty());
+        Some(entered.unwrap_or_else(|| NONE.to_owned())).filter(|text| text != rule(limit.as_ref()))
+    };
+    let request = v1::SetLimitsRequest {
+        upload: changed("upload", &all.upload),
+        download: changed("download", &all.download),
+        exempt_lan: Some(form.get("exempt").is_some()).filter(|exempt| *exempt != limits.exempt_lan),
+        ..Default::default()
+    };
+    site.rpcs.set_limits(Request::new(request)).await?;
+    Ok("Bandwidth limits saved.".to_owned())
+}

@@ -1,0 +1,190 @@
+//! The Locks view: lists, takes, releases and breaks locks on files and directories.
+
+use std::time::{Duration, SystemTime};
+
+use maud::{Markup, html};
+use p2p_sync_proto::v1;
+use p2p_sync_proto::words::{device_text, escape};
+use tonic::{Request, Status};
+
+use super::admin::LOCKS;
+use super::query::{Query, link};
+use super::sessions::Visitor;
+use super::ui::{self, Mood, icon};
+use super::{Site, time};
+
+const DURATIONS: [(u32, &str); 4] = [
+    (0, "When I unlock it"),
+    (1, "After 1 hour"),
+    (24, "After 1 day"),
+    (168, "After 1 week"),
+];
+
+async fn list(site: &Site) -> Result<v1::ListLocksResponse, Status> {
+    Ok(site
+        .rpcs
+        .list_locks(Request::new(v1::ListLocksRequest {}))
+        .await?
+        .into_inner())
+}
+
+/// Identifies one grant, so that a stale page cannot end a later lock on the same path.
+fn grant(lock: &v1::Lock) -> String {
+    format!("{}-{}", lock.epoch, lock.number)
+}
+
+fn address(to: &str, lock: &v1::Lock) -> String {
+    let path = lock.paths.first().map(|it| &it.path[..]).unwrap_or_default();
+    link(&link(to, "path", path), "lock", grant(lock).as_bytes())
+}
+
+async fn find(site: &Site, query: &Query) -> Result<v1::Lock, Status> {
+    let mut locks = list(site).await?.locks.into_iter();
+    let found = locks.find(|lock| {
+        lock.paths.first().map(|it| &it.path[..]) == query.get("path") && grant(lock) == query.text("lock")
+    });
+    found.ok_or_else(|| Status::not_found("This lock has already ended."))
+}
+
+fn paths(lock: &v1::Lock) -> String {
+    let text = |it: &v1::LockedPath| escape(&it.path) + if it.directory { "/" } else { "" };
+    lock.paths.iter().map(text).collect::<Vec<_>>().join(", ")
+}
+
+fn holder(lock: &v1::Lock) -> String {
+    match &lock.holder {
+        Some(holder) if !lock.mine => device_text(holder),
+        _ => "this device".to_owned(),
+    }
+}
+
+fn terms(lock: &v1::Lock) -> Markup {
+    html! {
+        p {
+            "Locked by " (holder(lock))
+            @if let Some(since) = lock.since { " since " span.nowrap { (time::local(since)) } }
+            @if let Some(until) = lock.until { ", until " span.nowrap { (time::local(until)) } }
+            @if !lock.note.is_empty() { ": " (escape(lock.note.as_bytes())) }
+        }
+    }
+}
+
+pub(super) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
+    let listed = list(site).await?;
+    let fields = html! {
+        label for="path" { "File or directory" }
+        input id="path" name="path" type="text" placeholder="plans/floor.dwg" required autocapitalize="none";
+        label for="note" { "Note (optional)" }
+        input id="note" name="note" type="text" autocomplete="off";
+        label for="hours" { "Release" }
+        select id="hours" name="hours" { @for (hours, label) in DURATIONS { option value=(hours) { (label) } } }
+        button { (icon("lock")) "Lock" }
+    };
+    Ok(html! {
+        (ui::heading("Locks", "While a file is locked, changes from other devices cannot replace it.", &html! {}))
+        div.columns {
+            section {
+                h2 { "Current locks" }
+                @if listed.locks.is_empty() {
+                    (ui::empty("unlock", "Nothing is locked", "Lock a file before you edit it to avoid conflicts."))
+                } @else {
+                    ul.rows { @for lock in &listed.locks { (row(visitor, lock)) } }
+                }
+            }
+            div {
+                section { h2 { "New lock" } (visitor.form(LOCKS, &fields)) }
+                section {
+                    h2 { "Lock voters" }
+                    p.faint { "A majority of these devices must be online to grant a lock." }
+                    ul.devices { @for voter in &listed.voters { (voter_row(voter)) } }
+                }
+            }
+        }
+    })
+}
+
+fn row(visitor: &Visitor, lock: &v1::Lock) -> Markup {
+    let content = html! { div.title { strong { (paths(lock)) } } (terms(lock)) };
+    let (mood, button) = if lock.mine {
+        (
+            Mood::Busy,
+            visitor.form(
+                &address("/locks/release", lock),
+                &html! { button.quiet { "Unlock" } },
+            ),
+        )
+    } else {
+        let to = visitor.at(&address("/locks/break", lock));
+        (Mood::Look, html! { a.button.quiet href=(to) { "Break\u{2026}" } })
+    };
+    ui::row(&ui::tile(mood, "lock"), &content, &button)
+}
+
+fn voter_row(voter: &v1::Voter) -> Markup {
+    let (mood, state) = match (voter.removed, voter.reachable) {
+        (true, _) => (Mood::Bad, "Removed"),
+        (_, true) => (Mood::Well, "Online"),
+        _ => (Mood::Idle, "Offline"),
+    };
+    html! { li { strong { (voter.device.as_ref().map(device_text).unwrap_or_default()) } (ui::badge(mood, state)) } }
+}
+
+pub(super) async fn acquire(site: &Site, form: &Query) -> Result<String, Status> {
+    let typed = form.text("path");
+    let path = typed.trim_matches('/').as_bytes().to_vec();
+    let listing = Request::new(v1::ListPartsRequest { path: path.clone() });
+    let directory = typed.ends_with('/') || site.rpcs.list_parts(listing).await.is_ok();
+    let hours = DURATIONS
+        .iter()
+        .map(|(hours, _)| *hours)
+        .find(|hours| *hours > 0 && *hours == form.number("hours"));
+    let request = v1::AcquireLockRequest {
+        path: Some(v1::LockedPath { path, directory }),
+        until: hours.map(|hours| (SystemTime::now() + Duration::from_secs(u64::from(hours) * 3_600)).into()),
+        note: form.text("note"),
+        wait: None,
+    };
+    let lock = site
+        .rpcs
+        .acquire_lock(Request::new(request))
+        .await?
+        .into_inner()
+        .lock;
+    Ok(format!("Locked {}.", paths(&lock.unwrap_or_default())))
+}
+
+pub(super) async fn release(site: &Site, query: &Query) -> Result<String, Status> {
+    let lock = find(site, query).await?;
+    super::locks::release(site, lock.paths.into_iter().next().unwrap_or_default()).await
+}
+
+pub(super) async fn breaking(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Status> {
+    let lock = find(site, query).await?;
+    let fields = html! {
+        (terms(&lock))
+        ul.effects {
+            li { "Any editor can then change or lock " (paths(&lock)) "." }
+            li { "Unsynced work on " (holder(&lock)) " is not lost, but may become a conflict copy." }
+            li { (holder(&lock)) " is told who broke the lock and why." }
+        }
+        label for="reason" { "Reason (optional)" }
+        input id="reason" name="reason" type="text" autocomplete="off";
+        (ui::confirm("Break lock", &visitor.at(LOCKS)))
+    };
+    let form = visitor.form(&address("/locks/break", &lock), &fields);
+    Ok(ui::dialog(
+        &format!("Break the lock on {}", paths(&lock)),
+        None,
+        &form,
+    ))
+}
+
+pub(super) async fn break_lock(site: &Site, query: &Query, form: &Query) -> Result<String, Status> {
+    let lock = find(site, query).await?;
+    let request = v1::BreakLockRequest {
+        path: lock.paths.first().cloned(),
+        reason: form.text("reason"),
+    };
+    site.rpcs.break_lock(Request::new(request)).await?;
+    Ok(format!("Broke the lock on {}.", paths(&lock)))
+}

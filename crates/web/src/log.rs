@@ -1,0 +1,252 @@
+//! The audit log view.
+
+mod export;
+mod filter;
+
+use std::time::Duration;
+
+use maud::{Markup, html};
+use p2p_sync_proto::v1;
+use p2p_sync_proto::v1::event_item::What;
+use p2p_sync_proto::words::{counted, device_text, escape, role, size};
+use tokio::time::Instant;
+use tonic::Status;
+
+pub(super) use self::export::export;
+use self::filter::{Change, FIELDS, Filter, Found, KINDS, kind};
+use super::query::{Query, link};
+use super::sessions::Visitor;
+use super::ui::{self, Mood, icon};
+use super::{Site, time};
+
+pub(super) const EXPORT: &str = "/log.csv";
+
+/// A page ends once it has this many events.
+const ENOUGH: usize = 30;
+/// Changes that are shown of each.
+const ITEMS: u32 = 10;
+/// How long a filter searches before the page offers to continue.
+const SEARCH_TIME: Duration = Duration::from_secs(2);
+
+pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Status> {
+    let (found, next, problem) = match search(site, query).await {
+        Ok((found, next)) => (found, next, None),
+        Err(status) if !query.text("from").is_empty() => return Err(status),
+        // The form stays, so that a typo can be corrected.
+        Err(status) => (Vec::new(), String::new(), Some(status)),
+    };
+    let filtered = |view: &str| {
+        let fields = FIELDS.iter().filter_map(|name| Some((name, query.get(name)?)));
+        fields.fold(visitor.at(view), |url, (name, value)| link(&url, name, value))
+    };
+    let export = html! { a.button.quiet href=(filtered(EXPORT)) { (icon("download")) "Export CSV" } };
+    Ok(html! {
+        (ui::heading("Log", "Every change, signed by the device that made it.", &export))
+        section { (form(site, visitor, query)) }
+        @if let Some(problem) = &problem { (ui::notice(&ui::failure(problem))) }
+        @else {
+            section {
+                @if !found.is_empty() { ul.rows.log { @for (event, changes) in &found { (row(visitor, event, changes)) } } }
+                @else if next.is_empty() { (ui::empty("log", "No matching events", "Change or clear the filters.")) }
+                @else { (ui::empty("log", "No matches so far", "Older events have not been searched yet.")) }
+                @if !next.is_empty() {
+                    div.pager { a.button.quiet href=(link(&filtered("/log"), "from", next.as_bytes())) { "Older events" } }
+                }
+            }
+        }
+    })
+}
+
+async fn search(site: &Site, query: &Query) -> Result<(Found, String), Status> {
+    let filter = Filter::of(&*site.rpcs, query).await?;
+    let (mut found, mut token, deadline) = (Vec::new(), query.text("from"), Instant::now() + SEARCH_TIME);
+    loop {
+        let (mut page, next) = filter.page(&*site.rpcs, token, Some(ITEMS)).await?;
+        page.iter_mut()
+            .for_each(|(_, changes)| changes.truncate(ITEMS as usize));
+        found.append(&mut page);
+        if next.is_empty() || found.len() >= ENOUGH || Instant::now() >= deadline {
+            return Ok((found, next));
+        }
+        token = next;
+    }
+}
+
+fn form(site: &Site, visitor: &Visitor, query: &Query) -> Markup {
+    let (own, peers) = (site.device_name(), site.rpcs.last_peers().peers);
+    let members = peers
+        .into_iter()
+        .filter(|peer| peer.role() != v1::Role::Unspecified);
+    let others = members
+        .filter_map(|peer| peer.device)
+        .filter(|peer| peer.name != own);
+    let path = String::from_utf8_lossy(query.get("path").unwrap_or_default());
+    html! {
+        form.log-filter method="get" action=(visitor.at("/log")) {
+            div {
+                label for="path" { "File or directory" }
+                input #path name="path" type="text" value=(path) autocomplete="off" spellcheck="false";
+            }
+            div {
+                label for="device" { "Device" }
+                input #device name="device" type="text" list="devices" value=(query.text("device")) autocomplete="off" spellcheck="false";
+                datalist #devices { option value=(own) {} @for peer in others { option value=(peer.name) {} } }
+            }
+            div {
+                label for="kind" { "Change" }
+                select #kind name="kind" {
+                    @for (value, label) in KINDS { option value=(value) selected[query.text("kind") == value] { (label) } }
+                }
+            }
+            @for (name, label) in [("since", "From"), ("until", "To")] {
+                div { label for=(name) { (label) } input id=(name) name=(name) type="date" value=(query.text(name)); }
+            }
+            div.acts {
+                button { "Filter" }
+                @if FIELDS.iter().any(|name| !query.text(name).is_empty()) { a href=(visitor.at("/log")) { "Clear" } }
+            }
+        }
+    }
+}
+
+fn row(visitor: &Visitor, event: &v1::Event, changes: &[Change]) -> Markup {
+    let more = u64::from(event.items_total).saturating_sub(changes.len() as u64);
+    let (mood, symbol) = match changes
+        .first()
+        .map(|change| (change.item.void, kind(&change.item)))
+    {
+        Some((true, _)) => (Mood::Bad, "error"),
+        Some((_, (_, "merge" | "resolve"))) => (Mood::Well, "merge"),
+        Some((_, (_, "add"))) => (Mood::Well, "plus"),
+        Some((_, ("write", _))) => (Mood::Busy, "text"),
+        Some((_, ("delete", _))) => (Mood::Look, "trash"),
+        Some((_, ("move", _))) => (Mood::Busy, "folder"),
+        Some((_, ("lock", _))) => (Mood::Idle, "lock"),
+        Some((_, ("member", _))) => (Mood::Idle, "members"),
+        _ => (Mood::Idle, "info"),
+    };
+    let content = html! {
+        div.title {
+            strong { (event.author.as_ref().map(device_text).unwrap_or_default()) }
+            span.faint { (event.time.map(time::local).unwrap_or_default()) }
+        }
+        @for change in changes {
+            p.text { (sentence(change).markup(visitor)) @if change.item.void { " " (ui::badge(Mood::Bad, "Rejected")) } }
+        }
+        @if changes.is_empty() { p { "acknowledged earlier events" } }
+        @if more > 0 { p { "and " (counted(more, "more change", "more changes")) } }
+    };
+    ui::row(&ui::tile(mood, symbol), &content, &html! {})
+}
+
+/// What a change's author did: text, a path that leads to its versions, and more text.
+#[derive(Debug)]
+struct Sentence<'a>(String, &'a [u8], String);
+
+impl Sentence<'_> {
+    fn markup(&self, visitor: &Visitor) -> Markup {
+        let Self(before, path, after) = self;
+        html! {
+            (before)
+            @if !path.is_empty() { a href=(link(&visitor.at("/file"), "path", path)) { (escape(path)) } }
+            (ui::message(after))
+        }
+    }
+
+    fn text(&self) -> String {
+        format!("{}{}{}", self.0, escape(self.1), self.2)
+    }
+}
+
+fn sentence(change: &Change) -> Sentence<'_> {
+    let of = |device: &Option<v1::Device>| device.as_ref().map(device_text).unwrap_or_default();
+    let role = |given: v1::Role| role(given).unwrap_or("not a member");
+    let because = |reason: &str| match reason {
+        "" => String::new(),
+        reason => format!(": {}", escape(reason.as_bytes())),
+    };
+    let paths: Vec<String> = change.paths.iter().map(|path| escape(path)).collect();
+    let locked = if paths.is_empty() {
+        "a path".to_owned()
+    } else {
+        paths.join(", ")
+    };
+    let text = match &change.item.what {
+        Some(What::Put(put)) => return put_sentence(put),
+        Some(What::Del(del)) if !del.moved_to.is_empty() => {
+            let after = format!(" by moving it to {}", escape(&del.moved_to));
+            return Sentence("removed ".to_owned(), &del.path, after);
+        }
+        Some(What::Del(del)) => return Sentence("deleted ".to_owned(), &del.path, String::new()),
+        Some(What::Discard(it)) => {
+            return Sentence("resolved a conflict in ".to_owned(), &it.path, String::new());
+        }
+        Some(What::DirMove(moved)) => format!("moved {}/ to {}/", escape(&moved.from), escape(&moved.to)),
+        Some(What::Genesis(genesis)) => format!("created the group {}", escape(genesis.name.as_bytes())),
+        Some(What::Grant(grant)) => format!("gave {} the role {}", of(&grant.device), role(grant.role())),
+        Some(What::Revoke(it)) => format!("revoked the access of {}{}", of(&it.device), because(&it.reason)),
+        Some(What::Invite(invite)) => format!("created an invite: {}", role(invite.role())),
+        Some(What::Cancel(_)) => "revoked an invite".to_owned(),
+        Some(What::Name(name)) => format!("was renamed to {}", escape(name.name.as_bytes())),
+        Some(What::Person(person)) => format!("set the person for {}", of(&person.device)),
+        Some(What::LockGrant(_)) => format!("locked {locked}"),
+        Some(What::LockEnd(_)) => format!("unlocked {locked}"),
+        Some(What::LockBreak(broken)) => format!("broke the lock on {locked}{}", because(&broken.reason)),
+        Some(What::Voters(_)) => "changed the lock voters".to_owned(),
+        Some(What::Reviewed(item)) => {
+            let verb = if item.restore { "undid" } else { "allowed" };
+            format!("{verb} a mass change by {}", of(&item.device))
+        }
+        Some(What::Policy(_)) => "changed the lock policy".to_owned(),
+        Some(What::Other(item)) if !item.description.is_empty() => item.description.clone(),
+        Some(What::Other(_)) | None => "recorded an event that this release does not support".to_owned(),
+    };
+    Sentence(text, &[], String::new())
+}
+
+fn put_sentence(put: &v1::PutItem) -> Sentence<'_> {
+    if let Some(merge) = &put.merge {
+        return Sentence(String::new(), &merge.path, format!(": {}", merge.sentence()));
+    }
+    let moved = format!("moved {} to ", escape(&put.moved_from));
+    let (verb, more) = match put.kind() {
+        _ if !put.moved_from.is_empty() => (&*moved, String::new()),
+        _ if put.is_metadata => ("changed the timestamp or permissions of ", String::new()),
+        v1::VersionKind::Directory => ("created the directory ", String::new()),
+        v1::VersionKind::Link => ("linked ", format!(" to {}", escape(&put.target))),
+        _ if put.base.is_empty() => ("added ", format!(", {}", size(put.size))),
+        _ => ("changed ", format!(", {}", size(put.size))),
+    };
+    Sentence(verb.to_owned(), &put.path, more)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paths_are_text_and_lead_to_their_versions() {
+        let item = |what| {
+            let item = v1::EventItem {
+                what: Some(what),
+                ..Default::default()
+            };
+            let paths = Vec::new();
+            sentence(&Change { item, paths }).markup(&Visitor::default()).0
+        };
+        let put = v1::PutItem {
+            path: b"<b>.txt".to_vec(),
+            size: 2048,
+            ..Default::default()
+        };
+        assert_eq!(
+            item(What::Put(put)),
+            r#"added <a href="/file?path=%3Cb%3E.txt">&lt;b&gt;.txt</a>, 2.0 KiB"#
+        );
+        let revoke = v1::RevokeItem {
+            reason: "<i>".to_owned(),
+            ..Default::default()
+        };
+        assert_eq!(item(What::Revoke(revoke)), "revoked the access of : &lt;i&gt;");
+    }
+}

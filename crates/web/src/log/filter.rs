@@ -1,0 +1,223 @@
+//! Reads the ledger through the log's filters. `ListEvents` applies the device, the start and a file's path; the rest is applied
+//! here.
+
+use jiff::Timestamp;
+use p2p_sync_core::ledger::MAX_ITEMS;
+use p2p_sync_core::time::Hlc;
+use p2p_sync_daemon_api::folder::FolderApi;
+use p2p_sync_proto::v1;
+use p2p_sync_proto::v1::event_item::What;
+use tonic::{Request, Status};
+
+use crate::query::Query;
+use crate::time;
+
+/// The parameters of a filter.
+pub(super) const FIELDS: [&str; 5] = ["device", "path", "kind", "since", "until"];
+/// The values of `kind`, and their labels.
+pub(super) const KINDS: [(&str, &str); 7] = [
+    ("", "Everything"),
+    ("write", "Added or changed"),
+    ("delete", "Deleted"),
+    ("move", "Moved"),
+    ("lock", "Locks"),
+    ("member", "Members and invites"),
+    ("rejected", "Rejected"),
+];
+/// Events in one request.
+const PAGE: i32 = 50;
+
+#[derive(Debug, Clone)]
+pub(super) struct Filter {
+    device: String,
+    /// A file, or a directory with all below it.
+    path: Vec<u8>,
+    kind: String,
+    since: Option<Timestamp>,
+    /// Exclusive.
+    until: Option<Timestamp>,
+    /// Whether the path has only ever been a file, whose events the store finds by index.
+    is_file: bool,
+}
+
+/// One change, with the paths that it concerns.
+#[derive(Debug)]
+pub(super) struct Change {
+    pub(super) item: v1::EventItem,
+    /// The path that a move leads to comes first.
+    pub(super) paths: Vec<Vec<u8>>,
+}
+
+/// Events without their items, each with the changes that match.
+pub(super) type Found = Vec<(v1::Event, Vec<Change>)>;
+
+impl Filter {
+    pub(super) async fn of(rpcs: &dyn FolderApi, query: &Query) -> Result<Self, Status> {
+        let typed = query.get("path").unwrap_or_default();
+        let path = typed.strip_suffix(b"/").unwrap_or(typed).to_vec();
+        let kind = query.text("kind");
+        if !KINDS.iter().any(|(known, _)| *known == kind) {
+            return Err(Status::invalid_argument("Unknown kind of change."));
+        }
+        let until = query.text("until");
+        // A date includes its whole day.
+        let next_day = until
+            .parse::<jiff::civil::Date>()
+            .ok()
+            .filter(|_| !until.contains(':'));
+        let until = next_day
+            .and_then(|day| day.tomorrow().ok())
+            .map_or(until, |day| day.to_string());
+        Ok(Self {
+            is_file: path == typed && is_file(rpcs, &path).await,
+            device: query.text("device"),
+            since: time::parse(&query.text("since"))?,
+            until: time::parse(&until)?,
+            path,
+            kind,
+        })
+    }
+
+    /// Returns the matches among the next events, and the token of those after them. With `most`, bookkeeping is omitted, and
+    /// events may be cut to so many items.
+    pub(super) async fn page(
+        &self,
+        rpcs: &dyn FolderApi,
+        token: String,
+        most: Option<u32>,
+    ) -> Result<(Found, String), Status> {
+        let filters_items = !self.kind.is_empty() || self.is_directory();
+        let request = v1::ListEventsRequest {
+            path: if self.is_file {
+                self.path.clone()
+            } else {
+                Vec::new()
+            },
+            device: self.device.clone(),
+            since: self.since.map(|since| time::system(since).into()),
+            page_size: PAGE,
+            page_token: token,
+            max_items: most
+                .filter(|_| !filters_items)
+                .unwrap_or(u32::try_from(MAX_ITEMS).unwrap_or(u32::MAX)),
+            brief: most.is_some(),
+            ..Default::default()
+        };
+        let page = rpcs.list_events(Request::new(request)).await?.into_inner();
+        let mut found = Vec::new();
+        for mut event in page.events {
+            let time_ms = i64::try_from(Hlc::from_bits(event.hlc).wall_ms()).unwrap_or(i64::MAX);
+            if self.until.is_some_and(|until| time_ms >= until.as_millisecond()) {
+                continue;
+            }
+            let mut changes = Vec::new();
+            for mut item in std::mem::take(&mut event.items) {
+                item.void |= event.void;
+                if self.has_kind(&item) {
+                    let paths = paths(rpcs, &item).await;
+                    changes.extend(self.has_path(&paths).then_some(Change { item, paths }));
+                }
+            }
+            if filters_items {
+                event.items_total = u32::try_from(changes.len()).unwrap_or(u32::MAX);
+            }
+            if !(filters_items && changes.is_empty()) {
+                found.push((event, changes));
+            }
+        }
+        Ok((found, page.next_page_token))
+    }
+
+    const fn is_directory(&self) -> bool {
+        !self.path.is_empty() && !self.is_file
+    }
+
+    fn has_kind(&self, item: &v1::EventItem) -> bool {
+        match &*self.kind {
+            "" => true,
+            "rejected" => item.void,
+            wanted => wanted == kind(item).0,
+        }
+    }
+
+    fn has_path(&self, paths: &[Vec<u8>]) -> bool {
+        let is_within = |path: &Vec<u8>| matches!(path.strip_prefix(&self.path[..]), Some([] | [b'/', ..]));
+        !self.is_directory() || paths.iter().any(is_within)
+    }
+}
+
+async fn is_file(rpcs: &dyn FolderApi, path: &[u8]) -> bool {
+    let request = v1::GetHistoryRequest {
+        path: path.to_vec(),
+        ..Default::default()
+    };
+    let history = rpcs.get_history(Request::new(request)).await;
+    history.is_ok_and(|history| {
+        let mut kinds = history.get_ref().versions.iter().map(v1::PathVersion::kind);
+        kinds.all(|kind| kind != v1::VersionKind::Directory)
+    })
+}
+
+/// Returns an item's value of [`KINDS`], and its action in the export.
+pub(super) fn kind(item: &v1::EventItem) -> (&'static str, &'static str) {
+    match &item.what {
+        Some(What::Put(put)) if put.merge.is_some() => ("write", "merge"),
+        Some(What::Put(put)) if !put.moved_from.is_empty() => ("move", "move"),
+        Some(What::Put(put)) if put.is_metadata => ("write", "metadata"),
+        Some(What::Put(put)) if put.base.is_empty() => ("write", "add"),
+        Some(What::Put(_)) => ("write", "change"),
+        Some(What::Del(del)) if !del.moved_to.is_empty() => ("move", "move-away"),
+        Some(What::Del(_)) => ("delete", "delete"),
+        Some(What::DirMove(_)) => ("move", "move"),
+        Some(What::Discard(_)) => ("write", "resolve"),
+        Some(What::LockGrant(_)) => ("lock", "lock"),
+        Some(What::LockEnd(_)) => ("lock", "unlock"),
+        Some(What::LockBreak(_)) => ("lock", "break-lock"),
+        Some(What::Voters(_)) => ("lock", "voters"),
+        Some(What::Policy(_)) => ("lock", "lock-policy"),
+        Some(What::Genesis(_)) => ("member", "create-group"),
+        Some(What::Grant(_)) => ("member", "grant"),
+        Some(What::Revoke(_)) => ("member", "revoke"),
+        Some(What::Invite(_)) => ("member", "invite"),
+        Some(What::Cancel(_)) => ("member", "revoke-invite"),
+        Some(What::Name(_)) => ("member", "rename-device"),
+        Some(What::Person(_)) => ("member", "person"),
+        Some(What::Reviewed(_)) => ("other", "review"),
+        Some(What::Other(_)) | None => ("other", "other"),
+    }
+}
+
+async fn paths(rpcs: &dyn FolderApi, item: &v1::EventItem) -> Vec<Vec<u8>> {
+    let mut paths = match &item.what {
+        Some(What::Put(put)) => vec![put.path.clone(), put.moved_from.clone()],
+        Some(What::Del(del)) => vec![del.path.clone(), del.moved_to.clone()],
+        Some(What::DirMove(moved)) => vec![moved.to.clone(), moved.from.clone()],
+        Some(What::Discard(discard)) => vec![discard.path.clone()],
+        Some(What::LockGrant(lock)) => lock.resources.clone(),
+        Some(
+            What::LockEnd(v1::LockEndItem { grant, .. }) | What::LockBreak(v1::LockBreakItem { grant, .. }),
+        ) => locked_paths(rpcs, grant).await.unwrap_or_default(),
+        _ => Vec::new(),
+    };
+    paths.retain(|path| !path.is_empty());
+    paths
+}
+
+/// Looks up a grant by its id, `DEVICE-EVENT-ITEM`.
+async fn locked_paths(rpcs: &dyn FolderApi, grant: &str) -> Option<Vec<Vec<u8>>> {
+    let (event, index) = grant.rsplit_once('-')?;
+    let request = v1::GetEventRequest {
+        event: event.replace('-', ":"),
+    };
+    let event = rpcs
+        .get_event(Request::new(request))
+        .await
+        .ok()?
+        .into_inner()
+        .event?;
+    let mut items = event.items.into_iter();
+    match items.find(|item| index.parse() == Ok(item.index))?.what? {
+        What::LockGrant(lock) => Some(lock.resources),
+        _ => None,
+    }
+}

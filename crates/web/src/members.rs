@@ -1,0 +1,280 @@
+//! Lists a folder's members, changes their roles and removes them.
+
+use maud::{Markup, html};
+use p2p_sync_daemon_support::address::host_port;
+use p2p_sync_proto::v1;
+use p2p_sync_proto::words::{counted, device_text, escape, role, short};
+use tonic::{Request, Status};
+
+use super::admin::MEMBERS;
+use super::devices::{Standing, last_error};
+use super::now::Now;
+use super::query::{Query, link};
+use super::sessions::Visitor;
+use super::ui::{self, Mood};
+use super::{Site, invites};
+
+/// The part that the script refreshes.
+pub(super) const LIVE: &str = "/members/now";
+
+/// Lists current and former members.
+pub(super) async fn all(site: &Site) -> Result<Vec<v1::Member>, Status> {
+    let listed = site
+        .rpcs
+        .list_members(Request::new(v1::ListMembersRequest {}))
+        .await?;
+    Ok(listed.into_inner().members)
+}
+
+/// Returns the member whose full id is in the query.
+async fn find(site: &Site, query: &Query) -> Result<(v1::Member, v1::Device), Status> {
+    let id = query.text("device");
+    let mut members = all(site)
+        .await?
+        .into_iter()
+        .filter(|it| it.role() != v1::Role::Unspecified);
+    let found = members.find_map(|member| {
+        let device = member.device.clone().filter(|device| device.id == id)?;
+        Some((member, device))
+    });
+    found.ok_or_else(|| Status::not_found("This device is not a member of the folder."))
+}
+
+fn may_manage(own: v1::Role, member: &v1::Member) -> bool {
+    !member.this_device && (own == v1::Role::Owner || (own == v1::Role::Admin && member.role() < own))
+}
+
+fn own_role(site: &Site) -> v1::Role {
+    site.rpcs.last_status().role()
+}
+
+pub(super) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
+    let connect = html! {
+        label for="address" { "Address" }
+        div.acts {
+            input id="address" name="address" type="text" placeholder="nas.local:22010" required autocapitalize="none";
+            button.quiet { "Connect" }
+        }
+    };
+    Ok(html! {
+        (ui::heading("Members", "The devices that sync this folder.", &html! {}))
+        div.columns {
+            div data-live=(visitor.at(LIVE)) { (list(site, visitor).await?) }
+            div {
+                @if own_role(site) >= v1::Role::Admin {
+                    (invites::sections(site, visitor).await?)
+                } @else {
+                    section { h2 { "Invite a device" } p.faint { "Only admins and owners can invite and manage devices." } }
+                }
+                section {
+                    h2 { "Connect to a member" }
+                    p.faint { "Use this if a member is running but is not found automatically." }
+                    (visitor.form("/connect", &connect))
+                }
+            }
+        }
+    })
+}
+
+pub(super) async fn list(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
+    let is_member = |member: &v1::Member| member.role() != v1::Role::Unspecified;
+    let (mut members, former): (Vec<_>, Vec<_>) = all(site).await?.into_iter().partition(is_member);
+    members.sort_by_cached_key(|it| (!it.this_device, it.device.as_ref().map(device_text)));
+    let now = Now::of(site).await?;
+    let (standings, relays) = (Standing::all(&now), site.rpcs.last_peers().relays);
+    Ok(html! {
+        section {
+            h2 { (counted(members.len() as u64, "device", "devices")) }
+            ul.rows { @for member in &members { (row(visitor, now.status.role(), member, &standings)) } }
+        }
+        @if !relays.is_empty() {
+            section { h2 { "Relays" } ul.rows { @for relay in &relays { (relay_row(relay)) } } }
+        }
+        @if !former.is_empty() {
+            section { h2 { "Former members" } ul.rows { @for member in &former { (former_row(member)) } } }
+        }
+    })
+}
+
+fn row(visitor: &Visitor, own: v1::Role, member: &v1::Member, standings: &[Standing]) -> Markup {
+    let device = member.device.clone().unwrap_or_default();
+    let name = invites::ROLES.iter().find(|(role, ..)| *role == member.role());
+    let about = html! {
+        p {
+            @if let Some((_, name, _)) = name { (name) }
+            @if !member.scopes.is_empty() { " in " (scopes(member).join(", ")) }
+            " \u{b7} " (short(&device.id))
+        }
+    };
+    let actions = html! {
+        @if may_manage(own, member) {
+            a.button.quiet href=(link(&visitor.at("/member"), "device", device.id.as_bytes()))
+                aria-label={ "Manage " (device_text(&device)) } { "Manage" }
+        }
+    };
+    if let Some(standing) = standings.iter().find(|it| it.device.id == device.id) {
+        return standing.row(&about, &actions);
+    }
+    let content = html! {
+        div.title { strong { (device_text(&device)) } @if member.this_device { (ui::badge(Mood::Idle, "This device")) } }
+        (about)
+    };
+    ui::row(&ui::tile(Mood::Idle, "device"), &content, &actions)
+}
+
+fn former_row(member: &v1::Member) -> Markup {
+    let device = member.device.clone().unwrap_or_default();
+    let content = html! {
+        strong { (device_text(&device)) }
+        p {
+            (short(&device.id)) ", no longer syncing"
+            @if let Some(by) = &member.removed_by { ", removed by " (device_text(by)) }
+            @if !member.removal_reason.is_empty() { ": " (escape(member.removal_reason.as_bytes())) }
+        }
+    };
+    ui::row(&ui::tile(Mood::Idle, "offline"), &content, &html! {})
+}
+
+fn relay_row(relay: &v1::Relay) -> Markup {
+    let address = relay.address.parse().map(|address| host_port(&address));
+    let mood = match relay.state() {
+        v1::RelayState::Up => Mood::Well,
+        v1::RelayState::Down => Mood::Bad,
+        _ => Mood::Busy,
+    };
+    let content = html! {
+        div.title { strong { (address.unwrap_or_default()) } (ui::badge(mood, relay.state().label())) }
+        (last_error(relay.last_error.as_ref()))
+    };
+    ui::row(&ui::tile(mood, "link"), &content, &html! {})
+}
+
+fn scopes(member: &v1::Member) -> Vec<String> {
+    member.scopes.iter().map(|path| escape(path)).collect()
+}
+
+pub(super) async fn details(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Status> {
+    let (member, device) = find(site, query).await?;
+    let own = own_role(site);
+    let address = |to| link(to, "device", device.id.as_bytes());
+    let fields = html! {
+        p.faint { "Device ID: " code { (device.id) } }
+        fieldset {
+            legend { "Role" }
+            @for (role, name, about) in invites::ROLES {
+                @if own == v1::Role::Owner || role < v1::Role::Admin {
+                    (ui::radio("role", role.into(), role == member.role(), name, about))
+                }
+            }
+        }
+        label for="scopes" { "Limit writing to these directories (optional)" }
+        textarea id="scopes" name="scopes" rows="3" aria-describedby="scopes-hint" { (scopes(&member).join("\n")) }
+        p.hint id="scopes-hint" { "One per line. The device can still read the whole folder. Changes apply once it learns of them." }
+        div.acts {
+            button { "Save" }
+            a.button.quiet href=(visitor.at(MEMBERS)) { "Cancel" }
+            a.button.quiet.danger href=(visitor.at(&address("/member/remove"))) { "Remove device\u{2026}" }
+        }
+    };
+    Ok(ui::dialog(
+        &device_text(&device),
+        None,
+        &visitor.form(&address("/member"), &fields),
+    ))
+}
+
+/// Reads the scopes of a form. A line that was left as shown keeps its bytes, which need not be printable.
+fn scopes_of(form: &Query, member: &v1::Member) -> Vec<Vec<u8>> {
+    let text = form.text("scopes");
+    let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
+    let scope = |line: &str| {
+        let known = member.scopes.iter().find(|scope| escape(scope).trim() == line);
+        known.cloned().unwrap_or_else(|| line.trim_matches('/').into())
+    };
+    lines.map(scope).collect()
+}
+
+pub(super) async fn change_role(site: &Site, query: &Query, form: &Query) -> Result<String, Status> {
+    let (member, device) = find(site, query).await?;
+    let request = v1::ChangeRoleRequest {
+        device: device.id.clone(),
+        role: invites::role_of(form),
+        scopes: scopes_of(form, &member),
+        now: false,
+    };
+    let changed = site.rpcs.change_role(Request::new(request)).await?.into_inner();
+    let role = role(changed.role()).unwrap_or("none");
+    Ok(format!("{} now has the role {role}.", device_text(&device)))
+}
+
+pub(super) async fn removal(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Status> {
+    let (member, device) = find(site, query).await?;
+    let name = device_text(&device);
+    let locks = site
+        .rpcs
+        .list_locks(Request::new(v1::ListLocksRequest {}))
+        .await?
+        .into_inner();
+    let is_it = |other: &v1::Device| other.id == device.id;
+    let held = locks
+        .locks
+        .iter()
+        .flat_map(|lock| &lock.holder)
+        .filter(|it| is_it(it))
+        .count();
+    let is_voter = locks.voters.iter().flat_map(|voter| &voter.device).any(is_it);
+    let fields = html! {
+        ul.effects {
+            li { (name) " (" (short(&device.id)) ") stops receiving updates. It keeps the files that it already has." }
+            li {
+                "Its changes that have reached this device are kept; any others are rejected."
+                @if !member.connected { " " strong { "It is offline, and may have changes that have not synced." } }
+            }
+            @if held > 0 { li { "Its " (counted(held as u64, "lock ends", "locks end")) "." } }
+            @if is_voter { li { "It is a lock voter. Locking may be unavailable until it is replaced." } }
+            li { "It needs a new invite to come back." }
+        }
+        label for="reason" { "Reason (optional, visible to all members)" }
+        input id="reason" name="reason" type="text" autocomplete="off";
+        (ui::confirm("Remove device", &visitor.at(MEMBERS)))
+    };
+    let form = visitor.form(&link("/member/remove", "device", device.id.as_bytes()), &fields);
+    Ok(ui::dialog(&format!("Remove {name}"), None, &form))
+}
+
+pub(super) async fn remove(site: &Site, query: &Query, form: &Query) -> Result<String, Status> {
+    let (_, device) = find(site, query).await?;
+    let request = v1::RemoveMemberRequest {
+        devices: vec![device.id.clone()],
+        reason: form.text("reason"),
+        ..Default::default()
+    };
+    site.rpcs.remove_member(Request::new(request)).await?;
+    Ok(format!("Removed {}.", device_text(&device)))
+}
+
+pub(super) async fn connect(site: &Site, form: &Query) -> Result<String, Status> {
+    let address = form.text("address");
+    let notice = format!("Connecting to {}.", escape(address.as_bytes()));
+    site.rpcs
+        .connect_peer(Request::new(v1::ConnectPeerRequest { address }))
+        .await?;
+    Ok(notice)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::query::encoded;
+    use super::*;
+
+    #[test]
+    fn saving_a_role_keeps_scopes_that_cannot_be_typed() {
+        let member = v1::Member {
+            scopes: vec![b"caf\xe9".to_vec(), b"docs ".to_vec()],
+            ..Default::default()
+        };
+        let text = format!("{}\r\n\r\n/photos/", scopes(&member).join("\r\n"));
+        let form = Query::parse(format!("scopes={}", encoded(text.as_bytes())).as_bytes());
+        assert_eq!(scopes_of(&form, &member), [&b"caf\xe9"[..], b"docs ", b"photos"]);
+    }
+}

@@ -1,0 +1,215 @@
+//! A folder's state at one moment, and the verdict on it.
+
+use std::time::Instant;
+
+use p2p_sync_proto::words::counted;
+use p2p_sync_proto::{v1, v1::Elsewhere, v1::FolderState};
+use tonic::{Request, Status};
+
+use super::samples::Graph;
+use super::site::Report;
+use super::ui::Mood;
+use super::{Site, locked};
+
+/// Warnings that can wait for a quiet hour. With nothing else all is well.
+const ADVICE: [&str; 4] = ["RECOVERY_UNREAD", "LONE_OWNER", "FOLDER_PUT_BACK", "FOLDER_RESET"];
+
+pub(super) const HUNG: &str = "The folder is very busy, or its disk hangs.";
+
+/// What the rpcs say at a moment.
+#[derive(Debug, Default)]
+pub(super) struct Now {
+    pub(super) status: v1::Status,
+    pub(super) peers: Vec<v1::Peer>,
+    pub(super) progress: v1::Progress,
+    pub(super) graph: Option<Graph>,
+    /// Bytes received and sent per second, if the last two samples are recent.
+    sampled: Option<(u64, u64)>,
+}
+
+impl Report {
+    pub(super) fn verdict(&self) -> (Mood, String) {
+        match self {
+            Self::Answered(now) => now.verdict(),
+            Self::Starting => (Mood::Busy, "Starting".to_owned()),
+            Self::Pending => (Mood::Busy, "Checking".to_owned()),
+            Self::Hung => (Mood::Bad, "Not responding".to_owned()),
+        }
+    }
+
+    pub(super) fn icon(&self) -> &'static str {
+        match self {
+            Self::Answered(now) if now.folder().state() == FolderState::Paused => "pause",
+            _ => self.verdict().0.icon(),
+        }
+    }
+}
+
+impl Now {
+    /// Asks all rpcs that the view needs, and takes a sample for the graph.
+    pub(super) async fn of(site: &Site) -> Result<Self, Status> {
+        let rpcs = &site.rpcs;
+        let (status, peers, progress) = futures::future::try_join3(
+            rpcs.get_status(Request::new(v1::GetStatusRequest {})),
+            rpcs.list_peers(Request::new(v1::ListPeersRequest {})),
+            rpcs.get_progress(Request::new(v1::GetProgressRequest {})),
+        )
+        .await?;
+        let status = status.into_inner().status.unwrap_or_default();
+        let mut samples = locked(&site.samples);
+        samples.take(Instant::now(), status.bytes_in, status.bytes_out);
+        Ok(Self {
+            status,
+            peers: peers.into_inner().peers,
+            progress: progress.into_inner().progress.unwrap_or_default(),
+            graph: samples.graph(),
+            sampled: samples.rates(),
+        })
+    }
+
+    /// Returns `false` if the folder failed to start, so that its group and contents are unknown.
+    pub(super) fn is_loaded(&self) -> bool {
+        !self.status.group_id.is_empty() || self.folder().state() != FolderState::Failed
+    }
+
+    pub(super) fn folder(&self) -> v1::FolderStatus {
+        self.status.folder.clone().unwrap_or_default()
+    }
+
+    /// Returns the warnings that are advice, or the others. Stuck paths have lines of their own.
+    pub(super) fn warnings(&self, advice: bool) -> Vec<&v1::Warning> {
+        let all = self.status.warnings.iter();
+        all.filter(|warning| {
+            warning.code != "PATH_STUCK" && ADVICE.contains(&warning.code.as_str()) == advice
+        })
+        .collect()
+    }
+
+    /// Says in a few words how things are.
+    fn verdict(&self) -> (Mood, String) {
+        let folder = self.folder();
+        let concerns = self.warnings(false).len() as u64 + u64::from(folder.stuck_total > 0);
+        let is_elsewhere = self.progress.elsewhere();
+        match folder.state() {
+            FolderState::Failed => (Mood::Bad, "Sync stopped".to_owned()),
+            FolderState::Removed => (Mood::Bad, "Removed from the group".to_owned()),
+            FolderState::Paused => (Mood::Look, "Paused".to_owned()),
+            _ if !folder.mass_changes.is_empty() => (Mood::Look, "Waiting for your decision".to_owned()),
+            _ if concerns > 0 => {
+                let things = counted(concerns, "issue needs attention", "issues need attention");
+                (Mood::Look, things)
+            }
+            FolderState::Starting | FolderState::Unspecified => (Mood::Busy, "Starting".to_owned()),
+            FolderState::Scanning => (Mood::Busy, "Scanning".to_owned()),
+            FolderState::Syncing => (Mood::Busy, "Syncing".to_owned()),
+            FolderState::InSync => match is_elsewhere {
+                Elsewhere::Everywhere => (Mood::Well, "Up to date".to_owned()),
+                Elsewhere::Alone => (Mood::Idle, "Not shared yet".to_owned()),
+                Elsewhere::NobodyConnected => (Mood::Idle, "All other devices are offline".to_owned()),
+                Elsewhere::NotYet => (Mood::Busy, "Other devices are syncing".to_owned()),
+                Elsewhere::Unspecified => (Mood::Well, "In sync".to_owned()),
+            },
+        }
+    }
+
+    /// Returns this device's downloads, if any remain.
+    pub(super) fn downloads(&self) -> Option<v1::Amount> {
+        // A send-only folder counts the paths that differ, but never downloads them.
+        let mut warnings = self.status.warnings.iter();
+        let differs = warnings.any(|warning| warning.code == "SEND_ONLY_DIFFERS");
+        self.progress.folder.filter(|own| own.files_to_go > 0 && !differs)
+    }
+
+    /// Returns the bytes received and sent per second. The first view has no samples yet, and uses the transfers' own rates.
+    pub(super) fn rates(&self) -> (u64, u64) {
+        self.sampled.unwrap_or_else(|| {
+            let uploads = self.progress.files.iter().filter(|file| file.to.is_some());
+            let down = self.downloads().and_then(|own| own.bytes_per_second);
+            (
+                down.unwrap_or(0),
+                uploads.filter_map(|file| file.bytes_per_second).sum(),
+            )
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::overview;
+    use super::super::sessions::Visitor;
+    use super::*;
+
+    fn view(now: &Now) -> String {
+        let now = Now {
+            status: now.status.clone(),
+            progress: now.progress.clone(),
+            ..Now::default()
+        };
+        overview::view(&Report::Answered(now.into()), &Visitor::default()).0
+    }
+
+    fn now(state: FolderState, elsewhere: Elsewhere) -> Now {
+        let mut now = Now::default();
+        let mut folder = v1::FolderStatus::default();
+        folder.set_state(state);
+        now.status.folder = Some(folder);
+        now.status.peers = Some(v1::PeerCounts {
+            total: 1,
+            connected: 1,
+        });
+        now.progress.set_elsewhere(elsewhere);
+        now
+    }
+
+    fn warn(now: &mut Now, code: &str, message: &str) {
+        now.status.warnings.push(v1::Warning {
+            code: code.to_owned(),
+            message: message.to_owned(),
+        });
+    }
+
+    #[test]
+    fn all_is_well_only_when_nothing_needs_a_person_and_everybody_has_everything() {
+        let mut now = now(FolderState::InSync, Elsewhere::Everywhere);
+        warn(&mut now, "LONE_OWNER", "make another");
+        assert_eq!(now.verdict(), (Mood::Well, "Up to date".to_owned()));
+        assert!(view(&now).contains("Recommendations"));
+        warn(&mut now, "CONFLICTS", "1 conflict");
+        assert_eq!(now.verdict(), (Mood::Look, "1 issue needs attention".to_owned()));
+        assert!(view(&now).contains("1 conflict"));
+        let behind = self::now(FolderState::InSync, Elsewhere::NotYet);
+        assert_eq!(behind.verdict().0, Mood::Busy);
+        let paused = self::now(FolderState::Paused, Elsewhere::Unspecified);
+        assert!(view(&paused).contains(r#"action="/resume""#));
+    }
+
+    #[test]
+    fn names_made_of_html_are_text() {
+        let evil = "<script>alert(1)</script>\"'";
+        let mut now = now(FolderState::InSync, Elsewhere::Everywhere);
+        let device = v1::Device {
+            name: evil.to_owned(),
+            ..Default::default()
+        };
+        now.status.device = Some(device.clone());
+        warn(&mut now, "DEVICE_FORKED", evil);
+        let folder = now.status.folder.as_mut().unwrap();
+        folder.path = evil.into();
+        folder.stuck_total = 1;
+        folder.stuck.push(v1::StuckPath {
+            path: evil.into(),
+            reason: evil.to_owned(),
+        });
+        now.progress.devices.push(v1::DeviceProgress {
+            device: Some(device),
+            ..Default::default()
+        });
+        now.progress.files.push(v1::FileProgress {
+            path: evil.into(),
+            ..Default::default()
+        });
+        let page = view(&now);
+        assert!(!page.contains("<script") && !page.contains("\"'"), "{page}");
+        assert_eq!(page.matches("&lt;script&gt;").count(), 7, "{page}");
+    }
+}

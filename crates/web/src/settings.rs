@@ -1,0 +1,94 @@
+//! The Settings view.
+//!
+//! It changes only what the control API can change. No form writes the configuration file, so a browser cannot set hooks or
+//! merge programs.
+
+use maud::{Markup, html};
+use p2p_sync_proto::v1;
+use p2p_sync_proto::words::escape;
+use tonic::{Request, Status};
+
+use super::lifecycle::{MOVE, REMOVE};
+use super::query::Query;
+use super::sessions::Visitor;
+use super::{Site, ignoring, limits, storage, ui};
+
+pub(super) async fn view(site: &Site, visitor: &Visitor) -> Markup {
+    let status = site.rpcs.last_status();
+    let (rules, bandwidth, versions) = futures::join!(
+        ignoring::section(site, visitor),
+        limits::section(site, visitor),
+        storage::section(site, visitor),
+    );
+    html! {
+        (ui::heading("Settings", "", &html! {}))
+        div.columns.even {
+            div {
+                (section("Ignore rules", rules))
+                (section("Selective sync", Ok(selection(visitor, &status))))
+                (section("Old versions", versions))
+            }
+            div {
+                (section("Bandwidth limits", bandwidth))
+                (section("This device", Ok(device(visitor, &status))))
+                (section("Folder", Ok(folder(visitor, &status))))
+            }
+        }
+    }
+}
+
+/// A section that cannot be loaded says why, so that the others stay usable in a failed folder.
+fn section(title: &str, content: Result<Markup, Status>) -> Markup {
+    let content = content
+        .unwrap_or_else(|status| html! { p.faint { (ui::message(&escape(status.message().as_bytes()))) } });
+    html! { section { h2 { (title) } (content) } }
+}
+
+fn selection(visitor: &Visitor, status: &v1::Status) -> Markup {
+    let excluded = status.folder.iter().flat_map(|folder| &folder.left_out);
+    let excluded: Vec<String> = excluded.map(|path| escape(path)).collect();
+    html! {
+        p.faint { "Save space by keeping only some directories on this device." }
+        p { @if excluded.is_empty() { "All directories are included." } @else { "Excluded: " (excluded.join(", ")) } }
+        div.acts { a.button.quiet href=(visitor.at("/directories")) { "Choose directories" } }
+    }
+}
+
+fn device(visitor: &Visitor, status: &v1::Status) -> Markup {
+    let device = status.device.clone().unwrap_or_default();
+    let fields = html! {
+        label for="name" { "Name shown to this folder's members" }
+        div.acts {
+            input id="name" name="name" type="text" value=(device.name) required autocomplete="off";
+            button.quiet { "Rename" }
+        }
+    };
+    html! {
+        (visitor.form("/rename", &fields))
+        @if status.warnings.iter().any(|warning| warning.code == "RECOVERY_UNREAD") {
+            div.acts { a.button.quiet href=(visitor.at("/recovery")) { (ui::icon("key")) "Back up the recovery phrase" } }
+        }
+    }
+}
+
+fn folder(visitor: &Visitor, status: &v1::Status) -> Markup {
+    html! {
+        p { @if let Some(folder) = &status.folder { (escape(&folder.path)) } }
+        div.acts {
+            a.button.quiet href=(visitor.at(MOVE)) { "Move\u{2026}" }
+            @if status.peers.is_some_and(|peers| peers.total > 0) {
+                a.button.quiet.danger href=(visitor.at("/leave-group")) { "Leave group\u{2026}" }
+            }
+            a.button.quiet.danger href=(visitor.at(REMOVE)) { "Remove folder\u{2026}" }
+        }
+    }
+}
+
+pub(super) async fn rename(site: &Site, form: &Query) -> Result<String, Status> {
+    let name = form.text("name");
+    let notice = format!("This device is now called {}.", escape(name.as_bytes()));
+    site.rpcs
+        .rename_device(Request::new(v1::RenameDeviceRequest { name }))
+        .await?;
+    Ok(notice)
+}

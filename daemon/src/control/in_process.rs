@@ -1,0 +1,214 @@
+//! The calls of the control API that only the web UI makes.
+
+use std::path::PathBuf;
+use std::time::SystemTime;
+
+use p2p_sync_core::access::Role;
+use p2p_sync_core::ids::{DeviceId, ShortId};
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_daemon_api::files::{
+    Deleted, Files, Listed, NameFilter, OpenVersion, Pick, RestorePreview, Upload, UploadRequest, Uploaded,
+    WriteError,
+};
+use p2p_sync_daemon_api::folder::{FolderApi, Queries};
+use p2p_sync_proto::v1;
+use p2p_sync_proto::words::device_text;
+use tokio::sync::oneshot;
+use tonic::Status;
+
+use super::permission::Requirement;
+use super::service::Rpcs;
+use super::{convert, from_error, history};
+use crate::sync::api::files::{FilesCommand, UploadError, UploadReply};
+use crate::sync::api::{ControlCommand, LoopRequest, ReplyTo};
+
+impl FolderApi for Rpcs {}
+
+#[tonic::async_trait]
+impl Queries for Rpcs {
+    fn last_status(&self) -> v1::Status {
+        self.backend.status.borrow().to_proto()
+    }
+
+    fn last_peers(&self) -> v1::ListPeersResponse {
+        self.peer_list()
+    }
+
+    fn root(&self) -> PathBuf {
+        self.backend.status.borrow().folder.clone()
+    }
+
+    fn device_name(&self) -> String {
+        self.backend.status.borrow().name.clone()
+    }
+
+    fn role(&self) -> Option<Role> {
+        self.own_role()
+    }
+
+    fn joining_devices(&self) -> Vec<DeviceId> {
+        let requests = &self.backend.status.borrow().engine.join_requests;
+        requests.iter().map(|request| request.device).collect()
+    }
+
+    fn author(&self, log: ShortId) -> Option<v1::Device> {
+        history::author(log, &self.backend.status.borrow()).0
+    }
+
+    async fn wait_for_status(&self) {
+        if self.backend.status.borrow().failure.is_none() {
+            let (reply, refreshed) = oneshot::channel();
+            let _stopped = self.hand_over(ControlCommand::Refresh { reply }).await;
+            let _stopped = refreshed.await;
+        }
+    }
+
+    async fn default_role(&self) -> i32 {
+        self.role_or_default(v1::Role::Unspecified.into()).await
+    }
+
+    async fn path_state(&self, path: RelPath) -> Result<v1::WhyResponse, Status> {
+        let answer = self.ask(|reply| ControlCommand::Why { path, reply }).await?;
+        Ok(convert::why(answer, &self.backend.status.borrow()))
+    }
+
+    async fn held_counts(&self, device: &str) -> Result<Vec<u64>, Status> {
+        let device = self.questioned_device(device).await?;
+        let changes = &self.backend.status.borrow().engine.mass_changes;
+        let own = changes.iter().filter(|change| Some(change.device) == device);
+        Ok(own.map(|change| change.count).collect())
+    }
+}
+
+#[tonic::async_trait]
+impl Files for Rpcs {
+    async fn list_missing(&self, dir: Option<RelPath>) -> Result<Vec<Listed>, Status> {
+        self.read_files(|reply| FilesCommand::Missing(dir, reply)).await
+    }
+
+    async fn search(&self, dir: Option<RelPath>, filter: NameFilter) -> Result<Vec<Listed>, Status> {
+        self.read_files(|reply| FilesCommand::Search(dir, filter, reply))
+            .await
+    }
+
+    async fn list_before(&self, dir: Option<RelPath>, time: SystemTime) -> Result<Vec<Listed>, Status> {
+        self.read_files(|reply| FilesCommand::Before(dir, time, reply))
+            .await
+    }
+
+    async fn list_deleted(
+        &self,
+        dir: Option<RelPath>,
+        filter: NameFilter,
+        skip: usize,
+        limit: usize,
+    ) -> Result<Vec<Deleted>, Status> {
+        self.read_files(|reply| FilesCommand::Deleted {
+            dir,
+            filter,
+            skip,
+            limit,
+            reply,
+        })
+        .await
+    }
+
+    async fn preview_restore(
+        &self,
+        dir: Option<RelPath>,
+        time: SystemTime,
+    ) -> Result<RestorePreview, Status> {
+        self.read_files(|reply| FilesCommand::PreviewRestore(dir, time, reply))
+            .await
+    }
+
+    async fn open_version(
+        &self,
+        path: RelPath,
+        pick: Option<Pick>,
+        max_size: u64,
+    ) -> Result<OpenVersion, Status> {
+        self.read_files(|reply| FilesCommand::Open(path, pick, max_size, reply))
+            .await
+    }
+
+    async fn begin_upload(&self, request: UploadRequest) -> Result<Upload, WriteError> {
+        self.write_files(|reply| FilesCommand::BeginUpload(request, reply))
+            .await
+    }
+
+    async fn finish_upload(&self, upload: Upload) -> Result<Uploaded, WriteError> {
+        self.write_files(|reply| FilesCommand::FinishUpload(Box::new(upload), reply))
+            .await
+    }
+
+    async fn make_directory(&self, path: RelPath) -> Result<(), WriteError> {
+        self.write_files(|reply| FilesCommand::MakeDirectory(path, reply))
+            .await
+    }
+}
+
+impl Rpcs {
+    async fn read_files<T>(&self, command: impl FnOnce(ReplyTo<T>) -> FilesCommand) -> Result<T, Status> {
+        let answer = self.request(|reply| LoopRequest::Files(command(reply)));
+        answer.await?.map_err(|error| from_error(&error))
+    }
+
+    async fn write_files<T>(
+        &self,
+        command: impl FnOnce(UploadReply<T>) -> FilesCommand,
+    ) -> Result<T, WriteError> {
+        let answer = self.send(|reply| LoopRequest::Files(command(reply))).await;
+        let answer = answer.map_err(WriteError::Refused)?;
+        let answer = answer.unwrap_or_else(|| Err(self.no_answer().into()));
+        answer.map_err(|error| self.write_error(error))
+    }
+
+    fn write_error(&self, error: UploadError) -> WriteError {
+        match error {
+            UploadError::Refused(error) => {
+                WriteError::Refused(Requirement::write().status(&error, self.own_role()))
+            }
+            UploadError::Locked(path, lock) => {
+                let holder = device_text(&convert::named(lock.holder, &self.backend.status.borrow()));
+                WriteError::Lock(format!("Cannot write {path}: it is locked by {holder}"))
+            }
+            UploadError::NeedsLock(_) => WriteError::Lock(error.to_string()),
+            UploadError::Exists(_) => WriteError::Exists(error.to_string()),
+            UploadError::Disk(error) => WriteError::Disk(error),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use futures::FutureExt as _;
+    use tokio::sync::{broadcast, mpsc, watch};
+
+    use super::*;
+    use crate::sync::api::{Backend, StatusSnapshot};
+
+    #[tokio::test]
+    async fn waiting_for_the_status_ends_only_when_the_event_loop_answers_or_stops() {
+        let (commands, mut received) = mpsc::channel(8);
+        let status = StatusSnapshot::starting("anna".to_owned(), "/work".into(), SystemTime::now());
+        let rpcs = Rpcs {
+            backend: Backend {
+                commands,
+                status: watch::channel(Arc::new(status)).1,
+                notifications: broadcast::channel(1).0,
+            },
+            merges: None,
+            versions: None,
+            health: None,
+            requests: None,
+            stopping: watch::channel(false).1,
+        };
+        let mut waiting = rpcs.wait_for_status();
+        assert!((&mut waiting).now_or_never().is_none());
+        assert!(matches!(received.try_recv(), Ok(ControlCommand::Refresh { .. })));
+        assert!(waiting.now_or_never().is_some());
+    }
+}
