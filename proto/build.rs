@@ -18,7 +18,36 @@ fn main() -> Result<(), Box<dyn Error>> {
     fs::write(out.join("p2psync_descriptor.bin"), descriptors)?;
     fs::write(out.join("methods.rs"), methods(&compiler)?)?;
     tonic_prost_build::configure().compile_fds(compiler.file_descriptor_set())?;
+    let api = out.join("p2psync.v1.rs");
+    fs::write(&api, erase_types(fs::read_to_string(&api)?))?;
     Ok(())
+}
+
+/// Makes the generated code use `src/erased.rs`. If a later generator writes other code, that is kept: it is only slower to
+/// compile, and the module is reported as unused.
+fn erase_types(code: String) -> String {
+    const EDITS: [(&str, &str); 4] = [
+        (
+            "server::Grpc::new(codec)",
+            "server::Grpc::new(crate::erased::RawCodec)",
+        ),
+        (
+            "grpc.unary(method, ",
+            "grpc.unary(crate::erased::unary(method, codec), ",
+        ),
+        (
+            "grpc.server_streaming(method, ",
+            "grpc.server_streaming(crate::erased::streaming(method, codec), ",
+        ),
+        (
+            "self.inner.unary(req, path, codec)",
+            "crate::erased::call(&mut self.inner, req, path, codec)",
+        ),
+    ];
+    if !EDITS.iter().all(|(old, _)| code.contains(old)) {
+        return code;
+    }
+    EDITS.iter().fold(code, |code, (old, new)| code.replace(old, new))
 }
 
 /// Returns the methods of all services as an array of Rust, each with its path and whether it has the option `read`.

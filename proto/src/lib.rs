@@ -7,6 +7,7 @@
 //! daemon.
 
 pub mod conflict;
+mod erased;
 mod health;
 pub mod home_path;
 mod merge;
