@@ -439,18 +439,18 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
             restore: true,
             dry_run,
             only,
-        }) => cmds::undo::run(session, device.unwrap_or_default(), only, dry_run).await,
+        }) => cmds::confirm_deletes::undo::run(session, device.unwrap_or_default(), only, dry_run).await,
         Some(Command::ConfirmDeletes { device, restore, .. }) => {
-            cmds::guards::confirm_deletes(session, device.unwrap_or_default(), restore).await
+            cmds::confirm_deletes::run(session, device.unwrap_or_default(), restore).await
         }
         Some(Command::Override { dry_run, yes }) => cmds::overriding::run(session, dry_run, yes).await,
         Some(Command::Why { path }) => cmds::why::run(session, path).await,
-        Some(Command::Pause { duration: None }) => cmds::guards::pause(session).await,
+        Some(Command::Pause { duration: None }) => cmds::pause::pause(session).await,
         Some(Command::Pause {
             duration: Some(duration),
         }) => cmds::transfers::pause_for(session, duration).await,
         Some(Command::Fetch { path, no_wait }) => cmds::transfers::fetch(session, &path, no_wait).await,
-        Some(Command::Resume) => cmds::guards::resume(session).await,
+        Some(Command::Resume) => cmds::pause::resume(session).await,
         Some(Command::Leave { yes, to, force }) => cmds::leave::run(session, yes, to, force).await,
         Some(Command::Version) => cmds::version::run(session).await,
         Some(Command::Completions { shell }) => cmds::manual::completions(session, shell),

@@ -2,6 +2,7 @@
 
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::selection_service_client::SelectionServiceClient;
+use p2p_sync_proto::v1::web_service_client::WebServiceClient;
 
 use crate::client::{Channel, Locks, MAX_RESPONSE};
 use crate::exit::{Exit, Failure, TOO_OLD};
@@ -15,6 +16,16 @@ pub(crate) async fn status(session: &Session<'_>) -> Result<v1::Status, Failure>
     response
         .status
         .ok_or_else(|| Failure::new(Exit::Protocol, "EMPTY_STATUS", "The daemon sent an empty status"))
+}
+
+/// Asks for the web UI's fixed address.
+pub(crate) async fn web_access(session: &Session<'_>) -> Result<v1::WebAccess, Failure> {
+    let call = async {
+        let mut client = WebServiceClient::new(session.device_channel().await?);
+        let response = client.get_web_access(v1::GetWebAccessRequest {}).await?;
+        Ok(response.into_inner().access.unwrap_or_default())
+    };
+    session.in_time(CALL_TIMEOUT, call).await
 }
 
 /// Asks for all devices.

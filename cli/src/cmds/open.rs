@@ -49,7 +49,7 @@ pub(crate) async fn run(session: &mut Session<'_>, print: bool) -> Result<(), St
     session.out.answer(&json, || escape(page.url.as_bytes()))?;
     // An older daemon does not know this call.
     if !session.out.json
-        && let Ok(access) = crate::cmds::web::access(session).await
+        && let Ok(access) = crate::queries::web_access(session).await
         && !access.problem.is_empty()
     {
         session.warn(&prose(&access.problem));

@@ -36,7 +36,7 @@ struct Json<'a> {
 
 pub(crate) async fn run(session: &mut Session<'_>, command: Option<WebCommand>) -> Result<(), Stop> {
     // Also before a prompt, so that nobody types a password for a daemon that is not running.
-    let current = access(session).await?;
+    let current = crate::queries::web_access(session).await?;
     let Some(WebCommand::Password { remove }) = command else {
         show(session, &current, "")?;
         if current.problem.is_empty() {
@@ -74,15 +74,6 @@ pub(crate) async fn run(session: &mut Session<'_>, command: Option<WebCommand>) 
         session.warn(&prose(&changed.problem));
     }
     Ok(())
-}
-
-pub(super) async fn access(session: &Session<'_>) -> Result<v1::WebAccess, Failure> {
-    let call = async {
-        let mut client = WebServiceClient::new(session.device_channel().await?);
-        let response = client.get_web_access(v1::GetWebAccessRequest {}).await?;
-        Ok(response.into_inner().access.unwrap_or_default())
-    };
-    session.in_time(CALL_TIMEOUT, call).await
 }
 
 fn show(session: &mut Session<'_>, access: &v1::WebAccess, done: &str) -> Result<(), Stop> {

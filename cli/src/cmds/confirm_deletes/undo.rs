@@ -75,9 +75,9 @@ pub(crate) async fn run(
     let report = match session.call_on(RESTORE_TIMEOUT, call).await {
         // An older daemon restores without a report.
         Err(failure) if failure.grpc == Some(Code::Unimplemented) && !dry_run && is_whole => {
-            return crate::cmds::guards::confirm_deletes(session, device, true).await;
+            return super::run(session, device, true).await;
         }
-        report => report.map_err(|failure| crate::cmds::guards::point_to_holder(failure, &device))?,
+        report => report.map_err(|failure| super::point_to_holder(failure, &device))?,
     };
     let files = report.files.iter().map(|file| FileJson {
         path: JsonPath::new(&file.path),

@@ -1,4 +1,6 @@
-//! `syncctl confirm-deletes`, `pause` and `resume`.
+//! `syncctl confirm-deletes`.
+
+pub(crate) mod undo;
 
 use p2p_sync_proto::v1;
 use serde::Serialize;
@@ -13,11 +15,7 @@ struct ConfirmJson {
     restore: bool,
 }
 
-pub(crate) async fn confirm_deletes(
-    session: &mut Session<'_>,
-    device: String,
-    restore: bool,
-) -> Result<(), Stop> {
+pub(crate) async fn run(session: &mut Session<'_>, device: String, restore: bool) -> Result<(), Stop> {
     let request = v1::ConfirmDeletesRequest {
         restore,
         device: device.clone(),
@@ -43,7 +41,7 @@ pub(crate) async fn confirm_deletes(
 }
 
 /// Deletions that a device's own guard holds are not published, so only that device can answer for them.
-pub(super) fn point_to_holder(failure: Failure, device: &str) -> Failure {
+fn point_to_holder(failure: Failure, device: &str) -> Failure {
     if device.is_empty() || !failure.message.contains("await confirmation") {
         return failure;
     }
@@ -52,32 +50,4 @@ pub(super) fn point_to_holder(failure: Failure, device: &str) -> Failure {
         "{device} may be holding unpublished deletions; on {device}, run: syncctl status\n\
          and answer there: syncctl confirm-deletes [--restore]"
     ))
-}
-
-#[derive(Debug, Serialize)]
-struct PausedJson {
-    schema: &'static str,
-    paused: bool,
-}
-
-pub(crate) async fn pause(session: &mut Session<'_>) -> Result<(), Stop> {
-    let call = async |mut client: Client| client.pause(v1::PauseRequest {}).await;
-    session.call(CALL_TIMEOUT, call).await?;
-    let json = PausedJson {
-        schema: "p2psync.pause/1",
-        paused: true,
-    };
-    session
-        .out
-        .answer(&json, || "Sync paused; to continue: syncctl resume".to_owned())
-}
-
-pub(crate) async fn resume(session: &mut Session<'_>) -> Result<(), Stop> {
-    let call = async |mut client: Client| client.resume(v1::ResumeRequest {}).await;
-    session.call(CALL_TIMEOUT, call).await?;
-    let json = PausedJson {
-        schema: "p2psync.resume/1",
-        paused: false,
-    };
-    session.out.answer(&json, || "Sync resumed".to_owned())
 }
