@@ -141,7 +141,7 @@ pub struct ScanReport {
 /// Whether to descend into unchanged directories.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Below {
-    /// Descend only into new or replaced directories; for hints of the watcher.
+    /// Descend only into directories that are new, replaced or have a new mode; for hints of the watcher.
     Changed,
     /// Descend into all directories.
     All,

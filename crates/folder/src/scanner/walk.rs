@@ -439,9 +439,10 @@ impl<'a> Walk<'a> {
                         self.dates.push(change);
                     }
                 }
-                let same_dir = installed
-                    .as_ref()
-                    .is_some_and(|i| was_dir && i.fingerprint.ino == fingerprint.ino);
+                // With another mode it may have become readable or unreadable.
+                let same_dir = installed.as_ref().is_some_and(|i| {
+                    was_dir && i.fingerprint.ino == fingerprint.ino && i.fingerprint.mode == fingerprint.mode
+                });
                 // A directory made by an install is in the index, but changes in it may have been missed before it was watched.
                 let newly_watched = self.watch(Some(&path), fingerprint.ino);
                 if below == Below::All || !same_dir || newly_watched {

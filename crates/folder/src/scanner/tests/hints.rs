@@ -27,6 +27,21 @@ fn a_hint_leads_to_the_topmost_unknown_directory() {
 }
 
 #[test]
+fn a_hinted_directory_is_listed_if_its_mode_changed() {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    let rig = Rig::new();
+    rig.write("d/old", "old");
+    rig.scan();
+    rig.write("d/missed", "missed");
+    fs::set_permissions(rig.path("d"), fs::Permissions::from_mode(0o711)).unwrap();
+    assert_eq!(
+        names(&rig.scan_paths(&["d"], Below::Changed)),
+        ["+d", "+d/missed"]
+    );
+}
+
+#[test]
 fn a_deleted_tree_is_reported_once_though_each_level_is_hinted() {
     let rig = Rig::new();
     rig.write("a/b/c/f", "f");
