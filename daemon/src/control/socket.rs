@@ -476,7 +476,11 @@ mod tests {
         let access = Access::current(None, Some("nogroup".to_owned()));
         assert!(!socket.admits("nogroup"));
         match socket.open_to(&access) {
-            Ok(()) => assert!(socket.admits("nogroup") && acl::names(socket.path(), group)),
+            Ok(()) => {
+                assert!(socket.admits("nogroup"));
+                let owns_the_file = stat(socket.path()).unwrap().gid() == group;
+                assert_eq!(acl::names(socket.path(), group), !owns_the_file);
+            }
             // The temporary directory lies on a file system without this feature.
             Err(SocketError::Io { source, .. })
                 if source.raw_os_error() == Some(p2p_sync_platform::Errno::OPNOTSUPP.raw_os_error()) => {}
