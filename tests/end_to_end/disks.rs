@@ -169,12 +169,16 @@ fn an_unreadable_file_is_named_and_never_taken_for_deleted() -> Result<()> {
         let text = std::fs::read_to_string(device.path("other"))?;
         Ok((text == "changed").then_some(()).ok_or(text))
     });
-    let status = group[0].status();
+    let named = group[0].wait("both paths to be named", PATIENCE, |device| {
+        let stuck = device.status()?.stuck();
+        Ok((stuck.contains("dir") && stuck.contains("kept"))
+            .then_some(())
+            .ok_or(stuck))
+    });
     mode("dir", "755")?;
     mode("kept", "644")?;
     read?;
-    let stuck = status?.stuck();
-    ensure!(stuck.contains("dir") && stuck.contains("kept"), "{stuck}");
+    named?;
     ensure!(group[1].path("dir/inside").exists(), "It was taken for deleted");
     settle_as_left(&group, 0)?;
     Ok(())
