@@ -1,6 +1,6 @@
 //! Workers that have a thread only while they have work.
 //!
-//! An idle thread keeps its stack and its part of the heap, about 300 KiB. A worker's thread therefore exits after [`LINGER`]
+//! An idle thread keeps its stack and its part of the heap, about 300 KiB. A worker's thread therefore exits after `LINGER`
 //! without a command. The next command, [`Waker`] or deadline starts a new one, which continues with the same [`Job`].
 //!
 //! Workers never share a thread, so one that hangs on a disk delays no other (I42). One timer thread serves all of them; it
