@@ -1,5 +1,7 @@
 //! Directory moves and locks with real daemons. `simulation/moving.rs` has more combinations.
 
+mod attributes;
+
 use std::fs;
 
 use anyhow::{Context as _, Result, ensure};

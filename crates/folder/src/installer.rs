@@ -35,12 +35,14 @@ mod stage;
 mod untracked;
 mod versions;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
 use std::sync::{Arc, Mutex, OnceLock};
 
-use p2p_sync_core::engine::{InstallJob, InstallOutcome, InstallResult, OwnLogSize, RecoveredInstall};
+use p2p_sync_core::engine::{
+    InstallContext, InstallJob, InstallOutcome, InstallResult, OwnLogSize, RecoveredInstall,
+};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Fingerprint;
@@ -159,6 +161,8 @@ pub struct Installer {
     watched: Mutex<Watched>,
     finish_retry: Mutex<FinishRetry>,
     collisions: Mutex<Collisions>,
+    /// The [`closed_dirs`](Self::closed_dirs), with their modes.
+    closed: Mutex<BTreeMap<RelPath, u32>>,
     believed: OnceLock<Box<dyn Believed>>,
     leftovers_go: bool,
     #[cfg(test)]
@@ -212,6 +216,7 @@ impl Installer {
             watched: Mutex::default(),
             finish_retry: Mutex::default(),
             collisions: Mutex::default(),
+            closed: Mutex::default(),
             believed: OnceLock::new(),
             leftovers_go: false,
             #[cfg(test)]
@@ -281,6 +286,11 @@ impl Installer {
 
     /// Brings paths into the wanted states, in order. Results that report success are durable. Blocks.
     pub fn install(&self, jobs: &[InstallJob]) -> InstallBatch {
+        self.install_with(jobs, &InstallContext::default())
+    }
+
+    /// Like [`install`](Self::install), with what the engine knows about the directories of the jobs.
+    pub fn install_with(&self, jobs: &[InstallJob], context: &InstallContext) -> InstallBatch {
         let mut batch = InstallBatch {
             results: Vec::with_capacity(jobs.len()),
             token: InstallToken::default(),
@@ -294,7 +304,7 @@ impl Installer {
             } else if group.first().is_some_and(is_flush) {
                 batch.results.extend(self.flush_fetched(group));
             } else {
-                self.install_group(group, IntentAction::Put, &mut batch);
+                self.install_group(group, IntentAction::Put, context, &mut batch);
             }
         }
         batch
@@ -386,10 +396,16 @@ impl Installer {
     }
 
     /// Processes one group; `put` is the journal action of its `Put` jobs.
-    fn install_group(&self, jobs: &[InstallJob], put: IntentAction, batch: &mut InstallBatch) {
+    fn install_group(
+        &self,
+        jobs: &[InstallJob],
+        put: IntentAction,
+        context: &InstallContext,
+        batch: &mut InstallBatch,
+    ) {
         let _using = self.use_paths(jobs);
-        let mut session = Session::new(self);
-        let staged = self.stage_group(jobs, put);
+        let mut session = Session::with_context(self, context);
+        let staged = self.stage_group(jobs, put, context);
         let mut effects = Vec::with_capacity(jobs.len());
         for (job, staged) in jobs.iter().zip(&staged) {
             let effect = match staged {
@@ -473,7 +489,12 @@ impl Installer {
     }
 
     /// Makes the slots and intents of a group durable. An error replaces the intent of a job that cannot continue.
-    fn stage_group(&self, jobs: &[InstallJob], put: IntentAction) -> Vec<Result<Intent, InstallOutcome>> {
+    fn stage_group(
+        &self,
+        jobs: &[InstallJob],
+        put: IntentAction,
+        context: &InstallContext,
+    ) -> Vec<Result<Intent, InstallOutcome>> {
         if let Err(error) = self.check_root() {
             let why = crate::error_chain(&error);
             return vec![Err(InstallOutcome::Failed(why)); jobs.len()];
@@ -483,7 +504,7 @@ impl Installer {
                 .and_then(|()| self.flush_content(job))
         };
         let flushed: Vec<_> = jobs.iter().map(flush).collect();
-        let stage = |(job, flushed): (_, Result<(), _>)| flushed.and_then(|()| self.stage(job, put));
+        let stage = |(job, flushed): (_, Result<(), _>)| flushed.and_then(|()| self.stage(job, put, context));
         let mut staged: Vec<_> = jobs.iter().zip(flushed).map(stage).collect();
         self.sync_slots(&mut staged);
         jobs.iter().for_each(|job| self.at(Step::Staged, &job.path));

@@ -3,7 +3,9 @@
 //! The flag types, [`RawStat`] and [`Errno`](crate::Errno) are `rustix`'s on Linux, because released signatures of
 //! `p2p_sync_folder` contain them.
 
-pub use crate::sys::attributes::copy_attributes;
+pub use crate::sys::attributes::{
+    Access, access, copy_access_lists, copy_attributes, copy_labels, set_group, set_owner,
+};
 pub use crate::sys::fs::{
     AtFlags, Mode, OFlags, RawStat, RenameFlags, birth, birth_ns_at, clone_file, entries, evict, hard_link,
     is_encrypted, make_dir, make_link, next_data, next_hole, open_at, open_beneath, open_dir, open_for_owner,

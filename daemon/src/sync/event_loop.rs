@@ -138,6 +138,7 @@ pub(crate) struct EventLoop {
     scan_problems: Vec<(RelPath, String)>,
     /// The newest files that a program went on writing to after they were replaced.
     displaced: Vec<RelPath>,
+    closed_dirs: Vec<RelPath>,
     /// New files that a program was still writing when they were looked at last.
     unfinished: BTreeSet<RelPath>,
     /// Ignore patterns that were left out, with the reason.
@@ -190,6 +191,7 @@ impl EventLoop {
             join_choice: None,
             scan_problems: Vec::new(),
             displaced: Vec::new(),
+            closed_dirs: Vec::new(),
             unfinished: BTreeSet::new(),
             rule_problems: Vec::new(),
             rules_failed: None,
@@ -382,7 +384,8 @@ impl EventLoop {
             Output::DropContent(contents) => self.drop_content(contents),
             Output::Install(jobs) => {
                 self.echoes.begin(&jobs);
-                self.to_disk(DiskCommand::Install(jobs));
+                let context = self.engine.take_install_context();
+                self.to_disk(DiskCommand::Install(jobs, context));
             }
             Output::Scan(no) => {
                 self.scan_asked = no;
@@ -455,6 +458,10 @@ impl EventLoop {
                 self.tokens.push_back((self.submitted, token));
                 self.echoes.installed(self.submitted);
                 self.finish_installs();
+                Ok(())
+            }
+            DiskEvent::Closed(dirs) => {
+                self.closed_dirs = dirs;
                 Ok(())
             }
             DiskEvent::Displaced(paths) => {

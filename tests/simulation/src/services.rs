@@ -6,8 +6,8 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use p2p_sync_core::engine::{
-    FoundBy, Input, InstallAction, InstallJob, InstallOutcome, InstallResult, LocalChange, LookNo,
-    OwnLogName, OwnLogSize, ScanNo,
+    FoundBy, Input, InstallAction, InstallContext, InstallJob, InstallOutcome, InstallResult, LocalChange,
+    LookNo, OwnLogName, OwnLogSize, ScanNo,
 };
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::ignore::Sighting;
@@ -28,7 +28,7 @@ use super::thread::Thread;
 #[derive(Debug)]
 pub enum InstallTask {
     /// Install.
-    Install(Vec<InstallJob>),
+    Install(Vec<InstallJob>, InstallContext),
     /// Write the result of a merge.
     Merge(InstallJob),
     /// The store has recorded installs.
@@ -290,8 +290,8 @@ fn sighting(scanner: Scanner, found: &Found) -> Scanner {
 
 fn install(installer: &Installer, clock: &Root, task: InstallTask) -> InstallDone {
     match task {
-        InstallTask::Install(jobs) => {
-            let batch = installer.install(&jobs);
+        InstallTask::Install(jobs, context) => {
+            let batch = installer.install_with(&jobs, &context);
             let failed = |outcome: &InstallOutcome| {
                 matches!(
                     outcome,

@@ -2,6 +2,7 @@
 
 mod command;
 mod copies;
+mod install_context;
 pub(super) mod locks;
 mod members;
 mod message;
@@ -16,6 +17,7 @@ use std::sync::Arc;
 
 pub use self::command::{Command, CommandError, Holders, JoinChoice, RefusedBy, Reply, Vouch};
 pub use self::copies::{CopyDepth, CopyReport, CopyState};
+pub use self::install_context::InstallContext;
 pub use self::locks::{LockCommand, LockReply, LockReport, VoterReport, VotersError, VotersReport};
 pub use self::members::{
     Cut, InviteReport, LeaveError, LeaveReport, MemberReport, MembersCommand, MembersReply, Membership,

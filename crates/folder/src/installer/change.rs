@@ -1,5 +1,6 @@
 //! Changes the folder, one intent at a time: check the path, exchange or rename, then check the replaced entry.
 
+mod put_dir;
 mod set_meta;
 mod spot;
 
@@ -112,6 +113,9 @@ impl Installer {
 
     fn spot<'p>(&self, path: &'p RelPath, session: &mut Session<'_>) -> Result<Spot<'p>, Stop> {
         let _ = self;
+        session
+            .restrict_above(path)
+            .map_err(Stop::io("preserve the permissions of the renamed directory"))?;
         match session.parent(path, Missing::Make) {
             Ok(dir) => Ok(Spot { dir, path }),
             // A user replaced an ancestor by a file or link.
@@ -337,37 +341,6 @@ impl Installer {
             Ok(Some(now)) => meta::as_installed(&staged, now),
             _ => staged,
         }
-    }
-
-    fn put_dir(&self, intent: &Intent, entry: &Entry, session: &mut Session<'_>) -> Result<Effect, Stop> {
-        let mode = meta::dir_mode(self.modes, entry.mode);
-        let spot = self.spot(&intent.path, session)?;
-        let now = spot.room(&self.root, session)?;
-        self.at(Step::Checked, &intent.path);
-        match (intent.expect.as_ref(), now) {
-            (None, None) => match writable(&spot.dir, || slots::new_dir(&spot.dir, spot.name(), mode)) {
-                Ok(()) => session.touch(&intent.path),
-                Err(Errno::EXIST) => return Err(CHANGED),
-                Err(e) => return Err(Stop::Io("create the directory", e.into())),
-            },
-            (None, Some(now)) if is_dir_fingerprint(&now) => {}
-            (Some(expect), Some(now)) if meta::is_expected(Some(expect), Some(&now)) => {
-                if !is_dir_fingerprint(&now) {
-                    let effect = self.swap_in(intent, &spot, &now, session)?;
-                    session.forget_dirs();
-                    return Ok(effect);
-                }
-            }
-            (None | Some(_), None | Some(_)) => return Err(CHANGED),
-        }
-        let dir = match spot.dir.open_dir(spot.name()) {
-            Err(Errno::NOTDIR | Errno::NOENT | Errno::LOOP) => return Err(CHANGED),
-            other => other.map_err(Stop::io("open the directory"))?,
-        };
-        meta::set_dir(&dir, mode).map_err(Stop::io("set the directory's mode"))?;
-        let stat = dir.stat().map_err(Stop::io("inspect the directory"))?;
-        session.touch_itself(&intent.path);
-        Ok(Effect::of(InstallOutcome::Done(Some(stat.fingerprint()))))
     }
 
     fn remove(&self, intent: &Intent, session: &mut Session<'_>) -> Result<Effect, Stop> {

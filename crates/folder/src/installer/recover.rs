@@ -22,7 +22,7 @@ use super::{
     Displaced, Effect, InstallToken, Installer, InstallerError, Recovery, Unfinished, meta, slots, stage,
 };
 use crate::journal::{Intent, IntentAction};
-use crate::vfs::{PathError, is_dir_fingerprint, lstat_at, times};
+use crate::vfs::{Modes, PathError, is_dir_fingerprint, lstat_at, times};
 
 /// The maximum number of attempts for one intent; a user changes the same directory in the same instant only by chance.
 const TRIES: u32 = 10;
@@ -130,7 +130,11 @@ impl Installer {
         // A restore counts as the user's edit, so the scan publishes it.
         let is_install = intent.action != IntentAction::Restore;
         if let (InstallOutcome::Done(fingerprint), true) = (&effect.outcome, is_install) {
-            if let Some((from, fingerprint)) = &intent.from {
+            let source = intent
+                .from
+                .as_ref()
+                .filter(|_| intent.action == IntentAction::Move);
+            if let Some((from, fingerprint)) = source {
                 recovery.installs.push(RecoveredInstall {
                     path: from.clone(),
                     before: Some(*fingerprint),
@@ -145,7 +149,7 @@ impl Installer {
                 path: intent.path.clone(),
                 before: intent.expect,
                 now,
-                moved_from: intent.from.as_ref().map(|(from, _)| from.clone()),
+                moved_from: source.map(|(from, _)| from.clone()),
             });
         }
         if !effect.stuck {
@@ -375,7 +379,10 @@ impl Installer {
         // A write sets the time to one that is neither the old nor the new one.
         let ours = (now.mtime_ns == old.mtime_ns || meta::is_time(now.mtime_ns, entry.mtime_ns))
             && meta::is_mode_of_ours(self.modes, entry, old.mode, now.mode);
-        if now.ino != old.ino || now.size != old.size || !ours {
+        // Only the engine knows whether a directory's local permissions are to stay.
+        let may_open =
+            entry.node.is_dir() && self.modes == Modes::Full && entry.mode & !now.mode & 0o077 != 0;
+        if now.ino != old.ino || now.size != old.size || !ours || may_open {
             return unchanged;
         }
         self.change(

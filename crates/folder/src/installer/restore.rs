@@ -9,7 +9,7 @@
 use std::fs::File;
 use std::io::{self, Read as _, Write as _};
 
-use p2p_sync_core::engine::{InstallAction, InstallJob, InstallOutcome};
+use p2p_sync_core::engine::{InstallAction, InstallContext, InstallJob, InstallOutcome};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Fingerprint};
@@ -55,7 +55,12 @@ impl Installer {
             let jobs: Vec<Result<InstallJob, RestoreOutcome>> =
                 group.iter().map(|job| self.job_of(job)).collect();
             let installs: Vec<InstallJob> = jobs.iter().flatten().cloned().collect();
-            self.install_group(&installs, IntentAction::Restore, &mut batch);
+            self.install_group(
+                &installs,
+                IntentAction::Restore,
+                &InstallContext::default(),
+                &mut batch,
+            );
             let mut results = batch.results.into_iter().map(|result| outcome(result.outcome));
             for job in jobs {
                 outcomes.push(match job {
@@ -82,7 +87,12 @@ impl Installer {
                 results: Vec::new(),
                 token: InstallToken::default(),
             };
-            self.install_group(group, IntentAction::Restore, &mut batch);
+            self.install_group(
+                group,
+                IntentAction::Restore,
+                &InstallContext::default(),
+                &mut batch,
+            );
             outcomes.extend(batch.results.into_iter().map(|result| outcome(result.outcome)));
             self.finish(batch.token)?;
         }

@@ -3,15 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::rc::Rc;
+use std::sync::LazyLock;
 
+use p2p_sync_core::engine::InstallContext;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Fingerprint;
 use p2p_sync_platform::Errno;
 use p2p_sync_platform::fs::Mode;
 
-use super::names::NameTrials;
 use super::{Installer, meta, slots};
-use crate::vfs::{Handle, Modes, Root};
+use crate::vfs::{Handle, Root};
 
 /// The maximum number of directories held open; well below the usual limit of 1024 descriptors.
 const DIRS_OPEN: usize = 64;
@@ -22,8 +23,10 @@ const SYNC_THREADS: usize = 8;
 
 pub(super) struct Session<'a> {
     root: &'a Root,
-    names: &'a NameTrials,
-    modes: Modes,
+    installer: &'a Installer,
+    pub(super) context: &'a InstallContext,
+    /// Directories that have the restrictions of their origins.
+    restricted: BTreeSet<RelPath>,
     dirs: BTreeMap<Option<RelPath>, Rc<Handle>>,
     touched_dirs: BTreeSet<Option<RelPath>>,
     touched_files: BTreeSet<RelPath>,
@@ -39,11 +42,17 @@ pub(super) enum Missing {
 
 impl<'a> Session<'a> {
     pub(super) fn new(installer: &'a Installer) -> Self {
+        static NONE: LazyLock<InstallContext> = LazyLock::new(InstallContext::default);
+        Self::with_context(installer, &NONE)
+    }
+
+    pub(super) fn with_context(installer: &'a Installer, context: &'a InstallContext) -> Self {
         installer.root.forget_listings();
         Self {
             root: &installer.root,
-            names: &installer.names,
-            modes: installer.modes,
+            installer,
+            context,
+            restricted: BTreeSet::new(),
             dirs: BTreeMap::new(),
             touched_dirs: BTreeSet::new(),
             touched_files: BTreeSet::new(),
@@ -61,9 +70,26 @@ impl<'a> Session<'a> {
         self.dir(path.parent(), missing)
     }
 
+    /// Makes sure that the existing directories above a path are as restricted as those that they continue.
+    pub(super) fn restrict_above(&mut self, path: &RelPath) -> io::Result<()> {
+        if self.context.origins.is_empty() {
+            return Ok(());
+        }
+        for above in path.ancestors() {
+            if let Some(origin) = self.installer.origin(&above, self.context)
+                && !self.restricted.contains(&above)
+                && let Ok(dir) = self.dir(Some(above.clone()), Missing::Fail)
+            {
+                self.installer.restrict_dir(origin, &dir, &above)?;
+                self.restricted.insert(above);
+            }
+        }
+        Ok(())
+    }
+
     /// Fails if the file system would refuse or alter the name of a new entry.
     pub(super) fn check_name(&self, path: &RelPath) -> io::Result<()> {
-        self.names.check(self.root, path.file_name())
+        self.installer.names.check(self.root, path.file_name())
     }
 
     /// Records that an entry in the parent directory of `path` was changed.
@@ -107,12 +133,19 @@ impl<'a> Session<'a> {
         let mode = if path.is_own() {
             Mode::RWXU
         } else {
-            meta::dir_mode(self.modes, 0o755)
+            meta::dir_mode(self.installer.modes, 0o755)
         };
-        match writable(&parent, || slots::new_dir(&parent, name, mode)) {
+        let old = self
+            .installer
+            .open_origin(self.installer.origin(path, self.context));
+        let first_mode = if old.is_some() { Mode::RWXU } else { mode };
+        match writable(&parent, || slots::new_dir(&parent, name, first_mode)) {
             Ok(()) => {
                 let fd = parent.open_dir(name)?;
-                meta::set_dir(&fd, mode)?;
+                match old {
+                    Some(old) => self.installer.carry_dir(&old, &fd, path, None)?,
+                    None => meta::set_dir(&fd, mode)?,
+                }
                 self.touch(path);
                 if !path.is_own() {
                     self.made.push((path.clone(), fd.stat()?.fingerprint()));

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use p2p_sync_core::engine::{InstallAction, InstallJob, InstallOutcome, InstallResult};
+use p2p_sync_core::engine::{InstallAction, InstallContext, InstallJob, InstallOutcome, InstallResult};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Fingerprint, Node};
@@ -97,7 +97,12 @@ impl Installer {
     }
 
     /// Creates the slot of a job, if it needs one, and its intent; `put` is the journal action of a `Put` job.
-    pub(super) fn stage(&self, job: &InstallJob, put: IntentAction) -> Result<Intent, InstallOutcome> {
+    pub(super) fn stage(
+        &self,
+        job: &InstallJob,
+        put: IntentAction,
+        context: &InstallContext,
+    ) -> Result<Intent, InstallOutcome> {
         check_place(&job.path)?;
         let tx = self
             .journal
@@ -116,7 +121,11 @@ impl Installer {
             InstallAction::Put { entry, keep } => {
                 intent.action = put;
                 intent.new = Some(entry.clone());
-                intent.staged = self.stage_put(&tx.slot(), entry, *keep, job)?;
+                let origin = self.origin(&job.path, context);
+                intent.staged = self.stage_put(&tx.slot(), entry, *keep, job, origin)?;
+                if let (Some(origin), None) = (origin, intent.staged) {
+                    intent.from = Some((origin.clone(), Fingerprint::default()));
+                }
             }
             InstallAction::SetMeta { entry } => {
                 intent.action = IntentAction::SetMeta;
@@ -143,11 +152,14 @@ impl Installer {
         entry: &Entry,
         keep: bool,
         job: &InstallJob,
+        origin: Option<&RelPath>,
     ) -> Result<Option<Fingerprint>, InstallOutcome> {
+        let replaces_file = job.expect.is_some_and(|old| !is_dir_fingerprint(&old));
+        let old = if replaces_file { Some(&job.path) } else { origin };
         let made = match &entry.node {
-            Node::File { content, size } => self.stage_file(slot, (content, *size), entry, keep, job),
+            Node::File { content, size } => self.stage_file(slot, (content, *size), entry, keep, old),
             Node::Link { target } => self.stage_link(slot, target, entry),
-            Node::Dir if job.expect.is_some_and(|e| !is_dir_fingerprint(&e)) => self.stage_dir(slot, entry),
+            Node::Dir if replaces_file => self.stage_dir(slot, entry, &job.path, origin),
             Node::Dir => return Ok(None),
         };
         match made {
@@ -170,7 +182,7 @@ impl Installer {
         (content, size): (&ContentHash, u64),
         entry: &Entry,
         keep: bool,
-        job: &InstallJob,
+        old: Option<&RelPath>,
     ) -> io::Result<Option<Fingerprint>> {
         let tmp = &self.own.tmp;
         let name = content.to_hex();
@@ -196,8 +208,12 @@ impl Installer {
                 file
             }
         };
-        self.carry_attributes(&job.path, job.expect.as_ref(), &file);
-        meta::set_file(&file, meta::file_mode(self.modes, entry.mode), entry.mtime_ns)?;
+        self.prepare_file(
+            &file,
+            old,
+            meta::file_mode(self.modes, entry.mode),
+            entry.mtime_ns,
+        )?;
         Ok(Some(file.stat()?.fingerprint()))
     }
 
@@ -209,11 +225,20 @@ impl Installer {
         Ok(lstat_at(&self.own.tmp, slot.as_bytes())?.map(|s| s.fingerprint()))
     }
 
-    fn stage_dir(&self, slot: &str, entry: &Entry) -> io::Result<Option<Fingerprint>> {
+    fn stage_dir(
+        &self,
+        slot: &str,
+        entry: &Entry,
+        path: &RelPath,
+        origin: Option<&RelPath>,
+    ) -> io::Result<Option<Fingerprint>> {
         let mode = meta::dir_mode(self.modes, entry.mode);
         slots::new_dir(&self.own.tmp, slot.as_bytes(), mode)?;
         let dir = self.own.tmp.open_dir(slot)?;
-        meta::set_dir(&dir, mode)?;
+        match self.open_origin(origin) {
+            Some(old) => self.carry_dir(&old, &dir, path, Some(mode))?,
+            None => meta::set_dir(&dir, mode)?,
+        }
         Ok(Some(dir.stat()?.fingerprint()))
     }
 

@@ -109,7 +109,8 @@ pub struct Intent {
     pub new: Option<Entry>,
     /// The fingerprint of the new entry in its temporary file; `None` if there is no such file.
     pub staged: Option<Fingerprint>,
-    /// For a move: the previous path, and the fingerprint that the file must have there.
+    /// For a move: the previous path, and the fingerprint that the file must have there. For a new directory: the path of
+    /// the one whose attributes it takes, and an empty fingerprint.
     pub from: Option<(RelPath, Fingerprint)>,
 }
 

@@ -94,6 +94,13 @@ fn encode(entries: impl IntoIterator<Item = (u16, u16, u32)>) -> Vec<u8> {
     list
 }
 
+/// Returns the entries of a list that `chmod` does not change.
+pub(super) fn beyond_mode(list: &[u8]) -> Vec<u8> {
+    let entries = list.get(4..).unwrap_or_default().chunks_exact(8);
+    let kept = entries.filter(|entry| ![TAG_OWNER, TAG_MASK, TAG_OTHERS].contains(&tag(entry)));
+    kept.flatten().copied().collect()
+}
+
 fn tag(entry: &[u8]) -> u16 {
     u16::from_le_bytes([entry[0], entry[1]])
 }

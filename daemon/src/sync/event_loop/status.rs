@@ -33,6 +33,16 @@ fn shared() -> Warning {
     }
 }
 
+fn closed(dir: &RelPath) -> Warning {
+    Warning {
+        code: "DIRECTORY_CLOSED",
+        message: format!(
+            "Access to {dir} is restricted because its group or ACL could not be preserved when it was renamed. \
+             Set them again, then open it with chmod"
+        ),
+    }
+}
+
 /// The progress at the last measurement.
 #[derive(Debug, Default)]
 pub(super) struct Measured {
@@ -103,6 +113,7 @@ impl EventLoop {
             .chain(self.stignore_warnings())
             .chain(self.repositories.warnings())
             .chain(self.displaced_warnings())
+            .chain(self.closed_dirs.iter().map(closed))
             .chain(self.purge_warning())
             .chain(self.healing_warnings())
             .chain(self.device_warnings())

@@ -9,7 +9,7 @@ use std::sync::mpsc::Receiver;
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
-use p2p_sync_core::engine::{InstallJob, InstallResult, OwnLogSize};
+use p2p_sync_core::engine::{InstallContext, InstallJob, InstallResult, OwnLogSize};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::installer::{InstallToken, Installer, RestoreJob, RestoreOutcome};
@@ -34,7 +34,7 @@ const IDLE_INTERVAL: Duration = Duration::from_mins(1);
 #[derive(Debug)]
 pub(crate) enum DiskCommand {
     /// Install a group.
-    Install(Vec<InstallJob>),
+    Install(Vec<InstallJob>, InstallContext),
     /// The store has recorded a group.
     Finish(InstallToken),
     /// Put versions at their paths as the user's edits.
@@ -71,6 +71,8 @@ pub(crate) enum DiskEvent {
     },
     /// Bytes that a program wrote to a file after it was replaced now lie here.
     Displaced(Vec<RelPath>),
+    /// The [`Installer::closed_dirs`] have changed.
+    Closed(Vec<RelPath>),
     /// The journal has failed; reported before the outcome of the group during which it did.
     JournalFailed,
 }
@@ -91,6 +93,7 @@ pub(crate) fn spawn(
         is_reported: false,
         noted_at: Instant::now(),
         is_noted: false,
+        closed: Vec::new(),
     })
 }
 
@@ -105,6 +108,7 @@ struct Installing {
     /// When the paths in use were last recorded, and whether that record had all of them.
     noted_at: Instant,
     is_noted: bool,
+    closed: Vec<RelPath>,
 }
 
 impl Job for Installing {
@@ -151,9 +155,9 @@ impl Installing {
 
     fn handle(&mut self, command: DiskCommand) {
         match command {
-            DiskCommand::Install(jobs) => {
+            DiskCommand::Install(jobs, context) => {
                 let started = Instant::now();
-                let batch = self.installer.install(&jobs);
+                let batch = self.installer.install_with(&jobs, &context);
                 self.stamp.changed();
                 debug!(
                     jobs = jobs.len(),
@@ -233,6 +237,11 @@ impl Installing {
             let paths = displaced.into_iter().map(|displaced| displaced.kept_at).collect();
             let _ = self.events.send(DiskEvent::Displaced(paths));
         }
+        let closed = self.installer.closed_dirs();
+        if closed != self.closed {
+            self.closed.clone_from(&closed);
+            let _ = self.events.send(DiskEvent::Closed(closed));
+        }
         if self.installer.kept().may_need_maintenance() {
             self.versions.wake_by_ref();
         }
@@ -272,7 +281,9 @@ mod tests {
             expect: None,
             action: InstallAction::Put { entry, keep: false },
         };
-        commands.send(DiskCommand::Install(vec![job])).unwrap();
+        commands
+            .send(DiskCommand::Install(vec![job], InstallContext::default()))
+            .unwrap();
         assert!(matches!(reported.blocking_recv(), Some(DiskEvent::JournalFailed)));
         let Some(DiskEvent::Installed { results, .. }) = reported.blocking_recv() else {
             panic!("the group has no outcome")

@@ -155,7 +155,9 @@ impl World {
             Output::DropContent(contents) => self.queue_install(device, InstallTask::Drop(contents)),
             Output::Install(jobs) => {
                 self.devices[device].note_untracked_moves(&jobs);
-                self.queue_install(device, InstallTask::Install(jobs));
+                let engine = self.devices[device].engine.as_mut();
+                let context = engine.map(|engine| engine.take_install_context());
+                self.queue_install(device, InstallTask::Install(jobs, context.unwrap_or_default()));
             }
             Output::Scan(no) => {
                 self.feed_moved_patterns(device);

@@ -5,7 +5,7 @@ use crate::engine::folder::pause::PauseEnd;
 use crate::engine::folder::publish::overriding::OverrideReport;
 use crate::engine::folder::reconcile::fetching::FetchChanges;
 use crate::engine::folder::reconcile::urgent::Remaining;
-use crate::engine::io::{CommandError, CommandId, FolderMode, Output, Reply, StateView};
+use crate::engine::io::{CommandError, CommandId, FolderMode, InstallContext, Output, Reply, StateView};
 use crate::rel_path::RelPath;
 use crate::time::Now;
 use crate::tree::Fingerprint;
@@ -23,6 +23,11 @@ impl SyncEngine {
     #[must_use]
     pub const fn mode(&self) -> FolderMode {
         self.parts.merge.replica.mode
+    }
+
+    /// Returns the context of the [`Output::Install`] that was polled last.
+    pub fn take_install_context(&mut self) -> InstallContext {
+        std::mem::take(&mut self.parts.folder.work.context)
     }
 
     /// Pauses until a wall-clock time in milliseconds since 1970, replacing any other pause. Replies once that is durable.

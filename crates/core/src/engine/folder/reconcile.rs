@@ -11,6 +11,7 @@ mod fetch;
 pub(in crate::engine) mod fetching;
 mod file_sets;
 mod install;
+mod origins;
 mod overtaken;
 mod packed;
 mod prefetch;
@@ -35,7 +36,7 @@ use self::overtaken::Overtaken;
 use self::ready::ReadyPuts;
 use crate::engine::context::path_map::any_below;
 use crate::engine::context::times::Times;
-use crate::engine::io::InstallJob;
+use crate::engine::io::{InstallContext, InstallJob};
 use crate::engine::replica::versions::Want;
 use crate::file_set::IN_USE;
 use crate::ids::ContentHash;
@@ -161,6 +162,7 @@ pub(in crate::engine) struct Work {
     flushed: BTreeSet<ContentHash>,
     pub(in crate::engine) queue: VecDeque<Queued>,
     pub(in crate::engine) installing: Vec<Installing>,
+    pub(in crate::engine) context: InstallContext,
     /// Jobs whose results are not recorded: they move untracked entries, flush contents, or restore modes after leaving the group.
     unrecorded: Vec<InstallJob>,
     busy: BTreeSet<RelPath>,

@@ -34,7 +34,7 @@ pub(in crate::engine) type At = (Dot, Hlc);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::engine) struct Recorded {
     pub(in crate::engine) from: RelPath,
-    to: RelPath,
+    pub(in crate::engine) to: RelPath,
     /// The first item of its event.
     pub(in crate::engine) at: At,
     /// Whether the event deleted the old path. It does not if the user created a new directory there at once.
@@ -125,6 +125,10 @@ impl DirMoves {
 
     fn insert(&mut self, moved: Recorded) {
         self.0.entry(moved.from.clone()).or_default().push(moved);
+    }
+
+    pub(in crate::engine) fn all(&self) -> impl Iterator<Item = &Recorded> {
+        self.0.values().flatten()
     }
 
     /// Returns the moves of a path and of the directories above it, innermost first.

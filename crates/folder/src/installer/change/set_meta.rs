@@ -9,7 +9,7 @@ use super::{CHANGED, Spot, Stop};
 use crate::installer::session::{Missing, Session};
 use crate::installer::{Effect, Installer, Step, meta};
 use crate::journal::Intent;
-use crate::vfs::Handle;
+use crate::vfs::{Handle, Modes};
 
 impl Installer {
     pub(super) fn set_meta(
@@ -35,7 +35,12 @@ impl Installer {
             return Err(CHANGED);
         }
         self.at(Step::Checked, &intent.path);
-        let fingerprint = match set_entry_meta(self, &spot, entry, &now) {
+        let is_local = entry.node.is_dir() && self.modes == Modes::Exec;
+        let result = match is_local || session.context.unchanged_modes.contains(&intent.path) {
+            true => set_dir(&spot, None, entry.mtime_ns, &now),
+            false => set_entry_meta(self, &spot, entry, &now),
+        };
+        let fingerprint = match result {
             Ok(fingerprint) => fingerprint,
             Err(Errno::NOENT | Errno::LOOP | Errno::NOTDIR | Errno::STALE) => return Err(CHANGED),
             Err(e) => return Err(Stop::Io("set permissions and modification time", e.into())),
@@ -76,21 +81,35 @@ pub(in crate::installer) fn set_entry_meta(
             }
             same_inode(expect, spot.dir.stat_at(spot.name())?.fingerprint())
         }
-        Node::Dir => {
-            let dir = spot.dir.open_dir(spot.name())?;
-            same_inode(expect, dir.stat()?.fingerprint())?;
-            meta::set_dir(&dir, meta::dir_mode(installer.modes, entry.mode))?;
-            if entry.mtime_ns != 0 {
-                meta::set_time(&dir, entry.mtime_ns)?;
-            }
-            Ok(dir.stat()?.fingerprint())
-        }
+        Node::Dir => set_dir(
+            spot,
+            Some(meta::dir_mode(installer.modes, entry.mode)),
+            entry.mtime_ns,
+            expect,
+        ),
         Node::File { .. } => match spot.dir.open_file(spot.name()) {
             Ok(file) => set_open_file(installer, &file, entry, expect),
             Err(Errno::ACCESS) => set_unreadable(installer, spot, entry, expect),
             Err(e) => Err(e),
         },
     }
+}
+
+fn set_dir(
+    spot: &Spot<'_>,
+    mode: Option<Mode>,
+    date_ns: i64,
+    expect: &Fingerprint,
+) -> Result<Fingerprint, Errno> {
+    let dir = spot.dir.open_dir(spot.name())?;
+    same_inode(expect, dir.stat()?.fingerprint())?;
+    if let Some(mode) = mode {
+        meta::set_dir(&dir, mode)?;
+    }
+    if date_ns != 0 {
+        meta::set_time(&dir, date_ns)?;
+    }
+    Ok(dir.stat()?.fingerprint())
 }
 
 fn same_inode(expect: &Fingerprint, now: Fingerprint) -> Result<Fingerprint, Errno> {

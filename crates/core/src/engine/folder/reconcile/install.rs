@@ -6,7 +6,9 @@ use super::prefetch::temporary_content;
 use super::{INSTALL_GROUP, Installing, Queued, Stage, content_of};
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
-use crate::engine::io::{InstallAction, InstallJob, InstallOutcome, InstallResult, Notification, Output};
+use crate::engine::io::{
+    InstallAction, InstallContext, InstallJob, InstallOutcome, InstallResult, Notification, Output,
+};
 use crate::engine::merge::{IMPLIED_DIR, Merge};
 use crate::engine::replica::versions::{Want, author_of};
 use crate::file_set::IN_USE;
@@ -33,7 +35,29 @@ impl Folder {
         }
         if !jobs.is_empty() {
             self.note_install_dirs(&jobs, cx.store());
+            self.work.context = self.install_context(&jobs, cx.store());
             cx.emit(Output::Install(jobs));
+        }
+    }
+
+    pub(super) fn install_context(&self, jobs: &[InstallJob], store: Store<'_>) -> InstallContext {
+        let origins = self.origins(jobs, store);
+        let keeps_mode = |job: &&InstallJob| {
+            let (entry, before) = match &job.action {
+                InstallAction::SetMeta { entry } => (entry, Some(&job.path)),
+                InstallAction::Put { entry, .. } => (entry, origins.get(&job.path)),
+                InstallAction::Move { .. } | InstallAction::Remove => return false,
+            };
+            let row = || store.installed(before?);
+            entry.node.is_dir() && row().is_some_and(|row| row.entry.mode == entry.mode)
+        };
+        InstallContext {
+            unchanged_modes: jobs
+                .iter()
+                .filter(keeps_mode)
+                .map(|job| job.path.clone())
+                .collect(),
+            origins,
         }
     }
 
