@@ -152,3 +152,23 @@ fn edits_of_equal_files_are_merged_across_renames() -> Result<()> {
         Ok(is_merged("m2/t.txt") && is_merged("n2/t.txt"))
     })
 }
+
+#[test]
+fn a_rename_directly_after_a_swap_leaves_one_name() -> Result<()> {
+    let group = group_with_draft()?;
+    let anna = &group[0];
+    anna.write("p/s/t/a.dat", "a")?;
+    fs::create_dir(anna.path("p/empty"))?;
+    for (one, other, from, to) in [
+        ("draft", "p/s", "draft/t", "p/t"),
+        ("p/t", "p/empty", "p/t", "p/u"),
+    ] {
+        settle_as_left(&group, 0)?;
+        for (from, to) in [(one, "x"), (other, one), ("x", other)] {
+            rename(anna, from, to)?;
+        }
+        anna.ctl_ok(["rescan"])?;
+        rename(anna, from, to)?;
+    }
+    settle_as_left(&group, 0).map(drop)
+}

@@ -129,3 +129,11 @@ fn a_rename_is_recognized_if_a_file_in_the_directory_is_reported_missing_first()
         "a/x=1 t/new=3 t/z=2",
     );
 }
+
+#[test]
+fn a_rename_is_completed_after_a_lost_report() {
+    for lost in ["a/x", "a/s", "a/s/y", "b/x", "b/s/y"] {
+        converges(&format!("0 lose {lost} & 0 mv a b"), "b/s/y=2 b/x=1");
+    }
+    converges("0 mkdir e; 0 mv e f; 0 lose f & 0 mv f g", "a/s/y=2 a/x=1 g/");
+}

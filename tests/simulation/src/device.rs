@@ -76,6 +76,8 @@ pub struct Device {
     pub ambushes: Vec<Ambush>,
     /// What the scanner found and the engine has not been told yet, oldest first.
     pub reports: VecDeque<super::services::Report>,
+    /// Paths whose next report is lost.
+    pub loses: Vec<RelPath>,
     /// The newest batch the engine has asked for in this run.
     pub last_batch: BatchNo,
     /// The newest batch that is durable in this run.
@@ -179,6 +181,7 @@ impl Device {
             looks_after: BTreeSet::new(),
             ambushes: Vec::new(),
             reports: VecDeque::new(),
+            loses: Vec::new(),
             last_batch: BatchNo(0),
             durable_batch: BatchNo(0),
             skew_ms: plan.devices[index].skew_ms,

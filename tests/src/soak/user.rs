@@ -82,8 +82,8 @@ impl<'k> User<'k> {
             26..36 => self.create_in_place(),
             36..46 => self.move_file(),
             46..49 => self.swap_files(),
-            49..53 => self.move_dir(),
-            53..61 => self.remove(false),
+            49..56 => self.move_dir(),
+            56..61 => self.remove(false),
             61..63 => self.remove(true),
             63..68 => self.change_mode(),
             68..72 => self.link(),
@@ -252,12 +252,26 @@ impl<'k> User<'k> {
         self.move_one(&from, &to)
     }
 
+    /// Swaps two directories, renames one and uses its name again, or only renames it.
     fn move_dir(&mut self) -> Result<()> {
         let (from, to) = (self.shared_dir(), self.shared_dir());
         if from.is_empty() || to.is_empty() || from == to {
             return Ok(());
         }
-        self.move_one(from, to)
+        match self.random.below(4) {
+            0 => {
+                let aside = format!("swap{}", self.number);
+                self.move_one(from, &aside)?;
+                self.move_one(to, from)?;
+                self.move_one(&aside, to)
+            }
+            1 => {
+                self.move_one(from, to)?;
+                let (id, new, hash) = self.prepare()?;
+                self.put(&id, &new, &hash, &format!("{from}/f0"))
+            }
+            _ => self.move_one(from, to),
+        }
     }
 
     fn move_one(&mut self, from: &str, to: &str) -> Result<()> {

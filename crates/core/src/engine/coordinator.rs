@@ -95,6 +95,7 @@ impl Parts {
                 self.scan_finished(cx);
                 self.leaving.scan_ended();
             }
+            Input::Looked(no) if no.is_for_names() => self.folder.local.recheck.looked(no),
             Input::Looked(no) => self.holding.looked(no),
             Input::ScanFailed => {
                 self.folder.scan_failed();
@@ -258,6 +259,7 @@ impl Parts {
         self.publish_followers(cx);
         self.settle_mass_changes(cx);
         self.folder.resume_scan(cx);
+        self.folder.recheck_renames(cx);
         self.peers.settle_copies(&self.merge, &mut self.folder, cx);
         self.peers.schedule_work(&self.merge, &mut self.folder, cx);
         self.settle_purges(cx);

@@ -278,7 +278,7 @@ impl ScanWorker {
             self.check_root(scanner);
             scanner.expire_snapshots();
         }
-        self.report_looked();
+        self.report_looked(scanner);
         if self.full_at <= Instant::now() {
             self.full(scanner, &Asked::default(), inbox);
         }
@@ -294,12 +294,17 @@ impl ScanWorker {
     }
 
     /// Reports the requests that are complete.
-    fn report_looked(&mut self) {
+    fn report_looked(&mut self, scanner: &Scanner) {
         if self.failed {
             return;
         }
         let again = &self.again;
-        for (no, _) in self.looks.extract_if(.., |(_, paths)| !again.waits_in(paths)) {
+        let is_complete = |(no, paths): &mut (LookNo, Vec<RelPath>)| {
+            again
+                .within(paths)
+                .all(|path| no.is_for_names() && !scanner.is_gone(path))
+        };
+        for (no, _) in self.looks.extract_if(.., is_complete) {
             let _ = self.events.blocking_send(ScanEvent::Looked(no));
         }
         if again.next().is_none()

@@ -14,8 +14,8 @@ impl World {
     /// Plays steps that are separated by `;`. A step is `rest`, `wait MS`, or a device's number and one of: `write PATH
     /// TEXT`, `cp FROM TO`, `mv FROM TO`, `mv-late FROM TO` (the watcher reports the old path last), `mv-unseen FROM TO`
     /// (the new path last), `mv-quiet FROM TO` (neither), `mkdir PATH`, `rm PATH`, `lock PATH`, `unlock PATH`, `open PATH`,
-    /// `close PATH`, `offline`, `online`, `stop`, `start`, `exclude PATH`. The group gets a few seconds after each step, unless
-    /// `&` joins the next one to it.
+    /// `close PATH`, `offline`, `online`, `stop`, `start`, `exclude PATH`, `lose PATH` (its next report). The group gets a
+    /// few seconds after each step, unless `&` joins the next one to it.
     ///
     /// # Errors
     /// A step is malformed, or an observer found a fault.
@@ -69,6 +69,7 @@ impl World {
                 return Ok(paths);
             }
             ["mv-quiet", from, to] => drop(self.play_step(device, &["mv", from, to])?),
+            ["lose", path] => self.devices[device].loses.push(resource(path)?.path().clone()),
             ["exclude", dir] => self.exclude(device, resource(dir)?.path())?,
             [verb @ ("lock" | "unlock" | "open" | "close"), text] => {
                 let resource = resource(text)?;

@@ -127,7 +127,12 @@ impl World {
                 self.drain(device)
             }
             Some(Report::Input(input)) => {
-                let input = *input;
+                let mut input = *input;
+                if let Input::LocalChanges(changes) = &mut input {
+                    let loses = &mut self.devices[device].loses;
+                    changes
+                        .retain(|change| loses.extract_if(.., |path| *path == change.path).next().is_none());
+                }
                 let finished = matches!(input, Input::ScanFinished(_));
                 let Input::LocalChanges(changes) = &input else {
                     self.tell(device, input)?;

@@ -19,6 +19,7 @@ pub(in crate::engine) mod mass;
 mod meaning;
 mod moves;
 pub(in crate::engine) mod overriding;
+mod recheck;
 mod reject;
 pub(in crate::engine) mod renames;
 pub(super) mod screen;
@@ -33,6 +34,7 @@ use self::gone::MAX_RECORDED;
 use self::guard::Guard;
 use self::joiner::read_counts;
 use self::moves::Moves;
+use self::recheck::Recheck;
 use self::renames::Renames;
 use self::vanished::Vanished;
 use super::births::Births;
@@ -60,6 +62,7 @@ pub(in crate::engine) struct Local {
     pub(in crate::engine) utc_offset: i16,
     moves: Moves,
     pub(in crate::engine) renames: Renames,
+    pub(in crate::engine) recheck: Recheck,
     pub(super) dir_moves: DirMoves,
     pub(in crate::engine) vanished: Vanished,
     pub(super) births: Births,

@@ -25,6 +25,7 @@ impl Peers {
                 if folder.work.outstanding() > 0
                     || folder.ignoring.is_walking()
                     || !folder.local.is_empty()
+                    || folder.local.recheck.is_pending()
                     || self.is_pulling() =>
             {
                 FolderState::Syncing

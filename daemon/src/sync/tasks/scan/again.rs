@@ -64,10 +64,10 @@ impl Again {
         self.due.first().map(|(at, _)| *at)
     }
 
-    /// Returns whether one of these paths, or something below one, is to be looked at again.
-    pub(super) fn waits_in(&self, paths: &[RelPath]) -> bool {
-        let mut due = self.due.iter().map(|(_, path)| path);
-        due.any(|path| paths.iter().any(|above| path == above || path.is_below(above)))
+    /// Returns the paths at or below these that are to be looked at again.
+    pub(super) fn within(&self, paths: &[RelPath]) -> impl Iterator<Item = &RelPath> {
+        let due = self.due.iter().map(|(_, path)| path);
+        due.filter(|path| paths.iter().any(|above| *path == above || path.is_below(above)))
     }
 
     pub(super) fn take_due(&mut self, now: Instant) -> BTreeSet<RelPath> {

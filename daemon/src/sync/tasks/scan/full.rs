@@ -53,7 +53,7 @@ impl ScanWorker {
             }
             let _ = self.events.blocking_send(ScanEvent::Finished(asked));
             // Not before: what they found gone is only now believed to be.
-            self.report_looked();
+            self.report_looked(scanner);
         }
     }
 

@@ -193,6 +193,12 @@ impl Folder {
                 .filter(|row| row.entry.node.is_dir())
                 .map(|row| row.fingerprint.ino);
             if is != was {
+                // An empty directory that moves on leaves no other sign of its previous path.
+                let previous = is.and_then(|ino| self.local.renames.new_dirs.get(&ino));
+                let vacated = previous
+                    .filter(|old| *old != path)
+                    .or(is.is_none().then_some(path));
+                vacated.inspect(|dir| self.local.recheck.add(dir));
                 remember(
                     &mut self.local.renames.new_dirs,
                     is.map(|ino| (ino, path.clone())),
@@ -295,6 +301,10 @@ impl Folder {
     }
 
     fn open_rename(&mut self, from: RelPath, to: RelPath, dir: Option<u64>, cx: &mut Context<'_>) {
+        if dir.is_some() {
+            self.local.recheck.add(&from);
+            self.local.recheck.add(&to);
+        }
         let renames = &self.local.renames;
         let is_known = renames
             .covering(&from)
