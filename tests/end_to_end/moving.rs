@@ -172,3 +172,55 @@ fn a_rename_directly_after_a_swap_leaves_one_name() -> Result<()> {
     }
     settle_as_left(&group, 0).map(drop)
 }
+
+#[test]
+fn new_files_follow_an_empty_directory_that_was_renamed_offline() -> Result<()> {
+    let mut group = Group::of(2)?;
+    fs::create_dir(group[0].path("d0"))?;
+    for (round, order) in [[0, 1], [1, 0]].into_iter().enumerate() {
+        settle_as_left(&group, 0)?;
+        group.devices.iter_mut().try_for_each(Device::stop)?;
+        let (from, to) = (format!("d{round}"), format!("d{}", round + 1));
+        group[0].write(&format!("{from}/new"), &from)?;
+        rename(&group[1], &from, &to)?;
+        order
+            .into_iter()
+            .try_for_each(|device| group.devices[device].start())?;
+        let has_moved =
+            |device: &Device| device.path(&to).join("new").exists() && !device.path(&from).exists();
+        eventually("the move", || Ok(group.devices.iter().all(has_moved)))?;
+        fs::remove_file(group[0].path(&to).join("new"))?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_save_over_a_file_that_was_moved_in_keeps_the_conflict_copy() -> Result<()> {
+    let mut group = Group::of(2)?;
+    for name in ["a.dat", "b.dat"] {
+        group[0].write(name, name)?;
+    }
+    settle_as_left(&group, 0)?;
+    group.devices[1].stop()?;
+    let events = |device: &Device| device.ctl_ok(["log"]);
+    for name in ["a.dat", "b.dat"] {
+        let before = events(&group[0])?;
+        group[0].write(name, format!("first {name}"))?;
+        eventually("the save", || Ok(events(&group[0])? != before))?;
+    }
+    for (from, to) in [("a.dat", "x"), ("b.dat", "a.dat"), ("x", "b.dat")] {
+        rename(&group[1], from, to)?;
+    }
+    group.devices[1].start()?;
+    eventually("the conflicts", || {
+        Ok(group[0].status()?.folder("conflicts") == Some(2))
+    })?;
+    for (name, other) in [("a.dat", "b.dat"), ("b.dat", "a.dat")] {
+        eventually("the swap", || {
+            Ok(fs::read(group[0].path(name)).is_ok_and(|it| it == other.as_bytes()))
+        })?;
+        group[0].write(name, format!("second {name}"))?;
+    }
+    ensure!(group.settle()?.conflict_copies().len() == 2);
+    Ok(())
+}

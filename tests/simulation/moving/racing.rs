@@ -137,3 +137,14 @@ fn a_rename_is_completed_after_a_lost_report() {
     }
     converges("0 mkdir e; 0 mv e f; 0 lose f & 0 mv f g", "a/s/y=2 a/x=1 g/");
 }
+
+#[test]
+fn new_files_follow_an_empty_directory_that_was_renamed_offline() {
+    for made in ["0 mkdir e", "1 offline; 0 mkdir e; rest; 1 online"] {
+        for start in ["0 start; 1 start", "1 start; 0 start"] {
+            let script = |change| format!("{made}; rest; 0 stop; 1 stop; 0 write e/n 3; {change}; {start}");
+            converges(&script("1 mv e f"), "a/s/y=2 a/x=1 f/n=3");
+            converges(&script("1 rm e; 1 mkdir f"), "a/s/y=2 a/x=1 e/n=3 f/");
+        }
+    }
+}

@@ -32,8 +32,13 @@ impl Store<'_> {
     /// content soon afterwards shows it.
     pub(in crate::engine) fn is_moved_in(self, dot: Dot, put: &Put) -> bool {
         let is_old_end = |item: &Item| {
-            let Item::Del { path, base, .. } = item else {
-                return false;
+            let (path, base) = match item {
+                Item::Del { path, base, .. } => (path, base),
+                // The other half of a swap.
+                Item::Put(other) if other.moved_from.as_ref() == Some(&put.path) => {
+                    (&other.path, &other.base)
+                }
+                _ => return false,
             };
             let mut deleted = base.iter().filter_map(|dot| self.version(path, *dot));
             *path != put.path && deleted.any(|version| version.node() == Some(&put.entry.node))

@@ -5,12 +5,15 @@
 
 use std::collections::BTreeMap;
 
-use crate::engine::context::Store;
+use crate::engine::context::{Context, Store};
 use crate::engine::io::LocalChange;
 use crate::engine::replica::dir_moves::is_creation;
 use crate::rel_path::RelPath;
 use crate::time::Now;
 
+/// Setting: when a directory was last recorded. The byte 1, then nanoseconds since 1970 as a big-endian `i64`.
+const DIRS_RECORDED: &str = "dirs_recorded";
+const FORMAT: u8 = 1;
 /// The maximum number of directories that are remembered.
 const MAX_DIRS: usize = 8_192;
 /// The number of recorded entries that are compared with a creation time.
@@ -28,9 +31,37 @@ pub(in crate::engine) struct Births {
     /// The directories that an install has created again, each with its inode and a time at which it existed. The files that
     /// are recorded in such a directory may be those of its predecessor.
     remade: BTreeMap<RelPath, (u64, i64)>,
+    /// When directories were recorded, by path.
+    recorded: BTreeMap<RelPath, i64>,
+    /// A time at which all other recorded directories existed. Earlier releases stored none.
+    others_ns: Option<i64>,
 }
 
 impl Births {
+    pub(super) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Self {
+        let time = |bytes: &Vec<u8>| bytes.strip_prefix(&[FORMAT])?.try_into().ok();
+        Self {
+            others_ns: settings.get(DIRS_RECORDED).and_then(time).map(i64::from_be_bytes),
+            ..Self::default()
+        }
+    }
+
+    /// Notes that another directory is recorded at a path from now on.
+    pub(super) fn note_recorded(&mut self, dir: &RelPath, cx: &mut Context<'_>) {
+        let now = now_ns(cx.now);
+        if self.recorded.len() >= MAX_DIRS {
+            self.recorded.clear();
+            self.others_ns = Some(now);
+        }
+        self.recorded.insert(dir.clone(), now);
+        cx.pending
+            .set_setting(DIRS_RECORDED, Some([&[FORMAT][..], &now.to_be_bytes()].concat()));
+    }
+
+    pub(super) fn is_known(&self, ino: u64) -> bool {
+        self.reported.contains_key(&ino)
+    }
+
     /// Takes the creation times out of the scanner's reports.
     pub(super) fn take_from(&mut self, changes: &mut [LocalChange]) {
         if self.reported.len() >= MAX_DIRS {
@@ -63,11 +94,14 @@ impl Births {
         self.existed_at(ino, last_change_ns(dir, store).max(remade.map(|(_, at)| *at))?)
     }
 
-    /// Returns whether the directory with this inode was created well after the one at `dir` was published. That is weaker
-    /// than [`Self::is_same`], since a device that was offline installs a directory late.
+    /// Returns whether the directory with this inode was created after the one at `dir` was recorded or, if that time is unknown,
+    /// well after it was published.
     pub(super) fn is_younger(&self, ino: u64, dir: &RelPath, store: Store<'_>) -> bool {
-        if !self.reported.contains_key(&ino) {
+        if !self.is_known(ino) {
             return false;
+        }
+        if let Some(recorded_ns) = self.recorded.get(dir).copied().or(self.others_ns) {
+            return self.existed_at(ino, recorded_ns) == Some(false);
         }
         let versions = store.versions_of(dir).into_values();
         let created = versions.filter(is_creation);
@@ -91,4 +125,15 @@ pub(super) fn last_change_ns(dir: &RelPath, store: Store<'_>) -> Option<i64> {
 /// Returns the present in nanoseconds since 1970.
 pub(super) fn now_ns(now: Now) -> i64 {
     i64::try_from(now.wall_ms.saturating_mul(1_000_000)).unwrap_or(i64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stored_format_is_stable() {
+        let settings = [(DIRS_RECORDED.to_owned(), vec![1, 0, 0, 0, 0, 0, 0, 1, 2])];
+        assert_eq!(Births::recover(&settings.into()).others_ns, Some(258));
+    }
 }

@@ -196,6 +196,17 @@ impl Folder {
             self.scrub.findings.follow(path, row);
         }
         let old = cx.store().installed(path);
+        let dir_inode = |row: &Option<Installed>| {
+            Some(
+                row.as_ref()
+                    .filter(|row| row.entry.node.is_dir())?
+                    .fingerprint
+                    .ino,
+            )
+        };
+        if dir_inode(&installed).is_some_and(|ino| Some(ino) != dir_inode(&old)) {
+            self.local.births.note_recorded(path, cx);
+        }
         let count = |i: &Option<Installed>| u64::from(i.is_some());
         let copies = |i: &Option<Installed>| u64::from(i.as_ref().is_some_and(|i| i.copy_of.is_some()));
         self.installed_count =

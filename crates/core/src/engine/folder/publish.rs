@@ -122,6 +122,7 @@ impl Local {
         self.guard.recover_gap(settings);
         Self {
             dir_moves: DirMoves::recover(settings),
+            births: Births::recover(settings),
             vanished: Vanished::recover(settings),
             ..self
         }

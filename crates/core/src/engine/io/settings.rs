@@ -13,6 +13,7 @@ const NAMES: &[&str] = &[
     "departed_anchors",
     "dial",
     "dir_moves",
+    "dirs_recorded",
     "former",
     "gap",
     "group",

@@ -67,6 +67,7 @@ impl Merge {
     pub(in crate::engine) fn superseded_saves(
         &self,
         path: &RelPath,
+        have: Option<&Installed>,
         after: &Entry,
         wall_ms: u64,
         state: &PathState,
@@ -78,6 +79,15 @@ impl Merge {
             return Vec::new();
         }
         let mut saves = self.saved_just_now(path, after, wall_ms, state, store);
+        // A save over a file that was moved here continues that file, and not the one that it displaced.
+        let was_moved_here =
+            |dot: &Dot| matches!(store.item_at(*dot), Some(Item::Put(put)) if store.is_moved_in(*dot, &put));
+        if let Some(have) = have
+            && saves.iter().any(|save| !have.dots.contains(save))
+            && have.dots.iter().any(was_moved_here)
+        {
+            saves.clear();
+        }
         if matches!(after.node, Node::File { .. }) {
             saves.extend(self.own_fenced_writes(path, state, store).map(|write| write.dot));
         }

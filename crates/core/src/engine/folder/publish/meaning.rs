@@ -244,7 +244,14 @@ impl Folder {
             let is_recorded_elsewhere =
                 || state.standing().count() > 1 && cx.store().recorded_elsewhere(&path, &after).is_some();
             if !metadata && moved_from.is_none() && !is_recorded_elsewhere() {
-                base.extend(merge.superseded_saves(&path, &after.entry, draft.wall_ms, &state, cx.store()));
+                base.extend(merge.superseded_saves(
+                    &path,
+                    have.as_ref(),
+                    &after.entry,
+                    draft.wall_ms,
+                    &state,
+                    cx.store(),
+                ));
                 if let Some(have) = have
                     .as_ref()
                     .filter(|_| is_database_size(after.entry.node.size()))

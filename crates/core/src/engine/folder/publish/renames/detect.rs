@@ -218,7 +218,7 @@ impl Folder {
     }
 
     /// Returns whether a directory has an unchanged file of another one, under any name, or most of the names
-    /// directly in it. Empty directories match only if they were reported together.
+    /// directly in it. Empty directories match by their birth time, or if they were reported together.
     fn has_entries_of(&self, from: &RelPath, to: &RelPath, reported: &[RelPath], store: Store<'_>) -> bool {
         let paths = store.saved_below(from).take(SAMPLE);
         let paths = paths.chain(store.installed_below(Some(from)));
@@ -258,7 +258,14 @@ impl Folder {
             let state = store.path_state(&path).unwrap_or_default();
             there.is_some_and(|(_, node)| node.size() > 0 && !state.heads_with(Some(&node)).is_empty())
         };
-        (may_be_same && reported.contains(to)) || store.live_within(from).into_iter().any(has_wanted)
+        let is_recorded = |ino| {
+            store
+                .installed(from)
+                .is_some_and(|row| row.fingerprint.ino == ino)
+        };
+        let is_dated = ino.is_some_and(|ino| births.is_known(ino) && is_recorded(ino));
+        (may_be_same && (is_dated || reported.contains(to)))
+            || store.live_within(from).into_iter().any(has_wanted)
     }
 
     /// Returns whether a recorded entry is known to have been moved to another name below a directory.
