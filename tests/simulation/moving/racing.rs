@@ -148,3 +148,15 @@ fn new_files_follow_an_empty_directory_that_was_renamed_offline() {
         }
     }
 }
+
+#[test]
+fn an_install_does_not_create_a_renamed_directory_again() {
+    let old = RelPath::parse("a").expect("a valid path");
+    each_timing(|group| {
+        // The lock keeps the rename from being published.
+        group.play("1 lock a/x; 0 mv-quiet a b; 1 write a/new 3");
+        assert!(group.0.devices[0].disk.lstat(&old).is_none());
+        group.play("1 unlock a/x").all_have("b/new=3 b/s/y=2 b/x=1");
+    });
+    converges("0 mv-quiet a b; 1 write a/s/new 3", "b/s/new=3 b/s/y=2 b/x=1");
+}

@@ -60,6 +60,8 @@ pub(super) struct Folder {
     pub(super) copies_count: u64,
     /// The newest full scan that was requested.
     pub(super) scan_no: ScanNo,
+    /// Whether that scan has yet to end.
+    awaits_scan: bool,
     /// The number of local changes that were not published because this device's role does not allow them.
     pub(super) rejected: u64,
 }
@@ -106,6 +108,7 @@ impl Folder {
             installed_count: recovered.installed_count,
             copies_count: recovered.copies_count,
             scan_no: ScanNo::default(),
+            awaits_scan: false,
             rejected: 0,
         }
     }
@@ -118,6 +121,7 @@ impl Folder {
     /// Requests a full scan. From now on the ends of earlier scans are ignored.
     pub(super) fn ask_scan(&mut self, cx: &mut Context<'_>) {
         self.scan_no.0 += 1;
+        self.awaits_scan = true;
         self.local.recheck_local_only();
         cx.emit(Output::Scan(self.scan_no));
     }

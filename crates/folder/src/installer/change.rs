@@ -6,7 +6,7 @@ mod spot;
 
 use std::io;
 
-use p2p_sync_core::engine::InstallOutcome;
+use p2p_sync_core::engine::{InstallContext, InstallOutcome};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Fingerprint};
 use p2p_sync_platform::Errno;
@@ -14,7 +14,7 @@ use p2p_sync_platform::fs::{FileType, Mode, RenameFlags};
 
 pub(super) use self::set_meta::set_entry_meta;
 pub(super) use self::spot::Spot;
-use super::session::{Missing, Session, writable};
+use super::session::{DIR_CHANGED, Missing, Session, writable};
 use super::{Effect, Installer, Step, meta, names, slots};
 use crate::journal::{Intent, IntentAction};
 use crate::vfs::{MOUNTED, Stat, is_dir_fingerprint, lstat_at};
@@ -42,11 +42,30 @@ impl Stop {
         if e.kind() == io::ErrorKind::CrossesDevices {
             return Self::Outcome(InstallOutcome::Failed(MOUNTED.to_owned()));
         }
+        if Errno::from_io_error(&e) == Some(DIR_CHANGED) {
+            return Self::Outcome(InstallOutcome::Failed(InstallContext::DIR_CHANGED.to_owned()));
+        }
         Self::Io("open the directory", e)
     }
 }
 
 const CHANGED: Stop = Stop::Outcome(InstallOutcome::Changed);
+
+/// Opens the directory of an entry that must exist.
+fn existing_spot<'p>(path: &'p RelPath, session: &mut Session<'_>) -> Result<Spot<'p>, Stop> {
+    match session.parent(path, Missing::Fail) {
+        Ok(dir) => Ok(Spot { dir, path }),
+        Err(e)
+            if matches!(
+                Errno::from_io_error(&e),
+                Some(Errno::NOENT | Errno::NOTDIR | Errno::LOOP)
+            ) =>
+        {
+            Err(CHANGED)
+        }
+        Err(e) => Err(Stop::no_way(e)),
+    }
+}
 
 impl Installer {
     /// Executes an intent. The intent and its slot must be durable.
@@ -116,7 +135,7 @@ impl Installer {
         session
             .restrict_above(path)
             .map_err(Stop::io("preserve the permissions of the renamed directory"))?;
-        match session.parent(path, Missing::Make) {
+        match session.parent(path, Missing::MakeNew) {
             Ok(dir) => Ok(Spot { dir, path }),
             // A user replaced an ancestor by a file or link.
             Err(e) if matches!(Errno::from_io_error(&e), Some(Errno::NOTDIR | Errno::LOOP)) => Err(CHANGED),
@@ -421,7 +440,7 @@ impl Installer {
         let Some((from, from_expect)) = &intent.from else {
             return Err(CHANGED);
         };
-        let source = self.spot(from, session)?;
+        let source = existing_spot(from, session)?;
         let spot = self.spot(&intent.path, session)?;
         let there = source
             .fingerprint(&self.root)

@@ -279,6 +279,14 @@ impl Installer {
                 None => case.intent.expect.is_none(),
                 Some(_) => case.is_old(case.target),
             };
+            if as_expected && self.root.open_parent(&case.intent.path).is_err() {
+                // A user may have renamed the directory. The engine repeats the install once it knows where.
+                self.journal
+                    .abandoned(&[case.intent.tx])
+                    .map_err(std::io::Error::other)?;
+                self.unstage(case.intent);
+                return Ok(Effect::of(InstallOutcome::Changed));
+            }
             if as_expected {
                 let again = Intent {
                     expect: case.target,

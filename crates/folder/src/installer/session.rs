@@ -20,6 +20,8 @@ const DIRS_OPEN: usize = 64;
 const SYNCFS_FROM: usize = 24;
 /// The number of threads that fsync at the same time; the disk merges their flushes.
 const SYNC_THREADS: usize = 8;
+/// The error for a recorded directory that is no longer at its path.
+pub(super) const DIR_CHANGED: Errno = Errno::STALE;
 
 pub(super) struct Session<'a> {
     root: &'a Root,
@@ -36,7 +38,10 @@ pub(super) struct Session<'a> {
 /// Whether to create missing directories.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Missing {
+    /// Always, since a user's data needs a place.
     Make,
+    /// Only those that are not recorded.
+    MakeNew,
     Fail,
 }
 
@@ -112,12 +117,24 @@ impl<'a> Session<'a> {
         if let Some(fd) = self.dirs.get(&dir) {
             return Ok(Rc::clone(fd));
         }
+        let recorded = dir
+            .as_ref()
+            .filter(|_| missing != Missing::Make)
+            .and_then(|dir| self.context.dirs.get(dir));
         let fd = match (self.root.open_dir(dir.as_ref()), &dir) {
-            (Err(e), Some(path)) if missing == Missing::Make && e.kind() == io::ErrorKind::NotFound => {
-                self.make_dir(path)?
+            (Err(e), Some(path)) if missing != Missing::Fail && e.kind() == io::ErrorKind::NotFound => {
+                if recorded.is_some() {
+                    return Err(DIR_CHANGED.into());
+                }
+                self.make_dir(path, missing)?
             }
             (fd, _) => fd?,
         };
+        if let Some(ino) = recorded.filter(|ino| **ino != 0 && self.root.volume().keeps_inodes)
+            && fd.stat()?.ino != *ino
+        {
+            return Err(DIR_CHANGED.into());
+        }
         let fd = Rc::new(fd);
         if self.dirs.len() >= DIRS_OPEN {
             self.dirs.clear();
@@ -126,8 +143,8 @@ impl<'a> Session<'a> {
         Ok(fd)
     }
 
-    fn make_dir(&mut self, path: &RelPath) -> io::Result<Handle> {
-        let parent = self.dir(path.parent(), Missing::Make)?;
+    fn make_dir(&mut self, path: &RelPath, missing: Missing) -> io::Result<Handle> {
+        let parent = self.dir(path.parent(), missing)?;
         let name = path.file_name();
         self.check_name(path)?;
         let mode = if path.is_own() {

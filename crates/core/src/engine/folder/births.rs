@@ -28,9 +28,6 @@ const INSTALLED_WITHIN_MS: u64 = 5_000;
 pub(in crate::engine) struct Births {
     /// Those of recently reported directories, by inode.
     reported: BTreeMap<u64, i64>,
-    /// The directories that an install has created again, each with its inode and a time at which it existed. The files that
-    /// are recorded in such a directory may be those of its predecessor.
-    remade: BTreeMap<RelPath, (u64, i64)>,
     /// When directories were recorded, by path.
     recorded: BTreeMap<RelPath, i64>,
     /// A time at which all other recorded directories existed. Earlier releases stored none.
@@ -75,13 +72,6 @@ impl Births {
         }
     }
 
-    pub(super) fn note_remade(&mut self, dir: &RelPath, ino: u64, now: Now) {
-        if self.remade.len() >= MAX_DIRS {
-            self.remade.clear();
-        }
-        self.remade.insert(dir.clone(), (ino, now_ns(now)));
-    }
-
     /// Returns whether the directory with this inode already existed at a time; `None` if unknown.
     pub(super) fn existed_at(&self, ino: u64, time_ns: i64) -> Option<bool> {
         Some(*self.reported.get(&ino)? <= time_ns.saturating_add(MARGIN_NS))
@@ -90,8 +80,7 @@ impl Births {
     /// Returns whether a directory that has the inode of the one recorded at `dir` is that directory; `None` if unknown.
     pub(super) fn is_same(&self, ino: u64, dir: &RelPath, store: Store<'_>) -> Option<bool> {
         self.reported.get(&ino)?;
-        let remade = self.remade.get(dir).filter(|(remade, _)| *remade == ino);
-        self.existed_at(ino, last_change_ns(dir, store).max(remade.map(|(_, at)| *at))?)
+        self.existed_at(ino, last_change_ns(dir, store)?)
     }
 
     /// Returns whether the directory with this inode was created after the one at `dir` was recorded or, if that time is unknown,

@@ -1,34 +1,31 @@
-//! Stores paths of directories by inode in a setting. CBOR: `[1, [[inode uint, path bstr] …]]`.
+//! Migrates the former inodes of directories that an earlier release created again after a user had renamed them.
+//! CBOR: `[1, [[inode uint, path bstr] …]]`.
 
 use std::collections::BTreeMap;
 
-use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, infallible};
+use super::Folder;
+use crate::encoding::{Decoder, ShapeError, array_len, array_of};
 use crate::engine::context::Context;
 use crate::ledger::read_path;
 use crate::rel_path::RelPath;
 
+const REMADE_DIRS: &str = "remade_dirs";
 const FORMAT: u64 = 1;
 
-pub(super) fn read(settings: &BTreeMap<String, Vec<u8>>, name: &str) -> Option<BTreeMap<u64, RelPath>> {
-    decode(settings.get(name)?).ok()
-}
-
-pub(super) fn write(dirs: &BTreeMap<u64, RelPath>, name: &'static str, cx: &mut Context<'_>) {
-    cx.pending
-        .set_setting(name, (!dirs.is_empty()).then(|| encode(dirs)));
-}
-
-fn encode(dirs: &BTreeMap<u64, RelPath>) -> Vec<u8> {
-    encoding::to_vec(|e| {
-        infallible(e.array(2));
-        infallible(e.u64(FORMAT));
-        infallible(e.array(dirs.len() as u64));
-        for (ino, path) in dirs {
-            infallible(e.array(2));
-            infallible(e.u64(*ino));
-            infallible(e.bytes(path.as_bytes()));
+impl Folder {
+    /// Puts the former inodes back into the rows, by which the first scan recognizes the renames.
+    pub(super) fn restore_dir_inodes(&mut self, cx: &mut Context<'_>) {
+        let Some(stored) = cx.view.setting(REMADE_DIRS) else {
+            return;
+        };
+        for (ino, dir) in decode(&stored).unwrap_or_default() {
+            if let Some(mut row) = cx.store().installed(&dir).filter(|row| row.entry.node.is_dir()) {
+                row.fingerprint.ino = ino;
+                self.record_installed(&dir, Some(row), cx);
+            }
         }
-    })
+        cx.pending.set_setting(REMADE_DIRS, None);
+    }
 }
 
 fn decode(bytes: &[u8]) -> Result<BTreeMap<u64, RelPath>, ShapeError> {
@@ -53,7 +50,6 @@ mod tests {
     fn the_stored_format_is_stable() {
         let bytes = b"\x82\x01\x81\x82\x07\x43a/b";
         let dirs = BTreeMap::from([(7, RelPath::parse("a/b").unwrap())]);
-        assert_eq!(encode(&dirs), bytes);
         assert_eq!(decode(bytes).unwrap(), dirs);
         assert!(decode(&bytes[..6]).is_err());
     }

@@ -51,6 +51,7 @@ impl Folder {
     /// Handles the end of a full scan. If it was the first one, returns whether it was a joiner's; the folder is running once
     /// [`Self::end_first_scan`] has been called.
     pub(in crate::engine) fn scan_ended(&mut self, merge: &Merge, cx: &mut Context<'_>) -> Option<bool> {
+        self.awaits_scan = false;
         let joins_paused = self.rests() && self.phase == (Phase::Scanning { joining: true });
         if joins_paused || !self.takes_changes() {
             // Nothing was compared; the folder is scanned again when it is resumed or the group's events have arrived.

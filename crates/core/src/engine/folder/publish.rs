@@ -123,7 +123,6 @@ impl Local {
         Self {
             dir_moves: DirMoves::recover(settings),
             births: Births::recover(settings),
-            vanished: Vanished::recover(settings),
             ..self
         }
     }

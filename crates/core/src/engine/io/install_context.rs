@@ -12,4 +12,13 @@ pub struct InstallContext {
     pub origins: BTreeMap<RelPath, RelPath>,
     /// Directories whose permissions the group has not changed, so that the local ones stay.
     pub unchanged_modes: BTreeSet<RelPath>,
+    /// The inodes of the recorded directories above the jobs' paths; 0 if unknown. If one is missing or has another inode, a user
+    /// has renamed or deleted it, and jobs in it fail with [`Self::DIR_CHANGED`].
+    pub dirs: BTreeMap<RelPath, u64>,
+}
+
+impl InstallContext {
+    /// The reason why a job waits until a change of its directory is published.
+    pub const DIR_CHANGED: &str =
+        "its directory was renamed or deleted on this device, and that is not synced yet";
 }

@@ -27,7 +27,7 @@ impl Peers {
         folder: &mut Folder,
         cx: &mut Context<'_>,
     ) -> bool {
-        folder.local.vanished.expire(&folder.local.renames, cx);
+        folder.local.vanished.expire(cx.now.boot);
         folder.detect_renames(merge, cx);
         self.release_renames(merge, folder, cx);
         folder.local.give_up_waiting(cx.now.boot);

@@ -372,16 +372,6 @@ impl Peers {
                 carry.add_to(path, &mut draft, cx.store());
             }
         }
-        while !draft.is_full()
-            && let Some((path, base)) = folder.local.followers.remade.pop_first()
-        {
-            let state = cx.store().path_state(&path).unwrap_or_default();
-            let is_there = base.iter().any(|dot| state.head(*dot).is_some());
-            if is_there && draft.written.insert(path.clone()) {
-                let moved_to = None;
-                draft.add(Item::Del { path, base, moved_to });
-            }
-        }
         draft
     }
 

@@ -106,7 +106,7 @@ impl DirMoves {
                 if let Some(earlier) = drafted.as_mut().map(|drafted| drafted.remove(&moved.from))
                     && !vacated
                 {
-                    moved.uninstalled = uninstalled_events(&moved.from, false, replica, cx.store());
+                    moved.uninstalled = uninstalled_events(&moved.from, replica, cx.store());
                     moved.uninstalled.extend(earlier.unwrap_or_default());
                 }
             }
@@ -386,11 +386,9 @@ impl Replica {
     }
 }
 
-/// Returns the first items of other devices' events that wrote entries in a directory which are not on this disk. If an
-/// install has created the directory again (`is_remade`), every entry may have been installed too late to move with it.
+/// Returns the first items of other devices' events that wrote entries in a directory which are not on this disk.
 pub(in crate::engine) fn uninstalled_events(
     dir: &RelPath,
-    is_remade: bool,
     replica: &Replica,
     store: Store<'_>,
 ) -> BTreeSet<Dot> {
@@ -399,7 +397,7 @@ pub(in crate::engine) fn uninstalled_events(
         let row = store.installed(&path);
         let is_uninstalled = |version: &&Version| {
             let node = version.node().filter(|_| !replica.is_own(version.dot.device));
-            is_remade || node.is_some_and(|node| row.as_ref().is_none_or(|row| row.entry.node != *node))
+            node.is_some_and(|node| row.as_ref().is_none_or(|row| row.entry.node != *node))
         };
         let state = store.path_state(&path).unwrap_or_default();
         events.extend(state.standing().filter(is_uninstalled).map(|version| Dot {

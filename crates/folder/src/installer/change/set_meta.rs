@@ -5,8 +5,8 @@ use p2p_sync_core::tree::{Entry, Fingerprint, Node};
 use p2p_sync_platform::Errno;
 use p2p_sync_platform::fs::{Mode, OFlags};
 
-use super::{CHANGED, Spot, Stop};
-use crate::installer::session::{Missing, Session};
+use super::{CHANGED, Spot, Stop, existing_spot};
+use crate::installer::session::Session;
 use crate::installer::{Effect, Installer, Step, meta};
 use crate::journal::Intent;
 use crate::vfs::{Handle, Modes};
@@ -18,13 +18,7 @@ impl Installer {
         entry: &Entry,
         session: &mut Session<'_>,
     ) -> Result<Effect, Stop> {
-        let Ok(dir) = session.parent(&intent.path, Missing::Fail) else {
-            return Err(CHANGED);
-        };
-        let spot = Spot {
-            dir,
-            path: &intent.path,
-        };
+        let spot = existing_spot(&intent.path, session)?;
         let Some(now) = spot
             .fingerprint(&self.root)
             .map_err(Stop::io("inspect the path"))?

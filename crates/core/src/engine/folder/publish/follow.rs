@@ -57,14 +57,12 @@ pub(in crate::engine) struct Followers {
     pub(in crate::engine) has_moved: bool,
     /// The targets of moves that this device recorded only at the new path.
     pub(in crate::engine) moved: BTreeMap<RelPath, Target>,
-    /// Directories that a user removed and an install created again for other devices' changes in them, with their versions.
-    pub(in crate::engine) remade: BTreeMap<RelPath, Vec<Dot>>,
 }
 
 impl Followers {
-    /// Returns whether a version is ready to be carried, or a deletion to be published.
+    /// Returns whether a version is ready to be carried.
     pub(super) fn is_any_ready(&self) -> bool {
-        !self.remade.is_empty() || !self.ready.is_empty()
+        !self.ready.is_empty()
     }
 }
 
@@ -99,27 +97,6 @@ impl Folder {
     pub(in crate::engine) fn waits_for_late_changes(&mut self) -> bool {
         self.local.has_late_changes = self.local.has_late_changes && self.has_publishable();
         self.local.has_late_changes
-    }
-
-    /// Notes that an install had to create a directory again that was recorded as present: its user removed it, and no scan can
-    /// find that any more.
-    pub(in crate::engine::folder) fn note_remade(
-        &mut self,
-        dir: &RelPath,
-        have: Installed,
-        replica: &Replica,
-        cx: &mut Context<'_>,
-    ) {
-        self.local.vanished.insert_remade(dir, &have, cx);
-        self.recheck_new_dir(have.fingerprint.ino);
-        // The watcher may have missed a rename, which is recognized only while the old inode is remembered.
-        if self.local.vanished.start_search() && self.phase == Phase::Running {
-            self.ask_scan(cx);
-        }
-        let versions = have.dots;
-        if !versions.is_empty() && !self.local.guard.covers(dir) && replica.may_write(dir) {
-            self.local.followers.remade.insert(dir.clone(), versions);
-        }
     }
 
     /// Notes edits of files by an author who had not received this device's newest rename. The author's log already ends with the

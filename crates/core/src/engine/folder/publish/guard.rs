@@ -270,7 +270,6 @@ impl Folder {
 
     /// Decides, after a full scan, whether the deletions that it found are published or held.
     pub(in crate::engine) fn judge_deletions(&mut self, merge: &Merge, cx: &mut Context<'_>) {
-        self.local.vanished.end_search();
         let guard = &mut self.local.guard;
         let found = std::mem::take(&mut guard.found);
         let before = guard.before.take().unwrap_or(self.installed_count);

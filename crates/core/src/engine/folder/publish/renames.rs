@@ -96,11 +96,6 @@ impl Renames {
         self.covering(path).next().is_some()
     }
 
-    /// Returns whether a path is part of a rename that is being gathered, held or queued.
-    pub(super) fn is_moving(&self, path: &RelPath) -> bool {
-        self.covers(path) || self.parts.contains_key(path) || below(&self.parts, path).next().is_some()
-    }
-
     /// Returns why the rename that a path is part of is held.
     pub(super) fn why_held(&self, path: &RelPath) -> Option<&String> {
         self.covering(path).find_map(|(_, rename)| rename.held.as_ref())
@@ -340,8 +335,7 @@ impl Folder {
         let to = &rename.to;
         let is_dir_move = rename.dir.is_some() && self.dir_inode(from, store) != rename.dir;
         if is_dir_move && self.dir_inode(from, store).is_some() {
-            let is_remade = self.local.followers.remade.contains_key(from);
-            let events = uninstalled_events(from, is_remade, replica, store);
+            let events = uninstalled_events(from, replica, store);
             self.local.followers.uninstalled.insert(from.clone(), events);
         }
         let old_paths = within(&self.local.renames.parked, from);

@@ -51,7 +51,19 @@ impl Folder {
             let row = || store.installed(before?);
             entry.node.is_dir() && row().is_some_and(|row| row.entry.mode == entry.mode)
         };
+        let above: BTreeSet<RelPath> = jobs.iter().flat_map(|job| job.path.ancestors()).collect();
+        // A scan has shown that a directory whose deletion awaits confirmation was not renamed.
+        let dirs = above
+            .into_iter()
+            .filter(|dir| !self.local.holds_deletion(dir))
+            .filter_map(|dir| {
+                let row = store
+                    .installed(&dir)
+                    .filter(|row| row.entry.node.is_dir() && !row.is_set_aside())?;
+                (!dir.is_own()).then_some((dir, row.fingerprint.ino))
+            });
         InstallContext {
+            dirs: dirs.collect(),
             unchanged_modes: jobs
                 .iter()
                 .filter(keeps_mode)
@@ -359,6 +371,10 @@ impl Folder {
                 Some(Some(self.why_not_empty(&holds)))
             }
             InstallOutcome::Failed(reason) if reason == IN_USE => Some(Some(reason)),
+            InstallOutcome::Failed(reason) if reason == InstallContext::DIR_CHANGED => {
+                self.find_changed_dir(&path, cx);
+                Some(Some(reason))
+            }
             InstallOutcome::Failed(reason) => {
                 cx.notify(Notification::PathStuck {
                     path: path.clone(),
@@ -377,17 +393,23 @@ impl Folder {
         }
     }
 
+    /// Requests a scan if the watcher has missed the change of a directory above a path. Only a full scan finds a new name
+    /// anywhere, and subjects a deletion to the mass-delete guard.
+    fn find_changed_dir(&mut self, path: &RelPath, cx: &mut Context<'_>) {
+        let is_reported = |dir: RelPath| self.local.is_waiting(&dir) || self.local.renames.covers(&dir);
+        if self.work.was_refused(path) && !self.awaits_scan && !path.ancestors().any(is_reported) {
+            self.ask_scan(cx);
+        }
+    }
+
     /// Records a directory that an install created only for its entries, so that it is removed with them: if a scan found it
     /// empty, it would be taken for a new directory of the user.
     fn made_dir(&mut self, dir: &RelPath, fingerprint: Fingerprint, merge: &Merge, cx: &mut Context<'_>) {
         let have = cx.store().installed(dir);
         let is_described = merge.want(dir, cx.store()).is_some_and(|want| want.dot.is_some());
         match have {
-            // The new directory may have the inode of the removed one.
-            Some(have) if have.entry.node.is_dir() => {
-                self.local.births.note_remade(dir, fingerprint.ino, cx.now);
-                self.note_remade(dir, have, &merge.replica, cx);
-            }
+            // Its deletion awaits confirmation.
+            Some(have) if have.entry.node.is_dir() => {}
             None if !is_described => {}
             Some(_) | None => return,
         }

@@ -51,6 +51,7 @@ impl Work {
 impl Folder {
     /// Checks the paths with needs of an earlier run.
     pub(in crate::engine) fn recover_needs(&mut self, merge: &Merge, cx: &mut Context<'_>) {
+        self.restore_dir_inodes(cx);
         let recovered = std::mem::take(&mut self.work.recovered);
         self.recover_edits(&recovered, &merge.replica);
         for path in recovered {

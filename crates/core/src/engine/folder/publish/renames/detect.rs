@@ -3,8 +3,8 @@
 //! A renamed directory keeps its inode. File systems reuse the inodes of deleted directories, so its birth time or
 //! its entries must match too.
 //!
-//! An install hides the old end of a rename: its files are busy, and it creates a missing directory again. So the directories of
-//! recent installs are recognized by their new end alone.
+//! An install hides the old end of a rename, because its files are busy. So the directories of recent installs are recognized by
+//! their new end alone.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -84,27 +84,22 @@ impl Folder {
         if row.entry.node.is_dir() {
             let ino = row.fingerprint.ino;
             remember(&mut self.local.renames.old_dirs, [(ino, path.clone())]);
-            self.recheck_new_dir(ino);
+            let renames = &mut self.local.renames;
+            renames.reported.extend(renames.new_dirs.get(&ino).cloned());
         }
-    }
-
-    /// Checks a new directory with this inode again, if one was reported: its old path was found empty.
-    pub(in crate::engine::folder::publish) fn recheck_new_dir(&mut self, ino: u64) {
-        let renames = &mut self.local.renames;
-        renames.reported.extend(renames.new_dirs.get(&ino).cloned());
     }
 
     /// Returns the remembered directories that are at or directly above a reported path now, each with its new path.
     fn moved_old_dirs(&self, reported: &[RelPath], store: Store<'_>) -> Vec<(RelPath, RelPath)> {
-        let (known, remade) = (&self.local.renames.old_dirs, &self.local.vanished.remade);
-        if known.is_empty() && remade.is_empty() {
+        let known = &self.local.renames.old_dirs;
+        if known.is_empty() {
             return Vec::new();
         }
         let parents: BTreeSet<RelPath> = reported.iter().filter_map(RelPath::parent).collect();
         let others = reported.iter().filter(|path| !parents.contains(*path));
         let moved = |to: &RelPath| {
             let ino = self.dir_inode(to, store)?;
-            let from = known.get(&ino).or_else(|| remade.get(&ino))?;
+            let from = known.get(&ino)?;
             (from != to && self.has_entries_of(from, to, &[], store)).then(|| (from.clone(), to.clone()))
         };
         others.chain(&parents).filter_map(moved).collect()
@@ -248,9 +243,7 @@ impl Folder {
             None => ino.is_none_or(|ino| !births.is_younger(ino, from, store)),
         };
         if names > 0 {
-            // A directory that an install created again has entries that the moved one never had.
-            return (may_be_same && shared * 2 > names)
-                || (shared > 0 && self.local.vanished.was_remade(from));
+            return may_be_same && shared * 2 > names;
         }
         // The rename may have overtaken the installs of the directory's files.
         let has_wanted = |path: RelPath| {
