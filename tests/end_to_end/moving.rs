@@ -3,6 +3,7 @@
 mod attributes;
 
 use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 
 use anyhow::{Context as _, Result, ensure};
 use p2p_sync_tests::harness::{Device, Group, PATIENCE, wait_until};
@@ -223,4 +224,26 @@ fn a_save_over_a_file_that_was_moved_in_keeps_the_conflict_copy() -> Result<()> 
     }
     ensure!(group.settle()?.conflict_copies().len() == 2);
     Ok(())
+}
+
+#[test]
+fn a_move_that_fills_several_events_is_one_rename() -> Result<()> {
+    let group = group_with_draft()?;
+    let [anna, ben] = [&group[0], &group[1]];
+    for number in 0..2_200 {
+        anna.write(&format!("draft/{}/{number}", number % 7), number.to_string())?;
+    }
+    settle_as_left(&group, 0)?;
+    let open = fs::File::open(ben.path("draft"))?;
+    // Changes are published in the order of their paths.
+    for (from, to) in [("draft", "later"), ("later", "earlier")] {
+        rename(anna, from, to)?;
+        settle_as_left(&group, 0)?;
+        ensure!(
+            fs::metadata(ben.path(to))?.ino() == open.metadata()?.ino(),
+            "{to}"
+        );
+    }
+    ben.write("earlier/3/3", "still watched")?;
+    settle_as_left(&group, 1).map(drop)
 }

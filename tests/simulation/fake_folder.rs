@@ -30,6 +30,10 @@ impl FakeFolder {
         }
         let stays = match &job.action {
             InstallAction::Put { entry, .. } => entry.node.is_dir(),
+            // Like a disk without stable inodes.
+            InstallAction::Move { entry, .. } if entry.node.is_dir() && job.untracked_source().is_none() => {
+                return Some(InstallOutcome::Changed);
+            }
             InstallAction::SetMeta { .. } | InstallAction::Move { .. } => true,
             InstallAction::Remove => false,
         };

@@ -4,6 +4,7 @@
 
 mod racing;
 mod reused_names;
+mod whole;
 
 use p2p_sync_core::access::{GrantFlags, Role, Scopes};
 use p2p_sync_core::engine::{

@@ -286,6 +286,9 @@ fn measure_pair(found: Found<'_>, work: Work, scale: Scale, tree: Option<&Path>)
     if matches!(work, Work::Tree | Work::Tiny) && contender.is_continuous() {
         pass(SETTLING)?;
         row.rss_after = contender.usages()?.iter().map(|usage| usage.rss_bytes).collect();
+        if matches!(work, Work::Tiny) {
+            return Ok(vec![row, tiny::renamed(contender, &folders, scale)?]);
+        }
     }
     Ok(vec![row])
 }

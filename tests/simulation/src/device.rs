@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use p2p_sync_core::engine::{
-    BatchNo, EngineConfig, FolderMode, InstallJob, InstallOutcome, InstallResult, LocalChange, OwnLogName,
-    OwnLogNotes, OwnLogSize, Status, StoredEvent, SyncEngine,
+    BatchNo, EngineConfig, FolderMode, InstallAction, InstallJob, InstallOutcome, InstallResult, LocalChange,
+    OwnLogName, OwnLogNotes, OwnLogSize, Status, StoredEvent, SyncEngine,
 };
 use p2p_sync_core::ids::{ContentHash, DeviceId, GroupId};
 use p2p_sync_core::rel_path::RelPath;
@@ -436,10 +436,12 @@ impl Device {
         self.store.put_back_alone(self.store.durable().clone());
     }
 
-    /// Lets a user's changes of ignored files follow the jobs that move them.
+    /// Lets a user's changes follow the jobs that move ignored files or whole directories.
     pub(super) fn note_untracked_moves(&mut self, jobs: &[InstallJob]) {
         for job in jobs {
-            if let (Some(from), Some(changed)) = (job.untracked_source(), &mut self.changed) {
+            if let (InstallAction::Move { from, entry, .. }, Some(changed)) = (&job.action, &mut self.changed)
+                && entry.node.is_dir()
+            {
                 let inside = changed.iter().filter(|path| *path == from || path.is_below(from));
                 let moved = inside
                     .map(|path| [job.path.as_bytes(), &path.as_bytes()[from.as_bytes().len()..]].concat());

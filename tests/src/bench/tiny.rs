@@ -53,6 +53,21 @@ pub(super) fn moved_in(contender: &mut dyn Contender, folders: &[PathBuf; 2], sc
     Ok(timed.row(contender.name(), "tiny files", bytes, scale.tiny_dirs * IN_DIR))
 }
 
+/// Renames the directory of [`moved_in`], until both sides are idle again.
+pub(super) fn renamed(contender: &mut dyn Contender, folders: &[PathBuf; 2], scale: Scale) -> Result<Row> {
+    let timed = timed(contender, |contender| {
+        fs::rename(folders[0].join("tiny"), folders[0].join("renamed")).context("Renaming the tiny files")?;
+        bring(
+            contender,
+            "the renamed files",
+            paths(&folders[1].join("renamed"), scale),
+            PATIENCE,
+        )?;
+        contender.settle()
+    })?;
+    Ok(timed.row(contender.name(), "tiny renamed", 0, scale.tiny_dirs * IN_DIR))
+}
+
 /// Measures a device that joins one that has the files. `from_the_start` has the same row for p2p-sync.
 pub(super) fn join(contender: &mut dyn Contender, scale: Scale) -> Result<Row> {
     let staged = contender.staging().join("tiny");

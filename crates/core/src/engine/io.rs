@@ -411,7 +411,8 @@ pub enum InstallAction {
         /// The entry with the wanted mode and mtime.
         entry: Entry,
     },
-    /// Move the file or link at `from` here, then set mode and mtime.
+    /// Move the file or link at `from` here, then set mode and mtime. A directory is moved as it is, with its entries; if that
+    /// is refused, the entries are moved one by one.
     Move {
         /// Its current path.
         from: RelPath,

@@ -1,5 +1,6 @@
 //! Changes the folder, one intent at a time: check the path, exchange or rename, then check the replaced entry.
 
+mod move_dir;
 mod put_dir;
 mod set_meta;
 mod spot;
@@ -107,6 +108,7 @@ impl Installer {
             }
             (IntentAction::Put | IntentAction::Restore, Some(_)) => self.put(intent, session),
             (IntentAction::SetMeta, Some(entry)) => self.set_meta(intent, entry, session),
+            (IntentAction::Move, Some(entry)) if entry.node.is_dir() => self.move_dir(intent, session),
             (IntentAction::Move, Some(entry)) => self.move_here(intent, entry, session),
             (IntentAction::Remove, _) => self.remove(intent, session),
             (IntentAction::Recorded, _) | (_, None) => Err(Stop::Outcome(InstallOutcome::Failed(

@@ -199,7 +199,11 @@ impl Installer {
                 .is_ok_and(|lock| matches!(self.root.lstat(&lock), Ok(Some(_))))
     }
 
-    fn claim(&self, path: &RelPath, expect: &Fingerprint) -> Result<Option<Guard>, InstallOutcome> {
+    pub(super) fn claim(
+        &self,
+        path: &RelPath,
+        expect: &Fingerprint,
+    ) -> Result<Option<Guard>, InstallOutcome> {
         // Only the kernel has locks. A file that cannot be opened is left to the checks of the install itself.
         let may_be_locked = FileType::from_raw_mode(expect.mode) == FileType::RegularFile
             && self.root.dir().kernel().is_some();

@@ -120,6 +120,10 @@ impl Installer {
         let effect = match intent.action {
             IntentAction::Put | IntentAction::Restore => self.recover_put(&case, session, recovery)?,
             IntentAction::SetMeta => self.recover_meta(&case, session),
+            IntentAction::Move if intent.new.as_ref().is_some_and(|entry| entry.node.is_dir()) => {
+                recovery.installs.extend(self.recover_dir_move(intent, session)?);
+                Effect::of(InstallOutcome::Changed)
+            }
             IntentAction::Move => self.recover_move(&case, session, recovery)?,
             IntentAction::Remove => self.recover_remove(&case, session, recovery)?,
             IntentAction::Recorded => Effect {

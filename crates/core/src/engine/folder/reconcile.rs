@@ -6,6 +6,7 @@
 mod backlog;
 mod by_content;
 mod dates;
+mod dir_renames;
 pub(in crate::engine) mod explain;
 mod fetch;
 pub(in crate::engine) mod fetching;
@@ -30,6 +31,7 @@ use std::time::Duration;
 
 use self::backlog::Backlog;
 use self::by_content::ByContent;
+use self::dir_renames::DirRenames;
 use self::fetching::Fetching;
 use self::file_sets::Ordering;
 use self::overtaken::Overtaken;
@@ -144,6 +146,7 @@ pub(in crate::engine) struct Work {
     /// Paths that wait for another path to make room (`waiting`).
     waiting: Vec<Queued>,
     ordering: Ordering,
+    pub(in crate::engine) dir_renames: DirRenames,
     /// Conflict copies that are removed once the file at another path has its new content, by that path.
     resolved_copies: BTreeMap<RelPath, BTreeSet<RelPath>>,
     /// Whether anything has changed since `waiting` was last checked.
@@ -207,7 +210,9 @@ impl Work {
     }
 
     pub(in crate::engine) fn deadline(&self) -> Option<(BootInstant, &'static str)> {
-        self.retry.first().map(|(at, _)| (*at, "try a path again"))
+        let retry = self.retry.first().map(|(at, _)| (*at, "try a path again"));
+        let moved = self.dir_renames.deadline().map(|at| (at, "apply part of a move"));
+        retry.into_iter().chain(moved).min()
     }
 
     pub(in crate::engine) fn is_installing(&self) -> bool {

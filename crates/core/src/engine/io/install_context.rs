@@ -1,8 +1,11 @@
 //! What the installer needs to know beyond its jobs.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
+use crate::ignore::IgnoreRules;
 use crate::rel_path::RelPath;
+use crate::tree::Fingerprint;
 
 /// Facts about the directories of one [`Output::Install`](super::Output::Install).
 #[derive(Debug, Clone, Default)]
@@ -15,6 +18,10 @@ pub struct InstallContext {
     /// The inodes of the recorded directories above the jobs' paths; 0 if unknown. If one is missing or has another inode, a user
     /// has renamed or deleted it, and jobs in it fail with [`Self::DIR_CHANGED`].
     pub dirs: BTreeMap<RelPath, u64>,
+    /// The recorded entries at and below each directory that a job moves.
+    pub moved_entries: BTreeMap<RelPath, BTreeMap<RelPath, Fingerprint>>,
+    /// A directory is moved only if these rules ignore all of its other entries, under both names.
+    pub rules: Option<Arc<dyn IgnoreRules>>,
 }
 
 impl InstallContext {

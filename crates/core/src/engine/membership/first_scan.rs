@@ -78,6 +78,11 @@ impl Joining {
             now: there,
             moved_from,
         } = install;
+        if let (Some(from), Some((entry, fingerprint))) = (&moved_from, &there)
+            && entry.node.is_dir()
+        {
+            return folder.recover_dir_rename(from, &path, (entry, fingerprint.ino), merge, cx);
+        }
         if merge.is_newer_than_recovery(
             &path,
             before,

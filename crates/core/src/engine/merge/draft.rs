@@ -6,12 +6,19 @@ use crate::engine::context::Context;
 use crate::engine::io::{Notification, Observed};
 use crate::engine::replica::dir_moves::late::Unapplied;
 use crate::ids::{Dot, ShortId};
-use crate::ledger::{Annotation, Byline, DirMove, Item, MAX_ITEMS, Put};
+use crate::ledger::{Annotation, Byline, DirMove, Item, MAX_ITEMS, Put, VerifiedEvent};
 use crate::rel_path::RelPath;
 use crate::tree::{Installed, Node};
 
 /// The maximum bytes of items in one event; leaves room below the body's limit for one more item of the largest size.
 const MAX_ITEM_BYTES: usize = 900 << 10;
+
+/// Returns whether an event is so large that its author may have had more changes than it could hold.
+pub(in crate::engine) fn was_full(event: &VerifiedEvent) -> bool {
+    let items = &event.body.items;
+    let bytes = || items.iter().map(|item| item.to_bytes().len() + 3).sum::<usize>();
+    items.len() >= MAX_ITEMS - MAX_ITEMS / 16 || bytes() >= MAX_ITEM_BYTES - MAX_ITEM_BYTES / 16
+}
 
 /// An event in the making.
 #[derive(Debug, Default)]

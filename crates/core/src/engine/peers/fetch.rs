@@ -28,7 +28,13 @@ impl Peers {
         folder.work.look_again();
         folder.work.release_sets(cx.store());
         folder.work.try_what_appeared(cx.now);
+        folder.start_dir_renames(merge, cx);
         self.schedule_puts(merge, folder, cx);
+        // A move may have waited for a parent that cannot be installed now.
+        if folder.work.queue.is_empty() && folder.work.dir_renames.has_complete() {
+            folder.start_dir_renames(merge, cx);
+            self.schedule_puts(merge, folder, cx);
+        }
         folder.work.cancel_unneeded();
         folder.schedule_removes(merge, cx.store());
         if folder.work.is_empty() && !folder.work.failed.is_empty() {
@@ -78,7 +84,7 @@ impl Peers {
         if folder.work.stage(&path) == Some(Stage::Installing) {
             return;
         }
-        if folder.local.renames.covers(&path) || folder.ignoring.holds(&path) {
+        if folder.awaits_rename(&path) || folder.ignoring.holds(&path) {
             return folder.work.set_stage(&path, Stage::Parked);
         }
         if let Some(reason) = folder.waits_for_answer(&path) {
@@ -104,6 +110,7 @@ impl Peers {
 
     /// Makes the paths ready whose retry is due.
     pub(in crate::engine) fn work_timeout(&self, now: Now, folder: &mut Folder) {
+        folder.work.dir_renames.timeout(now.boot);
         while let Some((at, path)) = folder.work.retry.first().cloned() {
             if at > now.boot {
                 break;

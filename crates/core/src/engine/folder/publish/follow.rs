@@ -176,6 +176,7 @@ impl Folder {
         merge: &Merge,
         cx: &mut Context<'_>,
     ) {
+        self.queue_dir_renames(event, log, merge, cx);
         let followers = &mut self.local.followers;
         let is_drafted = event.header.author == merge.replica.me
             && followers.drafted_move.take() == Some(event.header.seq);

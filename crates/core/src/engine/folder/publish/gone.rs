@@ -24,6 +24,15 @@ impl Local {
         }
     }
 
+    /// Returns whether a change at, above or below a path waits for a decision.
+    pub(in crate::engine::folder) fn has_changes_near(&self, path: &RelPath) -> bool {
+        let is_gone = |dir: RelPath| self.report(&dir).is_some_and(|change| !change.is_dir());
+        self.is_waiting(path)
+            || path.ancestors().any(is_gone)
+            || self.guard.covers_at_or_below(path)
+            || !self.known_below(path).is_empty()
+    }
+
     /// Returns the paths below another with changes that wait for a decision.
     fn known_below(&self, path: &RelPath) -> Vec<RelPath> {
         let queued = below(&self.queue, path).map(|(other, _)| other);

@@ -134,7 +134,7 @@ impl Guard {
     }
 
     /// Returns whether the deletion of a path, or of something below it, waits here.
-    fn covers_at_or_below(&self, path: &RelPath) -> bool {
+    pub(super) fn covers_at_or_below(&self, path: &RelPath) -> bool {
         self.covers(path) || self.covers_below(path)
     }
 

@@ -237,7 +237,7 @@ impl MassChanges {
     }
 
     /// Returns whether a file's change is pending, or follows a mass change and has not been evaluated yet.
-    fn holds(&self, path: &RelPath) -> bool {
+    pub(in crate::engine::folder) fn holds(&self, path: &RelPath) -> bool {
         self.held.pending.values().any(|files| files.contains_key(path))
             || self.bursts().any(|burst| burst.unevaluated.contains(path))
     }

@@ -56,6 +56,7 @@ impl Folder {
         is_linked: &dyn Fn(&RelPath) -> bool,
         cx: &mut Context<'_>,
     ) {
+        changes.retain(|change| !self.work.dir_renames.outdates(change));
         let evidence = Evidence {
             written_at,
             is_linked,

@@ -70,6 +70,7 @@ impl Folder {
                 .map(|job| job.path.clone())
                 .collect(),
             origins,
+            ..InstallContext::default()
         }
     }
 
@@ -100,7 +101,7 @@ impl Folder {
     /// Turns a queued path into a job for the entry that is wanted now.
     fn install_job(&mut self, queued: Queued, merge: &Merge, cx: &mut Context<'_>) -> Option<InstallJob> {
         let wanted = self.work.stage(&queued.path) == Some(Stage::Queued)
-            && !self.local.renames.covers(&queued.path)
+            && !self.awaits_rename(&queued.path)
             && !self.ignoring.pins(&queued.path)
             && merge.may_install(&queued.path, cx.store());
         let have = cx.store().installed(&queued.path);
@@ -235,7 +236,7 @@ impl Folder {
     ) -> Option<RelPath> {
         self.work.in_want_of(content, from).filter(|taker| {
             store.installed(taker).is_none()
-                && !self.local.renames.covers(taker)
+                && !self.awaits_rename(taker)
                 && !store.is_below_file(taker)
                 && merge.want(taker, store).and_then(|want| want.content()) == Some(*content)
         })
@@ -285,7 +286,7 @@ impl Folder {
         self.work.busy.clear();
         self.work.moved_on = true;
         let mut rescan: BTreeSet<RelPath> = std::mem::take(&mut self.work.rescan_after);
-        for (mut job, result) in installing.into_iter().zip(results) {
+        for (mut job, mut result) in installing.into_iter().zip(results) {
             debug_assert_eq!(job.path, result.path, "results come in the order of the jobs");
             if let Some(content) = temporary_content(&job.path) {
                 self.restore_flushed(content, result.outcome);
@@ -295,10 +296,14 @@ impl Folder {
                 want.entry.mtime_ns = result.date_ns;
             }
             if !job.is_unrecorded {
-                result
-                    .made
+                std::mem::take(&mut result.made)
                     .into_iter()
                     .for_each(|(dir, fingerprint)| self.made_dir(&dir, fingerprint, merge, cx));
+            }
+            if let Some(from) = job.move_from.take_if(|_| self.work.dir_renames.is_busy()) {
+                self.dir_renamed(&from, &result, merge, cx);
+                rescan.extend([from, job.path]);
+                continue;
             }
             self.install_done(job, result.outcome, &mut rescan, merge, cx);
         }

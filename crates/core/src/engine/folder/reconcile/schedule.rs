@@ -60,6 +60,7 @@ impl Folder {
             self.update_need(&path, merge, cx);
             self.look_at_dates_above(&path, merge, cx);
         }
+        self.recover_dir_renames(cx.store());
     }
 
     /// Drops unused temporary files, but not while installs are in progress, since one of them may copy the file.
@@ -98,7 +99,7 @@ impl Folder {
                 self.work.deferred_removes.insert(path);
                 continue;
             }
-            if self.local.renames.covers(&path) {
+            if self.awaits_rename(&path) {
                 self.work.hold_back(&path);
                 continue;
             }

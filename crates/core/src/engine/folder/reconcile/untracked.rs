@@ -10,7 +10,7 @@ use crate::rel_path::RelPath;
 use crate::tree::{Fingerprint, Installed};
 
 impl InstallJob {
-    /// Creates a job that renames an untracked entry of any kind. It has the form of a directory's move, which no other job has.
+    /// Creates a job that renames an untracked entry of any kind. It has the form of a directory's move without a fingerprint.
     fn move_untracked(from: RelPath, to: RelPath) -> Self {
         let action = InstallAction::Move {
             from,
@@ -28,7 +28,11 @@ impl InstallJob {
     #[must_use]
     pub const fn untracked_source(&self) -> Option<&RelPath> {
         match &self.action {
-            InstallAction::Move { from, entry, .. } if entry.node.is_dir() => Some(from),
+            InstallAction::Move {
+                from,
+                from_expect,
+                entry,
+            } if entry.node.is_dir() && from_expect.mode == 0 => Some(from),
             _ => None,
         }
     }

@@ -1,0 +1,270 @@
+//! Applies another device's directory move with one `rename` (docs/internals/moves.md).
+//!
+//! Installs at both ends wait until the last event of the move has arrived. If the move is then `plain`, one job renames the
+//! directory and its rows get their new paths. Otherwise, or if the installer refuses, the entries are moved one by one.
+
+mod plain;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::{INSTALL_GROUP, Installing, Stage};
+use crate::engine::context::path_map::any_below;
+use crate::engine::context::{Context, Store};
+use crate::engine::folder::Folder;
+use crate::engine::io::{InstallAction, InstallJob, InstallOutcome, InstallResult, LocalChange, Output};
+use crate::engine::merge::Merge;
+use crate::engine::merge::draft::was_full;
+use crate::engine::replica::dir_moves::Recorded;
+use crate::ledger::{DirMove, LogState, VerifiedEvent};
+use crate::rel_path::RelPath;
+use crate::time::BootInstant;
+use crate::tree::{Entry, Installed};
+
+/// How long a move waits for its next event. No message says that the mover has stopped in the middle.
+const NEXT_EVENT: Duration = Duration::from_secs(30);
+/// The maximum number of moves that wait.
+const MAX_WAITING: usize = 4_096;
+
+/// Directory moves that are not applied to the disk yet.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct DirRenames {
+    /// In the order of arrival, each with the time until which more of its events are expected.
+    waiting: Vec<(DirMove, Option<BootInstant>)>,
+    /// The old and new paths of `waiting`.
+    ends: BTreeSet<RelPath>,
+    /// The old and new paths of the renames in progress.
+    busy: BTreeSet<RelPath>,
+    /// When renames at these paths ended.
+    done: BTreeMap<RelPath, BootInstant>,
+}
+
+fn covers(dirs: &BTreeSet<RelPath>, path: &RelPath) -> bool {
+    !dirs.is_empty() && (dirs.contains(path) || path.ancestors().any(|dir| dirs.contains(&dir)))
+}
+
+impl DirRenames {
+    /// Returns whether installs at a path wait for a move.
+    pub(in crate::engine) fn covers(&self, path: &RelPath) -> bool {
+        covers(&self.ends, path) || covers(&self.busy, path)
+    }
+
+    /// Returns whether a report may be from before a rename at or above its path, both ends of which are scanned again.
+    pub(in crate::engine::folder) fn outdates(&self, change: &LocalChange) -> bool {
+        let is_later = |dir: RelPath| self.done.get(&dir).is_some_and(|done| change.seen_at < *done);
+        let mut dirs = std::iter::successors(Some(change.path.clone()), RelPath::parent);
+        covers(&self.busy, &change.path) || (!self.done.is_empty() && dirs.any(is_later))
+    }
+
+    pub(super) fn deadline(&self) -> Option<BootInstant> {
+        self.waiting.iter().filter_map(|(_, until)| *until).min()
+    }
+
+    pub(in crate::engine) fn timeout(&mut self, now: BootInstant) {
+        for (_, until) in &mut self.waiting {
+            until.take_if(|until| *until <= now);
+        }
+    }
+
+    /// Returns whether a move waits whose last event has arrived.
+    pub(in crate::engine) fn has_complete(&self) -> bool {
+        self.waiting.iter().any(|(_, until)| until.is_none())
+    }
+
+    pub(super) fn is_busy(&self) -> bool {
+        !self.busy.is_empty()
+    }
+
+    fn add(&mut self, moved: DirMove, until: Option<BootInstant>, store: Store<'_>) {
+        let mut incomplete = self.waiting.iter_mut().filter(|(_, until)| until.is_some());
+        if let Some(known) = incomplete.find(|(known, _)| *known == moved) {
+            known.1 = until;
+        } else if self.waiting.len() < MAX_WAITING
+            && (self.covers(&moved.from) || store.installed(&moved.from).is_some())
+        {
+            self.ends.extend([moved.from.clone(), moved.to.clone()]);
+            self.waiting.push((moved, until));
+        }
+    }
+}
+
+impl Folder {
+    /// Returns whether installs at a path wait for a rename, of this device or another.
+    pub(in crate::engine) fn awaits_rename(&self, path: &RelPath) -> bool {
+        self.local.renames.covers(path) || self.work.dir_renames.covers(path)
+    }
+
+    /// Queues the directory moves of an applied event.
+    pub(in crate::engine::folder) fn queue_dir_renames(
+        &mut self,
+        event: &VerifiedEvent,
+        log: &LogState,
+        merge: &Merge,
+        cx: &Context<'_>,
+    ) {
+        if event.header.author == merge.replica.me || !merge.replica.mode.receives() {
+            return;
+        }
+        let is_full = was_full(event);
+        for moved in merge.replica.authorized_moves(event, log) {
+            let goes_on = is_full && merge.want(&moved.from, cx.store()).is_some();
+            let until = goes_on.then(|| cx.now.boot.after(NEXT_EVENT));
+            self.work.dir_renames.add(moved, until, cx.store());
+        }
+    }
+
+    /// Queues the moves that the last run has not applied.
+    pub(super) fn recover_dir_renames(&mut self, store: Store<'_>) {
+        let newest: BTreeMap<_, _> = self
+            .local
+            .dir_moves
+            .all()
+            .map(|moved| (&moved.from, moved))
+            .collect();
+        let mut moves: Vec<&Recorded> = newest.into_values().collect();
+        moves.sort_by_key(|moved| moved.at.1);
+        for Recorded { from, to, .. } in moves {
+            if self.work.removes(from) || self.work.dir_renames.covers(from) {
+                let (from, to) = (from.clone(), to.clone());
+                self.work.dir_renames.add(DirMove { from, to }, None, store);
+            }
+        }
+    }
+
+    /// Starts the renames that are possible. If there are none, leaves the complete moves to ordinary installs.
+    pub(in crate::engine) fn start_dir_renames(&mut self, merge: &Merge, cx: &mut Context<'_>) {
+        if !self.work.dir_renames.has_complete() || self.work.is_installing() || self.local.is_releasing() {
+            return;
+        }
+        let (mut jobs, mut entries) = (Vec::new(), BTreeMap::new());
+        let mut waiting = std::mem::take(&mut self.work.dir_renames.waiting);
+        let mut lacks_parent = false;
+        waiting.retain(|(moved, until)| {
+            let busy = &self.work.dir_renames.busy;
+            let overlaps = |end| covers(busy, end) || any_below(busy, end);
+            if until.is_some() || jobs.len() == INSTALL_GROUP || overlaps(&moved.from) || overlaps(&moved.to)
+            {
+                return true;
+            }
+            if self.awaits_parent(&moved.to, cx.store()) {
+                lacks_parent = true;
+                return true;
+            }
+            let Some((top, found)) = self.plain_entries(moved, merge, cx.store()) else {
+                return true;
+            };
+            entries.insert(moved.from.clone(), found);
+            jobs.push(self.rename_job(moved, top));
+            false
+        });
+        // One rename can make another one plain.
+        if jobs.is_empty() && !lacks_parent {
+            for (moved, _) in waiting.extract_if(.., |(_, until)| until.is_none()) {
+                self.work.let_go_within([&moved.from, &moved.to]);
+            }
+        }
+        let ends = waiting
+            .iter()
+            .flat_map(|(moved, _)| [moved.from.clone(), moved.to.clone()]);
+        self.work.dir_renames.ends = ends.collect();
+        self.work.dir_renames.waiting = waiting;
+        if !jobs.is_empty() {
+            self.work.context = self.install_context(&jobs, cx.store());
+            self.work.context.moved_entries = entries;
+            self.work.context.rules = Some(self.ignoring.rules.clone());
+            cx.emit(Output::Install(jobs));
+        }
+    }
+
+    /// Returns whether a directory above a path is about to be created.
+    fn awaits_parent(&self, path: &RelPath, store: Store<'_>) -> bool {
+        !store.is_below_file(path)
+            && path.ancestors().any(|dir| {
+                matches!(self.work.stage(&dir), Some(Stage::Ready | Stage::Queued))
+                    && store.installed(&dir).is_none()
+            })
+    }
+
+    fn rename_job(&mut self, DirMove { from, to }: &DirMove, top: Installed) -> InstallJob {
+        self.work.dir_renames.busy.extend([from.clone(), to.clone()]);
+        self.work.busy.extend([from.clone(), to.clone()]);
+        self.work.installing.push(Installing {
+            path: to.clone(),
+            want: None,
+            move_from: Some(from.clone()),
+            is_unrecorded: false,
+        });
+        InstallJob {
+            path: to.clone(),
+            expect: None,
+            action: InstallAction::Move {
+                from: from.clone(),
+                from_expect: top.fingerprint,
+                entry: top.entry,
+            },
+        }
+    }
+
+    /// Handles the result of a rename.
+    pub(super) fn dir_renamed(
+        &mut self,
+        from: &RelPath,
+        result: &InstallResult,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        if matches!(result.outcome, InstallOutcome::Done(_)) {
+            self.move_rows(from, &result.path, result.date_ns, merge, cx);
+        }
+        let done = &mut self.work.dir_renames.done;
+        if done.len() >= MAX_WAITING {
+            let oldest = done.values().min().copied();
+            done.retain(|_, at| Some(*at) != oldest);
+        }
+        for end in [from, &result.path] {
+            self.work.dir_renames.busy.remove(end);
+            self.work.dir_renames.done.insert(end.clone(), cx.now.boot);
+            self.work.note_done(end, cx.now.boot);
+        }
+        self.work.let_go_within([from, &result.path]);
+    }
+
+    /// Records a rename that a crash interrupted, unless the store has it.
+    pub(in crate::engine) fn recover_dir_rename(
+        &mut self,
+        from: &RelPath,
+        to: &RelPath,
+        (entry, ino): (&Entry, u64),
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        let is_at_source = cx
+            .store()
+            .installed(from)
+            .is_some_and(|row| row.fingerprint.ino == ino);
+        if is_at_source && cx.store().installed(to).is_none() {
+            self.recover_made_dirs(to, merge, cx);
+            self.move_rows(from, to, entry.mtime_ns, merge, cx);
+        }
+    }
+
+    /// Gives the rows of a renamed directory their new paths and versions.
+    fn move_rows(&mut self, from: &RelPath, to: &RelPath, date_ns: i64, merge: &Merge, cx: &mut Context<'_>) {
+        let mut changed = Vec::new();
+        for (old, mut row) in plain::rows_within(from, usize::MAX, cx.store()) {
+            let Some(new) = old.rebased(from, to) else {
+                continue;
+            };
+            if old == *from {
+                // The rename has set the change time, so the scanner would take the date for one that a user has set.
+                row.entry.mtime_ns = date_ns;
+            }
+            let version = plain::version_at(&new, row.entry, merge, cx.store());
+            self.installed(&new, Some((version, row.fingerprint)), Some(&old), cx);
+            changed.extend([old, new]);
+        }
+        for path in changed.iter().rev() {
+            self.update_need(path, merge, cx);
+        }
+    }
+}
