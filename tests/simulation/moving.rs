@@ -13,7 +13,7 @@ use p2p_sync_core::engine::{
 use p2p_sync_core::ledger::Policy;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_sim::device;
-use p2p_sync_sim::disk::Kind;
+use p2p_sync_sim::disk::{Habits, Kind};
 use p2p_sync_sim::plan::Plan;
 use p2p_sync_sim::trace::Sink;
 use p2p_sync_sim::world::World;
@@ -24,13 +24,20 @@ struct Group(World);
 /// Runs a case with several timings, with and without automatic locks, on a folder with `a/x=1` and `a/s/y=2`.
 /// `TRACE=1` prints all that happens.
 fn each_timing(case: impl Fn(&mut Group)) {
+    each_timing_on("linux", case);
+}
+
+fn each_timing_on(disk: &str, case: impl Fn(&mut Group)) {
     for seed in 0..4 {
-        let plan = Plan {
+        let mut plan = Plan {
             seed,
             lan: true,
             automatic_locks: seed % 2 == 1,
             ..Plan::quiet(3)
         };
+        for device in &mut plan.devices {
+            device.disk = Habits::of(disk).unwrap();
+        }
         let sink = std::env::var_os("TRACE").map_or(Sink::Drop, |_| Sink::Print);
         let mut group = Group(World::with_plan(plan, sink, Vec::new()));
         case(group.play("rest; 0 write a/x 1 & 0 write a/s/y 2"));
@@ -503,10 +510,11 @@ fn two_renames_of_one_directory_delete_neither() {
 
 #[test]
 fn an_unconfirmed_mass_deletion_does_not_follow() {
-    converges(
-        "0 write a/z 3; rest; 2 offline; 1 mv a b; 2 rm a; 2 online",
-        "b/s/y=2 b/x=1 b/z=3",
-    );
+    each_timing(|group| {
+        group.0.answers_holds = false;
+        group.play("0 write a/z 3; rest; 2 offline; 1 mv a b; 2 rm a; 2 online");
+        group.all_have("b/s/y=2 b/x=1 b/z=3");
+    });
 }
 
 #[test]

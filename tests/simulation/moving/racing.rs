@@ -1,10 +1,11 @@
 //! A rename stays one operation when installs or other renames happen in the same moment.
 
 use p2p_sync_core::access::Role;
+use p2p_sync_core::engine::{Batch, BatchNo, Write};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_sim::disk::Kind;
 
-use super::{Group, converges, each_timing};
+use super::{Group, converges, each_timing, each_timing_on};
 
 impl Group {
     /// Returns the paths of a device's files, without their contents.
@@ -143,8 +144,14 @@ fn new_files_follow_an_empty_directory_that_was_renamed_offline() {
     for made in ["0 mkdir e", "1 offline; 0 mkdir e; rest; 1 online"] {
         for start in ["0 start; 1 start", "1 start; 0 start"] {
             let script = |change| format!("{made}; rest; 0 stop; 1 stop; 0 write e/n 3; {change}; {start}");
-            converges(&script("1 mv e f"), "a/s/y=2 a/x=1 f/n=3");
-            converges(&script("1 rm e; 1 mkdir f"), "a/s/y=2 a/x=1 e/n=3 f/");
+            for (change, tree) in [("1 mv e f", "f/n=3"), ("1 rm e; 1 mkdir f", "e/n=3 f/")] {
+                // This disk has birth times, and gives the new directory the inode of the deleted one.
+                each_timing_on("ext4", |group| {
+                    group
+                        .play(&script(change))
+                        .all_have(&format!("a/s/y=2 a/x=1 {tree}"))
+                });
+            }
         }
     }
 }
@@ -159,4 +166,40 @@ fn an_install_does_not_create_a_renamed_directory_again() {
         group.play("1 unlock a/x").all_have("b/new=3 b/s/y=2 b/x=1");
     });
     converges("0 mv-quiet a b; 1 write a/s/new 3", "b/s/new=3 b/s/y=2 b/x=1");
+}
+
+#[test]
+fn a_rename_is_recognized_after_an_earlier_release_created_the_directory_again() {
+    let dir = RelPath::parse("a").unwrap();
+    each_timing(|group| {
+        group.play("0 stop; 2 offline; 2 write a/new 3; 0 mv a b; 0 mkdir a");
+        let device = &mut group.0.devices[0];
+        let mut row = device.store.durable().installed[&dir].clone();
+        let record = [
+            b"\x82\x01\x81\x82\x1b",
+            &row.fingerprint.ino.to_be_bytes()[..],
+            b"\x41a",
+        ]
+        .concat();
+        row.fingerprint = device.disk.fingerprint(&dir).unwrap();
+        let writes = vec![
+            Write::Installed(dir.clone(), Some(row)),
+            Write::Setting("remade_dirs", Some(record)),
+        ];
+        device.store.push(Batch {
+            no: BatchNo(0),
+            writes,
+        });
+        device.store.commit_next();
+        group
+            .play("0 start; 2 online")
+            .all_have("a/ b/new=3 b/s/y=2 b/x=1");
+        assert!(
+            !group.0.devices[0]
+                .store
+                .durable()
+                .settings
+                .contains_key("remade_dirs")
+        );
+    });
 }
