@@ -61,6 +61,7 @@ pub struct Daemon {
     control: mpsc::Sender<ControlCommand>,
     changer: Changer,
     health: Health,
+    pub(crate) arrivals: crate::sync::hooks::arrivals::Arrivals,
     status: watch::Receiver<Arc<StatusSnapshot>>,
     notifications: broadcast::Sender<Notification>,
     socket: Option<PathBuf>,
@@ -145,6 +146,7 @@ impl Daemon {
             },
         )?;
         let health = running.event_loop.health();
+        let arrivals = running.event_loop.arrivals.clone();
         let service = || socket::service(backend.clone(), &running.event_loop, requests.clone(), &options);
         let served = service().into_served(stopping.clone());
         let server = socket.map(|socket| socket::serve(socket, service(), stopping));
@@ -167,6 +169,7 @@ impl Daemon {
             control,
             changer,
             health,
+            arrivals,
             status: status_view,
             notifications,
             socket: socket_path,

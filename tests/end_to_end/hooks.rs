@@ -97,3 +97,25 @@ fn names_are_never_put_in_the_place_of_code() -> Result<()> {
     );
     Ok(())
 }
+
+#[test]
+fn the_hook_gets_every_file_of_a_renamed_directory() -> Result<()> {
+    const FILES: usize = 1_500;
+    let (anna, mut ben) = (Device::started("anna")?, Device::new("ben")?);
+    (0..FILES).try_for_each(|number| anna.write(&format!("old/{number}"), ""))?;
+    ben.configure("[notify]\narrived = ['sh', '-c', 'cat >> ../arrived']\n")?;
+    ben.start()?;
+    ben.join(&anna.invite()?)?;
+    let mut all_arrive_in = |dir: &str| {
+        ben.wait("the hook", PATIENCE, |ben| {
+            let list = fs::read_to_string(ben.folder().with_file_name("arrived")).unwrap_or_default();
+            let count = list.matches(dir).count();
+            Ok((count >= FILES)
+                .then_some(())
+                .ok_or_else(|| format!("{count} files in {dir}")))
+        })
+    };
+    all_arrive_in("old/")?;
+    fs::rename(anna.path("old"), anna.path("new"))?;
+    all_arrive_in("new/")
+}

@@ -20,7 +20,6 @@ use super::{Device, Folder, last_failure, locked};
 use crate::daemon::{Daemon, DaemonError, Options, Shared, repair, report_to_systemd, settings, standby};
 use crate::support::{memory, systemd};
 use crate::sync::health::Health;
-use crate::sync::hooks::arrivals;
 use crate::sync::hooks::notices::Notifier;
 
 /// The time between two tests of the disks, and the shortest delay before a new run.
@@ -250,7 +249,7 @@ impl Supervisor {
         daemon.set_absent_after(settings.absent_after);
         if !settings.arrived_command.is_empty() {
             let (path, command) = (settings.folder.clone(), settings.arrived_command.clone());
-            tokio::spawn(arrivals::tell(daemon.notifications(), path, command));
+            daemon.arrivals.spawn_hook(path, command);
         }
         let run = Run {
             served: daemon.served(),

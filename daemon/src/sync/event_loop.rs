@@ -70,6 +70,7 @@ use crate::store::StoreError;
 use crate::support::memory;
 use crate::sync::api::{Joined, ReplyTo, ScrubReply, WhyAnswer};
 use crate::sync::history::Wanted;
+use crate::sync::hooks::arrivals::Arrivals;
 use crate::sync::tasks::install::{DiskCommand, DiskEvent};
 use crate::sync::tasks::scan::{ScanCommand, ScanEvent};
 use crate::transfer::FetchEvent;
@@ -130,6 +131,7 @@ pub(crate) struct EventLoop {
     /// Finished groups whose record is not durable yet.
     tokens: VecDeque<(BatchNo, InstallToken)>,
     echoes: Echoes,
+    pub(crate) arrivals: Arrivals,
     listening: Listening,
     /// The ticket that the daemon was started with, until it is settled.
     ticket: Option<Ticket>,
@@ -186,6 +188,7 @@ impl EventLoop {
             durable: BatchNo(0),
             tokens: VecDeque::new(),
             echoes: Echoes::default(),
+            arrivals: Arrivals::default(),
             listening,
             ticket: None,
             join_choice: None,
@@ -397,6 +400,7 @@ impl EventLoop {
             Output::Reply { id, reply } => self.reply(id, reply),
             Output::Notify(notification) => {
                 self.note_repository(&notification);
+                self.arrivals.note(&notification);
                 self.notify(notification);
             }
         }

@@ -9,12 +9,13 @@
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use p2p_sync_core::engine::Notification;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_platform::ext::OsStrExt as _;
-use tokio::sync::broadcast;
+use tokio::sync::{broadcast, mpsc};
 use tokio::time::{Instant, sleep_until};
 
 use crate::config::PATHS;
@@ -74,17 +75,48 @@ impl List {
     }
 }
 
-/// Runs the program, a name and its arguments, after each arrival until the daemon has stopped.
-pub async fn tell(notifications: broadcast::Receiver<Notification>, folder: PathBuf, command: Vec<String>) {
-    tell_after(PAUSE, notifications, folder, command).await;
+/// Passes all arrivals to the hook. A renamed directory can bring more at once than the queue of notifications holds.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Arrivals(Arc<OnceLock<mpsc::UnboundedSender<Notification>>>);
+
+impl Arrivals {
+    pub(crate) fn note(&self, notification: &Notification) {
+        if let (Some(hook), Notification::PathSynced { .. }) = (self.0.get(), notification) {
+            let _ = hook.send(notification.clone());
+        }
+    }
+
+    /// Like [`tell`]. Only the first call has an effect.
+    pub(crate) fn spawn_hook(&self, folder: PathBuf, command: Vec<String>) {
+        self.0.get_or_init(|| {
+            let (sender, receiver) = mpsc::unbounded_channel();
+            tokio::spawn(tell_after(PAUSE, Feed::Complete(receiver), folder, command));
+            sender
+        });
+    }
 }
 
-async fn tell_after(
-    pause: Duration,
-    mut notifications: broadcast::Receiver<Notification>,
-    folder: PathBuf,
-    command: Vec<String>,
-) {
+enum Feed {
+    Lossy(broadcast::Receiver<Notification>),
+    Complete(mpsc::UnboundedReceiver<Notification>),
+}
+
+impl Feed {
+    /// Returns `None` after the folder has stopped, if the hook is still to get what has arrived.
+    async fn recv(&mut self) -> Option<Result<Notification, broadcast::error::RecvError>> {
+        match self {
+            Self::Lossy(receiver) => Some(receiver.recv().await),
+            Self::Complete(receiver) => receiver.recv().await.map(Ok),
+        }
+    }
+}
+
+/// Runs the program, a name and its arguments, after each arrival until the daemon has stopped.
+pub async fn tell(notifications: broadcast::Receiver<Notification>, folder: PathBuf, command: Vec<String>) {
+    tell_after(PAUSE, Feed::Lossy(notifications), folder, command).await;
+}
+
+async fn tell_after(pause: Duration, mut notifications: Feed, folder: PathBuf, command: Vec<String>) {
     let mut list = List::default();
     let Some(program) = command.first() else { return };
     let mut running: Option<Running> = None;
@@ -92,7 +124,7 @@ async fn tell_after(
         let due = list.due.filter(|_| running.is_none());
         tokio::select! {
             biased;
-            notification = notifications.recv() => match notification {
+            Some(notification) = notifications.recv() => match notification {
                 Ok(Notification::PathSynced { path, removed: false, .. }) => {
                     list.paths.insert(path);
                     list.put_off(pause, Instant::now());
@@ -112,6 +144,7 @@ async fn tell_after(
                 running = None;
                 user_program::log_failure("notify.arrived", program, &ended);
             }
+            else => return,
         }
     }
 }
@@ -193,7 +226,12 @@ mod tests {
             sender.send(notification).unwrap();
         }
         let folder = dir.path().to_owned();
-        let telling = tokio::spawn(tell_after(Duration::ZERO, notifications, folder, command));
+        let telling = tokio::spawn(tell_after(
+            Duration::ZERO,
+            Feed::Lossy(notifications),
+            folder,
+            command,
+        ));
         let list = dir.path().join("list");
         let read = || std::fs::read_to_string(&list).unwrap_or_default();
         while !read().ends_with("done\n") {
