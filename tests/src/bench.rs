@@ -94,6 +94,8 @@ pub enum Work {
     Latency,
     /// A million files of a few bytes (`--quick`: 100 000)
     Tiny,
+    /// 40 000 such files, and then a rename of their directory
+    Rename,
     /// A folder that has as many: its first scan, a device that joins, a restart, one edit
     Start,
     /// Changes in a file of 256 MiB
@@ -280,15 +282,22 @@ fn measure_pair(found: Found<'_>, work: Work, scale: Scale, tree: Option<&Path>)
         }
         Work::Tiny => tiny::moved_in(contender, &folders, scale)?,
         Work::Latency if contender.is_continuous() => latency(contender, &folders, scale)?,
+        Work::Rename => {
+            return tiny::renamed(
+                contender,
+                &folders,
+                Scale {
+                    tiny_dirs: 40,
+                    ..scale
+                },
+            );
+        }
         Work::Changes => return changes::rows(contender, &folders),
         _ => return Ok(Vec::new()),
     };
     if matches!(work, Work::Tree | Work::Tiny) && contender.is_continuous() {
         pass(SETTLING)?;
         row.rss_after = contender.usages()?.iter().map(|usage| usage.rss_bytes).collect();
-        if matches!(work, Work::Tiny) {
-            return Ok(vec![row, tiny::renamed(contender, &folders, scale)?]);
-        }
     }
     Ok(vec![row])
 }

@@ -53,8 +53,14 @@ pub(super) fn moved_in(contender: &mut dyn Contender, folders: &[PathBuf; 2], sc
     Ok(timed.row(contender.name(), "tiny files", bytes, scale.tiny_dirs * IN_DIR))
 }
 
-/// Renames the directory of [`moved_in`], until both sides are idle again.
-pub(super) fn renamed(contender: &mut dyn Contender, folders: &[PathBuf; 2], scale: Scale) -> Result<Row> {
+/// Measures [`moved_in`], and then a rename of that directory until both sides are idle again.
+pub(super) fn renamed(
+    contender: &mut dyn Contender,
+    folders: &[PathBuf; 2],
+    scale: Scale,
+) -> Result<Vec<Row>> {
+    let first = moved_in(contender, folders, scale)?;
+    contender.settle()?;
     let timed = timed(contender, |contender| {
         fs::rename(folders[0].join("tiny"), folders[0].join("renamed")).context("Renaming the tiny files")?;
         bring(
@@ -65,7 +71,10 @@ pub(super) fn renamed(contender: &mut dyn Contender, folders: &[PathBuf; 2], sca
         )?;
         contender.settle()
     })?;
-    Ok(timed.row(contender.name(), "tiny renamed", 0, scale.tiny_dirs * IN_DIR))
+    Ok(vec![
+        first,
+        timed.row(contender.name(), "tiny renamed", 0, scale.tiny_dirs * IN_DIR),
+    ])
 }
 
 /// Measures a device that joins one that has the files. `from_the_start` has the same row for p2p-sync.

@@ -10,8 +10,8 @@ use crate::ledger::DirMove;
 use crate::rel_path::RelPath;
 use crate::tree::{Entry, Fingerprint, Installed};
 
-/// The maximum number of entries. Their rows change in one step, during which the engine does nothing else.
-const MAX_ENTRIES: usize = 1 << 17;
+/// The maximum number of entries. Their rows change in one step, which must not outlast the watchdog on a slow machine.
+const MAX_ENTRIES: usize = 1 << 16;
 
 /// Returns the rows at and below a directory; at most `limit` of the durable ones below it.
 pub(super) fn rows_within(dir: &RelPath, limit: usize, store: Store<'_>) -> BTreeMap<RelPath, Installed> {
