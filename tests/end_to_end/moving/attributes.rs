@@ -131,3 +131,22 @@ fn a_replaced_file_keeps_its_local_attributes() -> Result<()> {
     ensure!(attributes(&file)? == before);
     Ok(())
 }
+
+#[test]
+fn a_directory_that_replaces_another_and_moves_on_keeps_its_local_attributes() -> Result<()> {
+    let mut group = group_with_staff()?;
+    restrict(&group[1].path("staff"), 4711)?;
+    let before = attributes(&group[1].path("staff"))?;
+    group.devices[1].stop()?;
+    fs::remove_dir_all(group[0].path("public"))?;
+    for (from, to) in [("staff", "public"), ("public", "last")] {
+        rename(&group[0], from, to)?;
+        eventually("the rename", || {
+            Ok(group[0].ctl_ok(["log"])?.contains(&format!("{to}/pay")))
+        })?;
+    }
+    group.devices[1].start()?;
+    settle_as_left(&group, 0)?;
+    ensure!(attributes(&group[1].path("last"))? == before);
+    Ok(())
+}

@@ -96,7 +96,7 @@ impl Folder {
         if arrivals.0.is_empty() && self.work.removable.is_empty() {
             return origins;
         }
-        let mut dirs = BTreeSet::new();
+        let (mut dirs, mut lengths) = (BTreeSet::new(), BTreeMap::new());
         for job in jobs {
             let (InstallAction::Put { entry, .. } | InstallAction::Move { entry, .. }) = &job.action else {
                 continue;
@@ -110,8 +110,11 @@ impl Folder {
             for path in paths.take_while(|path| path.is_within(&chain[0].to)) {
                 let back = |at: RelPath, moved: &&Recorded| at.rebased(&moved.to, &moved.from).unwrap_or(at);
                 let origin = chain.iter().fold(path.clone(), back);
-                if origin != path && store.installed(&origin).is_some() {
-                    origins.entry(path).or_insert(origin);
+                // A directory that replaced another has no version for that move, so its files lead further back.
+                let is_longest = lengths.get(&path).is_none_or(|length| *length < chain.len());
+                if is_longest && origin != path && store.installed(&origin).is_some() {
+                    lengths.insert(path.clone(), chain.len());
+                    origins.insert(path, origin);
                 }
             }
         }
