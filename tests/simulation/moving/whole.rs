@@ -29,6 +29,7 @@ fn a_plain_move_keeps_the_directory() {
             "b/s",
             "b/n=4 b/s/y=2 b/x=3",
         ),
+        ("0 mv a b; 0 write a 3", "b/s", "a=3 b/s/y=2 b/x=1"),
         ("0 mv a b; 1 rm b/x", "b/s", "b/s/y=2"),
     ] {
         for script in [script.to_owned(), format!("2 stop; {script}; 2 start")] {

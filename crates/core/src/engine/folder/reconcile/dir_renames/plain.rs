@@ -68,7 +68,12 @@ impl Folder {
         store: Store<'_>,
     ) -> Option<(Installed, BTreeMap<RelPath, Fingerprint>)> {
         let top = store.installed(from).filter(|row| row.entry.node.is_dir())?;
-        let is_vacated = self.work.removes(from) && merge.replica.mode.receives();
+        let is_replaced = || {
+            merge
+                .want(from, store)
+                .is_some_and(|want| !want.entry.node.is_dir())
+        };
+        let is_vacated = (self.work.removes(from) || is_replaced()) && merge.replica.mode.receives();
         let is_free = store.installed(to).is_none() && !store.is_below_file(to) && !to.is_within(from);
         let lacks_parent = to
             .ancestors()
@@ -88,7 +93,7 @@ impl Folder {
             };
             old.rebased(from, to).is_some_and(|new| {
                 let is_synced = !self.is_ignored(&new, None, Some(row)) && !self.selection.excludes(&new);
-                self.work.removes(old)
+                (old == from || self.work.removes(old))
                     && row.copy_of.is_none()
                     && is_synced
                     && !is_held(old)
