@@ -1,7 +1,7 @@
 //! A rename stays one operation when installs or other renames happen in the same moment.
 
 use p2p_sync_core::access::Role;
-use p2p_sync_core::engine::{Batch, BatchNo, Write};
+use p2p_sync_core::engine::{Batch, BatchNo, FolderState, Write};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_sim::disk::Kind;
 
@@ -149,7 +149,7 @@ fn new_files_follow_an_empty_directory_that_was_renamed_offline() {
                 each_timing_on("ext4", |group| {
                     group
                         .play(&script(change))
-                        .all_have(&format!("a/s/y=2 a/x=1 {tree}"))
+                        .all_have(&format!("a/s/y=2 a/x=1 {tree}"));
                 });
             }
         }
@@ -202,4 +202,25 @@ fn a_rename_is_recognized_after_an_earlier_release_created_the_directory_again()
                 .contains_key("remade_dirs")
         );
     });
+}
+
+#[test]
+fn a_swap_that_is_undone_at_once_is_soon_in_sync() {
+    let swap = "0 mv a/s t & 0 mv d/s a/s & 0 mv t d/s";
+    for delay in (0..900).step_by(50) {
+        each_timing(|group| {
+            // The scanner sees only one half of the swap, and finds nothing changed once it is undone.
+            group.play("0 write d/s/y 3; 0 lose a/s & 0 lose a/s & 0 lose a/s/y & 0 lose a/s/y");
+            group
+                .0
+                .play(&format!("{swap} & wait {delay} & {swap} & wait 15000"))
+                .unwrap();
+            assert_eq!(
+                group.0.devices[0].status().state,
+                FolderState::InSync,
+                "{delay} ms"
+            );
+            group.all_have("a/s/y=2 a/x=1 d/s/y=3");
+        });
+    }
 }

@@ -291,7 +291,7 @@ impl Peers {
         }
         let waits = open
             .iter()
-            .filter_map(|(from, rename)| folder.gathers_until(from, rename, cx.store()));
+            .filter_map(|(from, rename)| folder.gathers_until(from, rename, cx));
         let due = waits.max().unwrap_or_default().max(folder.local.next_at());
         if now < due {
             folder.local.renames.deadline = Some(due);

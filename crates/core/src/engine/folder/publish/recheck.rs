@@ -17,8 +17,8 @@ const RECHECK: u64 = 1 << 63;
 pub(in crate::engine) struct Recheck {
     dirs: BTreeSet<RelPath>,
     looks: u64,
-    /// The newest look, until it is answered.
-    awaited: Option<LookNo>,
+    /// The looks that are not answered yet.
+    awaited: BTreeSet<LookNo>,
 }
 
 impl LookNo {
@@ -37,11 +37,23 @@ impl Recheck {
     }
 
     pub(in crate::engine) fn is_pending(&self) -> bool {
-        !self.dirs.is_empty() || self.awaited.is_some()
+        !self.dirs.is_empty() || !self.awaited.is_empty()
     }
 
     pub(in crate::engine) fn looked(&mut self, no: LookNo) {
-        self.awaited.take_if(|awaited| *awaited == no);
+        self.awaited.remove(&no);
+    }
+
+    pub(super) fn look(&mut self, paths: Vec<RelPath>, cx: &mut Context<'_>) -> LookNo {
+        self.looks += 1;
+        let no = LookNo(RECHECK | self.looks);
+        self.awaited.insert(no);
+        cx.emit(Output::Look { no, paths });
+        no
+    }
+
+    pub(super) fn awaits(&self, no: LookNo) -> bool {
+        self.awaited.contains(&no)
     }
 }
 
@@ -50,13 +62,10 @@ impl Folder {
     pub(in crate::engine) fn recheck_renames(&mut self, cx: &mut Context<'_>) {
         let is_idle =
             || self.phase == Phase::Running && self.local.is_empty() && !self.local.guard.is_scanning();
-        if self.local.recheck.dirs.is_empty() || self.local.recheck.awaited.is_some() || !is_idle() {
+        if self.local.recheck.dirs.is_empty() || !self.local.recheck.awaited.is_empty() || !is_idle() {
             return;
         }
-        let recheck = &mut self.local.recheck;
-        recheck.looks += 1;
-        let no = *recheck.awaited.insert(LookNo(RECHECK | recheck.looks));
-        let paths = std::mem::take(&mut recheck.dirs).into_iter().collect();
-        cx.emit(Output::Look { no, paths });
+        let paths = std::mem::take(&mut self.local.recheck.dirs).into_iter().collect();
+        self.local.recheck.look(paths, cx);
     }
 }

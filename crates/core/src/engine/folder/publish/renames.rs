@@ -19,7 +19,7 @@ use super::{Change, Local};
 use crate::engine::context::path_map::below;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
-use crate::engine::io::Output;
+use crate::engine::io::{LookNo, Output};
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::{Draft, MovedCopy};
 use crate::engine::replica::Replica;
@@ -30,7 +30,7 @@ use crate::time::BootInstant;
 
 /// How long after its last report a rename is published although some of its old entries were not reported missing.
 const QUIET: Duration = Duration::from_secs(2);
-/// The same while the old path itself has not been reported: the scanner may be hashing a large file.
+/// The same while the old path itself has not been scanned: the scanner may be hashing a large file.
 const QUIET_MAX: Duration = Duration::from_mins(5);
 /// The maximum number of reports that are set aside. A larger rename is published in parts.
 const MAX_PARKED: usize = 1 << 18;
@@ -70,6 +70,8 @@ pub(in crate::engine) struct Rename {
     dir: Option<u64>,
     /// The last installed path below the old path that is known to be reported.
     cursor: Option<RelPath>,
+    /// The look at an old path that was not reported.
+    look: Option<LookNo>,
     /// Why the rename is held.
     held: Option<String>,
 }
@@ -123,6 +125,7 @@ impl Renames {
             to,
             dir,
             cursor: None,
+            look: None,
             held: None,
         };
         self.open.entry(from).insert_entry(rename).into_mut()
@@ -190,7 +193,7 @@ impl Local {
         }
         self.renames.drop_reports([from, to]);
         if let Some(rename) = self.renames.open.get_mut(from) {
-            (rename.held, rename.cursor) = (Some(reason), None);
+            (rename.held, rename.cursor, rename.look) = (Some(reason), None, None);
         }
     }
 
@@ -231,20 +234,24 @@ impl Folder {
         &mut self,
         from: &RelPath,
         rename: &Rename,
-        store: Store<'_>,
+        cx: &mut Context<'_>,
     ) -> Option<BootInstant> {
-        if self.local.renames.parked.len() >= MAX_PARKED || self.is_gathered(from, store) {
+        if self.local.renames.parked.len() >= MAX_PARKED || self.is_gathered(from, cx.store()) {
             return None;
         }
+        let [quiet, latest] = [QUIET, QUIET_MAX].map(|wait| self.local.renames.last_report_at.after(wait));
         // A scan reports deletions last.
-        let is_ending = !self.local.guard.is_scanning()
-            && (rename.dir.is_none() || self.dir_inode(from, store) != rename.dir);
-        Some(
-            self.local
-                .renames
-                .last_report_at
-                .after(if is_ending { QUIET } else { QUIET_MAX }),
-        )
+        if self.local.guard.is_scanning() {
+            return Some(latest);
+        }
+        if cx.now.boot < quiet || rename.dir.is_none() || self.dir_inode(from, cx.store()) != rename.dir {
+            return Some(quiet);
+        }
+        // A directory that was moved back is never reported, so only the end of a look shows that nothing more will come.
+        let Local { renames, recheck, .. } = &mut self.local;
+        let look = &mut renames.open.get_mut(from)?.look;
+        let no = *look.get_or_insert_with(|| recheck.look(vec![from.clone()], cx));
+        Some(if recheck.awaits(no) { latest } else { quiet })
     }
 
     /// Drops and rescans the deletions that overlap an install, since they could not be published with the rest of their rename.

@@ -190,10 +190,10 @@ impl Folder {
             if is != was {
                 // An empty directory that moves on leaves no other sign of its previous path.
                 let previous = is.and_then(|ino| self.local.renames.new_dirs.get(&ino));
-                let vacated = previous
-                    .filter(|old| *old != path)
-                    .or(is.is_none().then_some(path));
-                vacated.inspect(|dir| self.local.recheck.add(dir));
+                let vacated = previous.filter(|old| *old != path);
+                for dir in vacated.into_iter().chain(was.map(|_| path)) {
+                    self.local.recheck.add(dir);
+                }
                 remember(
                     &mut self.local.renames.new_dirs,
                     is.map(|ino| (ino, path.clone())),
