@@ -230,12 +230,12 @@ impl Work {
 
     /// Returns whether an install is changing a path now.
     pub(in crate::engine) fn is_busy(&self, path: &RelPath) -> bool {
-        self.busy.contains(path)
+        self.busy.contains(path) || self.dir_renames.is_renaming(path)
     }
 
     /// Returns whether an install at a path, successful or not, ended after the path was observed.
     pub(in crate::engine) fn is_outdated(&self, path: &RelPath, seen_at: BootInstant) -> bool {
-        self.done.last(path).is_some_and(|done| seen_at <= done)
+        Some(seen_at) <= self.done.last(path).max(self.dir_renames.done_at(path))
     }
 
     /// Records the end of an install at a path; it may have created the directories above.

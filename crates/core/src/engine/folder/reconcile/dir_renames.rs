@@ -51,9 +51,19 @@ impl DirRenames {
 
     /// Returns whether a report may be from before a rename at or above its path, both ends of which are scanned again.
     pub(in crate::engine::folder) fn outdates(&self, change: &LocalChange) -> bool {
-        let is_later = |dir: RelPath| self.done.get(&dir).is_some_and(|done| change.seen_at < *done);
-        let mut dirs = std::iter::successors(Some(change.path.clone()), RelPath::parent);
-        covers(&self.busy, &change.path) || (!self.done.is_empty() && dirs.any(is_later))
+        self.is_renaming(&change.path) || Some(change.seen_at) < self.done_at(&change.path)
+    }
+
+    /// Returns whether a rename at or above a path is in progress.
+    pub(super) fn is_renaming(&self, path: &RelPath) -> bool {
+        covers(&self.busy, path)
+    }
+
+    /// Returns when the last rename at or above a path ended.
+    pub(super) fn done_at(&self, path: &RelPath) -> Option<BootInstant> {
+        let first = (!self.done.is_empty()).then(|| path.clone());
+        let dirs = std::iter::successors(first, RelPath::parent);
+        dirs.filter_map(|dir| self.done.get(&dir).copied()).max()
     }
 
     pub(super) fn deadline(&self) -> Option<BootInstant> {
