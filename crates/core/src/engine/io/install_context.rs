@@ -15,7 +15,7 @@ pub struct InstallContext {
     pub origins: BTreeMap<RelPath, RelPath>,
     /// Directories whose permissions the group has not changed, so that the local ones stay.
     pub unchanged_modes: BTreeSet<RelPath>,
-    /// The inodes of the recorded directories above the jobs' paths; 0 if unknown. If one is missing or has another inode, a user
+    /// The inodes of the recorded directories above the jobs' paths; 0 matches any. If one is missing or has another inode, a user
     /// has renamed or deleted it, and jobs in it fail with [`Self::DIR_CHANGED`].
     pub dirs: BTreeMap<RelPath, u64>,
     /// The recorded entries at and below each directory that a job moves.

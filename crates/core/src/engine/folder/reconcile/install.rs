@@ -52,6 +52,10 @@ impl Folder {
             entry.node.is_dir() && row().is_some_and(|row| row.entry.mode == entry.mode)
         };
         let above: BTreeSet<RelPath> = jobs.iter().flat_map(|job| job.path.ancestors()).collect();
+        // A job that replaces an entry finds out by that entry whether it is in the right directory. That would outdate a
+        // waiting report of the directory, so the inode decides then.
+        let adding = jobs.iter().filter(|job| job.expect.is_none());
+        let receiving: BTreeSet<RelPath> = adding.flat_map(|job| job.path.ancestors()).collect();
         // A scan has shown that a directory whose deletion awaits confirmation was not renamed.
         let dirs = above
             .into_iter()
@@ -60,7 +64,12 @@ impl Folder {
                 let row = store
                     .installed(&dir)
                     .filter(|row| row.entry.node.is_dir() && !row.is_set_aside())?;
-                (!dir.is_own()).then_some((dir, row.fingerprint.ino))
+                let ino = if receiving.contains(&dir) || self.local.is_waiting(&dir) {
+                    row.fingerprint.ino
+                } else {
+                    0
+                };
+                (!dir.is_own()).then_some((dir, ino))
             });
         InstallContext {
             dirs: dirs.collect(),
@@ -328,8 +337,10 @@ impl Folder {
             is_unrecorded,
         } = job;
         // This includes installs that were undone: entries that the scanner saw in the middle of one are neither there nor the
-        // user's.
-        for path in std::iter::once(&path).chain(&move_from) {
+        // user's. A job that never opened its directory must not outdate the reports that it waits for.
+        let has_begun =
+            !matches!(&outcome, InstallOutcome::Failed(reason) if reason == InstallContext::DIR_CHANGED);
+        for path in std::iter::once(&path).chain(&move_from).filter(|_| has_begun) {
             self.work.note_done(path, cx.now.boot);
         }
         if is_unrecorded {
