@@ -283,7 +283,8 @@ impl Installer {
                 None => case.intent.expect.is_none(),
                 Some(_) => case.is_old(case.target),
             };
-            if as_expected && self.root.open_parent(&case.intent.path).is_err() {
+            let parent = self.root.open_parent(&case.intent.path);
+            if as_expected && parent.is_err_and(|e| e.kind() == std::io::ErrorKind::NotFound) {
                 // A user may have renamed the directory. The engine repeats the install once it knows where.
                 self.journal
                     .abandoned(&[case.intent.tx])
