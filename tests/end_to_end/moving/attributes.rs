@@ -142,7 +142,7 @@ fn a_directory_that_replaces_another_and_moves_on_keeps_its_local_attributes() -
     for (from, to) in [("staff", "public"), ("public", "last")] {
         rename(&group[0], from, to)?;
         eventually("the rename", || {
-            Ok(group[0].ctl_ok(["log"])?.contains(&format!("{to}/pay")))
+            Ok(group[0].ctl_ok(["log"])?.contains(&format!(" to {to}/")))
         })?;
     }
     group.devices[1].start()?;
