@@ -9,6 +9,7 @@
 
 mod binding;
 mod error;
+mod grace;
 mod monitoring;
 mod network;
 mod opened;
@@ -44,6 +45,7 @@ use crate::sync::api::{Backend, COMMAND_QUEUE, ControlCommand, NOTIFICATION_QUEU
 pub use crate::sync::event_loop::changing::{Changeable, Changer};
 use crate::sync::health::Health;
 pub(crate) use binding::{make_folder_dir, make_private_dir};
+pub(crate) use grace::Grace;
 pub(crate) use repair::repair;
 pub(crate) use socket::bind_place as bind_socket;
 pub use socket::refuse_callers;
@@ -59,6 +61,7 @@ pub struct Daemon {
     device: DeviceId,
     fresh: bool,
     control: mpsc::Sender<ControlCommand>,
+    requests: mpsc::Sender<crate::sync::api::LoopRequest>,
     changer: Changer,
     health: Health,
     pub(crate) arrivals: crate::sync::hooks::arrivals::Arrivals,
@@ -167,6 +170,7 @@ impl Daemon {
             device,
             fresh,
             control,
+            requests,
             changer,
             health,
             arrivals,

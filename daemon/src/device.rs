@@ -146,6 +146,15 @@ impl Device {
         Ok(())
     }
 
+    /// Gives all folders a bounded time to send their last changes.
+    pub(crate) async fn run_grace_periods(&self) {
+        let graces = self
+            .folders()
+            .into_iter()
+            .filter_map(|folder| folder.current()?.grace);
+        futures::future::join_all(graces.map(crate::daemon::Grace::run)).await;
+    }
+
     /// Stops everything in order. Fails if the only folder had failed.
     pub(crate) async fn stop(&self) -> Result<(), DaemonError> {
         if self.is_service {

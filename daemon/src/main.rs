@@ -179,7 +179,7 @@ async fn run_service(cli: &Cli, settings: Settings, log: logging::Log) -> Result
     if matches!(started, Some(Ok(()))) {
         signals.wait(&mut reloader).await;
     }
-    let stopped = service.stop().await;
+    let stopped = service.shut_down(signals.wait_for_stop()).await;
     started.unwrap_or(Ok(())).and(stopped)
 }
 

@@ -47,6 +47,20 @@ impl Service {
     pub async fn stop(self) -> Result<(), DaemonError> {
         self.0.stop().await
     }
+
+    /// Stops after a grace period for sending the last changes, which ends early when `hurry` completes.
+    ///
+    /// # Errors
+    /// The only folder had failed.
+    pub async fn shut_down(self, hurry: impl Future<Output = ()>) -> Result<(), DaemonError> {
+        crate::support::systemd::stopping();
+        tokio::select! {
+            biased;
+            () = hurry => {}
+            () = self.0.run_grace_periods() => {}
+        }
+        self.stop().await
+    }
 }
 
 /// Records why the daemon is not running, for `syncctl`. `folder` is `None` if the configuration is invalid.

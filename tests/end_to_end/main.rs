@@ -57,6 +57,7 @@ mod roles;
 mod scheduling;
 mod scrubbing;
 mod selecting;
+mod shutdown;
 mod speed_limits;
 mod stignore;
 mod switching_off;

@@ -84,3 +84,20 @@ fn a_document_that_is_closed_while_the_daemon_is_off_is_unlocked_when_it_starts(
     fs::remove_file(group[1].path(lock_files[1]))?;
     wait_for(&group[0], "notes.odt", None)
 }
+
+#[test]
+fn a_shutdown_unlocks_only_the_documents_whose_program_has_ended() -> Result<()> {
+    let mut group = group()?;
+    // The watcher does not see a change through this link, as it does not see a program end.
+    let unwatched = group[1].folder().with_file_name("link");
+    fs::write(&unwatched, ",ben,,,;")?;
+    fs::hard_link(&unwatched, group[1].path(".~lock.plan.odt#"))?;
+    group[1].write(".~lock.notes.odt#", ",ben,,,;")?;
+    for document in ["plan.odt", "notes.odt"] {
+        wait_for(&group[0], document, Some(&group[1]))?;
+    }
+    fs::File::open(unwatched)?.set_modified(std::time::UNIX_EPOCH)?;
+    group[1].shut_down()?;
+    wait_for(&group[0], "plan.odt", None)?;
+    wait_for(&group[0], "notes.odt", Some(&group[1]))
+}

@@ -12,7 +12,7 @@ use super::hosts::Place;
 use super::plan::Plan;
 use super::{Device, locked};
 use crate::control::Served;
-use crate::daemon::{Changeable, Changer, DaemonError};
+use crate::daemon::{Changeable, Changer, DaemonError, Grace};
 use crate::network::StreamOpener;
 use crate::sync::api::{ControlCommand, ControlError, ReplyTo, StatusSnapshot};
 
@@ -27,9 +27,10 @@ pub(super) struct Run {
     pub(super) served: Served,
     pub(super) status: watch::Receiver<Arc<StatusSnapshot>>,
     pub(super) commands: mpsc::Sender<ControlCommand>,
-    /// Both are `None` while the folder cannot run.
+    /// These are `None` while the folder cannot run.
     pub(super) device: Option<DeviceId>,
     pub(super) live: Option<(Changer, StreamOpener)>,
+    pub(super) grace: Option<Grace>,
 }
 
 /// What the supervisor's thread publishes.

@@ -257,6 +257,7 @@ impl Supervisor {
             commands: daemon.control(),
             device: Some(daemon.device()),
             live: Some((daemon.changer(), daemon.opener())),
+            grace: Some(daemon.grace()),
         };
         self.publish(run, daemon.health());
         Ok(daemon)
@@ -318,6 +319,7 @@ impl Supervisor {
             commands: mpsc::channel(1).0,
             device: None,
             live: None,
+            grace: None,
         };
         self.publish(run, self.options.health());
         let _keep_alive = self.keep_alive();

@@ -39,6 +39,29 @@ const LASTS_MS: u64 = 12 * 3_600_000;
 const REPLACED_MS: u64 = 600_000;
 /// Documents that are looked after at most: far more than one person has open, and less than a tenth of what a device may lock.
 const DOCUMENTS_MAX: usize = 64;
+/// How long a shutdown waits for open documents. When a session ends, their programs are signalled together with the daemon.
+const CLOSING: Duration = Duration::from_secs(3);
+
+/// Releases the locks of documents that are closed, or are being closed. A program that is terminated leaves its lock file, so
+/// [`run`] would notice only a minute later.
+pub(crate) async fn release_closed(folder: PathBuf, control: mpsc::WeakSender<ControlCommand>) {
+    let service = Service {
+        folder: folder.into(),
+        control,
+        is_wanted: Arc::new(true.into()),
+    };
+    let (mut locked, deadline) = (service.locked_documents().await, Instant::now() + CLOSING);
+    while !locked.is_empty() && Instant::now() < deadline {
+        sleep(SAVED).await;
+        for path in std::mem::take(&mut locked) {
+            if service.look(&path).await == Look::Open {
+                locked.push(path);
+            } else if let Err(error) = service.ask(LockCommand::DocumentClosed { path }).await {
+                debug!(%error, "Cannot release a document lock");
+            }
+        }
+    }
+}
 
 /// Runs until the daemon stops. `lock_files` names what may have come or gone.
 pub(crate) async fn run(
@@ -52,12 +75,9 @@ pub(crate) async fn run(
         control,
         is_wanted,
     };
-    let of_earlier_run = service.locked().await.unwrap_or_default();
-    let of_earlier_run = of_earlier_run.into_iter().filter(LockReport::is_of_document);
-    let mut documents: BTreeMap<RelPath, Document> = of_earlier_run
-        .flat_map(|lock| lock.resources)
-        .map(|resource| (resource.path().clone(), Document::new()))
-        .collect();
+    let of_earlier_run = service.locked_documents().await.into_iter();
+    let mut documents: BTreeMap<RelPath, Document> =
+        of_earlier_run.map(|path| (path, Document::new())).collect();
     loop {
         let next = documents.iter().min_by_key(|(_, document)| document.due);
         let next = next.map(|(path, document)| (document.due, path.clone()));
@@ -221,6 +241,14 @@ impl Service {
             }
         }
         Ok(step)
+    }
+
+    async fn locked_documents(&self) -> Vec<RelPath> {
+        let locks = self.locked().await.unwrap_or_default().into_iter();
+        let resources = locks
+            .filter(LockReport::is_of_document)
+            .flat_map(|lock| lock.resources);
+        resources.map(|resource| resource.path().clone()).collect()
     }
 
     /// Returns the locks that last and that this device holds.

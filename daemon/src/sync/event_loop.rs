@@ -122,6 +122,7 @@ pub(crate) struct EventLoop {
     scrubs: BTreeMap<ScrubId, ScrubReply<ScrubReport>>,
     refreshing: Refreshing,
     waits: waits::Waits,
+    sent: ending::Sent,
     repositories: repositories::Repositories,
     next_command: u64,
     /// Locks whose requester has gone; they are released.
@@ -181,6 +182,7 @@ impl EventLoop {
             scrubs: BTreeMap::new(),
             refreshing: Refreshing::default(),
             waits: waits::Waits::default(),
+            sent: ending::Sent::default(),
             repositories: repositories::Repositories::default(),
             next_command: 0,
             given_back: Vec::new(),

@@ -241,7 +241,7 @@ impl Device {
         self.home.path().to_owned()
     }
 
-    /// Stops the daemon as a service manager does, by SIGTERM.
+    /// Stops the daemon in order, but skips its grace period with a second signal.
     ///
     /// # Errors
     /// Fails if it does not end within five seconds with success.
@@ -253,18 +253,23 @@ impl Device {
         Ok(())
     }
 
-    /// Stops the daemon by SIGTERM and returns how it ended.
+    /// Stops the daemon like [`Device::stop`] and returns how it ended.
     ///
     /// # Errors
     /// Fails if it does not end within five seconds.
     pub fn stop_with_any_code(&mut self) -> Result<ExitStatus> {
+        self.signal(Signal::INT)?;
+        self.terminate(STOP_MOST)
+    }
+
+    fn terminate(&mut self, patience: Duration) -> Result<ExitStatus> {
         let Some(mut child) = self.daemon.take() else {
             bail!("{} is not running", self.name)
         };
         let pid = Pid::from_child(&child);
         kill_process(pid, Signal::TERM).context("Sending SIGTERM")?;
         let asked = Instant::now();
-        let ended = wait_until("the daemon to stop", STOP_MOST, || {
+        let ended = wait_until("the daemon to stop", patience, || {
             Ok(child
                 .try_wait()
                 .context("Waiting for the daemon")?

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use p2p_sync_core::engine::{CopyDepth, CopyReport};
 use p2p_sync_core::rel_path::RelPath;
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 
 use super::ReplyTo;
 
@@ -17,6 +17,11 @@ pub(crate) enum WaitCommand {
         until_synced: bool,
         scan: bool,
         reply: ReplyTo<()>,
+    },
+    /// Reply at once with what remains to be sent; `None` if nothing can be. `hurry` ends the watcher's debouncing.
+    Outgoing {
+        hurry: bool,
+        reply: oneshot::Sender<Option<Outgoing>>,
     },
     /// Check the copies of one file, or of all.
     CheckCopies {
@@ -32,4 +37,13 @@ pub(crate) struct CopyStep {
     /// Until the check is done, this omits the lacking files.
     pub(crate) report: Arc<CopyReport>,
     pub(crate) is_done: bool,
+}
+
+/// The work that a shutdown would interrupt.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Outgoing {
+    /// Local changes are still to be read.
+    pub(crate) is_scanning: bool,
+    /// A connected member lacks something, and this device is making progress in sending it.
+    pub(crate) is_sending: bool,
 }

@@ -1,18 +1,61 @@
 //! Event loop shutdown: finishes pending work and delivers this device's last events to its peers.
 
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use p2p_sync_core::engine::Input;
 use tracing::{error, info, warn};
 
 use super::{Channels, EventLoop, LoopError};
+use crate::sync::api::other_members;
+use crate::sync::api::waiting::Outgoing;
 
 /// How long a daemon that stops waits for its peers to have its last events.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The time-out of installs and writes under way.
 const END_LIMIT: Duration = Duration::from_secs(3);
+/// A member that has requested nothing for this long is not waited for. It may be paused, full or asleep, and cannot always say so.
+const STALLED: Duration = Duration::from_secs(4);
+
+/// When this device last found, published or uploaded something.
+#[derive(Debug, Default)]
+pub(super) struct Sent {
+    counters: (usize, u64, u64),
+    changed_at: Option<Instant>,
+}
 
 impl EventLoop {
+    pub(super) fn note_sent(&mut self) {
+        let counters = (
+            self.engine.local_backlog(),
+            self.engine.own_seq(),
+            self.services.stats.bytes_out(),
+        );
+        if std::mem::replace(&mut self.sent.counters, counters) != counters {
+            self.sent.changed_at = Some(Instant::now());
+        }
+    }
+
+    /// Returns what remains to be sent; `None` if nothing can be.
+    pub(super) fn outgoing(&mut self) -> Option<Outgoing> {
+        self.note_sent();
+        let status = self.engine.status();
+        let connected = || other_members(&status).filter(|peer| peer.connected);
+        if connected().next().is_none() || self.engine.is_paused() || self.failure.is_some() {
+            return None;
+        }
+        let is_owed = self.engine.local_backlog() > 0
+            || self.engine.has_unpublished_files()
+            || self.durable < self.submitted
+            || connected().any(|peer| !peer.in_sync);
+        // The end of a large file may still be in the connection's buffers.
+        let is_moving = self.sent.changed_at.is_some_and(|at| at.elapsed() < STALLED)
+            || !self.services.stats.going().is_empty();
+        Some(Outgoing {
+            is_scanning: self.services.watcher.is_hurrying() || self.progress.is_looking(),
+            is_sending: is_owed && is_moving,
+        })
+    }
+
     /// Ends the locks of saves, and waits for installs and writes under way, so that a stop is clean.
     pub(crate) async fn wind_down(&mut self, channels: &mut Channels, started: SystemTime) {
         if self.fatal.is_none() {

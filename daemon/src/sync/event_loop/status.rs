@@ -200,6 +200,7 @@ impl EventLoop {
 
     /// Looks how far everything is; returns whether anything is still to be done, here or on a connected device.
     pub(super) fn measure(&mut self) -> Result<bool, LoopError> {
+        self.note_sent();
         let stats = self.services.stats.clone();
         stats.keep_coming(|content| self.engine.paths_lacking(content).next().is_some());
         let parts = stats.coming().into_iter().map(|(content, it)| (content, it.here));

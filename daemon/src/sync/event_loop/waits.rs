@@ -48,6 +48,13 @@ impl EventLoop {
                 self.waits.settling.push((Stage::Scanned { until_synced }, reply));
                 Ok(())
             }
+            WaitCommand::Outgoing { hurry, reply } => {
+                if hurry {
+                    self.services.watcher.hurry();
+                }
+                let _ = reply.send(self.outgoing());
+                Ok(())
+            }
             WaitCommand::CheckCopies { path, depth, steps } => {
                 let row = path.as_ref().and_then(|path| self.services.view.installed(path));
                 let is_large = row.is_some_and(|row| row.entry.node.size() > MAX_POLLED_BYTES);

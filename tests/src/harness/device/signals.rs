@@ -9,6 +9,16 @@ use rustix::process::{Pid, Signal, kill_process};
 use super::Device;
 
 impl Device {
+    /// Stops the daemon as a service manager does, with one SIGTERM.
+    ///
+    /// # Errors
+    /// Fails if it does not exit successfully.
+    pub fn shut_down(&mut self) -> Result<()> {
+        let status = self.terminate(crate::harness::PATIENCE)?;
+        anyhow::ensure!(status.success(), "{status}{}", self.log_tail());
+        Ok(())
+    }
+
     /// Holds the daemon (SIGSTOP), as a machine that sleeps or a network that is cut; the kernel keeps its connections.
     ///
     /// # Errors
