@@ -203,12 +203,18 @@ fn doctor_fails_for_real_problems_and_not_for_warnings() -> Result<()> {
     wait_for(&["error disk DISK_FULL"], || doctor(&group[1]))?;
 
     let address = group[0].address();
-    let _taken = TcpListener::bind(format!(
+    let taken = TcpListener::bind(format!(
         "127.0.0.1:{}",
         address.rsplit('/').next().unwrap_or_default()
     ))?;
     group[0].start()?;
-    wait_for(&["exit 1", "error port NOT_LISTENING"], || doctor(&group[0])).map(drop)
+    wait_for(&["exit 1", "error port NOT_LISTENING"], || doctor(&group[0]))?;
+    wait_for_status(&mut group[0], &["NOT_LISTENING"])?;
+    drop(taken);
+    crate::folders::until("the address to be bound", || {
+        let status = group[0].status()?.0.to_string();
+        Ok(status.contains(&address) && !status.contains("NOT_LISTENING"))
+    })
 }
 
 #[test]

@@ -39,6 +39,8 @@ const MAX_DISCOVERED: usize = 4096;
 /// mDNS asks this often. Devices announce themselves when they start (`announcer`), so this only finds what was lost.
 const MDNS_QUERY_INTERVAL: Duration = Duration::from_secs(60);
 const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(1);
+/// The time between attempts to bind an unavailable address. The system does not report that a port was freed.
+const BIND_INTERVAL: Duration = Duration::from_secs(2);
 /// The delay before the host starts again after a panic in a library.
 const RESTART_DELAY: Duration = Duration::from_secs(5);
 
@@ -173,19 +175,29 @@ impl HostTask {
     /// Never returns.
     async fn serve(&self, mapping: &mut Mapping) {
         let mut swarm = self.swarm();
-        let (_claims, failed) = listen::start(&self.config, |address| {
+        let listen_on = |swarm: &mut Swarm<Behaviour>, address| {
             swarm
                 .listen_on(address)
                 .map(drop)
                 .map_err(|error| error.to_string())
-        });
-        self.state.send_modify(|state| state.failed = failed);
+        };
+        let mut ports = listen::Ports::open(&self.config, |address| listen_on(&mut swarm, address));
+        self.state
+            .send_modify(|state| state.failed.clone_from(&ports.failed));
+        let mut retries = tokio::time::interval(BIND_INTERVAL);
+        retries.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let (mut own, mut announcer) = (OwnAddresses::default(), Announcer::default());
         let mut ticks = tokio::time::interval(ANNOUNCE_INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             tokio::select! {
                 _ = ticks.tick(), if self.config.mdns && announcer.is_waiting() => announcer.announce(),
+                _ = retries.tick(), if ports.is_waiting() => {
+                    ports.retry(|address| listen_on(&mut swarm, address));
+                    if self.state.borrow().failed != ports.failed {
+                        self.state.send_modify(|state| state.failed.clone_from(&ports.failed));
+                    }
+                }
                 mapped = mapping.next() => self.state.send_modify(|state| state.mapped = mapped),
                 event = swarm.select_next_some() => {
                     self.handle(event, &mut own, &mut announcer);

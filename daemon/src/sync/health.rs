@@ -37,7 +37,7 @@ pub(crate) struct Report {
     pub(crate) relays: Vec<RelayHealth>,
     /// How far each device's clock is at least ahead of this one's, judging by its newest event.
     pub(crate) clock_leads: BTreeMap<DeviceId, Duration>,
-    /// Why the last listener failed.
+    /// A configured address that is not listened on, with the reason.
     pub(crate) listen_error: Option<String>,
 }
 

@@ -16,20 +16,65 @@ const ATTEMPTS: usize = 8;
 
 type Claims = Vec<(Multiaddr, io::Result<PortClaim>)>;
 
-/// Calls `listen` with each address. Returns the claims on their ports, and the addresses that failed with the reasons.
-pub(super) fn start(
-    config: &HostConfig,
-    mut listen: impl FnMut(Multiaddr) -> Result<(), String>,
-) -> (Vec<PortClaim>, BTreeSet<(Multiaddr, String)>) {
-    let (mut claims, mut failed) = (Vec::new(), BTreeSet::new());
-    for (address, claim) in choose(config) {
-        let claim = claim.map_err(|error| error.to_string());
-        match claim.and_then(|claim| listen(address.clone()).map(|()| claim)) {
-            Ok(claim) => claims.push(claim),
-            Err(reason) => drop(failed.insert((address, reason))),
+/// The listen addresses, bound or not.
+#[derive(Debug, Default)]
+pub(super) struct Ports {
+    claims: Vec<PortClaim>,
+    /// Addresses that may become available, as when a VPN comes up.
+    waiting: Vec<Multiaddr>,
+    /// Why addresses are not listened on, including those that a fallback port replaces.
+    pub(super) failed: BTreeSet<(Multiaddr, String)>,
+}
+
+impl Ports {
+    /// Calls `listen` with each address.
+    pub(super) fn open(config: &HostConfig, listen: impl FnMut(Multiaddr) -> Result<(), String>) -> Self {
+        let chosen = choose(config);
+        let replaced = config.listen.iter().filter(|address| {
+            socket_of(address).is_some_and(|socket| socket.port() != 0)
+                && chosen.iter().all(|(other, _)| other != *address)
+        });
+        let mut ports = Self {
+            failed: replaced
+                .map(|address| (address.clone(), "the port is in use".to_owned()))
+                .collect(),
+            ..Self::default()
+        };
+        ports.bind(chosen, listen);
+        ports
+    }
+
+    pub(super) const fn is_waiting(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
+    /// Calls `listen` with each address that has become available.
+    pub(super) fn retry(&mut self, listen: impl FnMut(Multiaddr) -> Result<(), String>) {
+        let claims = claim_all(self.waiting.drain(..));
+        self.bind(claims, listen);
+    }
+
+    fn bind(&mut self, claims: Claims, mut listen: impl FnMut(Multiaddr) -> Result<(), String>) {
+        for (address, claim) in claims {
+            self.failed.retain(|(other, _)| *other != address);
+            // A wildcard fails for good if the system lacks its address family.
+            let may_pass = socket_of(&address).is_some_and(|socket| !socket.ip().is_unspecified())
+                || claim
+                    .as_ref()
+                    .is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse);
+            let claim = claim.map_err(|error| match error.kind() {
+                io::ErrorKind::AddrNotAvailable => "this machine does not have that address".to_owned(),
+                _ => error.to_string(),
+            });
+            match claim.and_then(|claim| listen(address.clone()).map(|()| claim)) {
+                Ok(claim) => self.claims.push(claim),
+                Err(reason) => {
+                    self.waiting.extend(may_pass.then(|| address.clone()));
+                    self.failed.insert((address, reason));
+                }
+            }
         }
     }
-    (claims, failed)
 }
 
 fn claim_all(addresses: impl Iterator<Item = Multiaddr>) -> Claims {
@@ -106,6 +151,12 @@ mod tests {
         let first = chosen();
         assert!(first != wanted && first != 0);
         assert_eq!(chosen(), first);
+        let ports = Ports::open(&config, |_| Ok(()));
+        assert!(
+            !ports.is_waiting(),
+            "the port of a restarting daemon is not taken from it"
+        );
+        assert_eq!(ports.failed.first().unwrap().0, config.listen[0]);
         drop(other);
         assert_eq!(chosen(), wanted);
     }

@@ -125,8 +125,10 @@ pub(super) fn port(wanted: &[u16], listening: &[String], error: Option<&str>) ->
     let listed = ports.iter().map(u16::to_string).collect::<Vec<_>>().join(", ");
     let fix =
         "stop the program that uses the port, or set another in [network] listen; then restart the daemon";
+    let retried =
+        "the daemon keeps trying; make the address available, or set another in [network] listen and restart";
     match (error, wanted.iter().find(|port| !ports.contains(port))) {
-        (Some(error), _) if ports.is_empty() => check.error("NOT_LISTENING", format!("Cannot listen on {error}"), fix),
+        (Some(error), _) if ports.is_empty() => check.error("NOT_LISTENING", format!("Cannot listen on {error}"), retried),
         (None, _) if ports.is_empty() => check.skipped("Not listening yet"),
         (_, Some(port)) => check.warning(
             "PORT_UNAVAILABLE",

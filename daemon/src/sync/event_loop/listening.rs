@@ -1,14 +1,21 @@
 //! Tracks this device's listen addresses.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use libp2p::Multiaddr;
+use libp2p::multiaddr::Protocol;
 
 use crate::network::{Reach, is_relayed};
+use crate::support::address::{host_port, port_of};
+use crate::sync::api::Warning;
 
 /// The addresses at which connections are accepted, without those that the machine has lost.
 #[derive(Debug)]
 pub(super) struct Listening {
     peer_id: String,
     addresses: Vec<Multiaddr>,
+    /// The last error of each address that has failed, whether or not it was bound later.
+    errors: BTreeMap<Multiaddr, String>,
 }
 
 impl Listening {
@@ -16,6 +23,7 @@ impl Listening {
         Self {
             peer_id,
             addresses: Vec::new(),
+            errors: BTreeMap::new(),
         }
     }
 
@@ -27,6 +35,56 @@ impl Listening {
 
     pub(super) fn remove(&mut self, address: &Multiaddr) {
         self.addresses.retain(|known| known != address);
+    }
+
+    pub(super) fn fail(&mut self, address: Multiaddr, reason: String) {
+        self.remove(&address);
+        if !is_relayed(&address) {
+            self.errors.insert(address, reason);
+        }
+    }
+
+    fn direct(&self) -> impl Iterator<Item = &Multiaddr> {
+        self.addresses.iter().filter(|address| !is_relayed(address))
+    }
+
+    /// Describes a configured address that is not listened on. One address family is enough for a wildcard.
+    pub(super) fn error(&self) -> Option<String> {
+        let covers = |wanted: &Multiaddr, bound: &Multiaddr| {
+            let has_host = match wanted.iter().next() {
+                Some(Protocol::Ip4(ip)) if ip.is_unspecified() => true,
+                Some(Protocol::Ip6(ip)) if ip.is_unspecified() => true,
+                host => host == bound.iter().next(),
+            };
+            has_host && [Some(0), port_of(bound)].contains(&port_of(wanted))
+        };
+        let mut errors = self.errors.iter();
+        let (address, reason) =
+            errors.find(|(wanted, _)| !self.direct().any(|bound| covers(wanted, bound)))?;
+        Some(format!("{}: {reason}", host_port(address)))
+    }
+
+    pub(super) fn warning(&self) -> Option<Warning> {
+        let error = self.error()?;
+        let ports: BTreeSet<String> = self
+            .direct()
+            .filter_map(port_of)
+            .map(|port| port.to_string())
+            .collect();
+        let (code, effect) = if ports.is_empty() {
+            (
+                "NOT_LISTENING",
+                "Other devices cannot connect directly until it is available".to_owned(),
+            )
+        } else {
+            let ports = Vec::from_iter(ports).join(", ");
+            (
+                "PORT_UNAVAILABLE",
+                format!("The addresses in use have port {ports}; to choose them, set [network] listen"),
+            )
+        };
+        let message = format!("Cannot listen on {error}. {effect}");
+        Some(Warning { code, message })
     }
 
     pub(super) fn addresses(&self) -> &[Multiaddr] {
@@ -75,6 +133,30 @@ mod tests {
             listening.add(address.parse().unwrap());
         }
         listening
+    }
+
+    #[test]
+    fn an_address_is_reported_until_it_is_bound() {
+        let mut listening = listening(&[]);
+        for address in ["/ip4/10.8.0.2/tcp/1", "/ip6/::/tcp/1"] {
+            listening.fail(address.parse().unwrap(), "absent".to_owned());
+        }
+        assert_eq!(listening.warning().unwrap().code, "NOT_LISTENING");
+        listening.add("/ip4/127.0.0.1/tcp/1".parse().unwrap());
+        assert_eq!(listening.warning().unwrap().code, "PORT_UNAVAILABLE");
+        listening.add("/ip4/10.8.0.2/tcp/1".parse().unwrap());
+        assert_eq!(listening.warning(), None);
+    }
+
+    #[test]
+    fn the_warning_about_a_fallback_names_both_ports() {
+        let mut listening = listening(&["/ip4/192.168.1.5/tcp/40000"]);
+        listening.fail("/ip4/0.0.0.0/tcp/22010".parse().unwrap(), "in use".to_owned());
+        let message = listening.warning().unwrap().message;
+        assert!(
+            message.contains("22010") && message.contains("40000"),
+            "{message}"
+        );
     }
 
     #[test]

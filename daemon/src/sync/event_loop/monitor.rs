@@ -35,7 +35,6 @@ pub(crate) struct Monitor {
     read_after: Option<BatchNo>,
     logs: LogSizes,
     stamps: BTreeMap<ShortId, Stamp>,
-    pub(super) listen_error: Option<String>,
 }
 
 /// The author's time in a log's newest event, and when this device first had that event.
@@ -66,7 +65,6 @@ impl Monitor {
             read_after: None,
             logs: LogSizes::new(),
             stamps: BTreeMap::new(),
-            listen_error: None,
         }
     }
 
@@ -158,10 +156,11 @@ impl EventLoop {
             devices: monitor.observe(status, knows_members),
             relays: monitor.dials.relays(self.listening.addresses(), Instant::now()),
             clock_leads: monitor.clock_leads(status.device),
-            listen_error: monitor.listen_error.clone(),
+            listen_error: self.listening.error(),
         };
         monitor.save(false);
         let mut warnings = warnings(&report, status);
+        warnings.extend(self.listening.warning());
         let mut shared = monitor.health.lock();
         warnings.extend(shared.metrics_error.clone().map(|message| Warning {
             code: "METRICS_UNAVAILABLE",

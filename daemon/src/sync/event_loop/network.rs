@@ -6,7 +6,6 @@ use tracing::{debug, info, warn};
 
 use super::{EventLoop, LoopError};
 use crate::network::NetworkEvent;
-use crate::support::address::host_port;
 
 impl EventLoop {
     pub(super) fn network(&mut self, event: NetworkEvent) -> Result<(), LoopError> {
@@ -57,8 +56,7 @@ impl EventLoop {
             }
             NetworkEvent::ListenFailed { address, reason } => {
                 warn!(%address, reason, "Cannot listen");
-                self.services.monitor.listen_error = Some(format!("{}: {reason}", host_port(&address)));
-                self.listening.remove(&address);
+                self.listening.fail(address, reason);
                 Ok(())
             }
         }
