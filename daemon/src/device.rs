@@ -9,6 +9,7 @@ mod error;
 mod folder;
 mod hosts;
 pub(crate) mod last_failure;
+pub(crate) mod owner;
 mod plan;
 mod registry;
 mod reload;

@@ -8,7 +8,7 @@ use p2p_sync_daemon::config::{Cli, EXIT_CONFIG, Settings, Subcommand};
 use p2p_sync_daemon::daemon::settings::options;
 use p2p_sync_daemon::daemon::{DaemonError, refuse_callers};
 use p2p_sync_daemon::program::salvage::{Salvage, command_line};
-use p2p_sync_daemon::program::{Service, Signals, demo, manual, record_failure, relay, runtime};
+use p2p_sync_daemon::program::{Service, Signals, check_owner, demo, manual, record_failure, relay, runtime};
 use p2p_sync_daemon::support::{logging, memory, user_program};
 use p2p_sync_daemon::transfer::bandwidth::Rule;
 use p2p_sync_folder::error_chain;
@@ -155,6 +155,13 @@ fn serve(cli: &Cli, settings: Settings) -> ExitCode {
     notes.for_each(|note| tracing::warn!("{note}"));
     if let Err(error) = options(&settings, cli.rebind) {
         return fail(&error, EXIT_CONFIG);
+    }
+    // Not recorded as a failure: under sudo, the runtime directory may be the user's too.
+    if let Err(error) = check_owner(&settings, cli.rebind)
+        && let DaemonError::OtherUser { path, .. } = &error
+        && (*path == settings.state_dir || std::env::var_os("SUDO_UID").is_some())
+    {
+        return fail(&error, EXIT_UNAVAILABLE);
     }
     let result = runtime().map_err(DaemonError::Thread).and_then(|runtime| {
         let result = runtime.block_on(run_service(cli, settings, log));

@@ -13,6 +13,7 @@ pub use self::reload::Reloader;
 pub use self::signals::Signals;
 use crate::config::{Cli, Settings};
 use crate::daemon::DaemonError;
+pub use crate::device::owner::check_owner;
 pub use crate::device::runtime;
 use crate::device::{Device, last_failure};
 use crate::support::logging::Log;

@@ -18,6 +18,10 @@ pub const COMMON_NAME: &str = "control.sock";
 /// The socket of the machine's own daemon.
 pub const SYSTEM_SOCKET: &str = "/run/p2p-sync/control.sock";
 
+/// The file in a folder that names the socket of its daemon, as `1 PATH`, where 1 is the format's version.
+#[doc(hidden)] // Internal.
+pub const SOCKET_RECORD: &str = ".p2p-sync/socket-path";
+
 /// Environment variables that decide where sockets are.
 #[derive(Debug, Clone, Default)]
 pub struct RuntimeEnv {

@@ -59,6 +59,7 @@ mod scrubbing;
 mod selecting;
 mod shutdown;
 mod speed_limits;
+mod starting;
 mod stignore;
 mod switching_off;
 mod three_devices;

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use p2p_sync_platform::ext::{MetadataExt as _, OsStringExt as _};
-use p2p_sync_proto::socket_path::{COMMON_NAME, failure_name, folder_socket_name, real_path};
+use p2p_sync_proto::socket_path::{COMMON_NAME, SOCKET_RECORD, failure_name, folder_socket_name, real_path};
 use p2p_sync_proto::v1;
 use tokio::time::Instant;
 use tonic::transport;
@@ -176,6 +176,11 @@ impl Sockets {
         if let Some(user) = environment.user.as_deref().filter(|user| !user.contains('/')) {
             dirs.push(run.join(format!("p2p-sync-{user}")));
         }
+        // As under cron: the daemon lacked the variable. Anybody can create a directory of this name.
+        let temporary = environment.runtime.temp_dir.join(format!("p2p-sync-{uid}"));
+        if !dirs.contains(&temporary) && owner(&temporary) == Some(uid) {
+            dirs.push(temporary);
+        }
         Self {
             dirs,
             system: run.join("p2p-sync").join(COMMON_NAME),
@@ -190,6 +195,20 @@ impl Sockets {
             .map(|dir| dir.join(name))
             .filter(|path| path.exists())
             .collect()
+    }
+
+    /// Returns the socket that a folder's daemon has recorded. Only root follows another user's record, and only to a socket of
+    /// that user.
+    fn recorded(&self, folder: &Path) -> Option<PathBuf> {
+        let file = folder.join(SOCKET_RECORD);
+        let meta = file.symlink_metadata().ok()?;
+        if !meta.is_file() || meta.len() > 4096 || ![0, meta.uid()].contains(&self.uid) {
+            return None;
+        }
+        let socket = PathBuf::from(OsString::from_vec(
+            std::fs::read(file).ok()?.strip_prefix(b"1 ")?.to_vec(),
+        ));
+        (socket.metadata().ok()?.uid() == meta.uid()).then_some(socket)
     }
 
     fn enclosing_folder(&self, dir: &Path) -> Option<PathBuf> {
@@ -244,7 +263,12 @@ impl Sockets {
                 }
             }
         }
-        for socket in self.named(COMMON_NAME).iter().chain([&self.system]) {
+        let recorded = self.recorded(folder);
+        for socket in recorded
+            .iter()
+            .chain(&self.named(COMMON_NAME))
+            .chain([&self.system])
+        {
             let asked = async {
                 let connection = connect(socket).await?;
                 Ok::<_, Failure>((select_dir(&connection, folder, timeout).await?, connection))
@@ -281,7 +305,19 @@ impl Sockets {
     async fn reach_default(&self, here: &Path) -> Result<transport::Channel, Failure> {
         let below = here.join(DEFAULT_FOLDER).canonicalize();
         let below = below.iter().flat_map(|dir| self.named(&folder_socket_name(dir)));
-        let own = below.chain(self.named(COMMON_NAME)).next();
+        let below = below.collect::<Vec<_>>();
+        let mut own = None;
+        // A daemon that was killed leaves its socket.
+        for socket in if below.is_empty() {
+            self.named(COMMON_NAME)
+        } else {
+            below
+        } {
+            match connect(&socket).await {
+                Err(failure) if failure.reason == NOT_RUNNING => own = own.or(Some(socket)),
+                result => return result,
+            }
+        }
         if own.is_none() {
             let has_run_own = self.dirs.iter().any(|dir| dir.exists());
             match connect(&self.system).await {
@@ -321,6 +357,10 @@ impl Sockets {
             format!("; last daemon error: {}", why.replace('\n', "; "))
         })
     }
+}
+
+fn owner(path: &Path) -> Option<u32> {
+    path.symlink_metadata().ok().map(|meta| meta.uid())
 }
 
 /// Also recognises a directory that is reached through a bind mount.

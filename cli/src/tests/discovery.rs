@@ -22,6 +22,8 @@ async fn reaches(here: &str, sync_dir: Option<&str>, socket: impl Fn(&Path) -> S
     let environment = Environment {
         runtime: RuntimeEnv {
             xdg_runtime_dir: Some(top.join("own")),
+            temp_dir: top.join("tmp"),
+            uid: p2p_sync_platform::users::user_id(),
             ..RuntimeEnv::default()
         },
         current_dir: top.join(here),
@@ -49,7 +51,8 @@ async fn reaches(here: &str, sync_dir: Option<&str>, socket: impl Fn(&Path) -> S
 
 #[tokio::test]
 async fn a_default_daemon_is_used_only_outside_folders_or_for_its_own() {
-    for dir in ["own/p2p-sync", "run/p2p-sync-anna", "run/p2p-sync"] {
+    let of_cron = format!("tmp/p2p-sync-{}", p2p_sync_platform::users::user_id());
+    for dir in ["own/p2p-sync", "run/p2p-sync-anna", "run/p2p-sync", &of_cron] {
         let socket = |_: &Path| format!("{dir}/control.sock");
         assert!(reaches("", None, socket).await, "{dir}");
         assert!(reaches("Work", Some("/srv/sync"), socket).await, "{dir}");

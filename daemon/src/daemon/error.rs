@@ -106,6 +106,29 @@ pub enum DaemonError {
         /// `/tmp` or `/var/tmp`.
         dir: String,
     },
+    /// Root would take over a user's folder or state.
+    #[error("{} belongs to the user with id {owner}, whose daemon could no longer use it after a start as root. Start the \
+        daemon as that user, without sudo. To hand the folder over to root, make root the owner of its .p2p-sync \
+        directory and of its state directory", path.display())]
+    OtherUser {
+        /// The folder or the state.
+        path: PathBuf,
+        /// Its owner.
+        owner: u32,
+    },
+    /// Another user's daemon has left its files in the folder.
+    #[error("{0} has files of the user with id {owner}, who has run a daemon on this folder. If that was a mistake, \
+        run: sudo chown -R {user} {0} {1}", path.display(), state_dir.display())]
+    NotOwner {
+        /// The daemon's directory in the folder.
+        path: PathBuf,
+        /// The state, which that daemon may have used too.
+        state_dir: PathBuf,
+        /// The other user.
+        owner: u32,
+        /// The daemon's user.
+        user: u32,
+    },
     /// The network cannot be used.
     #[error("Cannot use the network")]
     Network(#[from] NetworkError),

@@ -4,8 +4,8 @@ use std::sync::{Arc, Weak};
 
 use futures::FutureExt as _;
 use p2p_sync_daemon_web::{FolderSource, Pages, Site};
-use p2p_sync_folder::error_chain;
-use p2p_sync_proto::socket_path::folder_socket_name;
+use p2p_sync_folder::{error_chain, word_file};
+use p2p_sync_proto::socket_path::{SOCKET_RECORD, folder_socket_name};
 use p2p_sync_proto::v1::folder_service_server::FolderServiceServer;
 use p2p_sync_proto::v1::page_service_server::PageServiceServer;
 use p2p_sync_proto::v1::web_service_server::WebServiceServer;
@@ -69,6 +69,24 @@ impl Device {
             *locked(&folder.server) = Some(server);
         }
         Ok(())
+    }
+
+    /// Records the socket in a running folder, so that `syncctl` finds it from any environment.
+    pub(super) fn record_socket(&self, folder: &std::path::Path) {
+        let socket = match locked(&self.settings).socket.clone() {
+            _ if !self.is_service => return,
+            SocketPlace::Own { dir, .. } => dir.join(folder_socket_name(folder)),
+            SocketPlace::Named(path) => path,
+        };
+        let (file, record) = (
+            folder.join(SOCKET_RECORD),
+            [b"1 ", socket.as_os_str().as_encoded_bytes()].concat(),
+        );
+        if !std::fs::read(&file).is_ok_and(|known| known == record)
+            && let Err(error) = word_file::write(&file, record)
+        {
+            tracing::debug!(%error, "Cannot record the socket in the folder");
+        }
     }
 
     /// The folder stays reachable through the device's socket.

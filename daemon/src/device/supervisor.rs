@@ -170,7 +170,8 @@ impl Supervisor {
     }
 
     async fn run(&mut self) -> Result<Next, DaemonError> {
-        if let Err(error) = super::sandbox::check_visible(&self.options.folder) {
+        let is_own = |()| super::owner::check_owner(&self.folder.plan.settings, self.options.rebind);
+        if let Err(error) = super::sandbox::check_visible(&self.options.folder).and_then(is_own) {
             return self.start_failed(error);
         }
         let keep_alive = self.keep_alive();
@@ -244,6 +245,8 @@ impl Supervisor {
         };
         let options = self.options.clone();
         let daemon = on_temporary_thread(move || Daemon::start_with(options, Some(shared)))?;
+        super::owner::record_user(folder.plan.state_dir());
+        device.record_socket(folder.plan.path());
         device.hosts.listen(&place, &device.runtime);
         self.clear_record();
         daemon.set_absent_after(settings.absent_after);
