@@ -29,6 +29,16 @@ pub(crate) async fn folder(command: Option<&Command>, session: &mut Session<'_>)
     if session.out.json || names_it || matches!(command, Some(Command::Web { .. })) {
         return;
     }
+    let scope = match command {
+        Some(Command::Pause { scope, .. } | Command::Resume { scope }) => Some(scope),
+        Some(Command::Scrub(args)) if args.paths.is_empty() => Some(&args.scope),
+        _ => None,
+    };
+    if let Some(scope) = scope
+        && (scope.all || crate::all_folders::is_unselected(session).await)
+    {
+        return;
+    }
     if command.is_none_or(only_reads) && !reads_default_of_several(command, session).await {
         return;
     }
@@ -72,7 +82,7 @@ async fn reads_default_of_several(command: Option<&Command>, session: &Session<'
 /// after checking one.
 pub(crate) fn ambiguity(command: Option<&Command>) -> Ambiguity {
     match command {
-        Some(Command::Wait { .. } | Command::Doctor) => Ambiguity::Fail,
+        Some(Command::Wait { .. } | Command::Doctor { .. }) => Ambiguity::Fail,
         Some(command) if !only_reads(command) => Ambiguity::Fail,
         _ => Ambiguity::UseDefault,
     }
@@ -82,7 +92,7 @@ pub(crate) fn ambiguity(command: Option<&Command>) -> Ambiguity {
 fn only_reads(command: &Command) -> bool {
     match command {
         Command::Status
-        | Command::Doctor
+        | Command::Doctor { .. }
         | Command::Open { .. }
         | Command::Progress { .. }
         | Command::Watch

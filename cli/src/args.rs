@@ -29,7 +29,7 @@ use p2p_sync_manual::Shell;
 
 pub(crate) use self::choose::ChooseCommand;
 pub(crate) use self::conflict::{ConflictCommand, KeepArgs, MergeArgs};
-pub(crate) use self::folder::{FolderCommand, Mode, NewFolder};
+pub(crate) use self::folder::{AllFolders, FolderCommand, Mode, NewFolder};
 pub(crate) use self::ignore::{IgnoreCommand, Patterns};
 use self::ledger::LOG_HELP;
 pub(crate) use self::ledger::{LedgerCommand, LogArgs};
@@ -117,7 +117,10 @@ Examples:
   syncctl doctor
   syncctl doctor --json | jq -r '.findings[].code // empty'"
     )]
-    Doctor,
+    Doctor {
+        #[command(flatten)]
+        scope: AllFolders,
+    },
     /// List, add, move, share or remove synced folders
     #[command(visible_alias = "folders", after_help = folder::HELP)]
     Folder {
@@ -173,6 +176,8 @@ Examples:
         /// With --for others: do not make the other devices read their copies
         #[arg(long)]
         quick: bool,
+        #[command(flatten)]
+        scope: AllFolders,
     },
     /// Create, list or revoke invites
     Invite {
@@ -443,6 +448,8 @@ Examples:
         /// Resume automatically after this time, e.g. 30m or 2h
         #[arg(long = "for", value_name = "DURATION", value_parser = value::duration)]
         duration: Option<Duration>,
+        #[command(flatten)]
+        scope: AllFolders,
     },
     /// Download a file or directory before all others
     #[command(after_help = help::FETCH)]
@@ -456,7 +463,10 @@ Examples:
     /// Resume syncing
     #[command(after_help = "Example:
   syncctl resume && syncctl wait --for in-sync")]
-    Resume,
+    Resume {
+        #[command(flatten)]
+        scope: AllFolders,
+    },
     /// Leave the group and keep the local files
     #[command(after_help = help::LEAVE)]
     Leave {

@@ -3,6 +3,7 @@
 //! Data goes to stdout and messages to stderr. Every result is available as JSON with a versioned `schema`;
 //! missing values are null, and later releases may add keys. A closed output pipe is not an error.
 
+mod all_folders;
 mod announce;
 mod args;
 mod client;
@@ -282,7 +283,7 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
     match command {
         None => cmds::status::overview::run(session).await,
         Some(Command::Status) => cmds::status::run(session).await,
-        Some(Command::Doctor) => cmds::doctor::run(session).await,
+        Some(Command::Doctor { scope }) => all_folders::run(session, scope, cmds::doctor::run).await,
         Some(Command::Folder { command }) => cmds::folder::run(session, command).await,
         Some(Command::Open { print }) => cmds::open::run(session, print).await,
         Some(Command::Web { command }) => cmds::web::run(session, command).await,
@@ -295,9 +296,17 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
             let timeout = session.global.timeout;
             within(timeout, cmds::watch::run(session)).await
         }
-        Some(Command::Wait { condition, quick }) => {
+        Some(Command::Wait {
+            condition,
+            quick,
+            mut scope,
+        }) => {
             let deadline = session.global.timeout.map(|t| Instant::now() + t);
-            cmds::wait::run(session, condition, quick, deadline).await
+            scope.has_deadline = true;
+            all_folders::run(session, scope, async |session| {
+                cmds::wait::run(session, condition, quick, deadline).await
+            })
+            .await
         }
         Some(Command::Invite {
             command: InviteCommand::Create(wanted),
@@ -369,6 +378,12 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
             _ => cmds::approve::list_requests(session).await,
         },
         Some(Command::Rescan { path }) => cmds::rescan::run(session, path).await,
+        Some(Command::Scrub(args)) if args.paths.is_empty() => {
+            all_folders::run(session, args.scope, async |session| {
+                cmds::scrub::run(session, args.clone()).await
+            })
+            .await
+        }
         Some(Command::Scrub(args)) => cmds::scrub::run(session, args).await,
         Some(Command::Limit(args)) => cmds::limit::run(session, args).await,
         Some(Command::Progress { follow }) => cmds::progress::run(session, follow).await,
@@ -445,12 +460,14 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
         }
         Some(Command::Override { dry_run, yes }) => cmds::overriding::run(session, dry_run, yes).await,
         Some(Command::Why { path }) => cmds::why::run(session, path).await,
-        Some(Command::Pause { duration: None }) => cmds::pause::pause(session).await,
-        Some(Command::Pause {
-            duration: Some(duration),
-        }) => cmds::transfers::pause_for(session, duration).await,
+        Some(Command::Pause { duration, scope }) => {
+            all_folders::run(session, scope, async |session| {
+                cmds::pause::pause(session, duration).await
+            })
+            .await
+        }
         Some(Command::Fetch { path, no_wait }) => cmds::transfers::fetch(session, &path, no_wait).await,
-        Some(Command::Resume) => cmds::pause::resume(session).await,
+        Some(Command::Resume { scope }) => all_folders::run(session, scope, cmds::pause::resume).await,
         Some(Command::Leave { yes, to, force }) => cmds::leave::run(session, yes, to, force).await,
         Some(Command::Version) => cmds::version::run(session).await,
         Some(Command::Completions { shell }) => cmds::manual::completions(session, shell),

@@ -126,12 +126,7 @@ fn folders_with_different_members_share_one_identity_and_port() -> Result<()> {
 fn a_command_that_changes_something_needs_a_folder() -> Result<()> {
     let anna = Device::started("anna")?;
     let work = add(&anna, "work")?;
-    for command in [
-        &["invite", "create"][..],
-        &["pause"],
-        &["lock", "plan"],
-        &["wait", "--for", "in-sync"],
-    ] {
+    for command in [&["invite", "create"][..], &["rescan"], &["lock", "plan"]] {
         let ctl = refused(&anna, command.iter().copied(), "--folder work")?;
         ensure!(ctl.code == Some(64) && ctl.stdout.is_empty(), "{ctl:?}");
     }

@@ -113,3 +113,13 @@ pub(crate) enum Mode {
     SendOnly,
     ReceiveOnly,
 }
+
+#[derive(Debug, Clone, Copy, clap::Args)]
+pub(crate) struct AllFolders {
+    /// Act on all folders; the default outside any folder
+    #[arg(long)]
+    pub(crate) all: bool,
+    /// Whether `--timeout` is for all folders together.
+    #[arg(skip)]
+    pub(crate) has_deadline: bool,
+}

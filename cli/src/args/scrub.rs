@@ -17,12 +17,14 @@ Examples:
   syncctl scrub photos/2024 taxes.ods
   syncctl scrub --accept vault.hc";
 
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 pub(crate) struct ScrubArgs {
     /// Files or directories to check; the whole folder by default
-    #[arg(value_name = "PATH", value_hint = ValueHint::AnyPath)]
+    #[arg(value_name = "PATH", value_hint = ValueHint::AnyPath, conflicts_with = "all")]
     pub(crate) paths: Vec<OsString>,
     /// Publish these unrepaired files as they are, as edits
     #[arg(long, requires = "paths")]
     pub(crate) accept: bool,
+    #[command(flatten)]
+    pub(crate) scope: super::AllFolders,
 }

@@ -107,7 +107,7 @@ async fn reach_once(global: &Global, wanted: &Wanted, environment: &Environment)
     let Wanted::Folder { ambiguity, .. } = wanted else {
         return Ok(selection::unselected(&connection));
     };
-    let Some(list) = selection::list(&connection, timeout).await? else {
+    let Some(mut list) = selection::list(&connection, timeout).await? else {
         return match global.folder {
             None => Ok(selection::unselected(&connection)),
             Some(_) => Err(
@@ -124,6 +124,7 @@ async fn reach_once(global: &Global, wanted: &Wanted, environment: &Environment)
         let found = list.folders.iter().find(is_meant);
         return selection::select(&connection, found.ok_or_else(|| selection::unknown(name, &list))?);
     }
+    list.is_folder_socket &= socket.is_some() || *ambiguity != Ambiguity::All;
     // With --socket, a daemon with one folder is used from anywhere.
     let Some(dir) = folder.filter(|_| list.folders.len() > 1 && !list.is_folder_socket) else {
         return selection::default(&connection, &list, *ambiguity);

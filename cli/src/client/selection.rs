@@ -41,6 +41,8 @@ pub(crate) enum Ambiguity {
     UseDefault,
     /// It shows all folders. The connection fails as with `Fail`, also if there is no folder.
     List,
+    /// It acts on all folders. The connection fails as with `Fail`, also beside `./sync_folder`.
+    All,
 }
 
 pub(super) fn unselected(connection: &transport::Channel) -> Channel {

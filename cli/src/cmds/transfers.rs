@@ -1,4 +1,4 @@
-//! `syncctl fetch` and `syncctl pause --for`.
+//! `syncctl fetch`.
 
 use std::ffi::OsString;
 use std::time::Duration;
@@ -11,18 +11,11 @@ use serde::Serialize;
 use crate::client::Channel;
 use crate::exit::{Exit, Failure};
 use crate::output::{JsonPath, Stop, escape, prose};
-use crate::{CALL_TIMEOUT, Session, place, when};
+use crate::{CALL_TIMEOUT, Session, place};
 
 /// How long `fetch` waits unless `--timeout` is given.
 const FETCH_TIMEOUT: Duration = Duration::from_hours(7 * 24);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-
-#[derive(Debug, Serialize)]
-struct PauseJson {
-    schema: &'static str,
-    paused: bool,
-    until: String,
-}
 
 #[derive(Debug, Serialize)]
 struct FetchJson {
@@ -31,29 +24,6 @@ struct FetchJson {
     path: JsonPath,
     files_needed: u64,
     bytes_needed: u64,
-}
-
-pub(crate) async fn pause_for(session: &mut Session<'_>, duration: Duration) -> Result<(), Stop> {
-    let request = v1::PauseForRequest {
-        duration: duration.try_into().ok(),
-    };
-    let call = async |channel: Channel| TransferServiceClient::new(channel).pause_for(request).await;
-    let until = session
-        .call_on(CALL_TIMEOUT, call)
-        .await?
-        .until
-        .unwrap_or_default();
-    let json = PauseJson {
-        schema: "p2psync.pause/1",
-        paused: true,
-        until: until.to_string(),
-    };
-    session.out.answer(&json, || {
-        format!(
-            "Sync paused until {}; to continue earlier: syncctl resume",
-            when::local(until)
-        )
-    })
 }
 
 pub(crate) async fn fetch(session: &mut Session<'_>, typed: &OsString, no_wait: bool) -> Result<(), Stop> {

@@ -1,0 +1,72 @@
+//! Commands that act on the whole device.
+
+use std::fs;
+
+use anyhow::{Result, ensure};
+use p2p_sync_tests::harness::Device;
+use serde_json::Value;
+
+use crate::folders::{add, status, until};
+
+#[test]
+fn commands_outside_any_folder_act_on_all() -> Result<()> {
+    let anna = Device::started("anna")?;
+    let work = add(&anna, "work")?;
+    let is_paused = |name| status(&anna, name).is_ok_and(|it| it["folder"]["state"] == "paused");
+    let paused = || ["folder", "work"].map(is_paused);
+    anna.ctl_ok(["pause"])?;
+    ensure!(paused() == [true, true]);
+    anna.ctl_in(&work, ["resume", "--all"])?;
+    ensure!(paused() == [false, false]);
+    ensure!(
+        anna.ctl_in(&work, ["pause"])?
+            .stderr
+            .contains("syncctl pause --all")
+    );
+    ensure!(paused() == [false, true]);
+    let waited = anna.ctl(["wait", "--for", "in-sync", "--timeout", "2s", "--json"])?;
+    let answer: Value = serde_json::from_str(&waited.stdout).unwrap_or_default();
+    ensure!(waited.code != Some(0) && answer["met"] != true, "{waited:?}");
+    ensure!(anna.ctl_json(["pause", "--all", "--for", "1h", "--json"])?["until"].is_string());
+    ensure!(status(&anna, "work")?["folder"]["paused_until"].is_null());
+    ensure!(paused() == [true, true]);
+    ensure!(anna.ctl(["--folder", "work", "resume", "--all"])?.code == Some(64));
+    anna.ctl_ok(["resume"])?;
+
+    anna.write("a", "a")?;
+    fs::write(work.join("b"), "b")?;
+    anna.wait_in_sync()?;
+    let scrubbed = anna.ctl_json(["scrub", "--json"])?;
+    let count = |key: &str| scrubbed[key].as_u64().unwrap_or_default();
+    ensure!(
+        scrubbed["ok"] == true && count("files") + count("skipped") == 2,
+        "{scrubbed}"
+    );
+    Ok(())
+}
+
+#[test]
+fn a_failed_folder_fails_the_check_and_hides_no_other() -> Result<()> {
+    let anna = Device::started("anna")?;
+    let usb = add(&anna, "usb")?;
+    add(&anna, "work")?;
+    ensure!(anna.ctl_json(["doctor", "--json"])?["healthy"] == true);
+    fs::rename(&usb, usb.with_extension("away"))?;
+    until("the failure", || {
+        Ok(status(&anna, "usb")?["folder"]["state"] == "failed")
+    })?;
+    let checked = anna.ctl(["doctor", "--json"])?;
+    let answer: Value = serde_json::from_str(&checked.stdout)?;
+    ensure!(
+        checked.code == Some(1) && answer["healthy"] == false,
+        "{checked:?}"
+    );
+    let findings = answer["findings"].as_array().into_iter().flatten();
+    ensure!(
+        findings
+            .filter(|it| it["severity"] == "error")
+            .all(|it| it["folder"] == "usb")
+    );
+    ensure!(answer["folders"][2]["result"]["healthy"] == true, "{answer}");
+    Ok(())
+}
