@@ -20,7 +20,11 @@ use super::{attention, controls, offers, overview};
 pub(super) const DASHBOARD: &str = "/folders";
 /// The part that the script refreshes.
 pub(super) const LIVE: &str = "/folders/now";
+pub(super) const PAUSE_ALL: &str = "/folders/pause";
+pub(super) const RESUME_ALL: &str = "/folders/resume";
 
+/// How long a folder may take to pause or resume.
+const PAUSE_PATIENCE: Duration = Duration::from_secs(5);
 /// How long the page waits for a folder's status. A later answer appears with the next refresh.
 const PATIENCE: Duration = Duration::from_millis(200);
 /// Connected devices that are named in a folder's row; the rest is counted.
@@ -51,6 +55,37 @@ pub(super) async fn update(folders: &Folders, list: &List, visitor: &Visitor) ->
     Reply::Raw(frame::page_of(&view))
 }
 
+/// Pauses or resumes every folder, and names those that did not follow.
+pub(super) async fn set_paused(folders: &Folders, list: &List, paused: bool) -> Reply {
+    let calls = list.folders.iter().map(|folder| async move {
+        let call = async {
+            let site = folders.site(&folder.name)?;
+            match paused {
+                true => controls::pause(&site).await.ok(),
+                false => controls::resume(&site).await.ok(),
+            }
+        };
+        let is_done = matches!(tokio::time::timeout(PAUSE_PATIENCE, call).await, Ok(Some(_)));
+        (!is_done).then_some(folder.name.as_str())
+    });
+    let failed: Vec<&str> = futures::future::join_all(calls)
+        .await
+        .into_iter()
+        .flatten()
+        .collect();
+    let verb = if paused { "pause" } else { "resume" };
+    let notice = match failed.join(", ") {
+        names if names.is_empty() => format!("All folders {verb}d."),
+        names => ui::failure(&tonic::Status::failed_precondition(format!(
+            "Cannot {verb} {names}."
+        ))),
+    };
+    Reply::Done {
+        back: DASHBOARD.to_owned(),
+        notice,
+    }
+}
+
 async fn rows<'a>(folders: &Folders, list: &'a List, visitor: &Visitor) -> Vec<Row<'a>> {
     let rows = list.folders.iter().map(|folder| async move {
         let report = match folders.site(&folder.name) {
@@ -74,7 +109,18 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
         .collect();
     items.extend(rows.iter().flat_map(Row::decisions));
     items.extend(rows.iter().filter_map(Row::problem));
+    let for_all = |action: &str, label: &str, symbol: &str, states: &[FolderState]| {
+        let applies = rows
+            .iter()
+            .filter_map(Row::now)
+            .any(|now| states.contains(&now.folder().state()));
+        let button = html! { button.quiet id=(action) { (icon(symbol)) (label) } };
+        html! { @if applies && rows.len() > 1 { (visitor.form(action, &button)) } }
+    };
+    let running = [FolderState::Scanning, FolderState::Syncing, FolderState::InSync];
     let actions = html! {
+        (for_all(PAUSE_ALL, "Pause all", "pause", &running))
+        (for_all(RESUME_ALL, "Resume all", "play", &[FolderState::Paused]))
         a.button.quiet href=(JOIN) { (icon("join")) "Join a folder" }
         a.button href=(ADD) { (icon("plus")) "Add a folder" }
     };

@@ -162,6 +162,8 @@ async fn of_device(server: &Arc<Server>, list: &List, call: Call) -> Answer {
         ("/", None) if !list.is_single() => dashboard::page(&server.folders, list, visitor).await,
         (DASHBOARD, None) => dashboard::page(&server.folders, list, visitor).await,
         (dashboard::LIVE, None) => dashboard::update(&server.folders, list, visitor).await,
+        (dashboard::PAUSE_ALL, Some(_)) => dashboard::set_paused(&server.folders, list, true).await,
+        (dashboard::RESUME_ALL, Some(_)) => dashboard::set_paused(&server.folders, list, false).await,
         (offers::ACCEPT, None) => offers::page(list, visitor, &call.query)?,
         (offers::ACCEPT, Some(form)) => {
             offers::accept(&server.folders, list, visitor, &call.query, form).await?

@@ -123,6 +123,12 @@ fn one_session_serves_all_folders_and_each_page_stays_in_its_folder() -> Result<
     let page = browser.wait_for("/folder/work/", "/folder/work/resume")?;
     ensure!(location(&browser.submit(&page, "/folder/work/resume", "")?)? == "/folder/work/");
     until("the end of the pause", || Ok(!is_paused(&anna, "work")?))?;
+    for (action, paused) in [("/folders/pause", true), ("/folders/resume", false)] {
+        browser.submit(&browser.wait_for("/folders", action)?, action, "")?;
+        until(action, || {
+            Ok([is_paused(&anna, "folder")?, is_paused(&anna, "work")?] == [paused; 2])
+        })?;
+    }
     let forged = browser.request("POST", "/folder/work/pause", "form=guessed")?;
     ensure!(forged.starts_with("HTTP/1.1 403 "), "{forged}");
 
