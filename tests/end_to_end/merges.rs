@@ -324,3 +324,14 @@ fn an_undo_follows_a_rename() -> Result<()> {
     ensure!(refused.stderr.contains("already undone"), "{refused:?}");
     Ok(())
 }
+
+#[test]
+fn a_new_empty_file_does_not_displace_a_written_one() -> Result<()> {
+    let mut group = Group::of(2)?;
+    let paths = ["today.md", "today.canvas"];
+    change_apart(&mut group, &paths, ANNAS, "")?;
+    paths
+        .iter()
+        .try_for_each(|path| wait_for_text(&group, &[0, 1], path, ANNAS))?;
+    crate::folders::until("the copies to go", || Ok(group.settle()?.file_count() == 2))
+}

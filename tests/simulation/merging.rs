@@ -438,3 +438,30 @@ fn a_restore_during_a_conflict_is_not_merged_away() {
     let (text, copies) = script.outcome(PLAN);
     assert!(copies == 1 && !text.contains("laptop"), "{copies} copies, {text}");
 }
+
+#[test]
+fn a_new_empty_file_gives_way_to_a_written_one_of_any_kind() {
+    for file in ["today.md", "today.canvas"] {
+        for order in [[DESK, LAPTOP], [LAPTOP, DESK]] {
+            let mut script = Script::new(plan(&[(LAPTOP, 1, 1)]));
+            for device in order {
+                script.edit(device, file, |lines| {
+                    lines.extend((device == DESK).then(|| "written".to_owned()));
+                });
+            }
+            assert_eq!(
+                script.outcome(file),
+                ("written\n".to_owned(), 0),
+                "{file} {order:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn emptying_a_shared_file_conflicts_with_an_edit() {
+    let mut script = Script::new(plan(&[(LAPTOP, 1, 1)]));
+    script.set_line(DESK, 3, "desk");
+    script.edit(LAPTOP, PLAN, Vec::clear);
+    assert_eq!(script.outcome(PLAN).1, 1);
+}

@@ -18,6 +18,7 @@ mod renames;
 mod rules;
 
 pub use self::ancestor::{Ancestor, common_ancestor};
+pub(super) use self::plan::is_empty_file;
 pub use self::plan::{MergeChange, MergePlan, MergeStep, Unmerge};
 pub use self::record::{MergeRecord, merges_of};
 pub use self::rules::{MergeDriver, MergeRules};

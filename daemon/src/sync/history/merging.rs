@@ -92,6 +92,9 @@ impl History {
 
     /// The inner error is a verdict on the versions; the outer one may not recur.
     async fn run_merge(self: &Arc<Self>, plan: &MergePlan) -> Result<Result<(), MergeError>, ControlError> {
+        if let Some(change) = plan.known_change() {
+            return self.write_merge(change, None, Vec::new()).await.map(Ok);
+        }
         let merged = if let Some(program) = self.mergers.program(plan.path()) {
             match self.run_program(program, plan).await {
                 Err(error @ ControlError::NotMerged { .. }) => {

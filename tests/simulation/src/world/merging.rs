@@ -99,7 +99,7 @@ impl World {
                 .map(str::to_owned)
                 .filter(|line| !lines.contains(line)),
         );
-        let text = lines.join("\n") + "\n";
+        let text: String = lines.iter().flat_map(|line| [line, "\n"]).collect();
         self.merges.record(&text, deleted);
         self.by_hand(device, &mut Rng::new(self.time_ms), |hand, rng| {
             hand.write_file(path, text.into_bytes(), rng)

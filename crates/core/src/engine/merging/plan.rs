@@ -61,11 +61,17 @@ impl MergePlan {
             .method(path)
             .filter(|_| !in_git_dir)
             .ok_or(MergeError::UnsupportedKind)?;
+        if let Some(plan) = Self::dropping_empty(view, path) {
+            return Ok(plan);
+        }
+        if method == Method::DropEmpty {
+            return Err(MergeError::UnsupportedKind);
+        }
         let plan = Self::of_copies(view, path, method, |_| true)?;
         let by_lines = method.program().is_none();
         let lacks_ancestor = |step: &MergeStep| match method {
             Method::Lines(_) => step.base.is_none(),
-            Method::Program(_) | Method::Patterns => step.is_ambiguous,
+            Method::Program(_) | Method::Patterns | Method::DropEmpty => step.is_ambiguous,
         };
         if plan.steps.iter().any(lacks_ancestor) {
             return Err(MergeError::NoAncestor);
@@ -75,6 +81,31 @@ impl MergePlan {
             return Err(MergeError::TooLarge);
         }
         Ok(plan)
+    }
+
+    /// Plans the merge of a new, empty file with the best written one. Emptying a file that both sides had is an edit instead.
+    fn dropping_empty(view: &dyn StateView, path: &RelPath) -> Option<Self> {
+        let state = view.path_state(path)?;
+        let versions = conflicting(&state);
+        let (file, copies) = versions.split_first()?;
+        let copy = copies
+            .iter()
+            .find(|copy| is_empty_file(copy) != is_empty_file(file))?;
+        let plan = Self::of_copies(view, path, Method::DropEmpty, |dot| dot == copy.dot).ok()?;
+        let is_new = |step: &MergeStep| !step.is_ambiguous && step.base.is_none();
+        plan.steps.iter().all(is_new).then_some(plan)
+    }
+
+    /// Returns the change if its contents are those of one of the versions, so that nothing needs to be read.
+    #[must_use]
+    pub fn known_change(&self) -> Option<MergeChange> {
+        let mut entries = self.steps.iter().map(|step| &step.theirs).chain([&self.file]);
+        let written = entries.find(|entry| self.method == Method::DropEmpty && entry.node.size() > 0)?;
+        Some(MergeChange {
+            note: self.note.clone(),
+            node: written.node.clone(),
+            mode: written.mode,
+        })
     }
 
     fn of_copies(
@@ -173,6 +204,9 @@ impl MergePlan {
     /// # Errors
     /// If a content is missing or binary, changes overlap, or the format's parser does not confirm the result.
     pub fn merge_lines(&self, contents: &BTreeMap<ContentHash, Vec<u8>>) -> Result<Vec<u8>, MergeError> {
+        if let Some(content) = self.known_change().and_then(|change| change.node.content()) {
+            return contents.get(&content).cloned().ok_or(MergeError::Unavailable);
+        }
         let text = |entry: &Entry| {
             let bytes = entry.node.content().and_then(|content| contents.get(&content));
             let bytes = bytes.ok_or(MergeError::Unavailable)?;
@@ -215,7 +249,7 @@ impl MergePlan {
         MergeChange {
             note: self.note.clone(),
             node,
-            mode,
+            mode: self.known_change().map_or(mode, |change| change.mode),
         }
     }
 }
@@ -304,6 +338,10 @@ impl Unmerge {
             restore,
         })
     }
+}
+
+pub(in crate::engine) fn is_empty_file(version: &Version) -> bool {
+    matches!(version.node(), Some(Node::File { size: 0, .. }))
 }
 
 fn file_entry(version: &Version) -> Result<Entry, MergeError> {

@@ -41,6 +41,8 @@ pub(in crate::engine) enum Method {
     Lines(Option<DataFormat>),
     /// As a set of ignore patterns.
     Patterns,
+    /// Only if one version is a new, empty file: the result is the other one.
+    DropEmpty,
     Program(usize),
 }
 
@@ -48,7 +50,7 @@ impl Method {
     pub(in crate::engine) const fn program(self) -> Option<usize> {
         match self {
             Self::Program(number) => Some(number),
-            Self::Lines(_) | Self::Patterns => None,
+            Self::Lines(_) | Self::Patterns | Self::DropEmpty => None,
         }
     }
 }
@@ -88,11 +90,19 @@ impl MergeRules {
         !self.by_default && self.patterns.is_empty()
     }
 
+    /// Returns whether a file's automatic merges need the contents of their common ancestor.
+    #[must_use]
+    #[doc(hidden)] // Internal.
+    pub fn needs_ancestor(&self, path: &RelPath) -> bool {
+        self.method(path)
+            .is_some_and(|method| method != Method::DropEmpty)
+    }
+
     pub(in crate::engine) fn method(&self, path: &RelPath) -> Option<Method> {
         match self.driver(path) {
             Some(MergeDriver::Lines) => Some(Method::Lines(None)),
             Some(MergeDriver::Program(number)) => Some(Method::Program(number)),
-            None if self.by_default => default_method(path),
+            None if self.by_default => default_method(path).or(Some(Method::DropEmpty)),
             Some(MergeDriver::Never) | None => None,
         }
     }
@@ -130,7 +140,7 @@ mod tests {
         assert_eq!(method("a.json"), Some(Method::Lines(Some(DataFormat::Json))));
         let data = "a.csv a.svg a.xml a.yaml a.html a.ipynb a. data Cargo.lock package-lock.json";
         for path in data.split(' ') {
-            assert_eq!(method(path), None, "{path}");
+            assert_eq!(method(path), Some(Method::DropEmpty), "{path}");
         }
     }
 }

@@ -10,7 +10,7 @@ use super::Merging;
 use crate::engine::context::Context;
 use crate::engine::folder::{Folder, Phase};
 use crate::engine::merge::Merge;
-use crate::engine::merging::{MergeError, MergePlan};
+use crate::engine::merging::{MergeError, MergePlan, is_empty_file};
 use crate::engine::replica::versions::conflicting;
 use crate::ids::Dot;
 use crate::rel_path::RelPath;
@@ -49,10 +49,11 @@ impl Merging {
         let has_new_copy = new
             .iter()
             .any(|(_, dot)| old.iter().all(|(_, known)| known != dot));
+        // Few conflicts of other kinds involve an empty file, so they must not use up the room.
+        let room = || MAX_CANDIDATES / if self.rules.needs_ancestor(path) { 1 } else { 2 };
         if new.is_empty() {
             self.drop_candidate(path);
-        } else if has_new_copy && self.candidates.len() < MAX_CANDIDATES && self.rules.method(path).is_some()
-        {
+        } else if has_new_copy && self.candidates.len() < room() && self.rules.method(path).is_some() {
             self.is_dirty |= self
                 .candidates
                 .insert(path.clone(), Candidate::default())
@@ -104,6 +105,9 @@ impl Folder {
             .ok_or(MergeError::UnsupportedKind)?;
         let lane = usize::from(method.program().is_some());
         let state = cx.store().path_state(path).ok_or(MergeError::NoConflict)?;
+        if !self.merging.rules.needs_ancestor(path) && !conflicting(&state).into_iter().any(is_empty_file) {
+            return Err(MergeError::UnsupportedKind);
+        }
         let candidate = self
             .merging
             .candidates
@@ -127,7 +131,7 @@ impl Folder {
             .candidates
             .entry(path.clone())
             .and_modify(|candidate| candidate.attempts += 1);
-        self.merging.running[lane] = true;
+        self.merging.running[usize::from(plan.program().is_some())] = true;
         self.merging.plans.push_back(plan);
         Ok(())
     }
