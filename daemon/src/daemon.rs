@@ -52,7 +52,7 @@ pub use socket::refuse_callers;
 
 /// Name of the database in the state directory.
 const STORE: &str = "store.sqlite";
-/// Name of the directory with the last texts there.
+/// Name of the directory with the merge ancestors.
 const TEXTS: &str = "texts";
 
 /// A running daemon.

@@ -49,16 +49,31 @@ pub(crate) fn work_on(group: &Group, path: &str, text: &str, keepers: &[Device])
         group[0].write(path, text)?;
         settle_as_left(group, 0)?;
     }
-    wait_until("copies of its text", Duration::from_secs(60), || {
-        for device in keepers {
-            let texts = fs::read_dir(device.state().join("texts")).into_iter().flatten();
-            let mut texts = texts.filter_map(|text| fs::read_to_string(text.ok()?.path()).ok());
-            if !texts.any(|kept| kept == text) {
-                return Ok(Err(device.name.clone()));
-            }
-        }
-        Ok(Ok(()))
+    wait_for_ancestor(keepers, text)
+}
+
+pub(crate) fn wait_for_ancestor(keepers: &[Device], text: &str) -> Result<()> {
+    crate::folders::until("the ancestor to be cached", || {
+        Ok(keepers
+            .iter()
+            .all(|device| has_ancestor(device, text).unwrap_or(false)))
     })
+}
+
+pub(crate) fn has_ancestor(device: &Device, text: &str) -> Result<bool> {
+    let (dir, content) = (
+        device.state().join("texts"),
+        p2p_sync_core::ids::ContentHash::of(text.as_bytes()),
+    );
+    // As earlier releases store it.
+    if dir.join(content.to_hex()).exists() {
+        return Ok(true);
+    }
+    let flags = rusqlite::OpenFlags::SQLITE_OPEN_READ_ONLY;
+    let cache = rusqlite::Connection::open_with_flags(dir.join("ancestors-1.sqlite"), flags)?;
+    Ok(cache
+        .prepare("SELECT 1 FROM texts WHERE content = ?1")?
+        .exists([content.as_bytes()])?)
 }
 
 /// Has a device put lists together with a program, which fails until it is allowed to work.

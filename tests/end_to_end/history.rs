@@ -277,14 +277,14 @@ fn a_folder_is_as_it_was_before_another_device_overwrote_everything() -> Result<
 #[test]
 fn bytes_that_are_not_here_come_from_another_device_or_are_named_as_missing() -> Result<()> {
     let mut group = Group::of(2)?;
-    group[0].write("plan.txt", "first")?;
+    group[0].write("plan.dwg", "first")?;
     settle_as_left(&group, 0)?;
     let time = between()?;
-    // Whoever overwrites a file keeps nothing of it; the other device does.
-    group[0].write("plan.txt", "second")?;
+    // Whoever overwrites a file that cannot be merged keeps nothing of it; the other device does.
+    group[0].write("plan.dwg", "second")?;
     settle_as_left(&group, 0)?;
-    let first = files(&group[0], "plan.txt")?.remove(0);
-    let versions = history(&group[0], "plan.txt")?;
+    let first = files(&group[0], "plan.dwg")?.remove(0);
+    let versions = history(&group[0], "plan.dwg")?;
     ensure!(
         versions.iter().any(|v| v["id"] == *first && v["at_hand"] == "no"),
         "{versions:?}"
@@ -293,13 +293,13 @@ fn bytes_that_are_not_here_come_from_another_device_or_are_named_as_missing() ->
     group[1].stop()?;
     let alone = group[0].ctl(["restore", "--before", &time, "."])?;
     ensure!(alone.code == Some(1), "{alone:?}");
-    ensure!(alone.stderr.contains("plan.txt"), "{alone:?}");
-    ensure!(fs::read_to_string(group[0].path("plan.txt"))? == "second");
+    ensure!(alone.stderr.contains("plan.dwg"), "{alone:?}");
+    ensure!(fs::read_to_string(group[0].path("plan.dwg"))? == "second");
 
     group[1].start()?;
     settle_without_conflict(&group)?;
-    group[0].ctl_ok(["restore", "plan.txt", "--version", &first])?;
-    ensure!(fs::read_to_string(group[0].path("plan.txt"))? == "first");
+    group[0].ctl_ok(["restore", "plan.dwg", "--version", &first])?;
+    ensure!(fs::read_to_string(group[0].path("plan.dwg"))? == "first");
     settle_as_left(&group, 0)?;
     Ok(())
 }

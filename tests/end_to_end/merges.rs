@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use p2p_sync_tests::harness::{Group, wait_until};
 
-use crate::conflicts::{change_apart, work_on};
+use crate::conflicts::{change_apart, wait_for_ancestor, work_on};
 use crate::settle_without_conflict;
 
 const BASE: &str = "1\n2\n3\n4\n5\n";
@@ -334,4 +334,23 @@ fn a_new_empty_file_does_not_displace_a_written_one() -> Result<()> {
         .iter()
         .try_for_each(|path| wait_for_text(&group, &[0, 1], path, ANNAS))?;
     crate::folders::until("the copies to go", || Ok(group.settle()?.file_count() == 2))
+}
+
+#[test]
+fn the_first_concurrent_edit_is_merged_by_two_devices() -> Result<()> {
+    let mut group = Group::of(2)?;
+    group[0].write("single.txt", format!("{BASE}single\n"))?;
+    group.settle()?;
+    group[0].stop()?;
+    (0..100).try_for_each(|n| group[0].write(&format!("src/{n}.rs"), format!("{BASE}{n}\n")))?;
+    group[0].start()?;
+    group.settle()?;
+    let files = [("single.txt", "single\n"), ("src/57.rs", "57\n")];
+    for (path, end) in files {
+        wait_for_ancestor(&group.devices, &[BASE, end].concat())?;
+        change_apart(&mut group, &[path], &[ANNAS, end].concat(), &[BENS, end].concat())?;
+        wait_for_text(&group, &[0, 1], path, &[BOTH, end].concat())?;
+        settle_without_conflict(&group)?;
+    }
+    Ok(())
 }

@@ -88,6 +88,8 @@ fn a_purge_reaches_caches_and_a_device_that_was_offline() -> Result<()> {
             .map(|dir| files_containing(&dir, SECRET.as_bytes()))
             .concat()
     };
+    let is_cached =
+        |device: &Device| crate::conflicts::has_ancestor(device, &format!("{SECRET}\n").repeat(2001));
     for save in 0..3 {
         group.devices[0].write("secret.txt", format!("{SECRET}\n").repeat(1 + save * 1000))?;
         group.devices[0].write("other.txt", format!("save {save}\n"))?;
@@ -95,9 +97,11 @@ fn a_purge_reaches_caches_and_a_device_that_was_offline() -> Result<()> {
     }
     wait_until("the secret to be packed and cached", PATIENCE, || {
         let found = format!("{:?}", traces(&group.devices[1]));
-        Ok((found.contains("/chunks/") && found.contains("/texts/"))
-            .then_some(())
-            .ok_or(found))
+        Ok(
+            (found.contains("/chunks/") && is_cached(&group.devices[1]).unwrap_or(false))
+                .then_some(())
+                .ok_or(found),
+        )
     })?;
     ensure!(
         group.devices[1].ctl(["purge", "secret.txt", "--yes"])?.code == Some(77),
@@ -124,6 +128,7 @@ fn a_purge_reaches_caches_and_a_device_that_was_offline() -> Result<()> {
             answer["purges"][0]["confirmed"][1].is_object()
         })?;
         ensure!(traces(device).is_empty(), "{:?}", traces(device));
+        ensure!(!is_cached(device)?);
         ensure!(device.ctl(["restore", "secret.txt"])?.code != Some(0));
         ensure!(device.ctl_ok(["log"])?.contains("purge"));
         device.ctl_ok(["ledger", "verify"])?;

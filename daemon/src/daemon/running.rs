@@ -28,7 +28,7 @@ use crate::sync::api::{ControlCommand, StatusSnapshot};
 use crate::sync::event_loop::changing::{Changes, Changing};
 use crate::sync::event_loop::{Activity, Channels, EventLoop, LoopError, Monitor, Services};
 use crate::sync::history::git::committed::Committed;
-use crate::sync::history::{History, LastTexts, Mergers};
+use crate::sync::history::{AncestorCache, History, Mergers};
 use crate::sync::ledger::Ledger;
 use crate::sync::tasks::install;
 use crate::sync::tasks::scan::{self, CHANGE_BATCHES, ScanTask};
@@ -184,7 +184,7 @@ impl Running {
         let (ask_sender, asks) = mpsc::unbounded_channel();
         let (judge_sender, judges) = mpsc::unbounded_channel();
         let (view, installer) = (opened.store.pooled_view(), opened.installer.clone());
-        let texts = LastTexts::new(options.state_dir.join(TEXTS));
+        let texts = AncestorCache::new(options.state_dir.join(TEXTS));
         let mergers = Mergers::new(options.merge_texts, &options.merge_with, &options.state_dir)?;
         engine.set_merge_rules(mergers.rules.clone());
         let mergers = Arc::new(mergers);

@@ -18,7 +18,6 @@ mod conflicts;
 mod events;
 pub(crate) mod git;
 pub(crate) mod group_rules;
-mod last_texts;
 mod locked;
 mod lookup;
 mod merge_program;
@@ -48,8 +47,8 @@ use p2p_sync_folder::ignore_rules::GroupVersions;
 use p2p_sync_folder::installer::{Installer, Kept, RestoreJob, RestoreOutcome};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
+pub(crate) use self::ancestors::AncestorCache;
 use self::choice::SelectionAsk;
-pub(crate) use self::last_texts::LastTexts;
 pub(crate) use self::merge_program::Mergers;
 pub(crate) use self::merging::MergeAsk;
 use crate::store::{StoreView, StoreWriter};
@@ -129,7 +128,7 @@ pub(crate) struct History {
     view: Mutex<StoreView>,
     installer: Arc<Installer>,
     old_versions: Arc<Kept>,
-    last_texts: LastTexts,
+    ancestors: AncestorCache,
     mergers: Arc<Mergers>,
     recent_merges: Mutex<Vec<MergeRecord>>,
     writer: Arc<StoreWriter>,
@@ -145,7 +144,7 @@ impl History {
         view: StoreView,
         writer: Arc<StoreWriter>,
         installer: Arc<Installer>,
-        last_texts: LastTexts,
+        ancestors: AncestorCache,
         mergers: Arc<Mergers>,
         asks: mpsc::UnboundedSender<Ask>,
     ) -> Self {
@@ -154,7 +153,7 @@ impl History {
             writer,
             old_versions: installer.kept(),
             installer,
-            last_texts,
+            ancestors,
             mergers,
             recent_merges: Mutex::default(),
             asks,
@@ -300,7 +299,7 @@ impl History {
     async fn get(self: &Arc<Self>, content: ContentHash, size: u64) -> Result<Held, ControlError> {
         self.blocking(move |this| {
             let group_rules = || GroupVersions::of(this.installer.folder()).get(&content);
-            if let Some(text) = this.last_texts.read(&content).or_else(group_rules) {
+            if let Some(text) = this.ancestors.read(&content).or_else(group_rules) {
                 // If the disk is full, other devices are asked, which fails for the same reason.
                 let _ = this.installer.provide(&text);
             }

@@ -1,17 +1,34 @@
-//! Queries for the file browser. SQLite filters the rows, so that few of them are decoded.
+//! Queries that list files. SQLite filters the rows where it can, so that few of them are decoded.
 
 use std::collections::BTreeMap;
 
 use p2p_sync_core::fold::Version;
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_core::tree::Entry;
+use p2p_sync_core::tree::{Entry, Installed};
 use rusqlite::Row;
 
-use super::super::codec::{CodecError, read_path_state};
+use super::super::codec::{CodecError, read_installed, read_path_state};
 use super::super::rows::{RowError, path_column};
 use super::{StoreView, range_below};
 
 impl StoreView {
+    /// Returns a page of the installed entries, in byte order.
+    #[doc(hidden)] // Internal.
+    pub fn installed_after(&self, after: Option<&RelPath>, limit: usize) -> Vec<(RelPath, Installed)> {
+        self.read("installed rows", |c| {
+            let mut statement =
+                c.prepare_cached("SELECT path, data FROM installed WHERE path > ?1 ORDER BY path")?;
+            let mut rows = statement.query([after.map_or(&b""[..], RelPath::as_bytes)])?;
+            let mut page = Vec::new();
+            while page.len() < limit
+                && let Some(row) = rows.next()?
+            {
+                page.push((path_column(row, 0)?, read_installed(row.get_ref(1)?.as_blob()?)?));
+            }
+            Ok(page)
+        })
+    }
+
     /// Returns the children of a directory that are live but not installed. A child with live paths below it is included in any
     /// case, and has no entry unless it is missing itself.
     #[doc(hidden)] // Internal.

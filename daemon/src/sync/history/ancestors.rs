@@ -1,44 +1,215 @@
-//! Keeps copies of files that are being edited, so that a later merge has the bytes of the common ancestor.
+//! Keeps the synced contents of small mergeable files. When two devices overwrite a file concurrently, neither folder has the
+//! common ancestor any more.
+//!
+//! Single saves are copied at once. A throttled sweep, newest files first, covers the start and bulk changes such as a first sync.
 
-use std::collections::BTreeSet;
+mod cache;
+
+use std::cmp::Reverse;
+use std::collections::{BTreeSet, BinaryHeap};
 use std::sync::Weak;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
-use p2p_sync_core::engine::Notification;
+use p2p_sync_core::engine::{Notification, StateView as _};
+use p2p_sync_core::ids::ContentHash;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::tree::Entry;
+use p2p_sync_texts::is_text;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
-use tokio::time::{Instant, sleep_until};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
+pub(crate) use self::cache::AncestorCache;
+use self::cache::seconds;
+use crate::sync::api::ControlError;
 use crate::sync::history::History;
 
+/// The largest text that is kept.
+const MAX_TEXT: u64 = 256 << 10;
+/// The largest file that is kept for a merge program.
+const MAX_FILE: u64 = 4 << 20;
 /// Files written within this time are copied in one batch.
 const GATHER: Duration = Duration::from_millis(20);
+/// A batch with more new files is left to a sweep.
+const MAX_SAVES: usize = 16;
+/// A sweep begins when bulk changes have ceased for this long.
+const QUIET: Duration = Duration::from_secs(2);
+/// After each step, a sweep rests this many times as long as the step took.
+const REST_FACTOR: u32 = 9;
+/// Rows that one step of a sweep lists, and files that one copies.
+const LIST_STEP: usize = 4096;
+const COPY_STEP: usize = 256;
+/// The number of newest files that a sweep considers.
+const MAX_SWEPT: usize = 50_000;
 
-/// Copies the files that are published or installed, until the daemon stops.
-pub(crate) async fn keep_ancestors(history: Weak<History>, mut notifications: Receiver<Notification>) {
-    let (mut written, mut due) = (BTreeSet::new(), Instant::now());
+/// A file to keep; ordered by its last change, in seconds since 1970.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Candidate {
+    changed: i64,
+    path: RelPath,
+    content: ContentHash,
+    size: u64,
+}
+
+/// Runs until the daemon stops.
+pub(crate) async fn keep_ancestors(history: Weak<History>, notifications: Receiver<Notification>) {
+    let (missed, sweeps) = watch::channel(());
+    tokio::select! {
+        _ = follow_saves(&history, notifications, missed) => {}
+        _ = run_sweeps(&history, sweeps) => {}
+    }
+}
+
+async fn follow_saves(
+    history: &Weak<History>,
+    mut notifications: Receiver<Notification>,
+    missed: watch::Sender<()>,
+) -> Option<()> {
     loop {
-        tokio::select! {
-            notification = notifications.recv() => match notification {
+        let (mut next, mut written) = (Ok(notifications.recv().await), BTreeSet::new());
+        let due = Instant::now() + GATHER;
+        while let Ok(notification) = next {
+            match notification {
                 Ok(
                     Notification::PathPublished { path, removed: false }
-                    | Notification::PathSynced { path, removed: false, .. },
-                ) => {
-                    if written.is_empty() {
-                        due = Instant::now() + GATHER;
-                    }
-                    written.insert(path);
-                }
-                // A missed file may later lack its ancestor, and then stays a conflict.
-                Ok(_) | Err(RecvError::Lagged(_)) => {}
-                Err(RecvError::Closed) => return,
-            },
-            () = async { sleep_until(due).await }, if !written.is_empty() => {
-                let Some(history) = history.upgrade() else { return };
-                if history.keep_texts(std::mem::take(&mut written)).await.is_err() {
-                    return;
-                }
+                    | Notification::PathSynced {
+                        path, removed: false, ..
+                    },
+                ) => drop(written.insert(path)),
+                Ok(_) => {}
+                Err(RecvError::Lagged(_)) => missed.send_replace(()),
+                Err(RecvError::Closed) => return None,
+            }
+            next = timeout_at(due, notifications.recv()).await;
+        }
+        if !written.is_empty()
+            && !history
+                .upgrade()?
+                .blocking(move |this| this.keep_saves(written))
+                .await
+                .ok()?
+        {
+            missed.send_replace(());
+        }
+    }
+}
+
+async fn run_sweeps(history: &Weak<History>, mut missed: watch::Receiver<()>) -> Option<()> {
+    loop {
+        while let Ok(result) = timeout(QUIET, missed.changed()).await {
+            result.ok()?;
+        }
+        let mut files = newest_files(history).await?.into_iter();
+        while files.len() > 0 {
+            let batch: Vec<_> = files.by_ref().take(COPY_STEP).map(|file| file.0).collect();
+            if !throttled(history, move |this| Ok(this.keep(&batch))).await? {
+                break;
             }
         }
+        drop(files);
+        missed.changed().await.ok()?;
+    }
+}
+
+async fn newest_files(history: &Weak<History>) -> Option<Vec<Reverse<Candidate>>> {
+    let (mut newest, mut after) = (BinaryHeap::new(), None);
+    loop {
+        let list = move |this: &History| {
+            let rows = this.read(|view| Ok(view.installed_after(after.as_ref(), LIST_STEP)))?;
+            let last = rows.get(LIST_STEP - 1).map(|(path, _)| path.clone());
+            let is_synced = |(_, row): &(_, p2p_sync_core::tree::Installed)| !row.dots.is_empty();
+            let rows = rows
+                .into_iter()
+                .filter(is_synced)
+                .filter(|(path, _)| this.mergers.rules.needs_ancestor(path));
+            Ok((
+                rows.filter_map(|(path, row)| this.candidate(path, &row.entry))
+                    .collect::<Vec<_>>(),
+                last,
+            ))
+        };
+        let (files, last) = throttled(history, list).await?;
+        newest.extend(files.into_iter().map(Reverse));
+        while newest.len() > MAX_SWEPT {
+            newest.pop();
+        }
+        if last.is_none() {
+            return Some(newest.into_sorted_vec());
+        }
+        after = last;
+    }
+}
+
+async fn throttled<T: Send + 'static>(
+    history: &Weak<History>,
+    step: impl FnOnce(&History) -> Result<T, ControlError> + Send + 'static,
+) -> Option<T> {
+    let began = Instant::now();
+    let result = history.upgrade()?.blocking(step).await.ok()?;
+    sleep(began.elapsed() * REST_FACTOR).await;
+    Some(result)
+}
+
+impl History {
+    /// Keeps files that were just synced; returns `false` if it left some to a sweep. An edited text of any kind is kept, since a
+    /// user may merge it by command.
+    fn keep_saves(&self, paths: BTreeSet<RelPath>) -> Result<bool, ControlError> {
+        let is_mergeable = |path: &RelPath| self.mergers.rules.needs_ancestor(path);
+        let (mut edited, mut new): (Vec<_>, Vec<_>) = self.read(|view| {
+            Ok(view.together(|view| {
+                paths
+                    .into_iter()
+                    .partition(|path| view.has_several_versions(path))
+            }))
+        })?;
+        edited.retain(|path| self.mergers.lines || is_mergeable(path));
+        new.retain(is_mergeable);
+        let is_complete = new.len() <= MAX_SAVES;
+        let paths = edited.into_iter().chain(new.into_iter().filter(|_| is_complete));
+        let changed = seconds(SystemTime::now());
+        let files: Vec<_> = self.read(|view| {
+            let files = paths.filter_map(|path| self.candidate(path.clone(), &view.installed(&path)?.entry));
+            Ok(files.map(|file| Candidate { changed, ..file }).collect())
+        })?;
+        for batch in files.chunks(COPY_STEP) {
+            self.keep(batch);
+        }
+        Ok(is_complete)
+    }
+
+    fn candidate(&self, path: RelPath, entry: &Entry) -> Option<Candidate> {
+        let limit = self.mergers.program(&path).map_or(MAX_TEXT, |_| MAX_FILE);
+        Some(Candidate {
+            changed: (entry.mtime_ns / 1_000_000_000).min(seconds(SystemTime::now())),
+            content: entry.node.content()?,
+            size: Some(entry.node.size()).filter(|size| (1..=limit).contains(size))?,
+            path,
+        })
+    }
+
+    /// Copies files to the cache; returns whether it has room for older ones.
+    fn keep(&self, files: &[Candidate]) -> bool {
+        let result = self.ancestors.write(|cache| {
+            for file in files {
+                if cache.renew(&file.content, file.changed)? {
+                    continue;
+                }
+                if !cache.has_room(file.changed)? {
+                    return Ok(false);
+                }
+                // A purge could not name bytes that were never published.
+                if let Ok(text) = self.installer.read_up_to(&file.path, file.size)
+                    && ContentHash::of(&text) == file.content
+                    && (is_text(&text) || self.mergers.program(&file.path).is_some())
+                {
+                    cache.add(&text, file.changed, seconds(SystemTime::now()))?;
+                }
+            }
+            Ok(true)
+        });
+        result
+            .inspect_err(|error| tracing::debug!(%error, "Cannot save merge ancestors"))
+            .unwrap_or(false)
     }
 }

@@ -1,19 +1,17 @@
 //! Carries out the merges that the engine plans: reads the versions, runs programs, and writes the result.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
+use p2p_sync_core::engine::InstallJob;
 use p2p_sync_core::engine::merging::{MergeChange, MergeError, MergePlan, MergeWrite};
-use p2p_sync_core::engine::{InstallJob, StateView as _};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Entry;
 use p2p_sync_folder::error_chain;
-use p2p_sync_texts::is_text;
 use tokio::sync::oneshot;
 
 use super::conflicts::check;
-use super::last_texts::{MAX_FILE, MAX_TEXT};
 use super::merge_program::{Program, Sides};
 use super::{Ask, History, lookup, read_part};
 use crate::sync::api::history::{ConflictChoice, NewFile};
@@ -39,41 +37,6 @@ pub(crate) enum MergeAsk {
 }
 
 impl History {
-    /// Keeps copies of the files at these paths that can be put together, if they were changed before: such a file is worked on.
-    pub(crate) async fn keep_texts(
-        self: &Arc<Self>,
-        mut paths: BTreeSet<RelPath>,
-    ) -> Result<(), ControlError> {
-        self.blocking(move |this| {
-            this.read(|view| {
-                view.together(|view| paths.retain(|path| view.has_several_versions(path)));
-                Ok(())
-            })?;
-            for path in paths {
-                let has_program = this.mergers.program(&path).is_some();
-                if !this.mergers.lines && this.mergers.rules.driver(&path).is_none() {
-                    continue;
-                }
-                let max_size = if has_program { MAX_FILE } else { MAX_TEXT };
-                let have = this.read(|view| Ok(view.installed(&path)))?;
-                let fits = have.is_some_and(|have| (1..=max_size).contains(&have.entry.node.size()));
-                if fits && let Err(error) = this.keep_text(&path, max_size, has_program) {
-                    tracing::debug!(%path, %error, "Cannot save a merge ancestor");
-                }
-            }
-            Ok(())
-        })
-        .await
-    }
-
-    fn keep_text(&self, path: &RelPath, max_size: u64, has_program: bool) -> std::io::Result<()> {
-        let text = self.installer.read_up_to(path, max_size + 1)?;
-        if text.len() as u64 <= max_size && (has_program || is_text(&text)) {
-            self.last_texts.keep(&text)?;
-        }
-        Ok(())
-    }
-
     /// Carries out an automatic merge in a task of its own.
     pub(crate) fn start_merge(self: &Arc<Self>, plan: MergePlan) {
         let this = Arc::clone(self);

@@ -60,7 +60,7 @@ impl History {
             }
             this.blocking(move |this| {
                 let size = chunk.whole_size().ok_or(ControlError::NotAtHand)?;
-                let text = this.last_texts.read(&chunk.content);
+                let text = this.ancestors.read(&chunk.content);
                 text.filter(|text| text.len() as u64 == size)
                     .ok_or(ControlError::NotAtHand)
             })

@@ -24,7 +24,7 @@ use tracing::{info, warn};
 use crate::store::StoreView;
 use crate::support::worker::{self, Job, Sender, Worker};
 use crate::sync::api::{ControlError, PurgeCommand, VersionsBackend};
-use crate::sync::history::{Ask, LastTexts};
+use crate::sync::history::{AncestorCache, Ask};
 
 /// The maximum time between two passes.
 const PASS_INTERVAL: Duration = Duration::from_secs(3600);
@@ -40,7 +40,7 @@ const MAX_REST: Duration = Duration::from_secs(300);
 pub(crate) struct OldVersions {
     installer: Arc<Installer>,
     view: Mutex<StoreView>,
-    texts: LastTexts,
+    texts: AncestorCache,
     reserve: SharedReserve,
     asks: UnboundedSender<Ask>,
     settings: Mutex<Maintenance>,
@@ -82,7 +82,7 @@ impl OldVersions {
     pub(crate) fn new(
         installer: Arc<Installer>,
         view: StoreView,
-        texts: LastTexts,
+        texts: AncestorCache,
         reserve: SharedReserve,
         asks: UnboundedSender<Ask>,
     ) -> Self {
@@ -216,6 +216,7 @@ impl OldVersions {
     fn expire_texts(&self, keep: Duration) -> io::Result<()> {
         self.texts.expire(keep, |content| {
             self.read(|view| view.path_with_content(content).is_some())
+                .unwrap_or(true)
         })
     }
 

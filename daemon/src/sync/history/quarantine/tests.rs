@@ -18,10 +18,10 @@ use tokio::sync::{mpsc, oneshot};
 use super::*;
 use crate::store::{Store, StoreError, StoreWriter};
 use crate::sync::api::history::{AtHand, Pick};
-use crate::sync::history::{Ask, LastTexts};
+use crate::sync::history::{AncestorCache, Ask};
 
-fn nothing_kept() -> LastTexts {
-    LastTexts::new("/nowhere".into())
+fn nothing_kept() -> AncestorCache {
+    AncestorCache::new("/nowhere".into())
 }
 
 /// A folder, its store, and a task that does what the event loop would.

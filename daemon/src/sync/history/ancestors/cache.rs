@@ -1,0 +1,310 @@
+//! The compressed contents of merge ancestors, by hash.
+//!
+//! They are in the SQLite database `ancestors-1.sqlite`, where 1 is the format's version; see [`SCHEMA`]. Earlier releases kept
+//! one plain file per content in the same directory. Those are imported, and such a release deletes the database when it purges.
+//! A damaged database is discarded.
+
+use std::collections::BTreeSet;
+use std::fs::{self, DirBuilder};
+use std::io;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, SystemTime};
+
+use p2p_sync_core::ids::ContentHash;
+use p2p_sync_platform::ext::DirBuilderExt as _;
+use rusqlite::{Connection, ErrorCode, OptionalExtension as _};
+
+use super::MAX_FILE;
+
+const FILE: &str = "ancestors-1.sqlite";
+/// `changed` orders eviction, and `seen` is when a file last had the content; both are seconds since 1970. `data` is a zstd frame.
+const SCHEMA: &str = "
+    PRAGMA secure_delete = ON;
+    PRAGMA synchronous = NORMAL;
+    PRAGMA temp_store = MEMORY;
+    BEGIN;
+    CREATE TABLE IF NOT EXISTS texts (
+        content BLOB NOT NULL UNIQUE, changed INTEGER NOT NULL, seen INTEGER NOT NULL, data BLOB NOT NULL
+    ) STRICT;
+    CREATE INDEX IF NOT EXISTS texts_changed ON texts (changed);";
+/// The size limit of the database.
+const BUDGET: i64 = 64 << 20;
+/// Nothing is added to a disk with less free space, because the store needs it.
+const MIN_FREE: u64 = 32 << 20;
+
+#[derive(Debug, Clone)]
+pub(crate) struct AncestorCache {
+    dir: PathBuf,
+    budget: i64,
+    /// Held for each transaction. The database is closed in between, so an idle folder pays nothing for it.
+    turn: Arc<Mutex<()>>,
+}
+
+/// A transaction that adds contents.
+pub(super) struct Writer<'a> {
+    db: &'a Connection,
+    budget: i64,
+}
+
+impl AncestorCache {
+    pub(crate) fn new(dir: PathBuf) -> Self {
+        Self {
+            dir,
+            budget: BUDGET,
+            turn: Arc::default(),
+        }
+    }
+
+    /// Runs `add` in one transaction. It must read the files itself, so that it cannot bring back what a purge has just erased.
+    pub(super) fn write<T: Default>(
+        &self,
+        add: impl FnOnce(&Writer<'_>) -> rusqlite::Result<T>,
+    ) -> io::Result<T> {
+        // The daemon's umask is empty.
+        DirBuilder::new().recursive(true).mode(0o700).create(&self.dir)?;
+        let disk = p2p_sync_platform::fs::space_at(&self.dir)?;
+        if disk.total > 0 && disk.available < MIN_FREE {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        self.transact(|db| {
+            add(&Writer {
+                db,
+                budget: self.budget,
+            })
+        })
+    }
+
+    pub(in crate::sync::history) fn read(&self, content: &ContentHash) -> Option<Vec<u8>> {
+        let sql = "SELECT data FROM texts WHERE content = ?1";
+        let find = |db: &Connection| {
+            db.query_row(sql, [content.as_bytes()], |row| row.get(0))
+                .optional()
+        };
+        let data: Vec<u8> = self.transact(find).ok()??;
+        let text = zstd::bulk::decompress(&data, usize::try_from(MAX_FILE).ok()?).ok()?;
+        (ContentHash::of(&text) == *content).then_some(text)
+    }
+
+    /// Durably removes these contents.
+    pub(crate) fn erase(&self, contents: &BTreeSet<ContentHash>) -> io::Result<()> {
+        self.transact(|db| contents.iter().try_for_each(|content| remove(db, content)))?;
+        // A commit ends by unlinking the rollback journal, which has the erased pages.
+        match fs::File::open(&self.dir) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            dir => dir?.sync_all(),
+        }
+    }
+
+    /// Removes the contents that no file has had for `keep`.
+    pub(crate) fn expire(&self, keep: Duration, is_current: impl Fn(&ContentHash) -> bool) -> io::Result<()> {
+        let (now, keep) = (
+            seconds(SystemTime::now()),
+            i64::try_from(keep.as_secs()).unwrap_or(i64::MAX),
+        );
+        self.transact(|db| {
+            let mut due = db.prepare("SELECT content, seen FROM texts WHERE seen <= ?1")?;
+            let due = due.query_map([now - keep / 8], |row| {
+                Ok((ContentHash::new(row.get(0)?), row.get(1)?))
+            })?;
+            for (content, seen) in due.collect::<Result<Vec<(_, i64)>, _>>()? {
+                if is_current(&content) {
+                    let mut renew = db.prepare_cached("UPDATE texts SET seen = ?2 WHERE content = ?1")?;
+                    renew.execute((content.as_bytes(), now))?;
+                } else if seen <= now - keep {
+                    remove(db, &content)?;
+                }
+            }
+            Ok(())
+        })
+    }
+
+    /// Returns the default if there is no cache, or no longer one.
+    fn transact<T: Default>(&self, work: impl FnOnce(&Connection) -> rusqlite::Result<T>) -> io::Result<T> {
+        let _turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
+        if !self.dir.try_exists()? {
+            return Ok(T::default());
+        }
+        let mut plain = fs::read_dir(&self.dir)?.collect::<io::Result<Vec<_>>>()?;
+        plain.retain(|file| !file.file_name().to_string_lossy().starts_with(FILE));
+        let result = Connection::open(self.dir.join(FILE)).and_then(|db| {
+            db.execute_batch(SCHEMA)?;
+            let writer = Writer {
+                db: &db,
+                budget: self.budget,
+            };
+            plain.iter().try_for_each(|file| writer.import(file))?;
+            let value = work(&db)?;
+            db.execute_batch("COMMIT").map(|()| value)
+        });
+        match result.as_ref().map_err(rusqlite::Error::sqlite_error_code) {
+            Ok(_) => plain.iter().try_for_each(|file| fs::remove_file(file.path()))?,
+            Err(Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase)) => {
+                tracing::warn!("The cache of merge ancestors is damaged; discarding it");
+                fs::read_dir(&self.dir)?.try_for_each(|file| fs::remove_file(file?.path()))?;
+                return Ok(T::default());
+            }
+            Err(_) => {}
+        }
+        result.map_err(io::Error::other)
+    }
+}
+
+impl Writer<'_> {
+    /// Returns whether a content is cached, and if so notes that a file was changed to it at this time.
+    pub(super) fn renew(&self, content: &ContentHash, changed: i64) -> rusqlite::Result<bool> {
+        let mut renew = self
+            .db
+            .prepare_cached("UPDATE texts SET changed = ?2 WHERE content = ?1 AND changed < ?2")?;
+        renew.execute((content.as_bytes(), changed))?;
+        self.db
+            .prepare_cached("SELECT 1 FROM texts WHERE content = ?1")?
+            .exists([content.as_bytes()])
+    }
+
+    /// Returns whether a content of this age is worth adding. The last quarter of the budget is left to newer ones, or the first
+    /// edit of the oldest file would evict its own ancestor.
+    pub(super) fn has_room(&self, changed: i64) -> rusqlite::Result<bool> {
+        Ok(self.used()? < self.budget / 4 * 3
+            || self
+                .db
+                .prepare_cached("SELECT 1 FROM texts WHERE changed < ?1")?
+                .exists([changed])?)
+    }
+
+    /// Adds a content, and evicts the least recently changed ones that exceed the budget.
+    pub(super) fn add(&self, text: &[u8], changed: i64, seen: i64) -> rusqlite::Result<()> {
+        let data =
+            zstd::bulk::compress(text, 1).map_err(|e| rusqlite::Error::ToSqlConversionFailure(e.into()))?;
+        let mut insert = self
+            .db
+            .prepare_cached("INSERT OR IGNORE INTO texts VALUES (?1, ?2, ?3, ?4)")?;
+        insert.execute((ContentHash::of(text).as_bytes(), changed, seen, data))?;
+        let evict = "DELETE FROM texts WHERE rowid = (SELECT rowid FROM texts ORDER BY changed LIMIT 1)";
+        while self.used()? > self.budget && self.db.execute(evict, [])? > 0 {}
+        Ok(())
+    }
+
+    fn used(&self) -> rusqlite::Result<i64> {
+        let sql = "SELECT (page_count - freelist_count) * page_size FROM pragma_page_count, pragma_freelist_count, pragma_page_size";
+        self.db.prepare_cached(sql)?.query_row([], |row| row.get(0))
+    }
+
+    /// Adds an earlier release's file, unless it is partial.
+    fn import(&self, file: &fs::DirEntry) -> rusqlite::Result<()> {
+        let seen = file
+            .metadata()
+            .and_then(|meta| meta.modified())
+            .map_or(0, seconds);
+        match fs::read(file.path()) {
+            Ok(text) if file.file_name() == *ContentHash::of(&text).to_hex() => self.add(&text, seen, seen),
+            _ => Ok(()),
+        }
+    }
+}
+
+fn remove(db: &Connection, content: &ContentHash) -> rusqlite::Result<()> {
+    db.prepare_cached("DELETE FROM texts WHERE content = ?1")?
+        .execute([content.as_bytes()])
+        .map(drop)
+}
+
+pub(super) fn seconds(time: SystemTime) -> i64 {
+    i64::try_from(p2p_sync_folder::clock::wall_ms(time) / 1000).unwrap_or(i64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    use super::*;
+
+    fn cache() -> (tempfile::TempDir, AncestorCache) {
+        let dir = tempfile::tempdir().unwrap();
+        let cache = AncestorCache::new(dir.path().join("texts"));
+        (dir, cache)
+    }
+
+    fn keep(cache: &AncestorCache, text: &[u8], changed: i64) -> ContentHash {
+        cache
+            .write(|writer| writer.add(text, changed, seconds(SystemTime::now())))
+            .unwrap();
+        ContentHash::of(text)
+    }
+
+    /// Returns 32 KiB that do not compress.
+    fn noise(seed: i64) -> Vec<u8> {
+        (0..1024)
+            .flat_map(|n| *ContentHash::of(format!("{seed} {n}").as_bytes()).as_bytes())
+            .collect()
+    }
+
+    #[test]
+    fn contents_are_private_and_compressed_and_damage_is_discarded() {
+        let (_dir, cache) = cache();
+        let text = b"line\n".repeat(50_000);
+        let content = keep(&cache, &text, 1);
+        assert_eq!(
+            fs::metadata(&cache.dir).unwrap().permissions().mode() & 0o777,
+            0o700
+        );
+        assert!(fs::metadata(cache.dir.join(FILE)).unwrap().len() < 50_000);
+        fs::write(cache.dir.join(FILE), &text).unwrap();
+        assert_eq!(cache.read(&content), None);
+        assert_eq!(cache.read(&keep(&cache, &text, 1)), Some(text));
+    }
+
+    #[test]
+    fn the_least_recently_changed_contents_are_evicted() {
+        let (_dir, mut cache) = cache();
+        cache.budget = 140 << 10;
+        let kept = [5, 1, 4, 2, 3].map(|changed| keep(&cache, &noise(changed), changed));
+        assert_eq!(
+            kept.map(|content| cache.read(&content).is_some()),
+            [true, false, true, false, true]
+        );
+        assert!(
+            cache
+                .write(|writer| Ok(!writer.has_room(2)? && writer.has_room(6)?))
+                .unwrap()
+        );
+    }
+
+    #[test]
+    fn erasing_leaves_no_bytes_behind() {
+        let (_dir, cache) = cache();
+        let (secret, other) = (noise(1), keep(&cache, &noise(2), 1));
+        let has_traces = || {
+            let stored = fs::read(cache.dir.join(FILE)).unwrap();
+            let pieces: BTreeSet<&[u8]> = secret.chunks(32).collect();
+            stored.windows(32).any(|window| pieces.contains(window))
+        };
+        let content = keep(&cache, &secret, 1);
+        assert!(has_traces());
+        cache.erase(&[content].into()).unwrap();
+        assert!(!has_traces() && cache.read(&other).is_some());
+        assert_eq!(fs::read_dir(&cache.dir).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn the_files_of_earlier_releases_are_imported() {
+        let ((_dir, cache), content) = (cache(), ContentHash::of(b"one\n"));
+        fs::create_dir(&cache.dir).unwrap();
+        fs::write(cache.dir.join(content.to_hex()), "one\n").unwrap();
+        fs::write(cache.dir.join("new.17"), "partial").unwrap();
+        assert_eq!(cache.read(&ContentHash::of(b"partial")), None);
+        assert_eq!(fs::read_dir(&cache.dir).unwrap().count(), 1);
+        assert_eq!(cache.read(&content).unwrap(), b"one\n");
+    }
+
+    #[test]
+    fn retention_removes_only_contents_that_are_no_longer_current() {
+        let (_dir, cache) = cache();
+        let [old, new] = [b"old", b"new"].map(|text| keep(&cache, text, 1));
+        for (keep, stays) in [(Duration::from_hours(1), true), (Duration::ZERO, false)] {
+            cache.expire(keep, |content| *content == new).unwrap();
+            assert_eq!(cache.read(&old).is_some(), stays);
+            assert!(cache.read(&new).is_some());
+        }
+    }
+}
