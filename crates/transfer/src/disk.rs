@@ -235,6 +235,13 @@ impl Folder {
         self.reserve.check(&self.tmp, needed).map_err(|e| self.full(e))
     }
 
+    /// Like [`Self::check_room`], but no old versions are removed if the answer is no.
+    pub(super) fn has_room(&self, needed: u64) -> bool {
+        let needed = needed.saturating_add(self.promised.load(Ordering::Relaxed));
+        let fits = |(total, free)| needed.saturating_add(self.reserve.get().of(total)) <= free;
+        p2p_sync_folder::free_space::size_of(&self.tmp).is_none_or(fits)
+    }
+
     /// Fails if the bytes that are written next would not leave enough free.
     pub(super) fn check_write(&self, len: usize) -> Result<(), DiskError> {
         self.reserve

@@ -6,7 +6,7 @@ use std::num::NonZeroU64;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
-use p2p_sync_core::content::{CHUNK_SIZE, Manifest, hash_chunk};
+use p2p_sync_core::content::{CHUNK_SIZE, Manifest, chunk_len, hash_chunk};
 use p2p_sync_platform::ext::FileExt;
 use p2p_sync_platform::fs::{evict, next_data, punch_hole};
 
@@ -16,6 +16,8 @@ use super::local_copy::LocalCopy;
 
 /// Chunks that are handed to the disk together.
 const WRITE_BEHIND: u64 = 16;
+/// A file counts as dense if this many random chunks all have data.
+const HOLE_SAMPLES: usize = 128;
 
 /// Which chunks of a content are had: bit `i % 8` of byte `i / 8` for chunk `i`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -303,6 +305,43 @@ impl Part {
         if !*closed {
             index.set_partial(&self.manifest.content(), have);
         }
+    }
+
+    /// Completes the chunks of zeros if the missing chunks would not fit otherwise. A chunk's hash depends on its position, so
+    /// each one costs as much as verifying it.
+    pub(super) fn take_holes(&self, have: &mut Bitmap, cancelled: &AtomicBool) -> Result<(), DiskError> {
+        let (missing, size): (Vec<usize>, _) = (have.missing().collect(), self.manifest.size());
+        if self
+            .folder
+            .has_room((missing.len() as u64).saturating_mul(CHUNK_SIZE))
+        {
+            return Ok(());
+        }
+        let hashes = self.manifest.chunks();
+        let hole = |index: usize| {
+            let bytes = zeros(usize::try_from(chunk_len(size, index as u64)).ok()?);
+            (hashes[index] == hash_chunk(size, index as u64, bytes)).then_some(bytes)
+        };
+        // A dense file is not hashed in full at every retry. The order of the hashes is random.
+        let mut sample = missing.clone();
+        sample.sort_unstable_by_key(|index| hashes[*index]);
+        if sample
+            .into_iter()
+            .take(HOLE_SAMPLES)
+            .all(|index| hole(index).is_none())
+        {
+            return Ok(());
+        }
+        for index in missing
+            .into_iter()
+            .take_while(|_| !cancelled.load(Ordering::Relaxed))
+        {
+            if let Some(bytes) = hole(index) {
+                self.write(index as u64, bytes)?;
+                have.set(index);
+            }
+        }
+        Ok(())
     }
 
     /// Asks for room for what is missing, before anybody is asked for it.

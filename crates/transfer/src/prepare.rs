@@ -288,6 +288,7 @@ impl<'a> Preparer<'a> {
         for base in bases.iter().filter(|base| **base != content) {
             self.take_from_base(base, &mut part, &mut have, cancelled)?;
         }
+        part.take_holes(&mut have, cancelled)?;
         if have.is_full() {
             part.finish(self.index)?;
             return Ok(Found::Complete);

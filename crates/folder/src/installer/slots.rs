@@ -2,6 +2,7 @@
 //! `conflicts` (conflict copies that cannot be placed beside their path).
 
 use std::io::{self, Seek as _, Write as _};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -133,23 +134,24 @@ pub(super) fn copy(
     tmp: &Handle,
     from: &str,
     to: &str,
-    room: impl FnOnce() -> io::Result<()>,
+    room: impl FnOnce(u64) -> io::Result<()>,
 ) -> io::Result<Handle> {
     let from = tmp.open_file(from)?;
     let to = create(tmp, to)?;
     let shared = to.kernel().zip(from.kernel());
     if shared.is_none_or(|(to, from)| clone_file(to, from).is_err()) {
-        room()?;
-        copy_data(&from, &to)?;
+        let data = data_ranges(&from)?;
+        room(data.iter().map(|range| range.end - range.start).sum())?;
+        copy_data(&from, &to, &data)?;
     }
     Ok(to)
 }
 
-fn copy_data(mut from: &Handle, mut to: &Handle) -> io::Result<()> {
+fn data_ranges(from: &Handle) -> io::Result<Vec<Range<u64>>> {
     // ZFS before 2.2.2 reports recently written data as a hole.
     from.sync_data()?;
     let size = from.stat()?.size;
-    let mut at = 0;
+    let (mut at, mut ranges) = (0, Vec::new());
     while at < size {
         let start = match kernel(from).and_then(|file| next_data(file, at)) {
             Ok(start) => start,
@@ -162,11 +164,18 @@ fn copy_data(mut from: &Handle, mut to: &Handle) -> io::Result<()> {
         at = kernel(from)
             .and_then(|file| next_hole(file, start))
             .unwrap_or(size);
-        from.seek(io::SeekFrom::Start(start))?;
-        to.seek(io::SeekFrom::Start(start))?;
-        io::copy(&mut io::Read::take(from, at - start), &mut to)?;
+        ranges.push(start..at);
     }
-    Ok(to.truncate(size)?)
+    Ok(ranges)
+}
+
+fn copy_data(mut from: &Handle, mut to: &Handle, ranges: &[Range<u64>]) -> io::Result<()> {
+    for range in ranges {
+        from.seek(io::SeekFrom::Start(range.start))?;
+        to.seek(io::SeekFrom::Start(range.start))?;
+        io::copy(&mut io::Read::take(from, range.end - range.start), &mut to)?;
+    }
+    Ok(to.truncate(from.stat()?.size)?)
 }
 
 /// Returns the descriptor for finding data and holes, which only the kernel can report.
@@ -232,7 +241,7 @@ mod tests {
         for at in [5 << 20, 40 << 20] {
             from.write_all_at(b"data", at).unwrap();
         }
-        let copied = copy(&tmp, "from", "to", || Ok(())).unwrap();
+        let copied = copy(&tmp, "from", "to", |_| Ok(())).unwrap();
         let read = |name: &str| std::fs::read(dir.path().join(name)).unwrap();
         assert!(read("from") == read("to"));
         let blocks = |file: &File| file.metadata().unwrap().blocks();

@@ -196,8 +196,8 @@ impl Installer {
                 return Ok(None);
             }
             if keep {
-                let has_room = |fd| self.reserve.check(fd, size);
-                slots::copy(tmp, &name, slot, || tmp.kernel().map_or(Ok(()), has_room))?
+                let has_room = |data| tmp.kernel().map_or(Ok(()), |fd| self.reserve.check(fd, data));
+                slots::copy(tmp, &name, slot, has_room)?
             } else {
                 // A temporary file that an earlier install prepared may be read-only.
                 let file = match tmp.open_file(&name) {
