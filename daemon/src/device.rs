@@ -38,6 +38,7 @@ use crate::control::metrics::Exporter;
 use crate::daemon::DaemonError;
 use crate::network::ReceivedOffer;
 use crate::support::systemd;
+use crate::sync::adapters::lending::Lenders;
 use crate::transfer::bandwidth::Limiter;
 
 /// How long the start waits for one of several folders. A slower one keeps starting while the others are served.
@@ -57,6 +58,7 @@ pub(crate) struct Device {
     changing: tokio::sync::Mutex<()>,
     hosts: Hosts,
     limiter: Arc<Limiter>,
+    lenders: Lenders,
     offers: mpsc::Sender<ReceivedOffer>,
     metrics: Option<Exporter>,
     /// Whether this is the daemon program, which serves sockets and reports to systemd.
@@ -99,6 +101,7 @@ impl Device {
             metrics: metrics.map_err(DaemonError::Thread)?,
             web_access: WebAccess::new(&settings.folders.registry, web_ui.clone()),
             web_ui,
+            lenders: Lenders::default(),
             settings: Mutex::new(settings),
             folders: watch::Sender::default(),
             registry: Mutex::new(registry),

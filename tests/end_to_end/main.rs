@@ -26,6 +26,7 @@ mod journal;
 mod kinds;
 mod leases;
 mod ledger;
+mod lending;
 mod limits;
 mod locks;
 mod malicious;

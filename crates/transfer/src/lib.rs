@@ -107,6 +107,16 @@ pub trait ContentIndex: Send + Sync {
     fn open_packed(&self, _place: &RelPath) -> std::io::Result<(Box<dyn FileExt + Send + Sync>, u64)> {
         Err(std::io::ErrorKind::NotFound.into())
     }
+    /// Opens a copy of a content outside the folder, if this folder's members may have it. `sender` is the member that has just
+    /// supplied its manifest. The caller verifies the bytes.
+    #[doc(hidden)] // Internal.
+    fn open_elsewhere(
+        &self,
+        _content: &ContentHash,
+        _sender: Option<DeviceId>,
+    ) -> Option<Box<dyn FileExt + Send + Sync>> {
+        None
+    }
     /// Returns the bitmap of a content under way: bit `i % 8` of byte `i / 8` says that chunk `i` was written.
     fn partial(&self, content: &ContentHash) -> Option<Vec<u8>>;
     /// Keeps the bitmap of a content under way; need not be durable at once.

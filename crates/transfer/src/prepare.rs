@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use p2p_sync_core::content::{CHUNK_SIZE, Manifest, ManifestHasher};
-use p2p_sync_core::ids::ContentHash;
+use p2p_sync_core::ids::{ContentHash, DeviceId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_platform::ext::FileExt;
 
@@ -15,6 +15,9 @@ use super::disk::{CHUNK, DiskError, Folder, TempKind};
 use super::local_copy::LocalCopy;
 use super::part::{Bitmap, Part};
 use super::places::Places;
+
+/// Smaller contents are downloaded faster than they are looked up in other folders.
+const MIN_BORROWED: u64 = 4 << 10;
 
 /// What was found of a content.
 #[derive(Debug)]
@@ -88,10 +91,11 @@ impl<'a> Preparer<'a> {
         }
     }
 
-    /// Goes on with a content whose manifest was fetched.
+    /// Goes on with a content whose manifest was fetched from `sender`.
     pub(super) fn resume(
         &mut self,
         manifest: Manifest,
+        sender: DeviceId,
         bases: &[ContentHash],
         cancelled: &AtomicBool,
     ) -> Prepared {
@@ -100,7 +104,7 @@ impl<'a> Preparer<'a> {
         Prepared {
             content,
             found: self
-                .part(manifest, bases, cancelled)
+                .part(manifest, Some(sender), bases, cancelled)
                 .unwrap_or_else(|e| Found::Disk(e.text())),
             stale: std::mem::take(&mut self.stale),
         }
@@ -130,6 +134,14 @@ impl<'a> Preparer<'a> {
             }
         }
         if let Found::Complete = self.small_from_versions(content, size)? {
+            return Ok(Found::Complete);
+        }
+        if size >= MIN_BORROWED
+            && let Some(file) = self.index.open_elsewhere(content, None)
+            && let Some(bytes) = read_all(&*file, size, &mut self.buffer)
+            && ContentHash::of(bytes) == *content
+        {
+            self.folder.store_small(content, bytes)?;
             return Ok(Found::Complete);
         }
         if self.largest_fit < Some(size) {
@@ -170,7 +182,7 @@ impl<'a> Preparer<'a> {
             None => self.manifest_from_file(content, size, cancelled),
         };
         match manifest {
-            Some(manifest) => self.part(manifest, bases, cancelled),
+            Some(manifest) => self.part(manifest, None, bases, cancelled),
             None => Ok(Found::NoManifest),
         }
     }
@@ -249,6 +261,7 @@ impl<'a> Preparer<'a> {
     fn part(
         &mut self,
         manifest: Manifest,
+        sender: Option<DeviceId>,
         bases: &[ContentHash],
         cancelled: &AtomicBool,
     ) -> Result<Found, DiskError> {
@@ -287,6 +300,11 @@ impl<'a> Preparer<'a> {
         }
         for base in bases.iter().filter(|base| **base != content) {
             self.take_from_base(base, &mut part, &mut have, cancelled)?;
+        }
+        if !have.is_full()
+            && let Some(file) = self.index.open_elsewhere(&content, sender)
+        {
+            part.take_from(&LocalCopy::Packed(file), &mut have, &mut self.buffer, cancelled)?;
         }
         part.take_holes(&mut have, cancelled)?;
         if have.is_full() {

@@ -11,6 +11,7 @@ use p2p_sync_folder::checksums::Checksums;
 use p2p_sync_folder::ignore_rules::Rules;
 use p2p_sync_folder::installer::InstallToken;
 use p2p_sync_folder::journal::{FolderStamp, Renewal};
+use p2p_sync_folder::root_dir::RootDir;
 use p2p_sync_folder::scanner::{ScanError, Scanner};
 use p2p_sync_folder::vfs::Root;
 use tokio::sync::{broadcast, mpsc, watch};
@@ -119,11 +120,21 @@ impl Running {
         let provider = Provider::new(&options.folder, shared(&opened.store), on_stale, stats.clone())?
             .with_in_use(opened.in_use.clone())
             .with_checksums(checksums.clone());
+        let lenders = device.map(|device| device.lenders.clone()).unwrap_or_default();
+        let lender = lenders.add(
+            RootDir::open(&options.folder).map_err(ScanError::Io)?,
+            shared(&opened.store),
+        );
+        let sources = SharedStore::new(
+            opened.store.pooled_view(),
+            writer.clone(),
+            opened.installer.kept(),
+        );
         let (fetch_sender, fetch) = mpsc::channel(FETCH_EVENTS);
         let (fetch_task, fetcher) = Fetcher::new(
             &options.folder,
             opened.reserve.clone(),
-            shared(&opened.store),
+            Arc::new(sources.with_lender(lender.clone())),
             Arc::new(SwarmStreams {
                 opener: opener.clone(),
                 limits: limits.clone(),
@@ -236,6 +247,7 @@ impl Running {
                 document_locks: unasked.document_locks,
             },
             fetcher,
+            lender,
             provider,
             chunk_reader,
             limits,

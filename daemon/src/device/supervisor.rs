@@ -238,6 +238,7 @@ impl Supervisor {
         let shared = Shared {
             attachment: place.attachment.clone(),
             limiter: Arc::clone(&device.limiter),
+            lenders: device.lenders.clone(),
             offers: device.offers.clone(),
             notifications: folder.notifications.clone(),
             mode: settings.folders.mode,

@@ -1,6 +1,8 @@
 //! Adapters between independent services: the store for transfer and the scanner, the network for transfer,
 //! and the watcher for the scanner.
 
+pub(crate) mod lending;
+
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -17,6 +19,7 @@ use p2p_sync_folder::scanner::{DirWatch, InstalledIndex};
 use p2p_sync_platform::ext::FileExt;
 use tokio::sync::watch;
 
+use self::lending::Lender;
 use crate::network::{self, Ends, Fused, StreamOpener};
 use crate::store::{StoreView, StoreWriter};
 use crate::transfer::bandwidth::{Limited, Limiter, is_near};
@@ -34,6 +37,7 @@ pub(crate) struct SharedStore {
     view: Mutex<StoreView>,
     writer: Arc<StoreWriter>,
     old_versions: Arc<Kept>,
+    lender: Option<Arc<Lender>>,
 }
 
 impl SharedStore {
@@ -42,6 +46,15 @@ impl SharedStore {
             view: Mutex::new(view),
             writer,
             old_versions,
+            lender: None,
+        }
+    }
+
+    /// Also looks for contents in the device's other folders.
+    pub(crate) fn with_lender(self, lender: Arc<Lender>) -> Self {
+        Self {
+            lender: Some(lender),
+            ..self
         }
     }
 
@@ -78,6 +91,14 @@ impl ContentIndex for SharedStore {
 
     fn open_packed(&self, place: &RelPath) -> std::io::Result<(Box<dyn FileExt + Send + Sync>, u64)> {
         self.old_versions.open_version(place)
+    }
+
+    fn open_elsewhere(
+        &self,
+        content: &ContentHash,
+        sender: Option<DeviceId>,
+    ) -> Option<Box<dyn FileExt + Send + Sync>> {
+        self.lender.as_ref()?.borrow(*content, sender)
     }
 
     fn partial(&self, content: &ContentHash) -> Option<Vec<u8>> {

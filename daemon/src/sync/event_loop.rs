@@ -378,14 +378,16 @@ impl EventLoop {
             Output::Respond { id, response } => self.send(NetworkCommand::Respond { id, response }),
             Output::Gossip(message) => self.send(NetworkCommand::Gossip(message)),
             Output::Members(members) => {
-                self.services.slot.set_group(self.engine.status().group);
+                let status = self.engine.status();
+                self.services.slot.set_group(status.group);
+                self.services.lender.set_members(&status);
                 self.send(NetworkCommand::Members(members));
             }
             Output::SeekLan => self.send(NetworkCommand::SeekLan),
             Output::Announce { group } => self.send(NetworkCommand::Announce { group }),
             Output::Dial { address } => self.send(NetworkCommand::Dial { address }),
             Output::Undial { address } => self.send(NetworkCommand::Forget { address }),
-            Output::Fetch(jobs) => self.services.fetcher.fetch(jobs),
+            Output::Fetch(jobs) => self.start_fetches(jobs),
             Output::DropContent(contents) => self.drop_content(contents),
             Output::Install(jobs) => {
                 self.echoes.begin(&jobs);

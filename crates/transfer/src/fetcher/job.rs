@@ -429,7 +429,7 @@ impl Fetcher {
         let bases = job.bases.clone();
         tokio::task::spawn_blocking(move || {
             let mut preparer = Preparer::new(&shared.folder, &*shared.index);
-            let results = vec![preparer.resume(manifest, &bases, &cancelled)];
+            let results = vec![preparer.resume(manifest, device, &bases, &cancelled)];
             shared.send(Inbox::Prepared {
                 small: false,
                 results,

@@ -66,6 +66,7 @@ pub(crate) struct Services {
     pub(crate) monitor: Monitor,
     pub(crate) changing: changing::Changing,
     pub(crate) fetcher: FetchHandle,
+    pub(crate) lender: Arc<crate::sync::adapters::lending::Lender>,
     pub(crate) provider: Provider,
     pub(crate) chunk_reader: Arc<ChunkReader>,
     pub(crate) limits: StreamLimits,

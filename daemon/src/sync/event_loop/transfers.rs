@@ -44,11 +44,16 @@ impl EventLoop {
         }
     }
 
+    pub(super) fn start_fetches(&self, jobs: Vec<FetchJob>) {
+        self.services.lender.set_members(&self.engine.status());
+        self.services.fetcher.fetch(jobs);
+    }
+
     /// Fetches a content that a task of `history` waits for.
     pub(super) fn fetch_for_task(&self, content: ContentHash, size: u64) {
         let peers = self.engine.status().peers.into_iter();
         let members = peers.filter(|peer| peer.connected && peer.role.is_some());
-        self.services.fetcher.fetch(vec![FetchJob {
+        self.start_fetches(vec![FetchJob {
             content,
             size,
             from: members.map(|peer| peer.device).collect(),
