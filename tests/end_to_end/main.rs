@@ -33,6 +33,7 @@ mod malicious;
 mod merges;
 mod monitoring;
 mod moving;
+mod nas;
 mod network;
 mod new_key;
 mod offline;

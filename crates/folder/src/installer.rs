@@ -22,6 +22,7 @@ mod change;
 mod displaced;
 mod file_sets;
 mod finish_retry;
+mod foreign;
 mod incoming;
 mod leftovers;
 mod letting_go;

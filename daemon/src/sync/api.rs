@@ -30,7 +30,7 @@ pub(crate) use self::request::{
 };
 pub(crate) use self::status::{FILES_WITHHELD, GROUP_RULES_UNKNOWN, WITHHELD_REASON, other_members};
 pub use self::status::{StatusSnapshot, Warning};
-pub(crate) use self::warnings::{mass_change_warnings, missing_voters};
+pub(crate) use self::warnings::{mass_change_warnings, missing_voters, rejected_by_role};
 
 /// The sender of a command's answer. A closed receiver means that the caller has gone, which is no error.
 pub type ReplyTo<T> = oneshot::Sender<Result<T, ControlError>>;

@@ -142,6 +142,8 @@ pub(crate) struct EventLoop {
     /// The newest files that a program went on writing to after they were replaced.
     displaced: Vec<RelPath>,
     closed_dirs: Vec<RelPath>,
+    /// The number of rejected changes when the folder last equalled the group's.
+    reverted: u64,
     /// New files that a program was still writing when they were looked at last.
     unfinished: BTreeSet<RelPath>,
     /// Ignore patterns that were left out, with the reason.
@@ -197,6 +199,7 @@ impl EventLoop {
             scan_problems: Vec::new(),
             displaced: Vec::new(),
             closed_dirs: Vec::new(),
+            reverted: 0,
             unfinished: BTreeSet::new(),
             rule_problems: Vec::new(),
             rules_failed: None,

@@ -128,21 +128,20 @@ pub(super) fn cut(name: &[u8], max: usize) -> &[u8] {
     &name[..end]
 }
 
-/// Copies a file of `tmp` to a new name there. Shares its blocks where the file system supports it; otherwise checks for space
+/// Copies a file to a new name in `tmp`. Shares its blocks where the file system supports it; otherwise checks for space
 /// with `room`, and preserves holes.
 pub(super) fn copy(
     tmp: &Handle,
-    from: &str,
+    from: &Handle,
     to: &str,
     room: impl FnOnce(u64) -> io::Result<()>,
 ) -> io::Result<Handle> {
-    let from = tmp.open_file(from)?;
     let to = create(tmp, to)?;
     let shared = to.kernel().zip(from.kernel());
     if shared.is_none_or(|(to, from)| clone_file(to, from).is_err()) {
-        let data = data_ranges(&from)?;
+        let data = data_ranges(from)?;
         room(data.iter().map(|range| range.end - range.start).sum())?;
-        copy_data(&from, &to, &data)?;
+        copy_data(from, &to, &data)?;
     }
     Ok(to)
 }
@@ -241,7 +240,7 @@ mod tests {
         for at in [5 << 20, 40 << 20] {
             from.write_all_at(b"data", at).unwrap();
         }
-        let copied = copy(&tmp, "from", "to", |_| Ok(())).unwrap();
+        let copied = copy(&tmp, &tmp.open_file("from").unwrap(), "to", |_| Ok(())).unwrap();
         let read = |name: &str| std::fs::read(dir.path().join(name)).unwrap();
         assert!(read("from") == read("to"));
         let blocks = |file: &File| file.metadata().unwrap().blocks();

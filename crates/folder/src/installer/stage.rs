@@ -128,7 +128,8 @@ impl Installer {
                 }
             }
             InstallAction::SetMeta { entry } => {
-                intent.action = IntentAction::SetMeta;
+                intent.staged = self.stage_foreign(&tx.slot(), job, entry, context)?;
+                intent.action = intent.staged.map_or(IntentAction::SetMeta, |_| put);
                 intent.new = Some(entry.clone());
             }
             InstallAction::Move {
@@ -197,7 +198,7 @@ impl Installer {
             }
             if keep {
                 let has_room = |data| tmp.kernel().map_or(Ok(()), |fd| self.reserve.check(fd, data));
-                slots::copy(tmp, &name, slot, has_room)?
+                slots::copy(tmp, &tmp.open_file(&name)?, slot, has_room)?
             } else {
                 // A temporary file that an earlier install prepared may be read-only.
                 let file = match tmp.open_file(&name) {

@@ -10,6 +10,7 @@ use p2p_sync_core::engine::{LockStatus, VoterStatus};
 use p2p_sync_proto::words::counted;
 
 pub(crate) use self::mass_changes::warnings as mass_change_warnings;
+pub(crate) use self::members::rejected_by_role;
 use super::{StatusSnapshot, Warning};
 
 /// How long after the start there is a warning that the folder was restored or reset.
@@ -107,9 +108,7 @@ fn all_warnings(snapshot: &StatusSnapshot) -> Vec<Warning> {
     if let Some(why) = &snapshot.watcher_degraded {
         warn("WATCHER_DEGRADED", format!("Changes may be detected late: {why}"));
     }
-    // The event loop words a warning itself if the folder's mode is the cause.
-    let is_new = |warning: &Warning| snapshot.warnings.iter().all(|known| known.code != warning.code);
-    list.extend(members::warnings(engine).into_iter().filter(is_new));
+    list.extend(members::warnings(engine));
     list.extend(members::over_quota(snapshot));
     list.extend(snapshot.warnings.iter().cloned());
     list

@@ -1,11 +1,11 @@
 //! Send-only and receive-only folders: their warnings, and the override.
 
-use p2p_sync_core::engine::{CommandId, FolderMode, OverrideReport, Status};
+use p2p_sync_core::engine::{CommandId, FolderMode, FolderState, OverrideReport, Status};
 use p2p_sync_proto::words::counted;
 use tokio::sync::oneshot;
 
 use super::{EventLoop, LoopError, Waiting};
-use crate::sync::api::{ControlError, ReplyTo, Warning};
+use crate::sync::api::{ControlError, ReplyTo, Warning, rejected_by_role};
 
 impl EventLoop {
     /// Previews or runs an override. A caller that has gone needs no answer.
@@ -44,8 +44,17 @@ impl EventLoop {
         Ok(())
     }
 
-    pub(super) fn mode_warning(&self, status: &Status) -> Option<Warning> {
-        match self.engine.mode() {
+    /// Ends a receive-only folder's warning about rejected changes once all of them are undone.
+    pub(super) fn note_reverted(&mut self, status: &Status) {
+        let is_equal = status.state == FolderState::InSync && self.engine.local_only().next().is_none();
+        if is_equal || status.rejected < self.reverted {
+            self.reverted = status.rejected;
+        }
+    }
+
+    pub(super) fn mode_warnings(&self, status: &Status) -> impl Iterator<Item = Warning> + use<> {
+        let of_role = rejected_by_role(status).filter(|_| self.engine.mode() != FolderMode::ReceiveOnly);
+        let of_mode = match self.engine.mode() {
             FolderMode::SendOnly if status.files_needed > 0 => Some(Warning {
                 code: crate::sync::progress::DIFFERS_WARNING,
                 message: format!(
@@ -54,14 +63,15 @@ impl EventLoop {
                     counted(status.files_needed, "path differs", "paths differ")
                 ),
             }),
-            FolderMode::ReceiveOnly if status.rejected > 0 => Some(Warning {
+            FolderMode::ReceiveOnly if status.rejected > self.reverted => Some(Warning {
                 code: "CHANGES_REJECTED",
                 message: format!(
                     "{} not published: this folder is receive-only",
-                    counted(status.rejected, "change was", "changes were")
+                    counted(status.rejected - self.reverted, "change was", "changes were")
                 ),
             }),
             _ => None,
-        }
+        };
+        of_role.into_iter().chain(of_mode)
     }
 }

@@ -101,6 +101,7 @@ impl EventLoop {
         let releases = self.engine.upgrade_status();
         let failure = self.fatal.as_ref().or(self.failure.as_ref()).cloned();
         let failure = failure.or_else(|| upgrades::failure(&releases, &engine));
+        self.note_reverted(&engine);
         let connections = self.update_health(&engine);
         let warnings = self
             .rule_warnings()
@@ -108,7 +109,7 @@ impl EventLoop {
             .chain(self.deleted_rules_warning())
             .chain(self.withheld_warning())
             .chain(self.hidden_warnings())
-            .chain(self.mode_warning(&engine))
+            .chain(self.mode_warnings(&engine))
             .chain(self.local_only_warning())
             .chain(self.stignore_warnings())
             .chain(self.repositories.warnings())

@@ -15,6 +15,11 @@ pub struct InstallContext {
     pub origins: BTreeMap<RelPath, RelPath>,
     /// Directories whose permissions the group has not changed, so that the local ones stay.
     pub unchanged_modes: BTreeSet<RelPath>,
+    /// Entries whose permissions the group has changed. That change must be applied or reported.
+    pub changed_modes: BTreeSet<RelPath>,
+    /// Files with the group's bytes whose local date or mode is reverted. A file with several hard links cannot have those of all
+    /// its names, so it only loses permissions.
+    pub reverted: BTreeSet<RelPath>,
     /// The inodes of the recorded directories above the jobs' paths; 0 matches any. If one is missing or has another inode, a user
     /// has renamed or deleted it, and jobs in it fail with [`Self::DIR_CHANGED`].
     pub dirs: BTreeMap<RelPath, u64>,

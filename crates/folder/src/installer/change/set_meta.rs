@@ -29,6 +29,24 @@ impl Installer {
             return Err(CHANGED);
         }
         self.at(Step::Checked, &intent.path);
+        let is_linked = || {
+            spot.dir
+                .stat_at(spot.name())
+                .is_ok_and(|stat| !stat.is_dir() && stat.links > 1)
+        };
+        // The file must still be no more open than the group has it under any of its names.
+        let linked = (session.context.reverted.contains(&intent.path) && is_linked()).then(|| Entry {
+            mode: now.mode & (entry.mode | 0o700) & 0o777,
+            mtime_ns: now.mtime_ns,
+            node: entry.node.clone(),
+        });
+        if linked
+            .as_ref()
+            .is_some_and(|kept| meta::has_meta(self.modes, kept, &now))
+        {
+            return Ok(Effect::of(InstallOutcome::Done(Some(now))));
+        }
+        let entry = linked.as_ref().unwrap_or(entry);
         let is_local = entry.node.is_dir() && self.modes == Modes::Exec;
         let result = match is_local || session.context.unchanged_modes.contains(&intent.path) {
             true => set_dir(&spot, None, entry.mtime_ns, &now),

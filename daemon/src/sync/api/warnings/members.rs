@@ -10,10 +10,9 @@ use crate::sync::api::{StatusSnapshot, Warning};
 /// Members that `status` names for their events' bytes; who has that many should look at `member list --json`.
 const MAX_OVER_QUOTA: usize = 10;
 
-/// Returns what a person should know about who may do what.
-pub(super) fn warnings(engine: &Engine) -> Vec<Warning> {
-    let mut list = Vec::new();
-    if engine.rejected > 0 {
+/// Returns the warning about changes that this device's role forbids.
+pub(crate) fn rejected_by_role(engine: &Engine) -> Option<Warning> {
+    (engine.rejected > 0).then(|| {
         let what = match engine.rejected {
             1 => "1 change was".to_owned(),
             more => format!("{more} changes were"),
@@ -24,11 +23,16 @@ pub(super) fn warnings(engine: &Engine) -> Vec<Warning> {
         };
         let message =
             format!("{what} not published: {why}. If a role change undid any, see: syncctl quarantine list");
-        list.push(Warning {
+        Warning {
             code: "CHANGES_REJECTED",
             message,
-        });
-    }
+        }
+    })
+}
+
+/// Returns what a person should know about who may do what.
+pub(super) fn warnings(engine: &Engine) -> Vec<Warning> {
+    let mut list = Vec::new();
     if engine.recovery_unread {
         let message =
             "Recovery phrase not backed up. You need it if every owner device is lost: syncctl recovery show";
@@ -153,14 +157,14 @@ mod tests {
     fn changes_that_were_not_published_are_counted_with_the_reason() {
         let mut viewer = engine(&[Role::Viewer, Role::Owner]);
         viewer.rejected = 3;
-        let text = &warnings(&viewer)[0].message;
+        let text = rejected_by_role(&viewer).unwrap().message;
         assert_eq!(
             text,
             "3 changes were not published: this device is a viewer. If a role change undid any, see: syncctl quarantine list"
         );
         let mut editor = engine(&[Role::Editor, Role::Owner]);
         editor.rejected = 1;
-        let text = &warnings(&editor)[0].message;
+        let text = rejected_by_role(&editor).unwrap().message;
         assert!(
             text.starts_with("1 change was not published: this device has no write access there"),
             "{text}"

@@ -36,6 +36,11 @@ impl Folder {
         if !jobs.is_empty() {
             self.note_install_dirs(&jobs, cx.store());
             self.work.context = self.install_context(&jobs, cx.store());
+            // A file that was found at a join has no version either.
+            self.work
+                .context
+                .reverted
+                .retain(|path| !merge.replica.may_write(path));
             cx.emit(Output::Install(jobs));
         }
     }
@@ -71,7 +76,21 @@ impl Folder {
                 };
                 (!dir.is_own()).then_some((dir, ino))
             });
+        let (mut changed_modes, mut reverted) = (BTreeSet::new(), BTreeSet::new());
+        for job in jobs {
+            if let InstallAction::SetMeta { entry } = &job.action
+                && let Some(row) = store.installed(&job.path)
+            {
+                if row.dots.is_empty() {
+                    reverted.insert(job.path.clone());
+                } else if row.entry.mode != entry.mode {
+                    changed_modes.insert(job.path.clone());
+                }
+            }
+        }
         InstallContext {
+            changed_modes,
+            reverted,
             dirs: dirs.collect(),
             unchanged_modes: jobs
                 .iter()

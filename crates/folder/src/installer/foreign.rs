@@ -1,0 +1,75 @@
+//! Changes of permissions on entries that belong to another user, as is common on a NAS. Only the owner may call `chmod`.
+
+use std::io;
+
+use p2p_sync_core::engine::{InstallContext, InstallJob, InstallOutcome};
+use p2p_sync_core::tree::{Entry, Fingerprint, Node};
+use p2p_sync_platform::fs::access;
+use p2p_sync_platform::users::user_id;
+
+use super::{Installer, Modes, meta, slots, stage};
+
+const FOREIGN_DIR: &str = "Cannot change the permissions of a directory that belongs to another user";
+
+impl Installer {
+    /// Stages a copy of another user's file with its new mode, to replace it as an edit would. Returns `None` if the job needs
+    /// no copy, and fails for a directory.
+    pub(super) fn stage_foreign(
+        &self,
+        slot: &str,
+        job: &InstallJob,
+        entry: &Entry,
+        context: &InstallContext,
+    ) -> Result<Option<Fingerprint>, InstallOutcome> {
+        let is_change = context.changed_modes.contains(&job.path) && self.volume().keeps_modes;
+        let Some(old) = job.expect.filter(|_| is_change && user_id() != 0) else {
+            return Ok(None);
+        };
+        let (mode, significant) = match entry.node {
+            // Locks remove write permissions, and are not worth a copy.
+            Node::File { .. } => (meta::changed_mode(self.modes, old.mode, entry.mode), 0o555),
+            Node::Dir if self.modes == Modes::Full => (meta::dir_mode(self.modes, entry.mode), 0o777),
+            Node::Dir | Node::Link { .. } => return Ok(None),
+        };
+        let owner = |file: &crate::vfs::Handle| Some(access(file.kernel()?).ok()?.owner);
+        let file = match self.root.open_file(&job.path) {
+            // Some file systems map the daemon's user to another id.
+            Ok(file)
+                if (mode.as_raw_mode() ^ old.mode) & significant != 0
+                    && owner(&file) != owner(&self.own.tmp) =>
+            {
+                file
+            }
+            _ => return Ok(None),
+        };
+        if entry.node.is_dir() {
+            let why = format!(
+                "{FOREIGN_DIR}; its owner must run chmod {:o} on it",
+                mode.as_raw_mode()
+            );
+            return Err(InstallOutcome::Failed(why));
+        }
+        let tmp = &self.own.tmp;
+        let copy = || -> io::Result<Option<Fingerprint>> {
+            let has_room = |data| tmp.kernel().map_or(Ok(()), |fd| self.reserve.check(fd, data));
+            let copy = slots::copy(tmp, &file, slot, has_room)?;
+            self.prepare_file(
+                &copy,
+                Some(&job.path),
+                meta::file_mode(self.modes, entry.mode),
+                entry.mtime_ns,
+            )?;
+            Ok((file.stat()?.fingerprint() == old).then_some(copy.stat()?.fingerprint()))
+        };
+        let outcome = match copy() {
+            Ok(Some(staged)) => return Ok(Some(staged)),
+            Ok(None) => InstallOutcome::Changed,
+            Err(error) => InstallOutcome::Failed(format!(
+                "Cannot copy another user's file to change its permissions: {error}"
+            )),
+        };
+        // The cleanup at the next start removes what remains.
+        let _ = stage::remove_tmp(tmp, slot.as_bytes());
+        Err(outcome)
+    }
+}
