@@ -6,6 +6,7 @@ use std::time::Duration;
 use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::socket_path::real_path;
 use p2p_sync_proto::v1;
+use p2p_sync_proto::v1::eject_service_client::EjectServiceClient;
 
 use crate::args::{Mode, NewFolder};
 use crate::client::{self, Folders};
@@ -84,6 +85,19 @@ pub(crate) async fn remove(session: &Session<'_>, name: String) -> Result<v1::Fo
         .await?
         .folder
         .unwrap_or_default())
+}
+
+pub(crate) async fn eject(session: &mut Session<'_>, name: String) -> Result<v1::Folder, Failure> {
+    let answer = async {
+        let mut client = EjectServiceClient::new(session.device_channel().await?);
+        let ejected = client.eject_folder(v1::EjectFolderRequest { name }).await?;
+        Ok(ejected.into_inner())
+    };
+    let ejected = session.in_time(CHANGE_TIMEOUT, answer).await?;
+    if ejected.may_have_unsent {
+        session.warn("The last changes may be only on this disk; they are sent when sync resumes");
+    }
+    Ok(ejected.folder.unwrap_or_default())
 }
 
 pub(crate) async fn fetch(

@@ -44,7 +44,7 @@ use crate::support::identity;
 use crate::sync::api::{Backend, COMMAND_QUEUE, ControlCommand, NOTIFICATION_QUEUE, StatusSnapshot};
 pub use crate::sync::event_loop::changing::{Changeable, Changer};
 use crate::sync::health::Health;
-pub(crate) use binding::{make_folder_dir, make_private_dir};
+pub(crate) use binding::{is_present, make_folder_dir, make_private_dir};
 pub(crate) use grace::Grace;
 pub(crate) use repair::repair;
 pub(crate) use socket::bind_place as bind_socket;
@@ -61,7 +61,7 @@ pub struct Daemon {
     device: DeviceId,
     fresh: bool,
     control: mpsc::Sender<ControlCommand>,
-    requests: mpsc::Sender<crate::sync::api::LoopRequest>,
+    pub(crate) requests: mpsc::Sender<crate::sync::api::LoopRequest>,
     changer: Changer,
     health: Health,
     pub(crate) arrivals: crate::sync::hooks::arrivals::Arrivals,

@@ -156,7 +156,7 @@ impl Device {
             .folders()
             .into_iter()
             .filter_map(|folder| folder.current()?.grace);
-        futures::future::join_all(graces.map(crate::daemon::Grace::run)).await;
+        futures::future::join_all(graces.map(|grace| grace.run("; to stop now, repeat the signal"))).await;
     }
 
     /// Stops everything in order. Fails if the only folder had failed.

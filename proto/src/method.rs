@@ -48,6 +48,7 @@ mod tests {
         "CreateInvite",
         "DeclineOffer",
         "DropQuarantined",
+        "EjectFolder",
         "Fetch",
         "ForgetRecovery",
         "GetOffer",

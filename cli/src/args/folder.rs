@@ -50,6 +50,18 @@ Example:
         /// Name of the folder
         name: String,
     },
+    /// Close a folder, so that its disk can be unmounted
+    #[command(
+        after_help = "The last changes are sent first, for up to 30 seconds. Sync resumes when the
+disk is mounted again, or with `syncctl --folder NAME resume`.
+
+Example:
+  syncctl folder eject photos && umount /media/disk"
+    )]
+    Eject {
+        /// Name of the folder
+        name: String,
+    },
     /// Move a folder, or follow one that was moved
     #[command(after_help = "Example:
   syncctl folder move sync ~/Documents")]

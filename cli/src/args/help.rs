@@ -241,7 +241,9 @@ survives a restart. Partial downloads continue when you resume.
 
 Examples:
   syncctl pause            # until: syncctl resume
-  syncctl pause --for 2h";
+  syncctl pause --for 2h
+
+To unmount a folder's disk, use `syncctl folder eject`.";
 
 pub(super) const FETCH: &str = "\
 Other large downloads wait until PATH has arrived. The exit code is 1 if it

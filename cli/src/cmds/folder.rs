@@ -54,6 +54,17 @@ pub(crate) async fn run(session: &mut Session<'_>, command: Option<FolderCommand
                 text
             })
         }
+        FolderCommand::Eject { name } => {
+            let folder = folders::eject(session, name).await?;
+            show(session, &folder, || {
+                format!(
+                    "Closed {}; its disk can be unmounted\n\
+                     Sync resumes when the disk is mounted again, or with: syncctl --folder {} resume",
+                    escape(&folder.path),
+                    folder.name
+                )
+            })
+        }
         FolderCommand::Move { name, directory } => {
             let path = folders::absolute(session, &directory);
             let request =

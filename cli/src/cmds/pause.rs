@@ -1,7 +1,11 @@
 //! `syncctl pause` and `resume`.
 
+use std::ffi::OsStr;
+use std::path::Path;
 use std::time::Duration;
 
+use p2p_sync_platform::ext::OsStrExt as _;
+use p2p_sync_platform::fs::stat_path;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::transfer_service_client::TransferServiceClient;
 use serde::Serialize;
@@ -21,7 +25,21 @@ struct PausedJson {
 pub(crate) async fn pause(session: &mut Session<'_>, duration: Option<Duration>) -> Result<(), Stop> {
     let is_all = session.ambiguity == Ambiguity::All;
     // The end of a device's pause must not resume a folder that its user has paused for good.
-    let stays_paused = is_all && duration.is_some() && is_paused_indefinitely(session).await?;
+    let mut stays_paused = false;
+    if is_all && duration.is_some() {
+        let status = status(session).await?;
+        if is_ejected(&status) {
+            let json = PausedJson {
+                schema: "p2psync.pause/1",
+                paused: true,
+                until: None,
+            };
+            return session
+                .out
+                .answer(&json, || "Left out, because it is ejected".to_owned());
+        }
+        stays_paused = is_paused_indefinitely(&status);
+    }
     let until = if let Some(duration) = duration.filter(|_| !stays_paused) {
         let request = v1::PauseForRequest {
             duration: duration.try_into().ok(),
@@ -59,27 +77,52 @@ pub(crate) async fn pause(session: &mut Session<'_>, duration: Option<Duration>)
         ),
         None => format!("Sync paused; to continue: {resume}"),
     })?;
-    if !is_all
-        && !session.out.json
-        && folders::fetch(session, true)
-            .await
-            .is_ok_and(|list| list.folders.len() > 1)
-    {
-        session.out.folder = None;
-        session.note("Other folders are not affected; to pause them too: syncctl pause --all");
+    if !is_all && !session.out.json {
+        add_hints(session).await;
     }
     Ok(())
 }
 
-async fn is_paused_indefinitely(session: &Session<'_>) -> Result<bool, Stop> {
+/// Says what a pause of one folder does not do.
+async fn add_hints(session: &mut Session<'_>) {
+    let Ok(list) = folders::fetch(session, true).await else {
+        return;
+    };
+    let status = status(session).await.ok().filter(|status| !is_ejected(status));
+    let path = status.and_then(|status| status.folder).unwrap_or_default().path;
+    session.out.folder = None;
+    if list.folders.len() > 1 {
+        session.note("Other folders are not affected; to pause them too: syncctl pause --all");
+    }
+    let disk = |path: &Path| stat_path(path).ok().map(|stat| stat.dev);
+    let fixed = ["/", "/home"].map(|path| disk(Path::new(path)));
+    if let Some(folder) = list.folders.iter().find(|folder| folder.path == path)
+        && !fixed.contains(&disk(Path::new(OsStr::from_bytes(&path))))
+    {
+        session.note(&format!(
+            "Before unmounting its disk, run: syncctl folder eject {}",
+            folder.name
+        ));
+    }
+}
+
+async fn status(session: &Session<'_>) -> Result<v1::Status, Stop> {
     let call = async |mut client: Client| client.get_status(v1::GetStatusRequest {}).await;
-    let folder = session
-        .call(CALL_TIMEOUT, call)
-        .await?
-        .status
-        .and_then(|status| status.folder);
-    Ok(folder
-        .is_some_and(|folder| folder.state() == v1::FolderState::Paused && folder.paused_until.is_none()))
+    Ok(session.call(CALL_TIMEOUT, call).await?.status.unwrap_or_default())
+}
+
+fn is_ejected(status: &v1::Status) -> bool {
+    status
+        .warnings
+        .iter()
+        .any(|warning| warning.code == "FOLDER_EJECTED")
+}
+
+fn is_paused_indefinitely(status: &v1::Status) -> bool {
+    let is_paused = |folder: &v1::FolderStatus| {
+        folder.state() == v1::FolderState::Paused && folder.paused_until.is_none()
+    };
+    status.folder.as_ref().is_some_and(is_paused)
 }
 
 pub(crate) async fn resume(session: &mut Session<'_>) -> Result<(), Stop> {
@@ -90,5 +133,9 @@ pub(crate) async fn resume(session: &mut Session<'_>) -> Result<(), Stop> {
         paused: false,
         until: None,
     };
-    session.out.answer(&json, || "Sync resumed".to_owned())
+    let text = match !session.out.json && status(session).await.is_ok_and(|status| is_ejected(&status)) {
+        true => "Sync resumes when the folder's disk is mounted",
+        false => "Sync resumed",
+    };
+    session.out.answer(&json, || text.to_owned())
 }

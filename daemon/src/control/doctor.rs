@@ -42,7 +42,12 @@ impl DoctorService for Rpcs {
         self.refresh().await;
         let snapshot = self.backend.status.borrow().clone();
         let (status, report) = (snapshot.to_proto(), self.health_report());
-        let mut findings = vec![machine::daemon(&status)];
+        let mut findings = Vec::new();
+        if snapshot.ejection().is_some() {
+            add_other_warnings(&mut findings, snapshot.all_warnings());
+            return Ok(Response::new(v1::RunChecksResponse { findings }));
+        }
+        findings.push(machine::daemon(&status));
         let mut ports = Vec::new();
         if let Some(health) = &self.health {
             ports.clone_from(&health.lock().ports);

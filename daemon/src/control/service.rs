@@ -457,7 +457,7 @@ impl Rpcs {
 
     /// Returns why the event loop does not answer.
     pub(super) fn no_answer(&self) -> ControlError {
-        let failure = self.backend.status.borrow().failure.clone();
+        let failure = self.backend.status.borrow().why_stopped();
         failure.map_or(ControlError::Stopping, ControlError::Failed)
     }
 

@@ -27,7 +27,7 @@ use std::path::{Path, PathBuf};
 use p2p_sync_core::engine::{EngineConfig, GAP, OwnLogSize, SyncEngine, Write};
 use p2p_sync_folder::journal::{Age, FolderStamp, JournalService, OwnLog};
 use p2p_sync_folder::stignore;
-use p2p_sync_folder::vfs::{ROOT_ID, Root};
+use p2p_sync_folder::vfs::ROOT_ID;
 use p2p_sync_folder::word_file::{read, write};
 use tracing::warn;
 
@@ -37,21 +37,22 @@ use crate::store::{Compare, Store};
 
 /// Refuses a folder that is not the one the state was made with, before anything is written to it.
 pub(super) fn check(options: &Options) -> Result<(), DaemonError> {
-    let Some(known) = known(options)? else {
-        return Ok(());
-    };
-    let found = Root::open(&options.folder).and_then(|root| root.read_root_id());
-    let is_same = match found {
-        Ok(found) => found == known,
-        Err(_) => states::is_same_directory(&options.state_dir, &options.folder),
-    };
-    if options.rebind || is_same || never_synced(options)? {
+    if known(options)?.is_none() || options.rebind || is_present(options) || never_synced(options)? {
         return Ok(());
     }
     Err(DaemonError::OtherFolder {
         folder: options.folder.clone(),
         state_dir: options.state_dir.clone(),
     })
+}
+
+/// Returns whether the directory at the folder's path is the one that the state belongs to.
+pub(crate) fn is_present(options: &Options) -> bool {
+    let (state_dir, folder) = (&options.state_dir, &options.folder);
+    match states::id_of_folder(folder) {
+        None => states::is_same_directory(state_dir, folder),
+        found => found == states::id_of_state(state_dir),
+    }
 }
 
 /// Returns whether this device never was in a group with another.

@@ -39,35 +39,39 @@ impl Daemon {
 }
 
 impl Grace {
-    /// Returns at once if the folder is idle.
-    pub(crate) async fn run(self) {
+    /// Returns whether the last changes were delivered, at once if the folder is idle. `remark` ends the log line about a longer
+    /// wait.
+    pub(crate) async fn run(self, remark: &str) -> bool {
         let mut work = std::pin::pin!(async {
-            if outgoing(&self.requests, true).await.is_some() {
-                documents::release_closed(self.folder, self.control).await;
-                deliver(&self.requests).await;
-            }
+            outgoing(&self.requests, true).await?;
+            documents::release_closed(self.folder, self.control).await;
+            deliver(&self.requests).await
         });
-        if timeout(SILENCE, &mut work).await.is_err() {
-            info!("Sending the last changes; to stop now, repeat the signal");
-            if timeout(GRACE.saturating_sub(SILENCE), work).await.is_err() {
-                warn!("Some changes were not sent; they will be at the next start");
-            }
+        let mut result = timeout(SILENCE, &mut work).await;
+        if result.is_err() {
+            info!("Sending the last changes{remark}");
+            result = timeout(GRACE.saturating_sub(SILENCE), work).await;
         }
+        if result.is_err() {
+            warn!("Some changes were not sent; they will be at the next start");
+        }
+        matches!(result, Ok(Some(())))
     }
 }
 
-async fn deliver(requests: &mpsc::Sender<LoopRequest>) {
+async fn deliver(requests: &mpsc::Sender<LoopRequest>) -> Option<()> {
     let mut state = outgoing(requests, true).await;
     // Changes made after the first scan do not prolong the wait unless they are being sent.
     let mut is_scanned = false;
     while let Some(now) = state {
         is_scanned |= !now.is_scanning;
         if is_scanned && !now.is_sending {
-            return;
+            return Some(());
         }
         sleep(POLL).await;
         state = outgoing(requests, false).await;
     }
+    None
 }
 
 async fn outgoing(requests: &mpsc::Sender<LoopRequest>, hurry: bool) -> Option<Outgoing> {

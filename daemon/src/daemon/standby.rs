@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use p2p_sync_core::engine::Notification;
 use p2p_sync_platform::ext::OpenOptionsExt as _;
 use p2p_sync_platform::fs::{evict, space_at};
 use tokio::sync::{broadcast, mpsc, watch};
@@ -14,7 +15,7 @@ use tokio::sync::{broadcast, mpsc, watch};
 use super::{DaemonError, Options, STORE, socket};
 use crate::control::ControlService;
 use crate::store::suffixed;
-use crate::sync::api::{Backend, StatusSnapshot};
+use crate::sync::api::{Backend, ControlCommand, StatusSnapshot};
 
 /// The space that the database needs for a start and some transactions.
 const STATE_PROBE_BYTES: usize = 2 << 20;
@@ -51,11 +52,21 @@ pub(crate) fn report_failure(
     let mut snapshot =
         StatusSnapshot::starting(options.name.clone(), options.folder.clone(), SystemTime::now());
     snapshot.failure = Some(why);
+    report(options, snapshot, mpsc::channel(1).0, broadcast::channel(1).0)
+}
+
+/// Returns the services of a folder that does not run.
+pub(crate) fn report(
+    options: &Options,
+    snapshot: StatusSnapshot,
+    commands: mpsc::Sender<ControlCommand>,
+    notifications: broadcast::Sender<Notification>,
+) -> (watch::Sender<Arc<StatusSnapshot>>, ControlService) {
     let (sender, status) = watch::channel(Arc::new(snapshot));
     let backend = Backend {
-        commands: mpsc::channel(1).0,
+        commands,
         status,
-        notifications: broadcast::channel(1).0,
+        notifications,
     };
     let service = ControlService::new(backend, socket::access(options)).with_health(options.health());
     (sender, service)

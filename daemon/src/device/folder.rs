@@ -5,16 +5,17 @@ use std::time::{Duration, SystemTime};
 
 use p2p_sync_core::engine::Notification;
 use p2p_sync_core::ids::DeviceId;
+use p2p_sync_platform::process::open_file_below;
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::time::timeout;
 
 use super::hosts::Place;
 use super::plan::Plan;
-use super::{Device, locked};
+use super::{Device, FolderError, locked};
 use crate::control::Served;
 use crate::daemon::{Changeable, Changer, DaemonError, Grace};
 use crate::network::StreamOpener;
-use crate::sync::api::{ControlCommand, ControlError, ReplyTo, StatusSnapshot};
+use crate::sync::api::{ControlCommand, ControlError, ReplyTo, StatusSnapshot, other_members};
 
 /// How long a call waits for a folder that is between two runs.
 const RESTART_PATIENCE: Duration = Duration::from_secs(3);
@@ -49,6 +50,8 @@ pub(crate) struct Folder {
     pub(crate) plan: Plan,
     pub(super) stage: watch::Sender<Stage>,
     pub(super) stopping: watch::Sender<bool>,
+    /// Whether the folder is ejected, or is to be.
+    pub(super) ejecting: watch::Sender<bool>,
     /// Outlives the runs, so that a subscriber does too.
     pub(super) notifications: broadcast::Sender<Notification>,
     /// `None` until the key could be read.
@@ -82,6 +85,7 @@ impl Folder {
             plan,
             stage: watch::Sender::default(),
             stopping: watch::Sender::new(false),
+            ejecting: watch::Sender::new(false),
             notifications: broadcast::channel(crate::sync::api::NOTIFICATION_QUEUE).0,
             reloaded: Mutex::default(),
             error: Mutex::default(),
@@ -104,6 +108,29 @@ impl Folder {
         }
         self.wait_for(|stage| matches!(stage, Stage::Ended)).await;
         locked(&self.error).take().map_or(Ok(()), Err)
+    }
+
+    /// Closes everything on the folder's disk. Returns whether other members may lack its last changes.
+    pub(super) async fn eject(&self) -> Result<bool, FolderError> {
+        let mut has_unsent = false;
+        if let Some(grace) = self.current().and_then(|run| run.grace) {
+            has_unsent = !grace.run(" before ejecting").await
+                && other_members(&self.last_status().engine).next().is_some();
+        }
+        self.ejecting.send_replace(true);
+        let is_closed = |stage: &Stage| match stage {
+            Stage::Starting => false,
+            Stage::Running(run) => run.status.borrow().ejection().is_some(),
+            Stage::Ended => true,
+        };
+        self.wait_for(is_closed).await;
+        match open_file_below(self.plan.path()) {
+            Some(path) => Err(FolderError::Refused(format!(
+                "Sync has stopped, but {} is still open, as for a download from the web UI; try again when that has ended",
+                path.display()
+            ))),
+            None => Ok(has_unsent),
+        }
     }
 
     async fn wait_for(&self, test: impl FnMut(&Stage) -> bool) {
@@ -132,7 +159,7 @@ impl Folder {
     ) -> Result<T, ControlError> {
         let run = self.run().await.ok_or(ControlError::Stopping)?;
         let (reply, answer) = oneshot::channel();
-        let gone = || match run.status.borrow().failure.clone() {
+        let gone = || match run.status.borrow().why_stopped() {
             Some(why) => ControlError::Failed(why),
             None => ControlError::Stopping,
         };

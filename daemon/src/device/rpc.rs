@@ -1,4 +1,4 @@
-//! `FolderService`.
+//! `FolderService` and `EjectService`.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -10,6 +10,7 @@ use p2p_sync_core::ticket::Ticket;
 use p2p_sync_folder::{error_chain, stignore};
 use p2p_sync_item_messages::role_to_proto;
 use p2p_sync_platform::ext::{OsStrExt as _, OsStringExt as _};
+use p2p_sync_proto::v1::eject_service_server::EjectService;
 use p2p_sync_proto::v1::folder_service_server::FolderService;
 use p2p_sync_proto::{reason, v1};
 use tonic::{Code, Request, Response, Status};
@@ -18,7 +19,7 @@ use super::{Addition, Device, Folder, FolderError};
 use crate::control::{from_error, require_own_user, with_reason};
 use crate::sync::api::{ControlError, StatusSnapshot};
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct FolderRpcs {
     pub(super) device: Weak<Device>,
     /// The folder that the socket is named after.
@@ -217,5 +218,22 @@ impl FolderService for FolderRpcs {
     ) -> Result<Response<v1::DeclineOfferResponse>, Status> {
         self.device()?.decline(&request.into_inner().name)?;
         Ok(Response::new(v1::DeclineOfferResponse {}))
+    }
+}
+
+#[tonic::async_trait]
+impl EjectService for FolderRpcs {
+    async fn eject_folder(
+        &self,
+        request: Request<v1::EjectFolderRequest>,
+    ) -> Result<Response<v1::EjectFolderResponse>, Status> {
+        let device = self.device()?;
+        let folder = device.folder(&request.into_inner().name)?;
+        let may_have_unsent = folder.eject().await?;
+        let folder = Some(self.describe(&device, &folder, Some(&folder.last_status())));
+        Ok(Response::new(v1::EjectFolderResponse {
+            folder,
+            may_have_unsent,
+        }))
     }
 }

@@ -3,6 +3,8 @@
 //! Each run has its own runtime, so no task, connection or engine state of a failed run survives (I17). The next run recovers
 //! from the disk as after a crash.
 
+mod ejected;
+
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -19,6 +21,7 @@ use super::hosts::Place;
 use super::{Device, Folder, last_failure, locked};
 use crate::daemon::{Daemon, DaemonError, Options, Shared, repair, report_to_systemd, settings, standby};
 use crate::support::{memory, systemd};
+use crate::sync::api::StatusSnapshot;
 use crate::sync::health::Health;
 use crate::sync::hooks::notices::Notifier;
 
@@ -81,6 +84,8 @@ enum Next {
     Run,
     /// Report why the start failed until another attempt makes sense.
     StandBy(DaemonError),
+    /// Keep the disk free until it is mounted again.
+    Eject(Arc<StatusSnapshot>),
     Exit,
 }
 
@@ -143,7 +148,10 @@ impl Supervisor {
     }
 
     fn run_all(&mut self) -> Result<(), DaemonError> {
-        let mut failure = None;
+        let mut step = match self.was_left_ejected() {
+            true => Next::Eject(self.folder.last_status()),
+            false => Next::Run,
+        };
         let workers = if self.folder.plan.is_primary {
             MAX_WORKERS
         } else {
@@ -151,16 +159,17 @@ impl Supervisor {
         };
         loop {
             let runtime = runtime_with(workers).map_err(DaemonError::Thread)?;
-            let next = match failure.take() {
-                None => runtime.block_on(self.run()),
-                Some(error) => runtime.block_on(self.stand_by(error)),
+            let next = match step {
+                Next::Run => runtime.block_on(self.run()),
+                Next::StandBy(error) => runtime.block_on(self.stand_by(error)),
+                Next::Eject(last) => Ok(runtime.block_on(self.stay_ejected(&last))),
+                Next::Exit => return Ok(()),
             };
             self.folder.stage.send_replace(Stage::Starting);
             runtime.shutdown_timeout(TASKS_END);
-            match next? {
-                Next::Run => standby::drop_cached_logs(&self.options),
-                Next::StandBy(error) => failure = Some(error),
-                Next::Exit => return Ok(()),
+            step = next?;
+            if matches!(step, Next::Run) {
+                standby::drop_cached_logs(&self.options);
             }
             self.must_start = false;
             if let Some(reloaded) = locked(&self.folder.reloaded).clone() {
@@ -185,6 +194,8 @@ impl Supervisor {
             Ok(daemon) => daemon,
             Err(error) => return self.start_failed(error),
         };
+        self.end_ejection(&daemon).await;
+        self.announce(&daemon);
         drop(keep_alive);
         self.logged = None;
         let (began, failed, status) = (Instant::now(), daemon.storage_failed(), daemon.status());
@@ -199,6 +210,7 @@ impl Supervisor {
         let stop = async {
             tokio::select! {
                 () = stopped(&self.folder) => {}
+                () = ejected::requested(&self.folder) => {}
                 waited = recovered => was_unwritable = Some(waited),
             }
             self.folder.stage.send_replace(Stage::Starting);
@@ -210,6 +222,7 @@ impl Supervisor {
             .join
             .take_if(|_| began.elapsed() > HEALTHY_AFTER && status.borrow().engine.refused.is_none());
         match (was_unwritable, result) {
+            _ if *self.folder.ejecting.borrow() => Ok(Next::Eject(status.borrow().clone())),
             (Some(was_unwritable), _) => {
                 info!(
                     folder = self.folder.plan.name,
@@ -255,6 +268,10 @@ impl Supervisor {
             let (path, command) = (settings.folder.clone(), settings.arrived_command.clone());
             daemon.arrivals.spawn_hook(path, command);
         }
+        Ok(daemon)
+    }
+
+    fn announce(&self, daemon: &Daemon) {
         let run = Run {
             served: daemon.served(),
             status: daemon.status(),
@@ -264,7 +281,6 @@ impl Supervisor {
             grace: Some(daemon.grace()),
         };
         self.publish(run, daemon.health());
-        Ok(daemon)
     }
 
     /// Makes a run visible to callers, the metrics, the notify hook and systemd.
@@ -335,6 +351,7 @@ impl Supervisor {
         };
         tokio::select! {
             () = stopped(&self.folder) => Err(error),
+            () = ejected::requested(&self.folder) => Ok(Next::Eject(self.folder.last_status())),
             () = fixed => Ok(Next::Run),
         }
     }

@@ -52,6 +52,18 @@ impl Mounts {
     pub fn below(&self, dir: &Path) -> Vec<Vec<u8>> {
         mounts_below(&self.0, dir)
     }
+
+    /// Returns the mounts at and above a directory, in a form that is only good for comparing.
+    #[must_use]
+    pub fn above(&self, dir: &Path) -> Vec<Vec<u8>> {
+        let dir = escaped(dir);
+        let mounts = self.0.split(|byte| *byte == b'\n').filter_map(|line| {
+            let fields: Vec<&[u8]> = line.split(|byte| *byte == b' ').take(5).collect();
+            let point = *fields.get(4)?;
+            (point == b"/" || dir.strip_prefix(point)?.starts_with(b"/")).then(|| fields.join(&b' '))
+        });
+        mounts.collect()
+    }
 }
 
 /// Returns the directory above a path that the service manager has replaced with a private one for this process.
@@ -60,8 +72,8 @@ pub fn private_dir_above(path: &Path) -> Option<String> {
     private_mount(&std::fs::read_to_string(TABLE).unwrap_or_default(), path).map(str::to_owned)
 }
 
-/// Returns the mount points below `root` in a `mountinfo` table, escaped as they are there.
-fn mounts_below(table: &[u8], root: &Path) -> Vec<Vec<u8>> {
+/// Returns a directory's path with a trailing slash, escaped as in a `mountinfo` table.
+fn escaped(root: &Path) -> Vec<u8> {
     let mut prefix = Vec::new();
     for byte in root.join("").as_os_str().as_bytes() {
         match byte {
@@ -69,6 +81,12 @@ fn mounts_below(table: &[u8], root: &Path) -> Vec<Vec<u8>> {
             _ => prefix.push(*byte),
         }
     }
+    prefix
+}
+
+/// Returns the mount points below `root` in a `mountinfo` table, escaped as they are there.
+fn mounts_below(table: &[u8], root: &Path) -> Vec<Vec<u8>> {
+    let prefix = escaped(root);
     let lines = table.split(|byte| *byte == b'\n');
     let points = lines.filter_map(|line| line.split(|byte| *byte == b' ').nth(4));
     points
@@ -94,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_mounts_inside_the_folder_count() {
+    fn mounts_are_matched_by_whole_names() {
         let points = ["/", r"/my\040sync", r"/my\040sync2/a", r"/my\040sync/photos"];
         let table = points
             .map(|point| format!("30 1 0:5 / {point} rw - tmpfs none rw\n"))
@@ -102,6 +120,11 @@ mod tests {
         assert_eq!(
             mounts_below(table.as_bytes(), Path::new("/my sync")),
             [points[3].as_bytes()]
+        );
+        let above = |dir| Mounts(table.clone().into_bytes()).above(Path::new(dir)).len();
+        assert_eq!(
+            ["/my sync2", "/my sync", "/my sync/photos/a"].map(above),
+            [1, 2, 3]
         );
     }
 

@@ -3,7 +3,7 @@
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Child;
 use std::{fs, io};
 
@@ -23,6 +23,15 @@ const STARTED: usize = 19;
 #[must_use]
 pub fn host_name() -> String {
     rustix::system::uname().nodename().to_string_lossy().into_owned()
+}
+
+/// Returns a file or directory that this process has open at or below a directory.
+#[must_use]
+pub fn open_file_below(dir: &Path) -> Option<PathBuf> {
+    let descriptors = fs::read_dir("/proc/self/fd").ok()?.flatten();
+    descriptors
+        .flat_map(|entry| fs::read_link(entry.path()))
+        .find(|path| path.starts_with(dir))
 }
 
 /// Returns the former path of a current directory that was deleted.

@@ -17,7 +17,8 @@ use tonic::service::Routes;
 use tower::Service;
 
 /// The prefixes of the calls that the device answers itself.
-const DEVICE_SERVICES: [&str; 3] = [
+const DEVICE_SERVICES: [&str; 4] = [
+    "/p2psync.v1.EjectService/",
     "/p2psync.v1.FolderService/",
     "/p2psync.v1.PageService/",
     "/p2psync.v1.WebService/",

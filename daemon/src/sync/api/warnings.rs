@@ -6,7 +6,7 @@ mod members;
 
 use std::time::Duration;
 
-use p2p_sync_core::engine::{LockStatus, VoterStatus};
+use p2p_sync_core::engine::{FolderState, LockStatus, VoterStatus};
 use p2p_sync_proto::words::counted;
 
 pub(crate) use self::mass_changes::warnings as mass_change_warnings;
@@ -16,7 +16,38 @@ use super::{StatusSnapshot, Warning};
 /// How long after the start there is a warning that the folder was restored or reset.
 const RESET_WARNING: Duration = Duration::from_secs(24 * 3600);
 
+const EJECTED: &str = "FOLDER_EJECTED";
+
 impl StatusSnapshot {
+    /// Returns the status of this folder after it was ejected.
+    pub(crate) fn ejected(&self) -> Self {
+        let mut status = Self::starting(self.name.clone(), self.folder.clone(), self.started_at);
+        status.engine = self.engine.clone();
+        status.engine.state = FolderState::Paused;
+        for peer in &mut status.engine.peers {
+            peer.connected = false;
+        }
+        status.warnings.push(Warning {
+            code: EJECTED,
+            message:
+                "The folder is ejected; mount its disk again, or if it is still mounted, run: syncctl resume"
+                    .to_owned(),
+        });
+        status
+    }
+
+    /// Returns the warning of an ejected folder.
+    pub(crate) fn ejection(&self) -> Option<&Warning> {
+        self.warnings.iter().find(|warning| warning.code == EJECTED)
+    }
+
+    /// Returns why the folder takes no commands, if it has failed or is ejected.
+    pub(crate) fn why_stopped(&self) -> Option<String> {
+        self.failure
+            .clone()
+            .or_else(|| Some(self.ejection()?.message.clone()))
+    }
+
     /// Returns the number of paths in which a send-only folder differs from the group; 0 in the other modes.
     pub(crate) fn differing_paths(&self) -> u64 {
         let differs = self
@@ -29,7 +60,9 @@ impl StatusSnapshot {
     /// Returns everything that needs the user's attention.
     #[must_use]
     pub fn all_warnings(&self) -> Vec<Warning> {
-        all_warnings(self)
+        // The others would advise commands that an ejected folder refuses.
+        self.ejection()
+            .map_or_else(|| all_warnings(self), |warning| vec![warning.clone()])
     }
 }
 

@@ -1,0 +1,154 @@
+//! An ejected folder: it has no run, so nothing is open on its disk.
+//!
+//! The disk is not polled, since that could make an unmount fail or trigger an automount. The folder is looked for only when
+//! a new mount appears above it, or its user resumes it.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use p2p_sync_folder::word_file;
+use p2p_sync_platform::mounts::MountTable;
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::task::{block_in_place, spawn_blocking};
+use tracing::{info, warn};
+
+use super::{Folder, Next, Run, Stage, Supervisor, stopped};
+use crate::daemon::{Daemon, is_present, standby};
+use crate::sync::api::{COMMAND_QUEUE, ControlCommand, ControlError, LoopRequest, StatusSnapshot};
+
+/// The file in the state directory of an ejected folder: `1`, followed by ` paused`, ` resumed` or ` until MILLISECONDS` if
+/// its user has changed the pause meanwhile.
+const RECORD: &str = "ejected";
+/// How often the thread that waits for mounts checks whether it is still needed.
+const WAKE_UP: Duration = Duration::from_millis(500);
+
+pub(super) async fn requested(folder: &Folder) {
+    // The folder has the sender, so this cannot fail.
+    let _requested = folder
+        .ejecting
+        .subscribe()
+        .wait_for(|eject| *eject)
+        .await
+        .map(drop);
+}
+
+impl Supervisor {
+    fn record_path(&self) -> PathBuf {
+        self.options.state_dir.join(RECORD)
+    }
+
+    fn write_record(&self, text: &str) -> Result<(), ControlError> {
+        let path = self.record_path();
+        block_in_place(|| word_file::write(&path, text))
+            .map_err(|source| ControlError::Write { path, source })
+    }
+
+    pub(super) fn was_left_ejected(&self) -> bool {
+        !self.options.rebind && self.record_path().exists()
+    }
+
+    pub(super) async fn stay_ejected(&self, last: &StatusSnapshot) -> Next {
+        let _keep_alive = self.keep_alive();
+        let mut mounted = watch_mounts(self.options.folder.clone());
+        let is_back = || block_in_place(|| is_present(&self.options));
+        let is_restart = !*self.folder.ejecting.borrow();
+        if is_restart && is_back() {
+            return Next::Run;
+        }
+        if !self.record_path().exists()
+            && let Err(error) = self.write_record("1")
+        {
+            warn!(%error, "Cannot record that the folder is ejected");
+        }
+        info!(folder = self.folder.plan.name, "Ejected");
+        let (commands, mut command_inbox) = mpsc::channel(COMMAND_QUEUE);
+        let (requests, mut request_inbox) = mpsc::channel(COMMAND_QUEUE);
+        let (_running, stopping) = watch::channel(false);
+        let notifications = self.folder.notifications.clone();
+        let (status, service) =
+            standby::report(&self.options, last.ejected(), commands.clone(), notifications);
+        let served = {
+            // This runtime ends on `resume`, and would take that call with it.
+            let _device = self.device.runtime.enter();
+            service.with_requests(requests).into_served(stopping)
+        };
+        let run = Run {
+            served,
+            status: status.subscribe(),
+            commands,
+            device: None,
+            live: None,
+            grace: None,
+        };
+        self.publish(run, self.options.health());
+        // A dropped command tells its caller that the folder is ejected.
+        let resumer = loop {
+            tokio::select! {
+                () = stopped(&self.folder) => return Next::Exit,
+                Some(()) = mounted.recv() => if is_back() {
+                    break None;
+                },
+                Some(command) = command_inbox.recv() => if let ControlCommand::SetPaused { paused, reply } = command {
+                    let result = self.write_record(if paused { "1 paused" } else { "1 resumed" });
+                    if result.is_ok() && !paused && is_back() {
+                        break Some(reply);
+                    }
+                    let _gone = reply.send(result);
+                },
+                Some(request) = request_inbox.recv() => if let LoopRequest::PauseUntil(end, reply) = request {
+                    let _gone = reply.send(self.write_record(&format!("1 until {end}")));
+                },
+            }
+        };
+        self.folder.ejecting.send_replace(false);
+        // The caller's next request must wait for the new run.
+        self.folder.stage.send_replace(Stage::Starting);
+        let _gone = resumer.map(|reply| reply.send(Ok(())));
+        Next::Run
+    }
+
+    /// Gives a new run the pause that was set while the folder was ejected, and removes the record.
+    pub(super) async fn end_ejection(&self, daemon: &Daemon) {
+        let Ok(Some(record)) = word_file::read(&self.record_path()) else {
+            return;
+        };
+        let (reply, answer) = oneshot::channel();
+        if let Some(Ok(end)) = record.strip_prefix("1 until ").map(str::parse) {
+            let _failed = daemon.requests.send(LoopRequest::PauseUntil(end, reply)).await;
+        } else if let "1 paused" | "1 resumed" = &*record {
+            let paused = record == "1 paused";
+            let _failed = daemon
+                .control()
+                .send(ControlCommand::SetPaused { paused, reply })
+                .await;
+        } else {
+            let _received = reply.send(Ok(()));
+        }
+        if matches!(answer.await, Ok(Ok(())))
+            && let Err(error) = std::fs::remove_file(self.record_path())
+        {
+            warn!(%error, "Cannot record that the folder is back");
+        }
+    }
+}
+
+/// Reports each new mount at or above a directory.
+fn watch_mounts(dir: PathBuf) -> mpsc::UnboundedReceiver<()> {
+    let (sender, receiver) = mpsc::unbounded_channel();
+    let table = MountTable::open();
+    let read = move |table: &MountTable| table.read().map(|mounts| mounts.above(&dir));
+    let mut known = read(&table).unwrap_or_default();
+    spawn_blocking(move || {
+        while !sender.is_closed() {
+            if table.wait(WAKE_UP)
+                && let Some(now) = read(&table)
+            {
+                if now.iter().any(|mount| !known.contains(mount)) {
+                    let _closed = sender.send(());
+                }
+                known = now;
+            }
+        }
+    });
+    receiver
+}
