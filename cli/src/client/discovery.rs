@@ -104,7 +104,7 @@ async fn reach_once(global: &Global, wanted: &Wanted, environment: &Environment)
         },
         (None, None) => sockets.reach_default(here).await?,
     };
-    let Wanted::Folder { ambiguity, .. } = wanted else {
+    let Wanted::Folder { ambiguity, path } = wanted else {
         return Ok(selection::unselected(&connection));
     };
     let Some(mut list) = selection::list(&connection, timeout).await? else {
@@ -125,6 +125,18 @@ async fn reach_once(global: &Global, wanted: &Wanted, environment: &Environment)
         return selection::select(&connection, found.ok_or_else(|| selection::unknown(name, &list))?);
     }
     list.is_folder_socket &= socket.is_some() || *ambiguity != Ambiguity::All;
+    // A read-only folder has no marker.
+    let listed = |path: PathBuf| {
+        let path = real_path(&path).ok()?;
+        list.folders
+            .iter()
+            .map(path_of)
+            .find(|folder| path.starts_with(folder))
+            .map(Path::to_owned)
+    };
+    let folder = folder
+        .or_else(|| listed(here.join(path.as_ref()?)))
+        .or_else(|| listed(here.clone()));
     // With --socket, a daemon with one folder is used from anywhere.
     let Some(dir) = folder.filter(|_| list.folders.len() > 1 && !list.is_folder_socket) else {
         return selection::default(&connection, &list, *ambiguity);

@@ -86,9 +86,16 @@ pub(crate) async fn run(session: &mut Session<'_>, command: Option<IgnoreCommand
         IgnoreCommand::Withheld => withheld::list(session).await,
         IgnoreCommand::Release { paths, .. } => withheld::release(session, &paths).await,
         IgnoreCommand::Add(Patterns { patterns, group }) => {
+            let mut synced = Vec::new();
+            if patterns.iter().any(|pattern| pattern.starts_with('/')) {
+                synced = crate::folders::fetch(session, true)
+                    .await
+                    .unwrap_or_default()
+                    .folders;
+            }
             patterns
                 .iter()
-                .try_for_each(|pattern| refuse_full_path(pattern))?;
+                .try_for_each(|pattern| refuse_full_path(pattern, &synced))?;
             let request = v1::ChangeIgnorePatternsRequest {
                 of_group: group,
                 add: patterns,
@@ -118,10 +125,17 @@ pub(crate) async fn run(session: &mut Session<'_>, command: Option<IgnoreCommand
 }
 
 /// A leading slash anchors a pattern at the folder's root, so the full path of a synced file would match nothing.
-fn refuse_full_path(pattern: &str) -> Result<(), Failure> {
+fn refuse_full_path(pattern: &str, synced: &[v1::Folder]) -> Result<(), Failure> {
     let path = Path::new(pattern);
-    let is_folder =
-        |dir: &&Path| dir.is_absolute() && dir.parent().is_some() && dir.join(".p2p-sync").is_dir();
+    // A read-only folder has no marker.
+    let is_listed = |dir: &Path| {
+        synced
+            .iter()
+            .any(|folder| folder.path == dir.as_os_str().as_encoded_bytes())
+    };
+    let is_folder = |dir: &&Path| {
+        dir.is_absolute() && dir.parent().is_some() && (dir.join(".p2p-sync").is_dir() || is_listed(dir))
+    };
     let Some(folder) = path.ancestors().skip(1).find(is_folder) else {
         return Ok(());
     };

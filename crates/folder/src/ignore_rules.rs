@@ -40,6 +40,7 @@ pub use self::edit::change;
 pub use self::git_dirs::register_git_dir;
 pub use self::group_versions::GroupVersions;
 pub use self::whole_dir::pattern_of;
+use crate::own_dir;
 use crate::stignore;
 
 /// The folder's own file of patterns, relative to the folder.
@@ -72,10 +73,8 @@ pub struct RuleSource {
     built_in: bool,
     patterns: Vec<String>,
     folder: PathBuf,
-    file: PathBuf,
     group_file: PathBuf,
-    group_versions: GroupVersions,
-    /// The copy of `file` that outlasts `.p2p-sync`.
+    /// The copy of [`IGNORE_FILE`] that outlasts `.p2p-sync`.
     backup: Option<PathBuf>,
     /// The file from which `patterns` come; empty if there is none.
     configuration: PathBuf,
@@ -180,9 +179,7 @@ impl RuleSource {
             built_in,
             patterns,
             folder: folder.to_owned(),
-            file: folder.join(IGNORE_FILE),
             group_file: folder.join(GROUP_FILE),
-            group_versions: GroupVersions::of(folder),
             backup: None,
             configuration: PathBuf::new(),
             withholds: true,
@@ -214,6 +211,10 @@ impl RuleSource {
         Self { withholds, ..self }
     }
 
+    fn file(&self) -> PathBuf {
+        own_dir::resolve(&self.folder, IGNORE_FILE)
+    }
+
     /// Returns whether the built-in patterns are among them.
     #[must_use]
     pub const fn has_built_in(&self) -> bool {
@@ -224,7 +225,7 @@ impl RuleSource {
     #[must_use]
     pub fn stamp(&self) -> u64 {
         let mut hasher = DefaultHasher::new();
-        for file in [&self.group_file, &self.file] {
+        for file in [&self.group_file, &self.file(), &self.folder.join(IGNORE_FILE)] {
             let meta = file.symlink_metadata().ok();
             let meta = meta.map(|meta| (meta.ino(), meta.len(), meta.ctime(), meta.ctime_nsec()));
             meta.hash(&mut hasher);
@@ -253,12 +254,18 @@ impl RuleSource {
         } else {
             Ok(Vec::new())
         };
-        let stored = self
-            .group_versions
+        let group_versions = GroupVersions::of(&self.folder);
+        let stored = group_versions
             .read()
-            .map_err(|source| failed(&self.group_versions.dir, source))?;
-        let own =
-            backup::read(&self.file, self.backup.as_deref()).map_err(|source| failed(&self.file, source))?;
+            .map_err(|source| failed(&group_versions.dir, source))?;
+        let mut own = backup::read(&self.file(), self.backup.as_deref())
+            .map_err(|source| failed(&self.file(), source))?;
+        let inside = self.folder.join(IGNORE_FILE);
+        // The owner of a read-only folder can still write patterns into it.
+        if inside != self.file() && inside.exists() {
+            let more = read_bounded(&inside).map_err(|source| failed(&inside, source))?;
+            own = [own, more].map(crate::saved_text::to_utf8).join(&b'\n');
+        }
         let text = installed.as_deref().unwrap_or_default();
         let versions = stored.values().map(Vec::as_slice).filter(|other| *other != text);
         let mut others: Vec<_> = versions.clone().map(|other| self.compile(other, &own)).collect();

@@ -64,6 +64,7 @@ pub use self::versions::{
 use crate::free_space::{Reserve, SharedReserve};
 use crate::in_use::InUse;
 use crate::journal::{Intent, IntentAction, JournalError, JournalService, OwnLog, Tx};
+use crate::own_dir;
 pub use crate::vfs::Modes;
 use crate::vfs::{PathError, Root, lstat_at, times};
 use crate::volume::Volume;
@@ -202,7 +203,10 @@ impl Installer {
     /// [`InstallerError::Io`].
     pub fn on(root: Root, journal: Arc<JournalService>, modes: Modes) -> Result<Self, InstallerError> {
         let own = OwnDirs::open(&root)?;
-        let volume = Volume::probe(root.dir(), &own.tmp).map_err(PathError::of("write to", root.path()))?;
+        let volume = match root.is_read_only() {
+            true => Volume::infer(root.dir()).map_err(PathError::of("read", root.path()))?,
+            false => Volume::probe(root.dir(), &own.tmp).map_err(PathError::of("write to", root.path()))?,
+        };
         let root = root.with_volume(volume);
         let root_id = root.read_root_id()?;
         Ok(Self {
@@ -354,7 +358,7 @@ impl Installer {
     /// # Errors
     /// [`InstallerError::Io`].
     pub fn sweep_tmp(&self) -> Result<Vec<ContentHash>, InstallerError> {
-        let path = self.root.path().join(".p2p-sync/tmp");
+        let path = own_dir::resolve(self.root.path(), ".p2p-sync/tmp");
         Ok(self.sweep().map_err(PathError::of("clean", path))?)
     }
 
@@ -368,7 +372,7 @@ impl Installer {
             match self.own.tmp.remove(&name) {
                 Ok(()) | Err(p2p_sync_platform::Errno::NOENT) => {}
                 Err(error) => {
-                    let path = self.root.path().join(".p2p-sync/tmp").join(name);
+                    let path = own_dir::resolve(self.root.path(), ".p2p-sync/tmp").join(name);
                     return Err(PathError::of("remove", path)(error).into());
                 }
             }
@@ -496,8 +500,13 @@ impl Installer {
         put: IntentAction,
         context: &InstallContext,
     ) -> Vec<Result<Intent, InstallOutcome>> {
-        if let Err(error) = self.check_root() {
-            let why = crate::error_chain(&error);
+        let refusal = self.check_root().err().map(|error| crate::error_chain(&error));
+        let read_only = || {
+            self.root
+                .is_read_only()
+                .then(|| "The folder is read-only".to_owned())
+        };
+        if let Some(why) = refusal.or_else(read_only) {
             return vec![Err(InstallOutcome::Failed(why)); jobs.len()];
         }
         let flush = |job| {

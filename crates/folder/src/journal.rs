@@ -40,6 +40,7 @@ pub use self::remembered::{FolderStamp, Renewal, StampError};
 use self::replay::{Found, replay};
 pub use self::stamp::{Age, Stamp};
 use crate::file_lock::FileLock;
+use crate::own_dir;
 use crate::vfs::{Handle, PathError, Root};
 
 /// The size in bytes from which on the journal is rewritten with only the records that are still needed.
@@ -127,7 +128,7 @@ impl JournalService {
     /// # Errors
     /// As for [`new`](Self::new).
     pub fn on(root: &Root) -> Result<Self, JournalError> {
-        let dir_path = root.path().join(OsStr::from_bytes(OWN_DIR));
+        let dir_path = own_dir::resolve(root.path(), OsStr::from_bytes(OWN_DIR));
         let dir = open_own_dir(root, &dir_path)?;
         let lock = lock_folder(&dir, &dir_path, root.path())?;
         let bytes = read_journal(&dir, &dir_path)?;
@@ -404,15 +405,15 @@ enum Sync {
 }
 
 fn open_own_dir(root: &Root, path: &Path) -> Result<Handle, JournalError> {
-    match root.dir().make_dir(OWN_DIR, Mode::RWXU) {
+    match root.own_parent().make_dir(OWN_DIR, Mode::RWXU) {
         Ok(()) | Err(Errno::EXIST) => {}
         Err(e) => return Err(PathError::of("make", path)(e).into()),
     }
     let dir = root
-        .dir()
+        .own_parent()
         .open_dir(OWN_DIR)
         .map_err(PathError::of("open", path))?;
-    sync_dir(root.dir(), root.path())?;
+    sync_dir(root.own_parent(), root.path())?;
     Ok(dir)
 }
 

@@ -13,6 +13,8 @@ pub mod in_use;
 pub mod installer;
 pub mod journal;
 pub mod lock_files;
+#[doc(hidden)]
+pub mod own_dir;
 pub mod root_dir;
 pub mod saved_text;
 pub mod scanner;

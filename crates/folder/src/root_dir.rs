@@ -71,7 +71,7 @@ impl RootDir {
     /// # Errors
     /// As [`open_dir`](Self::open_dir).
     pub fn open_parent(&self, path: &RelPath) -> io::Result<OwnedFd> {
-        self.open_dir(path.parent().as_ref())
+        owned(self.root.open_parent(path)?)
     }
 
     /// Opens a file for reading; never blocks on a fifo and never follows a link.

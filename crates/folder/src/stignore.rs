@@ -28,6 +28,7 @@ use p2p_sync_platform::ext::PermissionsExt as _;
 
 use self::order::{Budget, Line, TOO_MANY};
 use crate::ignore_rules::IGNORE_FILE;
+use crate::own_dir;
 use crate::{saved_text, word_file};
 
 const STIGNORE: &str = ".stignore";
@@ -69,7 +70,7 @@ pub fn import(folder: &Path) -> io::Result<()> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         _ => {}
     }
-    let path = folder.join(IGNORE_FILE);
+    let path = own_dir::resolve(folder, IGNORE_FILE);
     let old = match fs::read(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         read => saved_text::to_utf8(read?),
@@ -125,7 +126,7 @@ pub fn import(folder: &Path) -> io::Result<()> {
 /// Returns the notes that are still in this device's patterns; `None` if those contain no translation.
 #[must_use]
 pub fn imported(folder: &Path) -> Option<Vec<String>> {
-    let text = saved_text::to_utf8(read_file(&folder.join(IGNORE_FILE)).ok()?);
+    let text = saved_text::to_utf8(read_file(&own_dir::resolve(folder, IGNORE_FILE)).ok()?);
     let text = String::from_utf8_lossy(&text);
     let mut lines = text.lines();
     lines.find(|line| line.starts_with(HEADER))?;

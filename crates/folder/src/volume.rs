@@ -1,6 +1,7 @@
 //! Properties in which the folder's file system may differ from those of a Linux disk. They are detected once, at the start. Each
 //! property is handled in one place, which is named with it here.
 
+use std::collections::BTreeSet;
 use std::io;
 
 use p2p_sync_core::rel_path::OWN_DIR;
@@ -71,6 +72,22 @@ impl Volume {
             keeps_inodes: traits.keeps_inodes,
             ..Self::default()
         }
+    }
+
+    /// Infers the properties of a read-only folder. File systems that renumber inodes are those that may lack change times or
+    /// ignore case, and assuming so costs only time.
+    pub(crate) fn infer(folder: &Handle) -> io::Result<Self> {
+        let volume = Self::of_type(folder);
+        let names: BTreeSet<Vec<u8>> = folder.names()?.into_iter().collect();
+        let mut spellings = names
+            .iter()
+            .flat_map(|name| [name.to_ascii_uppercase(), name.to_ascii_lowercase()]);
+        let unlisted = spellings.find(|spelling| !names.contains(spelling));
+        Ok(Self {
+            notes_changes: volume.keeps_inodes,
+            ignores_case: unlisted.map_or(!volume.keeps_inodes, |name| folder.stat_at(&name).is_ok()),
+            ..volume
+        })
     }
 
     /// Detects the properties of the folder's file system, with a temporary file in the daemon's own directory `tmp`.

@@ -12,6 +12,7 @@ use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::{OWN_DIR, RelPath};
 use p2p_sync_folder::file_set::find_snapshot;
 use p2p_sync_folder::free_space::{Reserve, SharedReserve};
+use p2p_sync_folder::own_dir;
 use p2p_sync_folder::root_dir::RootDir;
 use p2p_sync_platform::Errno;
 use p2p_sync_platform::ext::{FileExt, OsStrExt, OwnedFd};
@@ -117,10 +118,14 @@ impl Folder {
             move |source: io::Error| OpenFolderError { path, source }
         };
         let root = RootDir::open(root_path).map_err(|e| fail(root_path)(e.source))?;
-        let tmp_path = root_path.join(std::ffi::OsStr::from_bytes(OWN_DIR)).join("tmp");
+        let tmp_path = own_dir::resolve(root_path, std::ffi::OsStr::from_bytes(OWN_DIR)).join("tmp");
         let tmp_name = [OWN_DIR, b"/tmp"].concat();
+        let own = RelPath::parse(OWN_DIR.to_vec()).map_err(io::Error::other);
+        let parent = own
+            .and_then(|own| root.open_parent(&own))
+            .map_err(fail(&tmp_path))?;
         for dir in [OWN_DIR, &tmp_name] {
-            match fs::make_dir(root.fd(), dir, Mode::RWXU) {
+            match fs::make_dir(&parent, dir, Mode::RWXU) {
                 Ok(()) | Err(Errno::EXIST) => {}
                 Err(errno) => return Err(fail(&tmp_path)(errno.into())),
             }

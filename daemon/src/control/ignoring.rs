@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use p2p_sync_core::ignore::IgnoreRules;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::ignore_rules::{self, GROUP_FILE, IGNORE_FILE, Pattern, Place, Rules};
+use p2p_sync_folder::own_dir;
 use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::v1::ignore_service_server::IgnoreService;
 use p2p_sync_proto::{reason, v1};
@@ -66,7 +67,7 @@ impl IgnoreService for Rpcs {
             ignore_rules::check(pattern).map_err(|why| invalid(reason::INVALID_ARGUMENT, why))?;
         }
         let folder = self.backend.status.borrow().folder.clone();
-        let path = folder.join(if of_group { GROUP_FILE } else { IGNORE_FILE });
+        let path = own_dir::resolve(&folder, if of_group { GROUP_FILE } else { IGNORE_FILE });
         if of_group && path.symlink_metadata().is_err() {
             // A new file would end those rules on the other devices, which would then publish what they ignore.
             let status = self.backend.status.borrow();

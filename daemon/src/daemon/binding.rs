@@ -26,6 +26,7 @@ use std::path::{Path, PathBuf};
 
 use p2p_sync_core::engine::{EngineConfig, GAP, OwnLogSize, SyncEngine, Write};
 use p2p_sync_folder::journal::{Age, FolderStamp, JournalService, OwnLog};
+use p2p_sync_folder::root_dir::{RootDir, fingerprint_of};
 use p2p_sync_folder::stignore;
 use p2p_sync_folder::vfs::ROOT_ID;
 use p2p_sync_folder::word_file::{read, write};
@@ -49,9 +50,44 @@ pub(super) fn check(options: &Options) -> Result<(), DaemonError> {
 /// Returns whether the directory at the folder's path is the one that the state belongs to.
 pub(crate) fn is_present(options: &Options) -> bool {
     let (state_dir, folder) = (&options.state_dir, &options.folder);
+    if states::is_read_only(state_dir) {
+        return states::recognises(state_dir, folder).unwrap_or_else(|| has_synced_files(state_dir, folder));
+    }
     match states::id_of_folder(folder) {
         None => states::is_same_directory(state_dir, folder),
         found => found == states::id_of_state(state_dir),
+    }
+}
+
+/// Returns whether a directory has at least half of the synced files, with their sizes and dates. This identifies a
+/// read-only folder where nothing else does.
+pub(crate) fn has_synced_files(state_dir: &Path, folder: &Path) -> bool {
+    const PAGE: usize = 1024;
+    let Ok(root) = RootDir::open(folder) else {
+        return false;
+    };
+    let path = state_dir.join(STORE);
+    // A database that cannot be read is rebuilt, and then takes no missing file for a deletion.
+    let Some(Ok(view)) = path.exists().then(|| Store::open(&path)?.view()) else {
+        return true;
+    };
+    let (mut after, mut balance) = (None, 0_i64);
+    loop {
+        let mut rows = view.installed_after(after.as_ref(), PAGE);
+        for (path, row) in rows
+            .iter()
+            .filter(|(_, row)| !row.entry.node.is_dir() && !row.is_set_aside())
+        {
+            let (found, known) = (root.lstat(path).ok().flatten(), row.fingerprint);
+            let found = found.as_ref().map(fingerprint_of);
+            let is_same =
+                found.is_some_and(|found| (found.size, found.mtime_ns) == (known.size, known.mtime_ns));
+            balance += if is_same { 1 } else { -1 };
+        }
+        let Some((last, _)) = rows.pop() else {
+            return balance >= 0;
+        };
+        after = Some(last);
     }
 }
 

@@ -156,4 +156,14 @@ pub enum DaemonError {
     /// The loop ended by a failure.
     #[error("The daemon cannot continue: {0}")]
     Loop(String),
+    /// A send-only folder that has its `.p2p-sync` inside has become read-only.
+    #[error("{} is read-only. Make it writable again. To send a read-only folder, stop the daemon and move that \
+        directory into {}", path.display(), target.display())]
+    #[non_exhaustive]
+    OwnDirReadOnly {
+        /// The `.p2p-sync`.
+        path: PathBuf,
+        /// The directory in which a read-only folder has it.
+        target: PathBuf,
+    },
 }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use p2p_sync_core::engine::Notification;
+use p2p_sync_folder::own_dir;
 use p2p_sync_platform::ext::OpenOptionsExt as _;
 use p2p_sync_platform::fs::{evict, space_at};
 use tokio::sync::{broadcast, mpsc, watch};
@@ -77,7 +78,10 @@ pub(crate) fn is_writable(options: &Options) -> bool {
     // A missing directory is for the start to create or to refuse.
     let passes = |dir: &Path, bytes| !dir.exists() || probe(dir, bytes).is_ok();
     passes(&options.state_dir, STATE_PROBE_BYTES)
-        && passes(&options.folder.join(".p2p-sync"), FOLDER_PROBE_BYTES)
+        && passes(
+            &own_dir::resolve(&options.folder, ".p2p-sync"),
+            FOLDER_PROBE_BYTES,
+        )
 }
 
 fn probe(dir: &Path, bytes: usize) -> io::Result<()> {
@@ -102,7 +106,7 @@ fn probe(dir: &Path, bytes: usize) -> io::Result<()> {
 pub(crate) fn drop_cached_logs(options: &Options) {
     let logs = [
         suffixed(&options.state_dir.join(STORE), "-wal"),
-        options.folder.join(".p2p-sync/journal"),
+        own_dir::resolve(&options.folder, ".p2p-sync/journal"),
     ];
     for file in logs.iter().flat_map(File::open) {
         let _unsupported = evict(&file, 0, None);

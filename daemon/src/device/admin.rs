@@ -21,6 +21,7 @@ use super::registry::{Contents, Entry, Removed};
 use super::{Device, Folder, FolderError, START_PATIENCE, last_failure, locked};
 use crate::config::folders::{check_name, name_of_path};
 use crate::config::paths::states;
+use crate::daemon::has_synced_files;
 use crate::support::systemd;
 use crate::sync::api::{ControlError, other_members};
 
@@ -117,8 +118,7 @@ impl Device {
         let Contents {
             removed, unshared, ..
         } = locked(&self.registry).contents().clone();
-        let id = states::id_of_folder(&path);
-        let is_own = |state: &Path| id.is_some() && states::id_of_state(state) == id;
+        let is_own = |state: &Path| states::belongs_to(state, &path);
         let mut known = removed
             .iter()
             .map(|removed| &removed.state_dir)
@@ -150,18 +150,21 @@ impl Device {
         // A resumed state would publish the directory to its former group before the join is refused.
         let may_be_shared = own.as_ref().is_some_and(|own| !unshared.contains(own));
         if addition.is_for_join && of_group.is_none() && may_be_shared {
+            let parent = own
+                .filter(|own| states::is_read_only(own))
+                .map(|own| own.join(states::READ_ONLY));
             return refused(format!(
-                "{0} was synced with another group. To resume that, run: syncctl folder add {1}\n\
-                 To sync it with this group, first delete {0}/.p2p-sync, which holds its old versions",
+                "{} was synced with another group. To resume that, run: syncctl folder add {}\n\
+                 To sync it with this group, first delete {}/.p2p-sync, which holds its old versions",
                 path.display(),
-                shell_word(&path)
+                shell_word(&path),
+                parent.as_ref().unwrap_or(&path).display()
             ));
         }
         let state_dir = of_group
             .map(|removed| removed.state_dir.clone())
             .or_else(|| own.clone());
         let rebind = state_dir != own;
-        plan::prepare(&path)?;
         let mode = match (addition.mode, &state_dir) {
             (None, Some(state_dir)) => plan::last_mode(state_dir).ok_or_else(|| {
                 let place = path.display();
@@ -171,6 +174,7 @@ impl Device {
             })?,
             (mode, _) => mode.unwrap_or_default(),
         };
+        plan::prepare_new(&path, mode)?;
         let entry = Entry {
             name,
             state_dir: state_dir.unwrap_or_else(|| states::unused(&settings.folders.states, &path)),
@@ -211,17 +215,28 @@ impl Device {
         to: &Path,
     ) -> Result<Arc<Folder>, FolderError> {
         let _changing = self.begin_change().await?;
-        let folder = self.changeable_folder(name)?;
+        let folder = self.folder(name)?;
         let old = folder.plan.clone();
+        // This changes no path, so it also works for a declared folder.
+        let is_replaced = states::is_read_only(old.state_dir()) && to == old.path();
+        if !is_replaced {
+            self.changeable_folder(name)?;
+        }
         let (to, is_there) = block_in_place(|| self.check_move(&old, to))?;
         self.stop_folder(&folder).await?;
         let entry = Entry {
             path: to.clone(),
             ..old.entry()
         };
+        let mut rebind = false;
         let moved = block_in_place(|| {
             if !is_there {
                 rename(&old, &to)?;
+            } else if states::is_read_only(old.state_dir()) {
+                rebind = accept_read_only(&old, &to)?;
+            }
+            if is_replaced {
+                return Ok(());
             }
             let stored = self.change_registry(|contents| {
                 forget(contents, &old);
@@ -233,10 +248,10 @@ impl Device {
             stored
         });
         let plan = match moved {
-            Ok(()) => Plan::added(&locked(&self.settings), &entry, old.is_primary),
-            Err(_) => old,
+            Ok(()) if !is_replaced => Plan::added(&locked(&self.settings), &entry, old.is_primary),
+            _ => old,
         };
-        let folder = self.start_declared(plan)?;
+        let folder = self.start_listed(plan, rebind && moved.is_ok())?;
         let _slow = timeout(START_PATIENCE, folder.started()).await;
         moved.map(|()| folder)
     }
@@ -249,7 +264,10 @@ impl Device {
         let id = states::id_of_state(plan.state_dir());
         let settings = locked(&self.settings).clone();
         plan::check_place(&to, &settings, &others, id.as_deref())?;
-        let is_at = |path: &Path| id.is_some() && states::id_of_folder(path) == id;
+        if states::is_read_only(plan.state_dir()) {
+            return Ok((to, true));
+        }
+        let is_at = |path: &Path| states::belongs_to(plan.state_dir(), path);
         let (name, from, place) = (&plan.name, plan.path().display(), to.display());
         if to.starts_with(plan.path()) && is_at(plan.path()) {
             return refused(format!("Cannot move {name} into itself; it is at {from}"));
@@ -323,8 +341,12 @@ impl Device {
 
     /// Starts a folder that stays listed, as failed, if it cannot run.
     pub(super) fn start_declared(self: &Arc<Self>, plan: Plan) -> Result<Arc<Folder>, FolderError> {
+        self.start_listed(plan, false)
+    }
+
+    fn start_listed(self: &Arc<Self>, plan: Plan, rebind: bool) -> Result<Arc<Folder>, FolderError> {
         let folder = self.register(plan);
-        folder.start(self, false, false)?;
+        folder.start(self, rebind, false)?;
         self.try_folder_socket(&folder);
         Ok(folder)
     }
@@ -365,6 +387,23 @@ fn forget(contents: &mut Contents, plan: &Plan) {
             .for_each(|entry| entry.is_primary = false);
         contents.replaced = Some(plan.path().to_owned());
     }
+}
+
+/// Checks the new place of a read-only folder, and returns whether that is another directory. Naming the old path confirms
+/// whatever has replaced the folder there; any other path could be a typing error, which must not publish its files.
+fn accept_read_only(plan: &Plan, to: &Path) -> Result<bool, FolderError> {
+    if states::recognises(plan.state_dir(), to) == Some(true) {
+        return Ok(false);
+    }
+    let has_entries = to.read_dir().is_ok_and(|mut entries| entries.next().is_some());
+    if has_entries && (to == plan.path() || has_synced_files(plan.state_dir(), to)) {
+        return Ok(true);
+    }
+    refused(format!(
+        "{} lacks most of the files of {}\nThe folder is read-only, so first mount it there, or copy it with: cp -aT",
+        to.display(),
+        plan.name
+    ))
 }
 
 fn rename(plan: &Plan, to: &Path) -> Result<(), FolderError> {

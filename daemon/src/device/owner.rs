@@ -2,12 +2,13 @@
 
 use std::path::Path;
 
+use p2p_sync_core::engine::FolderMode;
 use p2p_sync_folder::word_file;
 use p2p_sync_platform::ext::MetadataExt as _;
 
 use crate::config::Settings;
 use crate::config::paths::states;
-use crate::daemon::DaemonError;
+use crate::daemon::{DaemonError, read_only};
 
 /// The file in a state directory with the user of the last run, as `1 UID`. Ownership cannot tell that: `chown -R` changes it.
 const LAST_USER: &str = "last-user";
@@ -40,8 +41,14 @@ pub fn check_owner(settings: &Settings, rebind: bool) -> Result<(), DaemonError>
         let journal = marker.join("journal");
         let is_denied =
             std::fs::File::open(&journal).is_err_and(|e| e.kind() == std::io::ErrorKind::PermissionDenied);
+        let is_unused = || {
+            let is_new = states::id_of_state(&settings.state_dir).is_none();
+            settings.folders.mode == FolderMode::SendOnly
+                && (states::is_read_only(&settings.state_dir)
+                    || is_new && read_only::is_unwritable(&settings.folder))
+        };
         return match owner(&journal).or_else(|| owner(&marker)) {
-            Some(owner) if is_denied && owner != user => Err(DaemonError::NotOwner {
+            Some(owner) if is_denied && owner != user && !is_unused() => Err(DaemonError::NotOwner {
                 path: marker,
                 state_dir: settings.state_dir.clone(),
                 owner,

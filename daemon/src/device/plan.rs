@@ -10,7 +10,7 @@ use super::{FolderError, sandbox};
 use crate::config::Settings;
 use crate::config::folders::{name_of_path, overlap};
 use crate::config::paths::states;
-use crate::daemon::{DaemonError, make_folder_dir};
+use crate::daemon::{DaemonError, make_folder_dir, read_only};
 
 /// Where a folder is defined.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -212,6 +212,20 @@ pub(super) fn prepare(path: &Path) -> Result<(), FolderError> {
         _ => tempfile::tempfile_in(path).map(drop),
     };
     made.map_err(|error| unreachable(path, error))
+}
+
+/// Like [`prepare`], for a new folder: a send-only one may be read-only.
+pub(super) fn prepare_new(path: &Path, mode: FolderMode) -> Result<(), FolderError> {
+    let mut result = prepare(path);
+    if let Err(FolderError::Unreachable { remedy, .. }) = &mut result
+        && read_only::is_unwritable(path)
+    {
+        if mode == FolderMode::SendOnly {
+            return Ok(());
+        }
+        remedy.push_str("\nTo send its files without writing to it, use: --mode send-only");
+    }
+    result
 }
 
 /// Explains why a directory cannot be written.

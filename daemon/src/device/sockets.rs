@@ -4,6 +4,7 @@ use std::sync::{Arc, Weak};
 
 use futures::FutureExt as _;
 use p2p_sync_daemon_web::{FolderSource, Pages, Site};
+use p2p_sync_folder::own_dir;
 use p2p_sync_folder::{error_chain, word_file};
 use p2p_sync_proto::socket_path::{SOCKET_RECORD, folder_socket_name};
 use p2p_sync_proto::v1::eject_service_server::EjectServiceServer;
@@ -80,7 +81,7 @@ impl Device {
             SocketPlace::Named(path) => path,
         };
         let (file, record) = (
-            folder.join(SOCKET_RECORD),
+            own_dir::resolve(folder, SOCKET_RECORD),
             [b"1 ", socket.as_os_str().as_encoded_bytes()].concat(),
         );
         if !std::fs::read(&file).is_ok_and(|known| known == record)

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use p2p_sync_folder::error_chain;
+use p2p_sync_folder::own_dir::Redirect;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::{mpsc, watch};
 use tokio::task::{block_in_place, spawn_blocking};
@@ -19,7 +20,9 @@ use tracing::{error, info};
 use super::folder::{Run, Stage};
 use super::hosts::Place;
 use super::{Device, Folder, last_failure, locked};
-use crate::daemon::{Daemon, DaemonError, Options, Shared, repair, report_to_systemd, settings, standby};
+use crate::daemon::{
+    Daemon, DaemonError, Options, Shared, read_only, repair, report_to_systemd, settings, standby,
+};
 use crate::support::{memory, systemd};
 use crate::sync::api::StatusSnapshot;
 use crate::sync::health::Health;
@@ -101,10 +104,14 @@ pub(super) struct Supervisor {
     is_suspect: bool,
     /// The last reason for not starting, which is logged once.
     logged: Option<String>,
+    /// Set if the folder is read-only.
+    redirect: Option<Redirect>,
 }
 
 impl Drop for Supervisor {
     fn drop(&mut self) {
+        // Before the folder can be added again.
+        self.redirect = None;
         self.folder.stage.send_replace(Stage::Ended);
     }
 }
@@ -131,6 +138,7 @@ impl Supervisor {
             must_start,
             is_suspect: false,
             logged: None,
+            redirect: None,
         })
     }
 
@@ -184,6 +192,12 @@ impl Supervisor {
             return self.start_failed(error);
         }
         let keep_alive = self.keep_alive();
+        self.redirect = None;
+        let mode = self.folder.plan.settings.folders.mode;
+        match block_in_place(|| read_only::place_own_dir(&self.options, mode)) {
+            Ok(redirect) => self.redirect = redirect,
+            Err(error) => return self.start_failed(error),
+        }
         let (options, is_suspect) = (self.options.clone(), self.is_suspect);
         let repaired = tokio::select! {
             () = stopped(&self.folder) => return Ok(Next::Exit),

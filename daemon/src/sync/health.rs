@@ -13,6 +13,7 @@ use std::time::{Duration, SystemTime};
 use libp2p::Multiaddr;
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_folder::free_space::Reserve;
+use p2p_sync_folder::own_dir;
 
 pub(crate) use self::disks::{Disk, DiskSpace};
 pub(crate) use self::presence::{LogSizes, Presence, Sighting};
@@ -101,6 +102,8 @@ impl Health {
             let state = self.lock();
             (state.folder.clone(), state.state_dir.clone(), state.min_free)
         };
+        // Nothing is written to the disk of a read-only folder.
+        let folder = own_dir::redirected(&folder).unwrap_or(folder);
         let folder = Disk::measure("folder", folder, min_free);
         let state = Disk::measure("state", state_dir, Reserve::Bytes(disks::STATE_RESERVE));
         tokio::join!(folder, state).into()

@@ -136,7 +136,7 @@ impl Snapshots {
     fn take(&self, database: &Database<'_>, size: u64) -> io::Result<Reading> {
         match database
             .root
-            .dir()
+            .own_parent()
             .open_dir(OWN_DIR)?
             .make_dir(DIR.as_bytes(), Mode::RWXU)
         {
@@ -194,7 +194,7 @@ impl Snapshots {
 }
 
 fn open_dir(root: &Root) -> Result<Handle, Errno> {
-    root.dir().open_dir(OWN_DIR)?.open_dir(DIR)
+    root.own_parent().open_dir(OWN_DIR)?.open_dir(DIR)
 }
 
 /// Reads until an attempt succeeds. The log is pinned only after a first attempt has failed.

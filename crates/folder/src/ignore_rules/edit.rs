@@ -7,6 +7,7 @@ use std::path::Path;
 use p2p_sync_platform::ext::OpenOptionsExt as _;
 
 use super::{FILE_MAX, GROUP_FILE, GroupVersions, IGNORE_FILE, read_bounded};
+use crate::own_dir;
 use crate::saved_text;
 
 /// The name under which a file is written before it takes the other's place: in the daemon's own directory, so that nobody sees
@@ -18,7 +19,10 @@ const NEW: &str = ".p2p-sync/ignore.new";
 /// # Errors
 /// Those of the file system.
 pub fn change(folder: &Path, of_group: bool, add: &[String], remove: &[String]) -> io::Result<bool> {
-    let path = folder.join(if of_group { GROUP_FILE } else { IGNORE_FILE });
+    if of_group && own_dir::redirected(folder).is_some() {
+        return Err(io::ErrorKind::ReadOnlyFilesystem.into());
+    }
+    let path = own_dir::resolve(folder, if of_group { GROUP_FILE } else { IGNORE_FILE });
     let versions = GroupVersions::of(folder);
     // The rules of a deleted group file still apply, and an edit must drop none of them by accident.
     let replaced = match of_group && !path.try_exists()? {
@@ -38,7 +42,7 @@ pub fn change(folder: &Path, of_group: bool, add: &[String], remove: &[String]) 
         let text = format!("the file would be larger than {FILE_MAX} bytes");
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, text));
     }
-    let temporary = folder.join(NEW);
+    let temporary = own_dir::resolve(folder, NEW);
     let mut options = OpenOptions::new();
     options.write(true).create(true).truncate(true).mode(0o644);
     let mut file = options.open(&temporary)?;

@@ -12,13 +12,14 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_platform::ext::OsStrExt as _;
 
 use super::{Place, Rules};
+use crate::own_dir;
 use crate::word_file;
 
 const LIST: &str = ".p2p-sync/git-dirs";
 
 /// Returns the listed git directories that still exist.
 pub(super) fn listed(folder: &Path) -> BTreeSet<PathBuf> {
-    let list = fs::read(folder.join(LIST)).unwrap_or_default();
+    let list = fs::read(own_dir::resolve(folder, LIST)).unwrap_or_default();
     let names = list
         .split_inclusive(|byte| *byte == 0)
         .filter_map(|name| name.strip_suffix(b"\0"));
@@ -40,7 +41,7 @@ pub fn register_git_dir(folder: &Path, dir: Option<&RelPath>) -> io::Result<bool
     let mut dirs = listed(folder);
     let is_new = dirs.insert(dir.to_owned());
     if is_new {
-        word_file::write(&folder.join(LIST), encode(&dirs))?;
+        word_file::write(&own_dir::resolve(folder, LIST), encode(&dirs))?;
     }
     Ok(is_new)
 }

@@ -9,6 +9,7 @@ use std::{fs, io};
 use p2p_sync_core::ids::ContentHash;
 
 use super::{Rules, read_bounded};
+use crate::own_dir;
 use crate::word_file;
 
 /// The stored versions of the group's ignore file.
@@ -22,7 +23,7 @@ impl GroupVersions {
     #[must_use]
     pub fn of(folder: &Path) -> Self {
         Self {
-            dir: folder.join(".p2p-sync/group-ignore"),
+            dir: own_dir::resolve(folder, ".p2p-sync/group-ignore"),
         }
     }
 

@@ -34,7 +34,7 @@ impl NameTrials {
             return Ok(());
         }
         let _alone = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let dir = make_dir(&root.dir().open_dir(OWN_DIR)?, b"names")?;
+        let dir = make_dir(&root.own_parent().open_dir(OWN_DIR)?, b"names")?;
         for left in dir.names()? {
             dir.remove(left)?;
         }

@@ -12,6 +12,7 @@ use p2p_sync_platform::ext::{BorrowedFd, OsStrExt};
 use p2p_sync_platform::fs::{Mode, OFlags, RenameFlags, clone_file, next_data, next_hole};
 
 use super::versions::{Kept, versions_path};
+use crate::own_dir;
 use crate::vfs::{Handle, PathError, ROOT_ID, ROOT_ID_LEN, Root, lstat_at};
 
 /// The length in bytes that every file system accepts for a name; eCryptfs, which encrypts names, allows no more.
@@ -29,8 +30,8 @@ pub(super) struct OwnDirs {
 impl OwnDirs {
     /// Opens the directories, and creates missing ones and the root id.
     pub(super) fn open(root: &Root) -> Result<Self, PathError> {
-        let own_path = root.path().join(std::ffi::OsStr::from_bytes(OWN_DIR));
-        let own = make_dir(root.dir(), OWN_DIR).map_err(PathError::of("make", &own_path))?;
+        let own_path = own_dir::resolve(root.path(), std::ffi::OsStr::from_bytes(OWN_DIR));
+        let own = make_dir(root.own_parent(), OWN_DIR).map_err(PathError::of("make", &own_path))?;
         let make =
             |name: &str| make_dir(&own, name.as_bytes()).map_err(PathError::of("make", own_path.join(name)));
         let versions = make("versions")?;
@@ -44,7 +45,7 @@ impl OwnDirs {
         make("conflicts")?;
         make_git_ignore(&own).map_err(PathError::of("write", own_path.join(GIT_IGNORE)))?;
         make_root_id(&own).map_err(PathError::of("write", own_path.join(ROOT_ID)))?;
-        root.dir()
+        root.own_parent()
             .sync_if_it_can()
             .map_err(PathError::of("sync", root.path()))?;
         Ok(dirs)

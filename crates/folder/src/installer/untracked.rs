@@ -12,7 +12,7 @@ impl Installer {
     /// Runs jobs that have an [`InstallJob::untracked_source`].
     pub(super) fn move_untracked(&self, jobs: &[InstallJob], batch: &mut InstallBatch) {
         let mut session = Session::new(self);
-        let is_intact = self.check_root().is_ok();
+        let is_intact = self.check_root().is_ok() && !self.root.is_read_only();
         for job in jobs {
             let source = job.untracked_source().filter(|_| is_intact);
             let outcome = match source.map(|from| {

@@ -42,7 +42,6 @@ use std::time::SystemTime;
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::{OWN_DIR, RelPath};
 use p2p_sync_platform::Errno;
-use p2p_sync_platform::ext::OsStrExt;
 use p2p_sync_platform::fs::{FileType, OFlags};
 
 use self::index::{Record, Records};
@@ -589,7 +588,7 @@ fn prefix(content: &ContentHash) -> u64 {
 
 /// Returns the path of the directory of old versions, for messages.
 pub(super) fn versions_path(root: &Path) -> PathBuf {
-    root.join(std::ffi::OsStr::from_bytes(OWN_DIR)).join("versions")
+    crate::own_dir::resolve(root, ".p2p-sync/versions")
 }
 
 #[cfg(test)]

@@ -192,6 +192,7 @@ impl Disk {
     /// Syncs an open file, or the whole file system if a single file cannot be synced there.
     pub(super) fn sync(&self, file: &Handle, root: &Root) -> io::Result<()> {
         match self.fsync(file) {
+            Err(Errno::ROFS) if root.is_read_only() => Ok(()),
             Err(Errno::INVAL | Errno::NOTSUP) => self.sync_all(root),
             other => Ok(other?),
         }

@@ -19,6 +19,7 @@ use p2p_sync_platform::fs::{self, FileType, OFlags};
 use super::listings::{Listings, Need};
 use super::times::RACY_COARSE_NS;
 use super::{Handle, Stat};
+use crate::own_dir;
 use crate::volume::Volume;
 
 /// The maximum number of bytes passed to one `openat2`; below its `PATH_MAX` of 4096 with the terminating NUL.
@@ -73,6 +74,8 @@ impl PathError {
 #[derive(Debug)]
 pub struct Root {
     dir: Handle,
+    /// The directory with `.p2p-sync`, if the folder is read-only.
+    redirected: Option<Handle>,
     path: PathBuf,
     dev: u64,
     ino: u64,
@@ -86,8 +89,15 @@ impl Root {
     /// # Errors
     /// [`PathError`] if it is not a directory that can be read.
     pub fn open(path: &Path) -> Result<Self, PathError> {
-        let fd = fs::open_dir(path).map_err(PathError::of("open", path))?;
-        Self::of(fd.into(), path)
+        let open = |path: &Path| {
+            fs::open_dir(path)
+                .map(Handle::from)
+                .map_err(PathError::of("open", path))
+        };
+        Ok(Self {
+            redirected: own_dir::redirected(path).as_deref().map(open).transpose()?,
+            ..Self::of(open(path)?, path)?
+        })
     }
 
     /// Uses an open directory as the folder; `path` is used in messages.
@@ -99,6 +109,7 @@ impl Root {
         Ok(Self {
             volume: Volume::of_type(&dir),
             dir,
+            redirected: None,
             path: path.to_owned(),
             dev: stat.dev,
             ino: stat.ino,
@@ -134,6 +145,16 @@ impl Root {
         &self.dir
     }
 
+    /// Returns the open directory that contains `.p2p-sync`.
+    pub(crate) fn own_parent(&self) -> &Handle {
+        self.redirected.as_ref().unwrap_or(&self.dir)
+    }
+
+    /// Returns whether nothing may be written to the folder.
+    pub(crate) const fn is_read_only(&self) -> bool {
+        self.redirected.is_some()
+    }
+
     /// Returns the monotonic clock of the folder's disk.
     #[must_use]
     pub fn instant(&self) -> Instant {
@@ -143,7 +164,7 @@ impl Root {
     /// Returns the full path of an entry, for messages.
     #[must_use]
     pub fn full(&self, rel: &RelPath) -> PathBuf {
-        self.path.join(OsStr::from_bytes(rel.as_bytes()))
+        own_dir::resolve(&self.path, OsStr::from_bytes(rel.as_bytes()))
     }
 
     /// Returns whether a directory is on the same file system as the folder.
@@ -169,7 +190,10 @@ impl Root {
     /// # Errors
     /// As [`open_dir`](Self::open_dir).
     pub fn open_parent(&self, path: &RelPath) -> io::Result<Handle> {
-        self.open_dir(path.parent().as_ref())
+        match &self.redirected {
+            Some(parent) if path.as_bytes() == OWN_DIR => Ok(parent.again()?),
+            _ => self.open_dir(path.parent().as_ref()),
+        }
     }
 
     /// Opens a file for reading; never blocks on a fifo and never follows a link.
@@ -289,7 +313,7 @@ impl Root {
     /// # Errors
     /// [`PathError`] if it is missing or not 64 characters.
     pub fn read_root_id(&self) -> Result<String, PathError> {
-        let path = self.path.join(OsStr::from_bytes(OWN_DIR)).join(ROOT_ID);
+        let path = own_dir::resolve(&self.path, OsStr::from_bytes(OWN_DIR)).join(ROOT_ID);
         let text = self.read_id_text().map_err(PathError::of("read", &path))?;
         if text.len() == ROOT_ID_LEN {
             return Ok(text);
@@ -338,7 +362,7 @@ impl Root {
     /// Returns whether the folder is in its place, but lacks the daemon's own directory.
     #[must_use]
     pub fn is_bare(&self) -> bool {
-        self.is_here() && matches!(lstat_at(&self.dir, OWN_DIR), Ok(None))
+        self.is_here() && matches!(lstat_at(self.own_parent(), OWN_DIR), Ok(None))
     }
 
     /// Fails with ENOENT if a component of the path is missing, or listed only in a different spelling.
@@ -360,9 +384,11 @@ impl Root {
     }
 
     fn open_at(&self, path: &RelPath, flags: OFlags) -> io::Result<Handle> {
-        if self.volume.ignores_case {
+        let redirected = self.redirected.as_ref().filter(|_| path.is_own());
+        if self.volume.ignores_case && redirected.is_none() {
             self.check_spelling(path)?;
         }
+        let top = redirected.unwrap_or(&self.dir);
         let mut rest = path.as_bytes();
         let mut at: Option<Handle> = None;
         while rest.len() > PIECE_MAX {
@@ -371,10 +397,10 @@ impl Root {
                 return Err(Errno::NAMETOOLONG.into());
             };
             let dir = OFlags::PATH | OFlags::DIRECTORY;
-            at = Some(open_piece(at.as_ref().unwrap_or(&self.dir), &rest[..cut], dir)?);
+            at = Some(open_piece(at.as_ref().unwrap_or(top), &rest[..cut], dir)?);
             rest = &rest[cut + 1..];
         }
-        open_piece(at.as_ref().unwrap_or(&self.dir), rest, flags)
+        open_piece(at.as_ref().unwrap_or(top), rest, flags)
     }
 }
 

@@ -19,6 +19,39 @@ const UNSYNCED: &str = "unsynced";
 /// The file with the folder's last path.
 const LAST_PATH: &str = "folder-path";
 
+/// The directory with the `.p2p-sync` of a read-only folder.
+pub(crate) const READ_ONLY: &str = "read-only";
+
+/// Returns whether a state's folder is read-only, and so has no id in it.
+pub(crate) fn is_read_only(state_dir: &Path) -> bool {
+    state_dir.join(READ_ONLY).join(".p2p-sync").is_dir()
+}
+
+/// Returns whether a directory is the one that a state was last used with; `None` if inodes and birth times cannot tell.
+pub(crate) fn recognises(state_dir: &Path, folder: &Path) -> Option<bool> {
+    let known = word_file::read(&state_dir.join(DIRECTORY)).ok().flatten();
+    let found = directory_of(folder);
+    // The top directory of a FAT disk has the birth time 0.
+    let birth = |directory: &Option<String>| {
+        let (_, birth) = directory.as_ref()?.split_once(' ')?;
+        (birth != "0.0").then(|| birth.to_owned())
+    };
+    if !folder.is_dir() || birth(&known) != birth(&found) {
+        return Some(false);
+    }
+    (birth(&known).is_some() && known == found).then_some(true)
+}
+
+/// Returns whether a state belongs to the folder at this path, or to its original. For a read-only folder that is only
+/// recognised by its path, the start also compares the files.
+pub(crate) fn belongs_to(state_dir: &Path, folder: &Path) -> bool {
+    if is_read_only(state_dir) {
+        return recognises(state_dir, folder)
+            .unwrap_or_else(|| last_path(state_dir).as_deref() == Some(folder));
+    }
+    id_of_state(state_dir).is_some_and(|id| id_of_folder(folder) == Some(id))
+}
+
 /// Returns the id in a folder's `.p2p-sync`.
 pub(crate) fn id_of_folder(folder: &Path) -> Option<String> {
     Root::open(folder).and_then(|root| root.read_root_id()).ok()
@@ -80,6 +113,10 @@ pub(crate) fn record(state_dir: &Path, folder: &Path) -> std::io::Result<()> {
             word_file::write(&path, directory)?;
         }
     }
+    if is_read_only(state_dir) && recognises(state_dir, folder) == Some(false) {
+        // The folder has moved to a file system without birth times.
+        std::fs::remove_file(state_dir.join(DIRECTORY))?;
+    }
     if is_unsynced(state_dir) {
         std::fs::remove_file(state_dir.join(UNSYNCED))?;
     }
@@ -102,14 +139,19 @@ fn search(base: &Path, folder: &Path, test: impl Fn(&Path) -> bool) -> Option<Pa
 
 /// Returns the state of the folder that is at this path now.
 pub(crate) fn by_id(base: &Path, folder: &Path) -> Option<PathBuf> {
-    let id = id_of_folder(folder)?;
+    let id = id_of_folder(folder);
     search(base, folder, |state| {
-        let has_left = |last: PathBuf| last == folder || id_of_folder(&last).as_ref() != Some(&id);
+        if is_read_only(state) {
+            // A snapshot has the inode and the birth time of its original.
+            let has_left = |last: PathBuf| last == folder || !belongs_to(state, &last);
+            return belongs_to(state, folder) && last_path(state).is_none_or(has_left);
+        }
+        let has_left = |last: PathBuf| last == folder || id_of_folder(&last) != id;
         let is_original = || match last_path(state) {
             Some(last) => has_left(last),
             None => state.ends_with(folder_hash(folder)) || is_same_directory(state, folder),
         };
-        id_of_state(state).as_ref() == Some(&id) && is_original()
+        id.is_some() && id_of_state(state) == id && is_original()
     })
 }
 

@@ -1,6 +1,7 @@
 //! Translates a `.stignore` that has appeared between the folder's start and its first join, and reports inexact lines.
 
 use p2p_sync_folder::ignore_rules::IGNORE_FILE;
+use p2p_sync_folder::own_dir;
 use p2p_sync_folder::stignore;
 
 use super::EventLoop;
@@ -27,7 +28,7 @@ impl EventLoop {
             self.reload_rules();
             return Some(command);
         };
-        let path = folder.join(IGNORE_FILE);
+        let path = own_dir::resolve(&folder, IGNORE_FILE);
         let error = ControlError::Write { path, source };
         match command {
             ControlCommand::Join { reply, .. } => drop(reply.send(Err(error))),

@@ -7,6 +7,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::own_dir;
 use p2p_sync_folder::word_file;
 use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::words::counted;
@@ -81,7 +82,11 @@ impl EventLoop {
 
     pub(super) fn restore_kept_back(&mut self) {
         let folder = self.folder_path();
-        let last = if folder.join(PAGES).exists() { u8::MAX } else { 0 };
+        let last = if own_dir::resolve(&folder, PAGES).exists() {
+            u8::MAX
+        } else {
+            0
+        };
         for page in 0..=last {
             match std::fs::read(page_path(&folder, page)) {
                 Err(error) if error.kind() == ErrorKind::NotFound => {}
@@ -141,15 +146,15 @@ fn write_page(folder: &Path, page: u8, bytes: &[u8]) -> io::Result<()> {
     if std::fs::read(&path).is_ok_and(|old| old == bytes) {
         return Ok(());
     }
-    if page > 0 && !folder.join(PAGES).exists() {
-        std::fs::create_dir(folder.join(PAGES))?;
+    if page > 0 && !own_dir::resolve(folder, PAGES).exists() {
+        std::fs::create_dir(own_dir::resolve(folder, PAGES))?;
     }
     word_file::write(&path, bytes)
 }
 
 fn page_path(folder: &Path, page: u8) -> PathBuf {
     match page {
-        0 => folder.join(FIRST_PAGE),
-        _ => folder.join(PAGES).join(page.to_string()),
+        0 => own_dir::resolve(folder, FIRST_PAGE),
+        _ => own_dir::resolve(folder, PAGES).join(page.to_string()),
     }
 }

@@ -13,6 +13,7 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Installed;
 use p2p_sync_folder::ignore_rules::{self, IGNORE_FILE};
 use p2p_sync_folder::installer::{KnownFile, Survey};
+use p2p_sync_folder::own_dir;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
@@ -255,7 +256,7 @@ impl History {
         let patterns: Vec<String> = dirs.iter().filter_map(ignore_rules::pattern_of).collect();
         let folder = self.installer.folder();
         ignore_rules::change(folder, false, &[], &patterns).map_err(|source| ControlError::Write {
-            path: folder.join(IGNORE_FILE),
+            path: own_dir::resolve(folder, IGNORE_FILE),
             source,
         })?;
         self.ask(Ask::Selection(SelectionAsk::ReloadRules))

@@ -189,7 +189,10 @@ impl Installer {
         }
         kept.remove_items(&doomed)?;
         kept.collect_garbage()?;
-        let own = self.root.dir().open_dir(p2p_sync_core::rel_path::OWN_DIR)?;
+        let own = self
+            .root
+            .own_parent()
+            .open_dir(p2p_sync_core::rel_path::OWN_DIR)?;
         let snapshots = if_present(own.open_dir("snapshots"))?;
         for content in &job.contents {
             self.drop_content(content).map_err(io::Error::other)?;

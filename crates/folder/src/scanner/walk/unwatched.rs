@@ -33,7 +33,10 @@ impl Unwatched {
             return None;
         }
         let now = now_ns(root);
-        let marker = root.dir().open_dir(OWN_DIR).and_then(|own| own.stat_at(MARKER));
+        let marker = root
+            .own_parent()
+            .open_dir(OWN_DIR)
+            .and_then(|own| own.stat_at(MARKER));
         let since = marker
             .ok()
             .map(|stat| stat.mtime_ns)
@@ -54,7 +57,7 @@ impl Unwatched {
     /// Records that the period hides no write.
     pub(super) fn close(&self, root: &Root) {
         let write = || -> Result<(), Errno> {
-            let own = root.dir().open_dir(OWN_DIR)?;
+            let own = root.own_parent().open_dir(OWN_DIR)?;
             let marker = own.open(MARKER, OFlags::RDWR | OFlags::CREATE)?;
             marker.set_time(*self.times.end())?;
             marker.sync_if_it_can()?;
