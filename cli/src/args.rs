@@ -57,6 +57,7 @@ const PATH: &str = "Path in the synced folder";
 #[command(
     name = "syncctl",
     version,
+    long_version = p2p_sync_manual::LONG_VERSION,
     about = "Control the p2p-sync daemon",
     max_term_width = 80,
     help_template = groups::template(),

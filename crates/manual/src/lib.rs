@@ -17,6 +17,10 @@ pub use clap_complete::Shell;
 pub use reference::markdown;
 pub use settings::SettingsPage;
 
+/// The text of `--version`: the version, and the commit if it is known. Internal.
+#[doc(hidden)]
+pub const LONG_VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), env!("COMMIT_SUFFIX"));
+
 /// The section of the manual for commands.
 const COMMANDS: &str = "1";
 /// The section of the manual for formats of files.

@@ -15,6 +15,7 @@ use crate::transfer::bandwidth::Rule;
 #[command(
     name = "p2p_sync_daemon",
     version,
+    long_version = p2p_sync_manual::LONG_VERSION,
     about = "Sync a folder between devices, peer to peer",
     args_conflicts_with_subcommands = true,
     disable_help_subcommand = true,
