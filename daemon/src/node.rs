@@ -27,21 +27,26 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+#[doc(inline)]
 pub use p2p_sync_core::access::Role;
 use p2p_sync_core::access::Scopes;
 use p2p_sync_core::engine::LockCommand;
+#[doc(inline)]
 pub use p2p_sync_core::engine::{FolderMode, Notification};
 use p2p_sync_core::lock::Resource;
 use p2p_sync_core::rel_path::RelPath;
+#[doc(inline)]
 pub use p2p_sync_core::ticket::Ticket;
 use tokio::sync::broadcast;
 
 use crate::config::paths::Environment;
 use crate::config::{Cli, ConfigError, Settings};
 use crate::daemon::DaemonError;
+#[doc(inline)]
 pub use crate::device::FolderError;
 use crate::device::{self, Addition, Device};
 use crate::sync::api::ControlCommand;
+#[doc(inline)]
 pub use crate::sync::api::StatusSnapshot;
 
 const INVITE_VALID_FOR: Duration = Duration::from_secs(24 * 3600);
