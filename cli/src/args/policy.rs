@@ -20,7 +20,7 @@ required   files are read-only until locked with `syncctl lock PATH`
 off        locks are optional and never taken automatically
 
 Subdirectories inherit the policy unless they have their own. A change made
-without a required lock becomes a conflict copy on every device. New files need
+without a required lock stays on its device and is not synced. New files need
 no lock. Only owners can set policies.
 
 Examples:
