@@ -1,4 +1,4 @@
-//! The invariants checked in every run, one per file. The numbers differ from the I-numbers in ARCHITECTURE.md.
+//! The invariants checked in every run, one per file. The numbers differ from the I-numbers in docs/internals/invariants.md.
 //!
 //! | property | file |
 //! |---|---|
