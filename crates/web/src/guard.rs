@@ -9,6 +9,7 @@ use axum::body::{Body, to_bytes};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use tonic::Code;
 
+use super::headers::{cookie_name, only};
 use super::query::Query;
 use super::sessions::Visitor;
 use crate::config::Origin;
@@ -130,36 +131,10 @@ fn foreign() -> Refusal {
     )
 }
 
-/// Returns a header's value, unless it is missing or repeated.
-pub(super) fn only<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
-    let mut values = headers.get_all(name).iter();
-    let first = values.next()?.to_str().ok();
-    first.filter(|_| values.next().is_none())
-}
-
-/// Returns the name of the cookie. Browsers send the cookies of an address to all of its ports, where other daemons may have
-/// pages of their own.
-fn cookie_name(own: SocketAddr) -> String {
-    format!("p2p-sync-{}", own.port())
-}
-
 /// Returns the `Set-Cookie` value for a session. Without `max_age`, the cookie ends when the browser is closed.
 pub(super) fn set_cookie(own: SocketAddr, origin: &Origin, id: &str, max_age: Option<Duration>) -> String {
     let secure = if origin.is_https { "; Secure" } else { "" };
     let max_age = max_age.map(|age| format!("; Max-Age={}", age.as_secs()));
     let (name, max_age) = (cookie_name(own), max_age.unwrap_or_default());
     format!("{name}={id}; Path=/; HttpOnly; SameSite=Strict{secure}{max_age}")
-}
-
-/// Returns the session's secret.
-pub(super) fn cookie(headers: &HeaderMap, own: SocketAddr) -> Option<&str> {
-    let name = cookie_name(own);
-    let lines = headers
-        .get_all("cookie")
-        .iter()
-        .filter_map(|line| line.to_str().ok());
-    lines
-        .flat_map(|line| line.split(';'))
-        .filter_map(|pair| pair.trim().split_once('='))
-        .find_map(|(key, value)| (key == name).then_some(value))
 }

@@ -26,6 +26,7 @@ mod files;
 mod folders;
 mod frame;
 mod guard;
+mod headers;
 mod icons;
 mod ignoring;
 mod invites;

@@ -20,6 +20,7 @@ use super::files::{Transfer, upload};
 use super::folders::{self, List, base_of};
 use super::frame::{self, Frame, Reply, typed};
 use super::guard::{self, Refusal};
+use super::headers::cookie;
 use super::lifecycle::Subject;
 use super::login::{self, LOGIN};
 use super::query::Query;
@@ -70,7 +71,7 @@ async fn route(server: &Arc<Server>, peer: &Peer, request: http::Request<Body>) 
     }
     let query = Query::parse(head.uri.query().unwrap_or_default().as_bytes());
     let (name, path) = folders::split(head.uri.path());
-    let id = guard::cookie(&head.headers, server.address).unwrap_or_default();
+    let id = cookie(&head.headers, server.address).unwrap_or_default();
     match (&head.method, path) {
         (&Method::GET, "/style.css") => return Ok(typed("text/css; charset=utf-8", STYLE)),
         (&Method::GET, "/live.js") => return Ok(typed("text/javascript; charset=utf-8", SCRIPT)),

@@ -23,6 +23,7 @@ use tonic::Status;
 
 use super::blocking;
 use crate::guard::Refusal;
+use crate::headers::parse_range;
 use crate::query::{Query, encoded};
 use crate::routes::Call;
 use crate::{Site, frame, time};
@@ -207,45 +208,9 @@ fn body(content: Content, range: Range<u64>) -> Body {
     }))
 }
 
-/// Reads a single byte range, which is empty if it cannot be satisfied. Other forms are ignored, as RFC 9110 allows.
-fn parse_range(header: &str, size: u64) -> Option<Range<u64>> {
-    let (first, last) = header.strip_prefix("bytes=")?.trim().split_once('-')?;
-    let number = |text: &str| text.parse::<u64>().ok();
-    let (start, end) = match (first, last) {
-        ("", count) => (size.saturating_sub(number(count)?), size),
-        (first, "") => (number(first)?, size),
-        (first, last) => {
-            let first = number(first)?;
-            (
-                first,
-                number(last).filter(|last| *last >= first)?.saturating_add(1),
-            )
-        }
-    };
-    Some(start.min(size)..end.min(size))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_range_is_cut_to_the_file_and_a_malformed_one_is_ignored() {
-        for (header, range) in [
-            ("bytes=2-4", Some(2..5)),
-            ("bytes=2-", Some(2..10)),
-            ("bytes=-3", Some(7..10)),
-            ("bytes=-30", Some(0..10)),
-            ("bytes=0-18446744073709551615", Some(0..10)),
-            ("bytes=12-", Some(10..10)),
-            ("bytes=4-2", None),
-            ("bytes=0-1,3-4", None),
-            ("bytes=-", None),
-            ("lines=1-2", None),
-        ] {
-            assert_eq!(parse_range(header, 10), range, "{header}");
-        }
-    }
 
     #[test]
     fn a_file_that_is_written_during_a_download_ends_it() {

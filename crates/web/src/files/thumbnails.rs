@@ -1,15 +1,13 @@
 //! Thumbnails. The daemon decodes an image and encodes a smaller one, so the browser never parses the synced bytes.
 
+mod scale;
+
 use std::collections::VecDeque;
-use std::io::Cursor;
 use std::sync::Mutex;
 
 use axum::body::{Body, Bytes};
 use axum::http::{Response, StatusCode};
-use image::codecs::jpeg::JpegEncoder;
-use image::codecs::png::PngEncoder;
-use image::metadata::Orientation;
-use image::{DynamicImage, ImageDecoder as _, ImageError, ImageReader, Limits};
+use image::ImageError;
 use maud::{Markup, html};
 use p2p_sync_proto::conflict::split_name;
 use tokio::sync::Semaphore;
@@ -22,14 +20,9 @@ use crate::{Site, frame, locked};
 
 /// The largest image file that is read.
 pub(super) const MAX_FILE: u64 = 32 << 20;
-/// The largest decoded image: a colour photo of 34 megapixels.
-const MAX_DECODED: u64 = 100 << 20;
-/// The longest side of an image; decoders allocate by the row.
-const MAX_SIDE: u32 = 20_000;
 /// The longest side of a thumbnail and of a preview.
 const SMALL: u32 = 320;
 const LARGE: u32 = 1_280;
-const JPEG_QUALITY: u8 = 80;
 /// Bytes of a folder's cache: several pages of thumbnails.
 const MAX_CACHED: usize = 8 << 20;
 /// What an entry of the cache takes besides its image.
@@ -162,40 +155,7 @@ fn make(bytes: &[u8], side: u32) -> Result<Thumbnail, Refusal> {
         ImageError::Limits(_) => too_large(),
         _ => unreadable(),
     };
-    let mut limits = Limits::default();
-    limits.max_alloc = Some(MAX_DECODED);
-    (limits.max_image_width, limits.max_image_height) = (Some(MAX_SIDE), Some(MAX_SIDE));
-    let reader = ImageReader::new(Cursor::new(bytes)).with_guessed_format();
-    let mut reader = reader.map_err(|_| unreadable())?;
-    reader.limits(limits);
-    // Only the header has been read so far.
-    let mut decoder = reader.into_decoder().map_err(refusal)?;
-    let (width, height) = decoder.dimensions();
-    // The pixels are counted as colour pixels in any case, since a decoder's own buffers grow with them.
-    if decoder
-        .total_bytes()
-        .max(3 * u64::from(width) * u64::from(height))
-        > MAX_DECODED
-    {
-        return Err(too_large());
-    }
-    let orientation = decoder.orientation().unwrap_or(Orientation::NoTransforms);
-    let mut image = DynamicImage::from_decoder(decoder).map_err(refusal)?;
-    if width.max(height) > side {
-        image = image.thumbnail(side, side);
-    }
-    image.apply_orientation(orientation);
-    let mut encoded = Vec::new();
-    let (media_type, written) = if image.has_alpha() {
-        (
-            "image/png",
-            image.write_with_encoder(PngEncoder::new(&mut encoded)),
-        )
-    } else {
-        let encoder = JpegEncoder::new_with_quality(&mut encoded, JPEG_QUALITY);
-        ("image/jpeg", image.write_with_encoder(encoder))
-    };
-    written.map_err(refusal)?;
+    let (media_type, encoded) = scale::scale(bytes, side).map_err(refusal)?;
     Ok(Thumbnail {
         media_type,
         bytes: encoded.into(),
@@ -214,6 +174,9 @@ fn unreadable() -> Refusal {
 
 #[cfg(test)]
 mod tests {
+    use image::DynamicImage;
+    use image::codecs::jpeg::JpegEncoder;
+
     use super::*;
 
     #[test]
