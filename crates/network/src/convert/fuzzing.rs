@@ -19,7 +19,7 @@ use super::*;
 /// Memory that a message may take for each byte it came from.
 const MAX_GROWTH: usize = 4;
 
-/// Checks a message; the first byte selects the protocol. A decoded message is encoded again, in at most as many bytes
+/// Checks a message; the first byte selects the protocol. A decoded message is encoded again, at most one byte longer
 /// and with the same meaning; the bytes of its events are identical.
 pub(crate) fn check(bytes: &[u8]) {
     let Some((protocol, bytes)) = bytes.split_first() else {
@@ -73,7 +73,8 @@ fn again<M, T>(
     assert!(weight(&read) <= MAX_GROWTH * bytes.len());
     let written = to_wire(read.clone()).expect("what came on a protocol belongs to it");
     let written = written.encode_to_vec();
-    assert!(written.len() <= bytes.len());
+    // A list of one boolean may arrive unpacked, which is a byte shorter.
+    assert!(written.len() <= bytes.len() + 1);
     assert_eq!(decode::<M>(&written).and_then(&from_wire), Ok(read));
 }
 
