@@ -1,15 +1,17 @@
-//! Fuzzes the peer message decoder, the only daemon module that is built for this target.
+//! Fuzzes the decoders of peer messages and their frames.
 
 #![no_main]
 
 #[path = "../../crates/network/src"]
+#[allow(dead_code, unused_imports, reason = "the daemon uses the rest")]
 mod network {
-    #[allow(dead_code, reason = "the daemon uses the rest")]
-    mod convert;
-
-    pub(crate) fn check(bytes: &[u8]) {
-        convert::fuzzing::check(bytes);
-    }
+    pub(crate) mod codec;
+    pub(crate) mod convert;
+    pub(crate) mod identity;
+    pub(crate) mod offers;
 }
 
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| network::check(bytes));
+// The modules import these from the crate root.
+use network::{convert, identity, offers};
+
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| network::codec::fuzzing::check(bytes));

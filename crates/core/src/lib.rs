@@ -14,6 +14,10 @@ pub mod engine;
 pub mod file_set;
 pub mod fold;
 #[cfg(test)]
+#[path = "../../../fuzz/replay.rs"]
+#[expect(clippy::disallowed_methods, reason = "the corpus is read from files")]
+mod fuzz_replay;
+#[cfg(test)]
 mod golden;
 pub mod ids;
 pub mod ignore;

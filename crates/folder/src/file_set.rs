@@ -2,6 +2,8 @@
 //! [`p2p_sync_core::file_set`] has the rules.
 
 pub(crate) mod database;
+#[cfg(any(test, fuzzing))]
+pub mod fuzzing;
 pub(crate) mod locks;
 pub(crate) mod snapshots;
 pub(crate) mod wal;

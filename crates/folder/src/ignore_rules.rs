@@ -12,6 +12,8 @@ mod backup;
 mod built_in;
 mod compile;
 mod edit;
+#[cfg(any(test, fuzzing))]
+pub mod fuzzing;
 mod git_dirs;
 mod git_syntax;
 mod group_versions;

@@ -8,6 +8,9 @@ pub mod clock;
 pub mod file_lock;
 pub mod file_set;
 pub mod free_space;
+#[cfg(test)]
+#[path = "../../../fuzz/replay.rs"]
+mod fuzz_replay;
 pub mod ignore_rules;
 pub mod in_use;
 pub mod installer;

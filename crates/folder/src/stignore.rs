@@ -13,6 +13,8 @@
 //!
 //! `HASH` identifies the translation, so that edits of the block survive until `.stignore` itself changes.
 
+#[cfg(any(test, fuzzing))]
+pub(crate) mod fuzzing;
 mod glob;
 mod order;
 mod syntax;

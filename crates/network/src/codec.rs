@@ -7,6 +7,8 @@
 
 mod addresses;
 mod compression;
+#[cfg(any(test, fuzzing))]
+pub(crate) mod fuzzing;
 mod seen;
 mod summary;
 

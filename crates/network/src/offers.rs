@@ -3,6 +3,9 @@
 //! The sender opens a stream, writes `name length u8 | name | ticket` and closes its half. The receiver answers with one
 //! byte once it has stored the offer.
 
+#[cfg(any(test, fuzzing))]
+pub(crate) mod fuzzing;
+
 use std::io;
 use std::time::Duration;
 

@@ -1,5 +1,8 @@
 //! Parses request headers. Independent of the server, so that a fuzz target can include it.
 
+#[cfg(any(test, fuzzing))]
+pub(crate) mod fuzzing;
+
 use std::net::{IpAddr, SocketAddr};
 use std::ops::Range;
 

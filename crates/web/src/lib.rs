@@ -25,6 +25,9 @@ mod doctor;
 mod files;
 mod folders;
 mod frame;
+#[cfg(test)]
+#[path = "../../../fuzz/replay.rs"]
+mod fuzz_replay;
 mod guard;
 mod headers;
 mod icons;

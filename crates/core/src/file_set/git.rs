@@ -2,6 +2,8 @@
 
 pub mod config;
 mod formats;
+#[cfg(any(test, fuzzing))]
+pub mod fuzzing;
 pub mod names;
 pub mod reftable;
 pub mod repair;

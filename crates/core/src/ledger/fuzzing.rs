@@ -3,6 +3,9 @@
 
 mod seeds;
 
+use super::annotation::merge_note::MergeNote;
+use super::annotation::purge::{Purge, PurgeDone};
+use super::annotation::{Annotation, Capabilities, Circumstances, DirMove, Restore};
 use super::event::{Body, EventKind, Header, Seen, SignedEvent};
 use super::item::Item;
 use super::proof;
@@ -26,11 +29,19 @@ pub fn check_header(bytes: &[u8]) {
     assert!(header.seen.capacity() * size_of::<Seen>() <= MAX_GROWTH * bytes.len());
 }
 
-/// Checks a body: the same properties, and that an event with this body can be decoded and each of its items proven.
+/// Checks a body: the same properties, and that an event with this body can be decoded and each of its items proven. The
+/// bytes are also checked as a single annotation.
 ///
 /// # Panics
 /// If a property does not hold.
 pub fn check_body(bytes: &[u8]) {
+    check_annotation::<Capabilities>(bytes);
+    check_annotation::<Circumstances>(bytes);
+    check_annotation::<DirMove>(bytes);
+    check_annotation::<MergeNote>(bytes);
+    check_annotation::<Purge>(bytes);
+    check_annotation::<PurgeDone>(bytes);
+    check_annotation::<Restore>(bytes);
     let Ok(body) = Body::from_bytes(bytes) else {
         return;
     };
@@ -54,6 +65,12 @@ pub fn check_body(bytes: &[u8]) {
         assert!(proof.is_none_or(|proof| proof.holds(index, &header)));
     }
     assert_eq!(event.item_proof(header.n_items), None);
+}
+
+fn check_annotation<A: Annotation + PartialEq + std::fmt::Debug>(bytes: &[u8]) {
+    if let Some(read) = A::decode(bytes) {
+        assert_eq!(A::decode(&read.encode()), Some(read));
+    }
 }
 
 /// Checks a proof: encoding the decoded value yields the same bytes, and verification terminates.

@@ -3,6 +3,8 @@
 //! `tables.list` names a stack of immutable tables, oldest first. A record in a later table overrides one with the same key. Every
 //! transaction takes the next *update index*, and a record keeps its index when tables are compacted.
 
+#[cfg(any(test, fuzzing))]
+pub(super) mod fuzzing;
 mod read;
 mod write;
 

@@ -1,5 +1,8 @@
 //! Decodes an untrusted image within limits, and encodes a smaller one.
 
+#[cfg(any(test, fuzzing))]
+pub(crate) mod fuzzing;
+
 use std::io::Cursor;
 
 use image::codecs::jpeg::JpegEncoder;

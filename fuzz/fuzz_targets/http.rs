@@ -1,0 +1,17 @@
+//! Fuzzes the web UI's parsers of queries and headers.
+
+#![no_main]
+
+#[path = "../../crates/web/src"]
+#[allow(dead_code, unused_imports, reason = "the daemon uses the rest")]
+mod web {
+    pub(crate) mod config;
+    pub(crate) mod headers;
+    pub(crate) mod query;
+    pub(crate) mod time;
+}
+
+// The modules import these from the crate root.
+use web::{config, query, time};
+
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| web::headers::fuzzing::check(bytes));
