@@ -1,4 +1,4 @@
-//! Translates Syncthing's `.stignore` into this device's own ignore patterns (docs/syncthing.md).
+//! Translates Syncthing's `.stignore` into this device's own ignore patterns (docs/internals/stignore.md).
 //!
 //! The result ignores every file that Syncthing would ignore. Where no pattern is exact, it ignores more, and a note names the
 //! line. It is a block at the top of [`IGNORE_FILE`], so the user's own patterns override it:

@@ -63,3 +63,22 @@ pub fn write(dir: &Path) -> Result<(), WriteError> {
 pub fn completions(shell: Shell, out: &mut dyn Write) -> io::Result<()> {
     write_completions(shell, command_line(), out)
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_command_reference_is_current() {
+        let introduction = "\
+# Daemon command reference
+
+<!-- Generated from the help by daemon/src/program/manual.rs. Do not edit. -->
+
+The output of `p2p_sync_daemon --help`. See also the [configuration reference](configuration-reference.md).
+";
+        let page = format!(
+            "{introduction}\n{}",
+            p2p_sync_manual::markdown(super::command_line())
+        );
+        expect_test::expect_file!["../../../docs/daemon.md"].assert_eq(&page);
+    }
+}

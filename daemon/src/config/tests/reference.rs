@@ -1,13 +1,12 @@
 //! Generates the reference pages and checks them against the code. To update them, run
-//! `UPDATE_EXPECT=1 cargo test -p p2p_sync_daemon --lib config::tests::reference`.
+//! `UPDATE_EXPECT=1 cargo test -p p2p_sync_daemon --lib reference`.
 
 use std::fmt::Write as _;
 
-use clap::CommandFactory as _;
 use expect_test::expect_file;
 
 use super::Case;
-use crate::config::{CHANGEABLE, Cli};
+use crate::config::CHANGEABLE;
 
 const INTRODUCTION: &str = "\
 # Configuration reference
@@ -114,17 +113,4 @@ fn the_configuration_reference_is_current() {
         }
     }
     expect_file!["../../../../docs/configuration-reference.md"].assert_eq(&page);
-}
-
-#[test]
-fn the_command_reference_is_current() {
-    let introduction = "\
-# Daemon command reference
-
-<!-- Generated from the help by daemon/src/config/tests/reference.rs. Do not edit. -->
-
-The output of `p2p_sync_daemon --help`. See also the [configuration reference](configuration-reference.md).
-";
-    let page = format!("{introduction}\n{}", p2p_sync_manual::markdown(Cli::command()));
-    expect_file!["../../../../docs/daemon.md"].assert_eq(&page);
 }
