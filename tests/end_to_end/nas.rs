@@ -45,6 +45,26 @@ fn a_receive_only_folder_rests_with_hard_linked_duplicates() -> Result<()> {
 }
 
 #[test]
+fn a_hard_linked_duplicate_is_deleted_while_its_mode_changes() -> Result<()> {
+    let mut group = Group::of(2)?;
+    group[1].configure("[folder]\nmode = 'receive-only'\n")?;
+    group[1].restart()?;
+    group[0].write("a", "photo")?;
+    group[0].write("b", "photo")?;
+    group.settle()?;
+    let (nas, link) = (&group[1], group[1].folder().with_file_name("link"));
+    fs::hard_link(nas.path("a"), &link)?;
+    fs::rename(link, nas.path("b"))?;
+    nas.ctl_ok(["rescan"])?;
+    nas.wait_in_sync()?;
+    group[0].ctl_ok(["pause"])?;
+    fs::set_permissions(group[0].path("a"), Permissions::from_mode(0o600))?;
+    fs::remove_file(group[0].path("b"))?;
+    group[0].ctl_ok(["resume"])?;
+    until("the deletion", || Ok(!nas.path("b").exists()))
+}
+
+#[test]
 fn a_mode_reaches_another_users_file_and_is_named_for_a_directory() -> Result<()> {
     if !rustix::process::geteuid().is_root() {
         return Ok(());

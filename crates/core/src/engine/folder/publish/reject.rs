@@ -43,6 +43,10 @@ impl Folder {
         self.local.refused.remove(path);
         match &change.after {
             Some(after) if wanted => self.record_refused(path, after, cx),
+            // A change of its date or mode, as through a hard link, does not make a deleted file the user's own.
+            Some(after) if have.is_some_and(|have| has_same_content(have, after)) => {
+                self.record_refused(path, after, cx);
+            }
             Some(after) => {
                 if self.local.refused.len() < MAX_REFUSED {
                     self.local.refused.insert(path.clone(), after.fingerprint);
@@ -95,4 +99,8 @@ impl Folder {
             self.ask_scan(cx);
         }
     }
+}
+
+fn has_same_content(have: &Installed, found: &Observed) -> bool {
+    !have.is_set_aside() && have.entry.node.content().is_some() && have.entry.node == found.entry.node
 }
