@@ -34,9 +34,9 @@ impl Installer {
                 .stat_at(spot.name())
                 .is_ok_and(|stat| !stat.is_dir() && stat.links > 1)
         };
-        // The file must still be no more open than the group has it under any of its names.
+        // The owner gets the permissions of any of the file's names, and other users only those of all.
         let linked = (session.context.reverted.contains(&intent.path) && is_linked()).then(|| Entry {
-            mode: now.mode & (entry.mode | 0o700) & 0o777,
+            mode: ((now.mode | entry.mode) & 0o700) | (now.mode & entry.mode & 0o077),
             mtime_ns: now.mtime_ns,
             node: entry.node.clone(),
         });
