@@ -106,6 +106,52 @@ fn an_edit_that_has_arrived_when_the_daemon_dies_is_moved_after_the_next_start()
     assert_eq!(files(&peers), only("final/plan", 2));
 }
 
+/// Lets the edit of the second device reach the first while `begin` has left a local change pending there, which `end` settles.
+fn follows_after(begin: impl Fn(&mut TestGroup), end: impl Fn(&mut TestGroup)) {
+    let mut peers = TestGroup::pair();
+    peers.report_dirs_as(0, &[path("draft")], 7_000);
+    peers.witness(0, &[(path("draft/plan"), file(1))]);
+    peers.pass(10_000);
+    peers.disconnect(0, 1);
+    peers.report_dirs_as(0, &[path("final")], 7_000);
+    let gone = [(path("draft"), None), (path("draft/plan"), None)];
+    peers.witness(0, &[(path("final/plan"), file(1))]);
+    peers.witness(0, &gone);
+    peers.report(1, &[(path("draft/plan"), file(2))]);
+    peers.pass(10_000);
+    begin(&mut peers);
+    peers.connect(0, 1);
+    peers.pass(1_500);
+    // The author would carry its edit after a while.
+    peers.disconnect(0, 1);
+    let is_behind = |peers: &TestGroup| {
+        let rows = &peers.devices[0].store.durable().installed;
+        rows.contains_key(&path("draft/plan"))
+    };
+    assert!(is_behind(&peers));
+    end(&mut peers);
+    peers.pass(60_000);
+    assert!(!is_behind(&peers));
+    meet(&mut peers);
+    assert_eq!(files(&peers), only("final/plan", 2));
+}
+
+#[test]
+fn an_edit_follows_after_a_scan_has_missed_its_new_path_and_found_it_again() {
+    follows_after(
+        |peers| peers.part_of_scan(0, &[(path("final/plan"), None)]),
+        |peers| peers.scan(0, &[(path("final/plan"), file(1))]),
+    );
+}
+
+#[test]
+fn an_edit_follows_after_a_scan_has_found_its_new_path_deleted() {
+    follows_after(
+        |peers| peers.part_of_scan(0, &[(path("final/plan"), None)]),
+        |peers| peers.scan(0, &[]),
+    );
+}
+
 #[test]
 fn what_was_edited_under_both_names_is_a_file_and_a_copy_in_the_renamed_directory() {
     let mut peers = apart();

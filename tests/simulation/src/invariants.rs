@@ -21,6 +21,7 @@
 //! | no user data is lost | `users_bytes` |
 //! | a user's last save is the file, a conflict copy, or was knowingly replaced | `intent` |
 //! | concurrent work follows a renamed directory | `no_stragglers` |
+//! | restarting a group that is in sync changes no folder | `restart` |
 
 mod answered;
 mod copy_names;
@@ -37,6 +38,7 @@ mod locks;
 mod no_stragglers;
 mod not_blamed;
 mod nothing_vanishes;
+mod restart;
 mod silence;
 mod sound_ledger;
 mod strangers;
@@ -98,5 +100,6 @@ pub fn run(plan: Plan, sink: Sink) -> Result<World, String> {
     }
     silence::check(&mut world).map_err(|reason| format!("silence: {reason}"))?;
     idempotent::check(&mut world).map_err(|reason| format!("idempotent: {reason}"))?;
+    restart::check(&mut world).map_err(|reason| format!("restart: {reason}"))?;
     Ok(world)
 }

@@ -132,8 +132,7 @@ impl Local {
     }
 
     pub(in crate::engine) fn is_empty(&self) -> bool {
-        let waits =
-            !self.behind_installs.is_empty() || !self.moves.is_empty() || self.followers.is_any_ready();
+        let waits = !self.behind_installs.is_empty() || !self.moves.is_empty() || !self.followers.is_idle();
         self.queue.is_empty()
             && !waits
             && self.renames.is_empty()

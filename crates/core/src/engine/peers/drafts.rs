@@ -47,6 +47,7 @@ impl Peers {
         folder: &mut Folder,
         cx: &mut Context<'_>,
     ) -> Option<Draft> {
+        folder.retry_deferred(merge, cx);
         folder.retry_blocked(merge, cx);
         let due = folder.followers_deadline(folder.may_publish() && !folder.rests());
         if due.is_none_or(|(at, _)| cx.now.boot < at) {

@@ -47,6 +47,8 @@ pub(in crate::engine) struct Followers {
     deleted: BTreeSet<RelPath>,
     /// Paths with a version to carry, and since when.
     pub(in crate::engine) ready: BTreeMap<RelPath, BootInstant>,
+    /// Paths with a version that waits for a local change at either end, with its new path.
+    deferred: BTreeMap<RelPath, RelPath>,
     /// Paths with a version that a lock keeps in place, with the reason to report.
     blocked: BTreeMap<RelPath, String>,
     /// The [`Merge::rights_version`] at which `blocked` was last checked.
@@ -60,8 +62,13 @@ pub(in crate::engine) struct Followers {
 }
 
 impl Followers {
+    /// Returns whether no version is left to carry, except those that status names as blocked.
+    pub(super) fn is_idle(&self) -> bool {
+        self.ready.is_empty() && self.deferred.is_empty()
+    }
+
     /// Returns whether a version is ready to be carried.
-    pub(super) fn is_any_ready(&self) -> bool {
+    fn is_any_ready(&self) -> bool {
         !self.ready.is_empty()
     }
 }
@@ -78,6 +85,12 @@ impl Local {
         self.renames
             .why_held(path)
             .or_else(|| self.followers.blocked.get(path))
+    }
+
+    /// Returns whether an unpublished change keeps a version from being carried to its new path.
+    fn defers_carry(&self, path: &RelPath, to: &RelPath) -> bool {
+        // A held deletion is not known to be the user's intention yet.
+        self.is_waiting(path) || self.renames.covers(path) || self.guard.covers(path) || self.guard.covers(to)
     }
 
     /// Notes whether a start or the end of a pause has left changes to publish in directories that were moved.

@@ -146,28 +146,25 @@ impl Folder {
         let followers = &mut self.local.followers;
         let since = followers.ready.remove(path);
         let was_blocked = followers.blocked.remove(path).is_some();
-        if !followers.unchecked.remove(path) && !was_blocked && since.is_none() {
+        let was_deferred = followers.deferred.remove(path).is_some();
+        if !followers.unchecked.remove(path) && !was_blocked && !was_deferred && since.is_none() {
             return None;
         }
         let is_settled = is_settled && self.missing_copy(path, cx.store()).is_none();
-        let local = &self.local;
-        // A held deletion is not known to be the user's intention yet.
-        let is_pending =
-            |path: &RelPath| local.is_waiting(path) || local.guard.covers(path) || local.renames.covers(path);
         let carry = is_settled
             .then(|| self.next_carry(path, merge, cx.store()))
             .flatten();
         cx.pending.set_need(path, !is_settled || carry.is_some());
-        if !is_settled
-            || carry
-                .as_ref()
-                .is_some_and(|carry| is_pending(path) || local.guard.covers(&carry.route.to))
-        {
+        if !is_settled {
             self.local.followers.unchecked.insert(path.clone());
             return None;
         }
         let carry = carry?;
         let to = &carry.route.to;
+        if self.local.defers_carry(path, to) {
+            self.local.followers.deferred.insert(path.clone(), to.clone());
+            return None;
+        }
         if let Some(why) = [path, to]
             .into_iter()
             .find_map(|end| merge.why_locked(end, cx.store()))
@@ -195,6 +192,20 @@ impl Folder {
             .ready
             .insert(path.clone(), since.unwrap_or(cx.now.boot));
         Some(carry)
+    }
+
+    /// Checks the deferred versions again whose local changes are published or dropped. Neither needs to touch their paths.
+    pub(in crate::engine) fn retry_deferred(&mut self, merge: &Merge, cx: &mut Context<'_>) {
+        let local = &self.local;
+        // A large rename has many inputs, and may defer many versions.
+        if !local.queue.is_empty() || !local.renames.parked.is_empty() {
+            return;
+        }
+        let deferred = local.followers.deferred.iter();
+        let free = deferred.filter(|(path, to)| !local.defers_carry(path, to));
+        for path in free.map(|(path, _)| path.clone()).collect::<Vec<_>>() {
+            self.look_after_edit(&path, !self.work.needs(&path), merge, cx);
+        }
     }
 
     /// Checks the blocked versions again if a lock may have ended.
