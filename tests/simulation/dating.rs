@@ -169,3 +169,25 @@ fn a_date_waits_for_a_file_below_that_is_still_written() {
     peers.pass(1_000);
     assert_eq!([0, 1].map(|index| date_at(&peers, index, "d").0), [DATE; 2]);
 }
+
+#[test]
+fn a_date_does_not_undo_a_mode_that_is_not_installed_yet() {
+    let mut peers = TestGroup::pair();
+    peers.report_dirs(0, &[path("d")]);
+    peers.pass(10_000);
+    peers.holds_installs = true;
+    let mut closed = directory(0);
+    (closed.entry.mode, closed.fingerprint.mode) = (0o700, 0o700);
+    peers.report(0, &[(path("d/secret"), file(1))]);
+    peers.pass(1_000);
+    peers.found(0, vec![(path("d"), Some(closed))], FoundBy::Look);
+    peers.pass(1_000);
+    // After a chown, the scanner cannot tell that nobody has set the date.
+    report_date(&mut peers, 1, "d", DATE);
+    peers.pass(1_000);
+    peers.let_install();
+    peers.pass(60_000);
+    for device in &peers.devices {
+        assert_eq!(device.store.durable().installed[&path("d")].entry.mode, 0o700);
+    }
+}

@@ -8,7 +8,9 @@ use crate::engine::context::Store;
 use crate::engine::context::path_map::below;
 use crate::engine::folder::{Folder, Phase};
 use crate::engine::io::FoundBy;
+use crate::engine::merge::Merge;
 use crate::engine::replica::Replica;
+use crate::engine::replica::versions::Want;
 use crate::rel_path::RelPath;
 use crate::tree::Installed;
 
@@ -92,6 +94,22 @@ impl Folder {
         if is_sure {
             self.local.dates.add(dir, change);
         }
+    }
+
+    /// Returns whether another device's mode is still to be installed on a directory. A date is published with the installed
+    /// mode, and would undo that one. It may not even have been set: after a `chown`, the scanner cannot tell.
+    pub(super) fn awaits_mode(
+        &self,
+        dir: &RelPath,
+        have: &Installed,
+        merge: &Merge,
+        store: Store<'_>,
+    ) -> bool {
+        let has_other_mode =
+            |want: Want| want.dot.is_some() && want.entry.node.is_dir() && want.entry.mode != have.entry.mode;
+        merge.replica.mode.receives()
+            && self.work.needs(dir)
+            && merge.want(dir, store).is_some_and(has_other_mode)
     }
 
     /// Queues for publishing the dates that have nothing left to wait for.

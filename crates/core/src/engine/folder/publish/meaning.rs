@@ -35,8 +35,15 @@ impl Folder {
             self.withhold(path, have, draft, merge, cx);
             return;
         }
+        let is_date = change.is_date();
         if let (Some(after), Some(have)) = (&mut change.after, &have) {
             after.entry = entry_over(have, after);
+            if is_date
+                && after.entry.mode == have.entry.mode
+                && self.awaits_mode(&path, have, merge, cx.store())
+            {
+                return;
+            }
         }
         if self.is_report_ignored(&path, change.after.as_ref(), have.as_ref()) {
             return;
