@@ -224,3 +224,19 @@ fn a_swap_that_is_undone_at_once_is_soon_in_sync() {
         });
     }
 }
+
+#[test]
+fn a_carried_save_is_withdrawn_if_it_was_overwritten_and_moved_on_disk() {
+    // Around the moment when device 0 carries the save, both users overwrite it.
+    for delay in (400..800).step_by(20) {
+        each_timing(|group| {
+            group.play(&format!(
+                "2 stop; 1 offline; 0 mv a b; 1 write a/x 3; \
+                 1 online & wait {delay} & 1 stop & 1 write a/x 5 & 0 write a/x 4 & 0 mv a c; 1 start; 2 start"
+            ));
+            let tree = group.tree(0);
+            assert!(tree.contains("=4") && tree.contains("=5"), "{delay} ms: {tree}");
+            group.all_have(&tree);
+        });
+    }
+}

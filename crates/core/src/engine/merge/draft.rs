@@ -42,6 +42,8 @@ pub(in crate::engine) struct Draft {
     pub(in crate::engine) adopted: Vec<RelPath>,
     /// The new paths of renamed files, by old path.
     pub(in crate::engine) moved: BTreeMap<RelPath, RelPath>,
+    /// The contents that the files of a renamed directory have at their new paths, by old path. They may have been edited too.
+    pub(in crate::engine) moved_nodes: BTreeMap<RelPath, Node>,
     /// The rows that renamed files had at their old paths.
     pub(in crate::engine) moved_rows: BTreeMap<RelPath, Installed>,
     /// The name for the byline, if the files were written by another device and are only moved.

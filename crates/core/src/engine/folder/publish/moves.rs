@@ -212,6 +212,7 @@ impl Local {
             _ => return Some((other, end)),
         };
         draft.moved.insert(from.clone(), to.clone());
+        draft.moved_nodes.insert(from.clone(), there.entry.node.clone());
         let file = (there.fingerprint.ino, there.entry.node.clone());
         draft.vanished.insert(file, from.clone());
         Some((other, end))

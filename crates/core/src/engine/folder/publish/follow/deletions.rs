@@ -134,7 +134,8 @@ impl Folder {
         merge: &Merge,
         store: Store<'_>,
     ) {
-        if have.is_set_aside() || draft.moved.contains_key(path) {
+        let is_overwritten = (draft.moved_nodes.get(path)).is_some_and(|node| *node != have.entry.node);
+        if have.is_set_aside() || (draft.moved.contains_key(path) && !is_overwritten) {
             return;
         }
         let deletions = store.path_state(path).unwrap_or_default().heads_with(None);
