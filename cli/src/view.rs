@@ -233,6 +233,10 @@ impl From<v1::FolderStatus> for FolderJson {
     }
 }
 
+pub(crate) fn is_ejected(status: &v1::Status) -> bool {
+    (status.warnings.iter()).any(|warning| warning.code == "FOLDER_EJECTED")
+}
+
 /// Returns a peer's state as JSON spells it.
 pub(crate) fn peer_state(state: v1::PeerState) -> &'static str {
     match state {

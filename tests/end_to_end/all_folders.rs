@@ -70,3 +70,32 @@ fn a_failed_folder_fails_the_check_and_hides_no_other() -> Result<()> {
     ensure!(answer["folders"][2]["result"]["healthy"] == true, "{answer}");
     Ok(())
 }
+
+#[test]
+fn an_ejected_folder_says_so_and_keeps_its_ignore_patterns() -> Result<()> {
+    let mut anna = Device::started("anna")?;
+    let usb = add(&anna, "usb")?;
+    let away = usb.with_extension("away");
+    anna.ctl_ok(["--folder", "usb", "ignore", "add", "*.pem"])?;
+    anna.ctl_ok(["folder", "eject", "usb"])?;
+    for (verb, pattern) in [("remove", "*.pem"), ("add", "*.raw")] {
+        ensure!(anna.ctl(["--folder", "usb", "ignore", verb, pattern])?.code == Some(1));
+    }
+    fs::rename(&usb, &away)?;
+    anna.restart()?;
+    let text = anna.ctl_ok(["--folder", "usb", "status"])?;
+    ensure!(text.contains("ejected") && !text.contains("join"), "{text}");
+    let waited = anna.ctl(["--folder", "usb", "wait", "--for", "in-sync"])?;
+    ensure!(
+        waited.code == Some(1) && waited.stderr.contains("ejected"),
+        "{waited:?}"
+    );
+    fs::rename(&away, &usb)?;
+    anna.ctl_ok(["--folder", "usb", "resume"])?;
+    let patterns = anna.ctl_ok(["--folder", "usb", "ignore", "list"])?;
+    ensure!(
+        patterns.contains("*.pem") && !patterns.contains("*.raw"),
+        "{patterns}"
+    );
+    Ok(())
+}

@@ -12,6 +12,7 @@ use serde::Serialize;
 
 use crate::client::{Ambiguity, Channel};
 use crate::output::Stop;
+use crate::view::is_ejected;
 use crate::{CALL_TIMEOUT, Client, Session, folders, when};
 
 #[derive(Debug, Serialize)]
@@ -109,13 +110,6 @@ async fn add_hints(session: &mut Session<'_>) {
 async fn status(session: &Session<'_>) -> Result<v1::Status, Stop> {
     let call = async |mut client: Client| client.get_status(v1::GetStatusRequest {}).await;
     Ok(session.call(CALL_TIMEOUT, call).await?.status.unwrap_or_default())
-}
-
-fn is_ejected(status: &v1::Status) -> bool {
-    status
-        .warnings
-        .iter()
-        .any(|warning| warning.code == "FOLDER_EJECTED")
 }
 
 fn is_paused_indefinitely(status: &v1::Status) -> bool {

@@ -66,6 +66,8 @@ impl IgnoreService for Rpcs {
         for pattern in &add {
             ignore_rules::check(pattern).map_err(|why| invalid(reason::INVALID_ARGUMENT, why))?;
         }
+        // A folder that does not run must refuse before the file is changed.
+        self.rules().await?;
         let folder = self.backend.status.borrow().folder.clone();
         let path = own_dir::resolve(&folder, if of_group { GROUP_FILE } else { IGNORE_FILE });
         if of_group && path.symlink_metadata().is_err() {

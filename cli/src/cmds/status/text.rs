@@ -11,7 +11,7 @@ use p2p_sync_proto::words::{mass_change, typed_device, undo_command};
 use crate::output::{escape, number, prose, short, span};
 use crate::progress::{counted, lack, left, speed, standing};
 use crate::view::reach::{host_port, ways};
-use crate::view::{role, speed_limit};
+use crate::view::{is_ejected, role, speed_limit};
 use crate::when;
 
 /// Columns of a line's name.
@@ -217,7 +217,6 @@ fn warnings(status: &v1::Status) -> Vec<String> {
 fn warning_text(warning: &v1::Warning) -> String {
     let message = prose(&warning.message);
     match warning.code.as_str() {
-        "JOIN_HELD" => format!("{message}; choose: syncctl join --keep-both, or syncctl join --prefer-group"),
         "PATH_STUCK" => format!("{message}; for details: syncctl why PATH"),
         _ => message,
     }
@@ -276,7 +275,7 @@ fn at_most(mut lines: Vec<String>, what: &str) -> Vec<String> {
 /// Returns `false` if the folder failed to start, so that its group and contents are unknown.
 fn is_loaded(status: &v1::Status) -> bool {
     let is_failed = |folder: &v1::FolderStatus| folder.state() == FolderState::Failed;
-    !status.group_id.is_empty() || !status.folder.as_ref().is_some_and(is_failed)
+    !status.group_id.is_empty() || !(status.folder.as_ref().is_some_and(is_failed) || is_ejected(status))
 }
 
 fn group(status: &v1::Status) -> String {

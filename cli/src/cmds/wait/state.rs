@@ -7,6 +7,7 @@ use p2p_sync_proto::v1::watch_response::Change;
 
 use crate::client::{Channel, Client};
 use crate::exit::{Exit, Failure};
+use crate::view::is_ejected;
 
 /// What is waited for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -66,6 +67,11 @@ fn hopeless(condition: Condition, status: &v1::Status) -> Option<Failure> {
             let text = "This device is no longer a member of the group".to_owned();
             ("REMOVED", text, "ask for a new ticket, then: syncctl join TICKET")
         }
+        (v1::FolderState::Paused, Condition::InSync) if is_ejected(status) => (
+            "PAUSED",
+            "The folder is ejected".to_owned(),
+            "mount its disk again, or if it is still mounted: syncctl resume",
+        ),
         (v1::FolderState::Paused, Condition::InSync) => (
             "PAUSED",
             "Sync is paused".to_owned(),
