@@ -23,6 +23,7 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::time::{BootInstant, Now};
 use p2p_sync_sim::store::MemoryStore;
 use p2p_sync_sim::ticket;
+use p2p_sync_sim::trace::{Sink, Trace};
 
 use self::installed::fingerprint_after;
 use crate::fake_folder::FakeFolder;
@@ -84,6 +85,7 @@ impl TestDevice {
 pub(crate) struct TestGroup {
     pub(crate) devices: Vec<TestDevice>,
     clock: Rc<Cell<u64>>,
+    trace: Trace,
     inbox: VecDeque<(usize, Input)>,
     questions: BTreeMap<InboundId, (usize, RequestId)>,
     next: u64,
@@ -128,6 +130,7 @@ impl TestGroup {
         let mut peers = Self {
             devices,
             clock: Rc::new(Cell::new(1_000)),
+            trace: Trace::new(Sink::Drop, 0),
             inbox: VecDeque::new(),
             questions: BTreeMap::new(),
             next: 0,
@@ -405,6 +408,8 @@ impl TestGroup {
     fn drain(&mut self, index: usize) {
         self.changed.insert(index);
         while let Some(output) = self.devices[index].engine.poll_output() {
+            self.trace
+                .line(format_args!("{} {index} > {output:?}", self.clock.get()));
             self.take(index, output);
         }
         self.deliver_summaries(index);

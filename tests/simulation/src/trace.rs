@@ -1,6 +1,10 @@
 //! The trace of a run. By default it is not even hashed, because formatting it takes half of the run time.
+//!
+//! If `TRACE_HASHES` names a file, every run is hashed and appends a line to it, so that two builds can be compared.
 
 use std::fmt::{self, Write};
+use std::fs::File;
+use std::io::Write as _;
 
 /// Takes the lines of a run.
 #[derive(Debug)]
@@ -8,6 +12,9 @@ pub struct Trace {
     hash: u64,
     lines: u64,
     sink: Sink,
+    seed: u64,
+    /// The file that `TRACE_HASHES` names.
+    hashes: Option<File>,
 }
 
 /// What becomes of the lines.
@@ -22,13 +29,17 @@ pub enum Sink {
 }
 
 impl Trace {
-    /// Makes an empty trace.
+    /// Makes an empty trace for the run of a seed.
     #[must_use]
-    pub const fn new(sink: Sink) -> Self {
+    pub fn new(sink: Sink, seed: u64) -> Self {
+        let open = |path| File::options().append(true).create(true).open(path);
         Self {
             hash: 0xcbf2_9ce4_8422_2325,
             lines: 0,
             sink,
+            seed,
+            hashes: std::env::var_os("TRACE_HASHES")
+                .map(|path| open(path).expect("TRACE_HASHES is writable")),
         }
     }
 
@@ -36,7 +47,7 @@ impl Trace {
     #[allow(clippy::print_stdout, reason = "a printed trace is what was asked for")]
     pub fn line(&mut self, line: fmt::Arguments<'_>) {
         self.lines += 1;
-        if self.sink == Sink::Drop {
+        if self.sink == Sink::Drop && self.hashes.is_none() {
             return;
         }
         if self.sink == Sink::Print {
@@ -56,6 +67,18 @@ impl Trace {
     #[must_use]
     pub const fn lines(&self) -> u64 {
         self.lines
+    }
+}
+
+impl Drop for Trace {
+    fn drop(&mut self) {
+        if let Some(file) = &mut self.hashes {
+            let thread = std::thread::current();
+            let test = thread.name().unwrap_or("seed");
+            // A single write keeps the lines of concurrent runs apart.
+            let line = format!("{test} {} {:016x} {}\n", self.seed, self.hash, self.lines);
+            file.write_all(line.as_bytes()).expect("TRACE_HASHES is writable");
+        }
     }
 }
 

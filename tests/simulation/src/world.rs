@@ -228,7 +228,7 @@ impl World {
             last_activity_ms: 0,
             scrub_interval: None,
             answers_holds: true,
-            trace: Trace::new(sink),
+            trace: Trace::new(sink, plan.seed),
             time_ms: 0,
             steps: 0,
             queue: BTreeMap::new(),
@@ -345,8 +345,13 @@ impl World {
         let Some(engine) = here.engine.as_mut() else {
             return Ok(());
         };
+        let shown: &dyn std::fmt::Debug = match &input {
+            // Compiled patterns have caches that name the thread which used them first.
+            Input::IgnoreRules(rules) => &("IgnoreRules", rules.id()),
+            input => input,
+        };
         self.trace
-            .line(format_args!("{:>8} {device} < {input:?}", self.time_ms));
+            .line(format_args!("{:>8} {device} < {shown:?}", self.time_ms));
         engine.handle_input(input, now, here.store.durable());
         self.drain(device)
     }
