@@ -20,9 +20,10 @@ mod upgrade;
 mod voters;
 
 use crate::engine::context::Context;
+use crate::engine::folder::Folder;
 use crate::engine::folder::purges::Purges;
-use crate::engine::folder::reconcile::explain::MAX_STUCK;
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::run_state::Phase;
+use crate::engine::folder::work::explain::MAX_STUCK;
 use crate::engine::io::{EngineConfig, Input, Recovered, Status};
 use crate::engine::locks::choosing::Choosing;
 use crate::engine::locks::holding::Holding;
@@ -192,7 +193,7 @@ impl Parts {
                 .merge
                 .replica
                 .my_role()
-                .filter(|_| self.folder.phase != Phase::Removed),
+                .filter(|_| self.folder.state.phase != Phase::Removed),
             state: self.peers.folder_state(
                 self.joining.is_joining() || self.joining.is_turned_away(&self.merge),
                 &self.merge,
@@ -228,7 +229,7 @@ impl Parts {
         self.end_all_leases(cx);
         self.choosing.save_presence(&self.merge, &self.peers, cx);
         self.folder.ignoring.record.save(cx);
-        self.folder.stopping = true;
+        self.folder.state.stopping = true;
     }
 
     /// Publishes and schedules everything that the last input made possible.

@@ -11,28 +11,27 @@ mod ignoring;
 pub(super) mod leases;
 mod lifecycle;
 pub(super) mod locks;
-pub(super) mod member_commands;
 mod merges;
 mod needs;
-pub(super) mod pause;
-mod preconditions;
 pub(super) mod publish;
 pub(super) mod purges;
 pub(super) mod reconcile;
+pub(super) mod run_state;
 pub(super) mod scrub;
 pub(super) mod selection;
+pub(super) mod work;
 
 use self::ignoring::Ignoring;
 use self::leases::Leasing;
 use self::merges::Merging;
-use self::pause::PauseEnd;
 use self::publish::Local;
 use self::publish::guard::DELETIONS_HELD;
 use self::publish::joiner::JOIN_COUNTS;
 use self::publish::mass::MassChanges;
-use self::reconcile::Work;
+use self::run_state::{Phase, RunState};
 use self::scrub::Scrub;
 use self::selection::Selection;
+use self::work::Work;
 use crate::engine::context::Context;
 use crate::engine::io::{EngineConfig, Output, Recovered, ScanNo};
 use crate::engine::merge::Merge;
@@ -41,13 +40,7 @@ use crate::engine::replica::{COMPARE, PRESENTED};
 /// The state of the folder on this device.
 #[derive(Debug)]
 pub(super) struct Folder {
-    pub(super) phase: Phase,
-    pub(super) paused: bool,
-    pub(super) pause_end: Option<PauseEnd>,
-    /// Whether an owner's event needs a newer release (`replica::upgrade`).
-    pub(super) halted: bool,
-    /// Whether the daemon is about to stop.
-    pub(super) stopping: bool,
+    pub(super) state: RunState,
     pub(super) local: Local,
     pub(super) mass: MassChanges,
     pub(super) work: Work,
@@ -66,32 +59,13 @@ pub(super) struct Folder {
     pub(super) rejected: u64,
 }
 
-/// The stage that the engine has reached.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Phase {
-    /// Before [`Input::Start`](crate::engine::Input::Start), or waiting for a group.
-    NoGroup,
-    /// The group is known, but its ledger is not complete yet, and the folder has not been scanned.
-    CatchingUp,
-    /// The first scan is in progress. With `joining`, files of unknown origin are treated as a joiner's.
-    Scanning { joining: bool },
-    /// Normal operation.
-    Running,
-    /// This device was removed from the group: it publishes, installs and serves nothing.
-    Removed,
-}
-
 impl Folder {
     /// Takes up the durable state.
     pub(super) fn recover(config: &EngineConfig, recovered: &Recovered) -> Self {
         let settings = &recovered.settings;
-        let (paused, pause_end) = pause::recover(settings);
+
         Self {
-            phase: Phase::NoGroup,
-            paused,
-            pause_end,
-            halted: false,
-            stopping: false,
+            state: RunState::recover(settings),
             local: Local::new(
                 config.delete_guard,
                 settings.contains_key(DELETIONS_HELD),
@@ -113,11 +87,6 @@ impl Folder {
         }
     }
 
-    /// Returns whether publishing and installing are suspended.
-    pub(super) const fn rests(&self) -> bool {
-        self.paused || self.halted || self.stopping
-    }
-
     /// Requests a full scan. From now on the ends of earlier scans are ignored.
     pub(super) fn ask_scan(&mut self, cx: &mut Context<'_>) {
         self.scan_no.0 += 1;
@@ -127,7 +96,7 @@ impl Folder {
     }
 
     pub(super) fn scan(&mut self, joining: bool, merge: &Merge, cx: &mut Context<'_>) {
-        self.phase = Phase::Scanning { joining };
+        self.state.phase = Phase::Scanning { joining };
         self.ignoring.load_group_versions(merge, cx.store());
         if !self.ignoring.is_walking() && !self.defer_scan() {
             self.ask_scan(cx);

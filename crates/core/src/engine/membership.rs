@@ -4,6 +4,7 @@
 //! It then leaves its own group of one, fetches the new group's ledger, and only then scans its folder.
 
 pub(super) mod admit;
+pub(super) mod commands;
 mod departure;
 pub(super) mod elsewhere;
 pub(super) mod entry;
@@ -27,8 +28,9 @@ use self::pairing::requests::Requests;
 use self::removal::shown_before;
 use crate::engine::context::Context;
 use crate::engine::context::pending::Pending;
+use crate::engine::folder::Folder;
 use crate::engine::folder::publish::gap::GAP;
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{
     CommandError, CommandId, EngineConfig, Output, RecoverySecret, Redeem, Reply, Request,
 };
@@ -185,7 +187,7 @@ impl Joining {
 
     /// Returns whether the folder will be compared when the ledger is complete.
     pub(super) fn is_about_to_compare(&self, folder: &Folder) -> bool {
-        folder.phase == Phase::CatchingUp && self.must_compare
+        folder.state.phase == Phase::CatchingUp && self.must_compare
     }
 
     /// Starts to redeem a ticket. A result that is known at once is returned as the error.
@@ -206,7 +208,7 @@ impl Joining {
             Some(group) if group.id == ticket.group => {
                 // A device without a role was admitted by a Grant that no longer counts, and needs another.
                 if let Some(role) = group.role(&merge.replica.me)
-                    && folder.phase != Phase::Removed
+                    && folder.state.phase != Phase::Removed
                     && !(self.is_resumed && group.members().count() > 1)
                 {
                     let group = group.id;

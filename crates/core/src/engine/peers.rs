@@ -29,7 +29,8 @@ use self::members::ChoiceNo;
 use self::pace::{GOSSIP_GRACE, PageSize};
 use self::summaries::{Confirmations, Summaries};
 use crate::engine::context::Context;
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{
     CommandId, GossipMessage, Lacks, Notification, Output, PeerStatus, Request, RequestFailed, RequestId,
     Response,
@@ -280,8 +281,8 @@ impl Peers {
     /// Reports to the members, once per digest, that this device holds all content named by its heads.
     pub(super) fn announce_in_sync(&mut self, merge: &Merge, folder: &Folder, cx: &mut Context<'_>) {
         self.collect_confirmations(merge, cx.now.boot);
-        if folder.phase != Phase::Running
-            || folder.halted
+        if folder.state.phase != Phase::Running
+            || folder.state.halted
             || folder.work.outstanding() > 0
             || folder.ignoring.is_walking()
             || !folder.local.is_empty()

@@ -1,10 +1,10 @@
 //! The folder's mode, pause, download priorities, local-only files and override.
 
 use crate::engine::SyncEngine;
-use crate::engine::folder::pause::PauseEnd;
 use crate::engine::folder::publish::overriding::OverrideReport;
-use crate::engine::folder::reconcile::fetching::FetchChanges;
-use crate::engine::folder::reconcile::urgent::Remaining;
+use crate::engine::folder::run_state::pause::PauseEnd;
+use crate::engine::folder::work::fetching::FetchChanges;
+use crate::engine::folder::work::urgent::Remaining;
 use crate::engine::io::{CommandError, CommandId, FolderMode, InstallContext, Output, Reply, StateView};
 use crate::rel_path::RelPath;
 use crate::time::Now;
@@ -33,12 +33,12 @@ impl SyncEngine {
     /// Pauses until a wall-clock time in milliseconds since 1970, replacing any other pause. Replies once that is durable.
     pub fn pause_until(&mut self, id: CommandId, wall_ms: u64, now: Now, view: &dyn StateView) {
         self.with(now, view, |parts, cx| {
-            parts.folder.paused = true;
-            parts.folder.pause_end = Some(PauseEnd {
+            parts.folder.state.paused = true;
+            parts.folder.state.pause_end = Some(PauseEnd {
                 wall_ms,
                 check_at: now.boot,
             });
-            parts.folder.save_pause(cx);
+            parts.folder.state.save_pause(cx);
             let reply = Ok(Reply::Done);
             cx.emit(Output::Reply { id, reply });
         });
@@ -47,13 +47,13 @@ impl SyncEngine {
     /// Returns whether the user has paused the folder. The shell then serves no content.
     #[must_use]
     pub const fn is_paused(&self) -> bool {
-        self.parts.folder.paused
+        self.parts.folder.state.paused
     }
 
     /// Returns the end of a timed pause, in milliseconds since 1970.
     #[must_use]
     pub fn paused_until(&self) -> Option<u64> {
-        self.parts.folder.pause_end.map(|end| end.wall_ms)
+        self.parts.folder.state.pause_end.map(|end| end.wall_ms)
     }
 
     /// Returns the changes to fetches in progress. Call it whenever [`poll_output`](Self::poll_output) has been drained.

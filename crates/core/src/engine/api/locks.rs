@@ -29,7 +29,7 @@ impl SyncEngine {
         };
         let voters: Vec<VoterStatus> = parts.merge.electorate().voters.into_iter().map(voter).collect();
         let needed = quorum(voters.len());
-        let could_lock = parts.folder.may_hold(&parts.merge).is_ok()
+        let could_lock = parts.folder.state.may_hold(&parts.merge).is_ok()
             && replica.my_role().is_some_and(Role::may_write)
             && parts.peers.connect_deadline.is_none();
         let recent = (parts.breaks.0.iter()).filter(|broken| wall_ms.abs_diff(broken.learned_ms) < REPORT_MS);

@@ -221,6 +221,7 @@ impl SyncEngine {
             let folder = &mut parts.folder;
             let files = folder.held_files(cx.store());
             let started = folder
+                .state
                 .check_may_restore()
                 .and_then(|()| folder.confirm_deletes(true, &parts.merge, cx));
             match started {

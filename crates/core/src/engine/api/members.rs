@@ -1,7 +1,7 @@
 //! Leaving the group, and the members that need an upgrade.
 
 use crate::engine::SyncEngine;
-use crate::engine::folder::Phase;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{CommandId, LeaveError, LeaveReport, StateView};
 use crate::engine::replica::upgrade::capabilities::UpgradeStatus;
 use crate::ids::DeviceId;
@@ -46,7 +46,7 @@ impl SyncEngine {
     /// Returns whether this device has recorded its departure but still has the group's state.
     #[must_use]
     pub fn is_leave_unfinished(&self) -> bool {
-        self.parts.folder.phase == Phase::Removed && self.parts.merge.replica.has_departed()
+        self.parts.folder.state.phase == Phase::Removed && self.parts.merge.replica.has_departed()
     }
 
     /// Returns which members run another release, and whether this device has stopped until it is upgraded.
@@ -57,7 +57,7 @@ impl SyncEngine {
             required_by: replica.upgrade_required_by(),
             ..UpgradeStatus::default()
         };
-        if matches!(self.parts.folder.phase, Phase::CatchingUp | Phase::Removed) {
+        if matches!(self.parts.folder.state.phase, Phase::CatchingUp | Phase::Removed) {
             return status;
         }
         let own = &replica.upgrades.supported;

@@ -1,8 +1,8 @@
 //! Orders, reviews and carries out purges (see [`purging`](crate::engine::purging)).
 
 use crate::engine::SyncEngine;
-use crate::engine::folder::Phase;
 use crate::engine::folder::purges::state::Order;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{CommandError, CommandId, Output, Reply, StateView};
 use crate::engine::purging::{PurgeJob, PurgeOutcome, PurgePreview, PurgeReport, PurgeStage};
 use crate::ids::EventId;
@@ -108,7 +108,8 @@ impl SyncEngine {
     /// Returns whether old versions must not be removed automatically, because the ledger is incomplete or an undo may need them.
     #[must_use]
     pub fn needs_all_versions(&self) -> bool {
-        self.parts.folder.phase == Phase::CatchingUp || self.parts.folder.has_mass_change(&self.parts.merge)
+        self.parts.folder.state.phase == Phase::CatchingUp
+            || self.parts.folder.has_mass_change(&self.parts.merge)
     }
 
     /// Returns the known purges, oldest first.

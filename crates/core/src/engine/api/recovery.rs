@@ -4,7 +4,7 @@ use crate::encoding;
 use crate::engine::SyncEngine;
 use crate::engine::context::Context;
 use crate::engine::coordinator::Parts;
-use crate::engine::folder::Phase;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{Batch, BatchNo, EngineConfig, Input, Output, Recovered, StateView};
 use crate::engine::replica::rebuild::REBUILD;
 use crate::engine::replica::rebuild::backup::{Backup, write_sizes};
@@ -43,7 +43,7 @@ impl Rebuilder {
             engine.pending.set_setting(name, Some(value));
         }
         engine.return_to_group(group);
-        engine.parts.folder.phase = Phase::CatchingUp;
+        engine.parts.folder.state.phase = Phase::CatchingUp;
         Self {
             engine,
             written: BatchNo(0),

@@ -7,7 +7,7 @@ mod worktrees;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::engine::SyncEngine;
-use crate::engine::folder::Phase;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::io::StateView;
 use crate::engine::lineage::{former_versions, original};
 use crate::file_set::git::GitDir;
@@ -255,7 +255,7 @@ impl SyncEngine {
     #[must_use]
     pub fn is_settled(&self, dir: &GitDir) -> bool {
         let folder = &self.parts.folder;
-        if folder.phase != Phase::Running || folder.rests() || self.parts.peers.is_pulling() {
+        if folder.state.phase != Phase::Running || folder.state.rests() || self.parts.peers.is_pulling() {
             return false;
         }
         let Some(dir) = dir.path() else {

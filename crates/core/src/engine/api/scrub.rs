@@ -71,7 +71,7 @@ impl SyncEngine {
         now: Now,
         view: &dyn StateView,
     ) -> Result<ScrubId, ScrubError> {
-        self.parts.folder.check_may_scrub()?;
+        self.parts.folder.state.check_may_scrub()?;
         if let Some(unknown) = paths
             .iter()
             .find(|path| self.store(view).installed(path).is_none())
@@ -138,7 +138,7 @@ impl SyncEngine {
         now: Now,
         view: &dyn StateView,
     ) -> Result<(), ScrubError> {
-        let mut result = self.parts.folder.check_may_scrub();
+        let mut result = self.parts.folder.state.check_may_scrub();
         if result.is_ok() {
             self.with(now, view, |parts, cx| {
                 result = parts.folder.accept_damage(path, &parts.merge, cx);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::engine::SyncEngine;
-use crate::engine::folder::Phase;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::folder::selection::evict::{EvictionReport, ExcludeRequest};
 use crate::engine::folder::selection::{Selection, SelectionError};
 use crate::engine::io::{CommandId, StateView};
@@ -193,7 +193,7 @@ impl SyncEngine {
     #[must_use]
     pub fn waits_for_group_rules(&self) -> bool {
         let folder = &self.parts.folder;
-        folder.phase == Phase::Scanning { joining: true } && folder.ignoring.lacks_group_rules()
+        folder.state.is_joining() && folder.ignoring.lacks_group_rules()
     }
 
     /// Returns whether superseded versions of the group's ignore file must keep applying: it was deleted, the first scan has yet
@@ -202,7 +202,7 @@ impl SyncEngine {
     pub fn keeps_old_group_rules(&self) -> bool {
         let folder = &self.parts.folder;
         self.is_group_file_deleted()
-            || folder.phase != Phase::Running
+            || folder.state.phase != Phase::Running
             || !folder.mass_changes(&self.parts.merge).is_empty()
     }
 
@@ -222,6 +222,9 @@ impl SyncEngine {
     #[must_use]
     pub fn group_rule_versions(&self) -> Option<&[(ContentHash, u64)]> {
         let folder = &self.parts.folder;
-        folder.takes_changes().then_some(&folder.ignoring.group.versions)
+        folder
+            .state
+            .takes_changes()
+            .then_some(&folder.ignoring.group.versions)
     }
 }

@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use super::Parts;
 use crate::engine::context::Context;
-use crate::engine::folder::Phase;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{InboundId, Notification, RefuseReason, Request, RequestFailed, RequestId, Response};
 use crate::engine::membership::entry::JoinOutcome;
 use crate::engine::peers::exchange::Intake;
@@ -215,7 +215,7 @@ impl Parts {
     /// Handles that a peer has no events that this device lacks.
     fn caught_up(&mut self, from: DeviceId, cx: &mut Context<'_>) {
         self.peers.note_caught_up(from);
-        if self.folder.phase == Phase::CatchingUp {
+        if self.folder.state.phase == Phase::CatchingUp {
             self.ledger_complete(cx);
         }
     }

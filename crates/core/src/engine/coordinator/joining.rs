@@ -2,7 +2,7 @@
 
 use super::Parts;
 use crate::engine::context::Context;
-use crate::engine::folder::Phase;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{CommandError, CommandId, PairCommand, RecoveredInstall, Reply};
 use crate::engine::membership::entry::Admission;
 use crate::engine::membership::startup::Startup;
@@ -21,7 +21,7 @@ impl Parts {
         }
         self.voting.start_voting(&self.merge, cx);
         if self.joining.is_removed(&self.merge) {
-            self.folder.phase = Phase::Removed;
+            self.folder.state.phase = Phase::Removed;
             return;
         }
         self.holding.start_holding(cx.now, &self.merge, cx.store());

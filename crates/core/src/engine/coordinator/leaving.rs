@@ -4,11 +4,12 @@ use std::ops::ControlFlow;
 
 use super::Parts;
 use crate::engine::context::Context;
-use crate::engine::folder::Phase;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{CommandError, CommandId, LeaveError, LeaveReport, MembersCommand, Reply};
 use crate::engine::locks::status::Breaks;
 use crate::engine::locks::voting::Voting;
 use crate::engine::membership::LEFT;
+use crate::engine::membership::commands::plan_succession;
 use crate::engine::membership::leaving::{Attempt, Step};
 use crate::engine::merge::locks::Locks;
 use crate::engine::replica::group::departures::departure_item;
@@ -88,7 +89,7 @@ impl Parts {
         cx: &mut Context<'_>,
     ) -> Result<(), CommandError> {
         if let Some(device) = successor {
-            let items = self.folder.plan_succession(device, &self.merge, cx.store())?;
+            let items = plan_succession(&self.folder.state, device, &self.merge, cx.store())?;
             self.publish(EventKind::Admin, items, cx);
             attempt.report.new_owner = Some(self.merge.replica.display_name(&device));
         }
@@ -127,10 +128,10 @@ impl Parts {
         };
         let modes = self.merge.write_bits_back(cx.store());
         self.leave_group(cx);
-        self.folder.put_modes_back(modes, cx);
+        self.folder.work.put_modes_back(modes, cx);
         self.merge.replica.group = None;
         // Otherwise founding would count as the readmission of a removed device, which waits for a member's ledger.
-        self.folder.phase = Phase::NoGroup;
+        self.folder.state.phase = Phase::NoGroup;
         self.peers.forget_group();
         cx.pending.set_setting(LEFT, Some(left.as_bytes().to_vec()));
         self.found_group(cx);
@@ -146,7 +147,7 @@ impl Parts {
         self.purges.forget_group();
         self.leaving.forget_group(cx);
         self.breaks = Breaks::default();
-        self.folder.halted = false;
+        self.folder.state.halted = false;
         self.merge.locks = Locks::default();
         self.holding.forget_holding(&self.merge, &mut self.folder, cx);
         self.choosing.forget_choosing(cx);

@@ -10,6 +10,7 @@ use crate::engine::io::{CommandError, CommandId, LockCommand, LockReply};
 use crate::engine::locks::holding::Wish;
 use crate::engine::locks::holding::acquiring::LockAction;
 use crate::engine::locks::holding::ending::users_note;
+use crate::engine::membership::commands::plan_policy;
 use crate::ids::Dot;
 use crate::ledger::{EndReason, EventKind, Item, LockEnd, MAX_ITEMS, Policy};
 use crate::lock::{LockError, LockNo};
@@ -174,7 +175,7 @@ impl Parts {
         policy: Policy,
         cx: &mut Context<'_>,
     ) -> Result<LockReply, CommandError> {
-        if let Some(item) = self.folder.plan_policy(path, policy, &self.merge)? {
+        if let Some(item) = plan_policy(&self.folder.state, path, policy, &self.merge)? {
             self.publish(EventKind::Admin, vec![item], cx);
         }
         self.merge.replica.policies()

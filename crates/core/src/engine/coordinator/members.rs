@@ -8,9 +8,9 @@
 
 use super::Parts;
 use crate::engine::context::Context;
-use crate::engine::folder::Phase;
-use crate::engine::folder::member_commands::MAX_BROKEN;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{CommandError, MembersCommand, MembersReply, RecoverySecret, Removal, Reply};
+use crate::engine::membership::commands::{MAX_BROKEN, plan_person, plan_removing, plan_role};
 use crate::engine::replica::member_commands::PlannedRemoval;
 use crate::ids::DeviceId;
 use crate::ledger::{EventKind, Item};
@@ -39,16 +39,20 @@ impl Parts {
                 device,
                 wanted,
                 at_once,
-            } => Some(
-                self.folder
-                    .plan_role(device, &wanted, at_once, &self.merge, cx.store())?,
-            ),
+            } => Some(plan_role(
+                &self.folder.state,
+                device,
+                &wanted,
+                at_once,
+                &self.merge,
+                cx.store(),
+            )?),
             MembersCommand::CancelInvite { key } => {
-                let group = self.folder.group_to_change(&self.merge)?;
+                let group = self.folder.state.group_to_change(&self.merge)?;
                 Some(self.merge.replica.cancellation(group, key)?)
             }
             MembersCommand::SetPerson { device, person } => {
-                self.folder.plan_person(device, person, &self.merge, cx.store())?
+                plan_person(&self.folder.state, device, person, &self.merge, cx.store())?
             }
             MembersCommand::Rename { name } => Some(vec![self.joining.rename_device(
                 &name,
@@ -75,7 +79,7 @@ impl Parts {
             reissued,
             items,
             outcome,
-        } = self.folder.plan_removing(devices, how, &self.merge, cx.store())?;
+        } = plan_removing(&self.folder.state, devices, how, &self.merge, cx.store())?;
         let broken = self.merge.breaks_of(&removed, &outcome, &how.reason, cx.store());
         self.publish_chunks(&broken, MAX_BROKEN, cx);
         self.publish(EventKind::Admin, items, cx);
@@ -90,7 +94,7 @@ impl Parts {
         let (key, grant) = self.merge.replica.recovery_grant(secret)?;
         self.publish_as(&key, EventKind::Admin, vec![Item::Grant(grant)], Vec::new(), cx);
         // If the removal is known only from events that other devices sent, nothing in this device's ledger ends it.
-        if self.folder.phase == Phase::Removed {
+        if self.folder.state.phase == Phase::Removed {
             self.joining.admitted_again(&self.merge, &mut self.folder, cx);
         }
         Ok(Reply::Done)

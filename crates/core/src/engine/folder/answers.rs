@@ -111,7 +111,7 @@ impl Folder {
     }
 
     fn check_is_free(&self, restore: bool, merge: &Merge) -> Result<(), CommandError> {
-        self.check_may_answer(restore, merge)?;
+        self.state.check_may_answer(restore, merge)?;
         let busy = CommandError::Invalid("A restore is in progress; answer again when it has finished");
         self.mass.restoring.as_ref().map_or(Ok(()), |_| Err(busy))
     }
@@ -134,7 +134,7 @@ impl Folder {
         let is_due = covers_all
             && is_evaluated
             && self.check_pending(me, merge).is_ok()
-            && self.check_may_answer(false, merge).is_ok();
+            && self.state.check_may_answer(false, merge).is_ok();
         is_due.then(|| confirmation(me, merge.replica.log_size(me)))
     }
 

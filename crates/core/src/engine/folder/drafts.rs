@@ -1,8 +1,9 @@
 //! Drafts the events that accompany local changes: repeated deletions, moved conflict copies and overrides.
 
+use super::Folder;
+use super::publish::overriding::{OverrideOutcome, OverrideReport};
+use super::run_state::Phase;
 use crate::engine::context::{Context, Store};
-use crate::engine::folder::publish::overriding::{OverrideOutcome, OverrideReport};
-use crate::engine::folder::{Folder, Phase};
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::{Draft, MovedCopy};
 use crate::ledger::{Item, Put, PutFlags};
@@ -15,7 +16,7 @@ pub(in crate::engine) const MAX_OVERRIDE_PASSES: usize = 4;
 impl Folder {
     /// Drafts the deletions that follow a move.
     pub(in crate::engine) fn repeated_deletions(&mut self, merge: &Merge, store: Store<'_>) -> Vec<Draft> {
-        if self.phase != Phase::Running || self.rests() {
+        if self.state.phase != Phase::Running || self.state.rests() {
             return Vec::new();
         }
         let revived = self.take_revived(merge, store).into_iter();

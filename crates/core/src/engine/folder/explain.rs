@@ -22,7 +22,7 @@ impl Folder {
         merge: &Merge,
         store: Store<'_>,
     ) -> Cause {
-        if !self.takes_changes() {
+        if !self.state.takes_changes() {
             Cause::Starting
         } else if self.local.holds(path) {
             Cause::JoinHeld

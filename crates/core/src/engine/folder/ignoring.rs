@@ -28,7 +28,8 @@ use self::anchors::Anchors;
 use self::consent::Consent;
 use self::group_rules::GroupRules;
 use self::record::Record;
-use super::{Folder, Phase};
+use super::Folder;
+use super::run_state::Phase;
 use crate::engine::context::{Context, Store};
 use crate::engine::io::Observed;
 use crate::engine::merge::Merge;
@@ -176,7 +177,7 @@ impl Folder {
 
     /// Returns whether the needs of the last run are loaded; they distinguish paths that were ignored from others.
     const fn may_walk(&self) -> bool {
-        matches!(self.phase, Phase::Scanning { .. } | Phase::Running)
+        matches!(self.state.phase, Phase::Scanning { .. } | Phase::Running)
     }
 
     /// Sets the ignore rules.

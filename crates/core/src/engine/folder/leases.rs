@@ -17,7 +17,6 @@ use super::locks::Granted;
 use crate::engine::context::Store;
 use crate::engine::context::lock_queries::Grant;
 use crate::engine::context::path_map::below;
-use crate::engine::merge::Merge;
 use crate::engine::replica::Replica;
 use crate::ids::{DeviceId, Dot};
 use crate::lock::{AskNo, LockNo, Resource};
@@ -334,11 +333,6 @@ impl Folder {
                 tried.is_complete = true;
             }
         }
-    }
-
-    /// Returns whether this device takes leases now.
-    pub(in crate::engine) fn takes_leases(&self, merge: &Merge) -> bool {
-        !self.rests() && self.may_hold(merge).is_ok()
     }
 
     /// Returns whether the installed entry at a path is the current version, and all conflict copies are present.

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use super::Folder;
+use super::run_state::Phase;
 use crate::engine::context::{Context, Store};
-use crate::engine::folder::{Folder, Phase};
-use crate::engine::io::BatchNo;
+use crate::engine::io::{BatchNo, Notification};
 use crate::engine::merge::Merge;
 use crate::ids::Dot;
 use crate::lock::Resource;
@@ -18,17 +19,17 @@ const MAX_UNASKED_IMPORTS: usize = 100;
 impl Folder {
     /// Pauses indefinitely, or resumes; returns whether the folder has resumed.
     pub(in crate::engine) fn set_paused(&mut self, paused: bool, cx: &mut Context<'_>) -> bool {
-        if self.pause_end.take().is_none() && self.paused == paused {
+        if self.state.pause_end.take().is_none() && self.state.paused == paused {
             return false;
         }
-        self.paused = paused;
-        self.save_pause(cx);
+        self.state.paused = paused;
+        self.state.save_pause(cx);
         if paused {
             return false;
         }
         self.local.find_late_changes();
         // Results of the scan were not compared while the folder was paused.
-        if self.phase == (Phase::Scanning { joining: true }) {
+        if self.state.is_joining() {
             self.ask_scan(cx);
         }
         true
@@ -36,7 +37,7 @@ impl Folder {
 
     /// Resumes if a timed pause is over; returns whether the folder has resumed.
     pub(in crate::engine) fn end_timed_pause(&mut self, cx: &mut Context<'_>) -> bool {
-        let Some(end) = &mut self.pause_end else {
+        let Some(end) = &mut self.state.pause_end else {
             return false;
         };
         match end.wall_ms.saturating_sub(cx.now.wall_ms) {
@@ -52,8 +53,8 @@ impl Folder {
     /// [`Self::end_first_scan`] has been called.
     pub(in crate::engine) fn scan_ended(&mut self, merge: &Merge, cx: &mut Context<'_>) -> Option<bool> {
         self.awaits_scan = false;
-        let joins_paused = self.rests() && self.phase == (Phase::Scanning { joining: true });
-        if joins_paused || !self.takes_changes() {
+        let joins_paused = self.state.rests() && self.state.is_joining();
+        if joins_paused || !self.state.takes_changes() {
             // Nothing was compared; the folder is scanned again when it is resumed or the group's events have arrived.
             self.scan_failed();
             return None;
@@ -63,7 +64,7 @@ impl Folder {
         }
         self.judge_deletions(merge, cx);
         self.work.retry_given_up();
-        match self.phase {
+        match self.state.phase {
             Phase::Scanning { joining } => Some(joining),
             _ => None,
         }
@@ -90,17 +91,17 @@ impl Folder {
         if joining {
             self.forget_joiners_dates(&merge.replica, store);
         }
-        self.phase = Phase::Running;
+        self.state.phase = Phase::Running;
         self.local.find_late_changes();
         joining && self.local.held.len() <= MAX_UNASKED_IMPORTS
     }
 
     /// Returns the folder's next deadline and its reason.
     pub(in crate::engine) fn next_deadline(&self) -> Option<(BootInstant, &'static str)> {
-        let may_publish = self.may_publish() && !self.rests() && self.phase != Phase::Removed;
+        let may_publish = self.may_publish() && !self.state.rests() && self.state.phase != Phase::Removed;
         let deadlines = [
             self.work.deadline(),
-            self.pause_deadline(),
+            self.state.pause_deadline(),
             self.mass.deadline(),
             self.ignoring_deadline(),
             self.merging_deadline(),
@@ -121,14 +122,14 @@ impl Folder {
         self.installed_count = 0;
         self.copies_count = 0;
         self.ignoring_left_group(cx);
-        if self.paused {
-            self.save_pause(cx);
+        if self.state.paused {
+            self.state.save_pause(cx);
         }
     }
 
     /// Returns the leases without waiting changes: all of them, or those that overlap one of some resources.
     pub(in crate::engine) fn unused_leases(&self, among: Option<&[Resource]>, merge: &Merge) -> Vec<Dot> {
-        if self.may_hold(merge).is_err() {
+        if self.state.may_hold(merge).is_err() {
             return Vec::new();
         }
         let overlaps =
@@ -139,5 +140,26 @@ impl Folder {
             .map(|(place, _)| *place)
             .filter(|place| self.is_unused(*place))
             .collect()
+    }
+
+    /// Deletions that await confirmation do not count: the group loses nothing without them.
+    pub(in crate::engine) fn has_unpublished_changes(&self) -> bool {
+        let local = &self.local;
+        let is_queued = local.queue_len() > 0 || local.deletions_held() == 0 && !local.is_empty();
+        is_queued || self.state.phase != Phase::Running || !local.unfinished.is_empty()
+    }
+
+    /// Stops the folder while an owner's event is skipped, and resumes it when that event has lost its authority.
+    pub(in crate::engine) fn update_halt(&mut self, merge: &Merge, cx: &mut Context<'_>) {
+        let owner = merge.replica.upgrade_required_by();
+        if std::mem::replace(&mut self.state.halted, owner.is_some()) == owner.is_some() {
+            return;
+        }
+        if let Some(device) = owner {
+            cx.notify(Notification::UpgradeNeeded { device });
+        } else if self.state.is_joining() {
+            // The results of the scan were not compared in the meantime.
+            self.ask_scan(cx);
+        }
     }
 }

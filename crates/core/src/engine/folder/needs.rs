@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::Folder;
-use super::reconcile::Need;
+use super::work::Need;
 use crate::engine::context::Context;
-use crate::engine::io::Observed;
+use crate::engine::io::{Observed, Output};
 use crate::engine::merge::{Bylines, Merge};
 use crate::engine::replica::Replica;
 use crate::engine::replica::versions::Want;
@@ -252,5 +252,46 @@ impl Folder {
         if self.work.set(path, need) != needed {
             cx.pending.set_need(path, needed);
         }
+    }
+
+    /// Updates the directories above a path that needs nothing any more, since they may have waited for it with their dates.
+    pub(in crate::engine::folder) fn look_at_dates_above(
+        &mut self,
+        path: &RelPath,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        for dir in path.ancestors() {
+            if self.work.needs(&dir) || self.work.needs_below(&dir) {
+                break;
+            }
+            let want = merge
+                .want(&dir, cx.store())
+                .filter(|want| want.entry.mtime_ns != 0);
+            if want.is_some() {
+                self.update_need(&dir, merge, cx);
+            }
+        }
+    }
+
+    /// Keeps the row of a withheld companion equal to the ledger, so that nothing is fetched or installed for it.
+    pub(in crate::engine::folder) fn follow_withheld(
+        &mut self,
+        path: &RelPath,
+        want: Option<Want>,
+        cx: &mut Context<'_>,
+    ) {
+        let row = want.map(|want| Installed {
+            entry: want.entry,
+            fingerprint: WITHHELD,
+            dots: want.dots,
+            copy_of: want.copy_of,
+        });
+        self.work
+            .unused
+            .extend(row.as_ref().and_then(|row| row.entry.node.content()));
+        self.record_installed(path, row, cx);
+        // The scanner checks that the path is still a companion's, and reports a log that is missing here.
+        cx.emit(Output::Rescan(vec![path.clone()]));
     }
 }

@@ -37,8 +37,8 @@ use self::moves::Moves;
 use self::recheck::Recheck;
 use self::renames::Renames;
 use self::vanished::Vanished;
+use super::Folder;
 use super::births::Births;
-use super::{Folder, Phase};
 use crate::engine::context::Context;
 use crate::engine::context::path_map::{any_below, below};
 use crate::engine::context::times::Times;
@@ -279,7 +279,7 @@ pub(in crate::engine) fn entry_over(have: &Installed, after: &Observed) -> Entry
 impl Folder {
     /// Handles changes that the scanner found.
     pub(super) fn local_changes(&mut self, mut changes: Vec<LocalChange>, cx: &mut Context<'_>) {
-        if !self.takes_changes() || self.defer_scan() {
+        if !self.state.takes_changes() || self.defer_scan() {
             // The scan that follows finds them again.
             return;
         }
@@ -315,11 +315,6 @@ impl Folder {
             let from = self.moved_from(&path, &change, cx.store());
             self.local.add(path, change, from, cx.now.boot);
         }
-    }
-
-    /// Returns whether reports of the scanner are processed now, rather than left to the scan that follows.
-    pub(in crate::engine) const fn takes_changes(&self) -> bool {
-        !matches!(self.phase, Phase::NoGroup | Phase::CatchingUp | Phase::Removed)
     }
 
     /// Returns whether this device's last event is durable.

@@ -240,7 +240,7 @@ impl Folder {
         merge: &Merge,
         store: Store<'_>,
     ) -> Result<(Vec<Purge>, PurgePreview), CommandError> {
-        if self.group_to_change(merge)?.role(&merge.replica.me) < Some(Role::Admin) {
+        if self.state.group_to_change(merge)?.role(&merge.replica.me) < Some(Role::Admin) {
             return Err(CommandError::NotAllowed);
         }
         if self.has_mass_change(merge) {

@@ -8,12 +8,13 @@ use std::time::Duration;
 
 use self::findings::Findings;
 use self::schedule::Schedule;
+use super::Folder;
 use super::publish::screen::Suspects;
-use super::{Folder, Phase};
+use super::run_state::Phase;
 use crate::engine::context::{Context, Store};
 use crate::engine::io::{Cause, FoundBy, LocalChange, Output};
 use crate::engine::merge::Merge;
-use crate::engine::scrub::{Check, SCHEDULED, ScrubError, ScrubId, ScrubJob, ScrubReport, Timestamps};
+use crate::engine::scrub::{Check, SCHEDULED, ScrubId, ScrubJob, ScrubReport, Timestamps};
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
 use crate::tree::Installed;
@@ -115,7 +116,7 @@ impl Scrub {
 impl Folder {
     /// Starts jobs, and ends the scrubs that are complete. Must run after fetches and installs are scheduled.
     pub(in crate::engine) fn settle_scrubs(&mut self, cx: &mut Context<'_>) {
-        let may_read = self.phase == Phase::Running && !self.rests();
+        let may_read = self.state.phase == Phase::Running && !self.state.rests();
         let scrub = &mut self.scrub;
         scrub.wake_at = None;
         if may_read && !scrub.runs.contains_key(&SCHEDULED) {
@@ -132,7 +133,8 @@ impl Folder {
             }
         }
         for (id, mut run) in std::mem::take(&mut self.scrub.runs) {
-            let is_turn = may_read || (id != SCHEDULED && !matches!(self.phase, Phase::Scanning { .. }));
+            let is_turn =
+                may_read || (id != SCHEDULED && !matches!(self.state.phase, Phase::Scanning { .. }));
             if is_turn && !run.is_reading && self.advance(id, &mut run, cx) {
                 self.end_scrub(id, run, cx);
             } else {
@@ -152,7 +154,7 @@ impl Folder {
             self.scrub.jobs.push_back(ScrubJob { id, files });
             return false;
         }
-        if id == SCHEDULED || self.rests() || self.phase != Phase::Running {
+        if id == SCHEDULED || self.state.rests() || self.state.phase != Phase::Running {
             return true;
         }
         let until = *run.verdicts_by.get_or_insert(cx.now.boot.after(VERDICT_WAIT));
@@ -249,16 +251,6 @@ impl Folder {
         }
         if !rescan.is_empty() {
             cx.emit(Output::Rescan(rescan));
-        }
-    }
-
-    pub(in crate::engine) fn check_may_scrub(&self) -> Result<(), ScrubError> {
-        if !self.takes_changes() {
-            Err(ScrubError::NotReady)
-        } else if self.rests() {
-            Err(ScrubError::Paused)
-        } else {
-            Ok(())
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::publish::Change;
-use super::reconcile::similar::similar;
+use super::work::similar::similar;
 use super::{Folder, Phase};
 use crate::content::CHUNK_SIZE;
 use crate::engine::context::pending::Pending;
@@ -112,11 +112,10 @@ impl Layers {
             rebuild: None,
             presented: [].into(),
         };
+        let mut folder = Folder::recover(&config, &Recovered::default());
+        folder.state.phase = Phase::Running;
         Self {
-            folder: Folder {
-                phase: Phase::Running,
-                ..Folder::recover(&config, &Recovered::default())
-            },
+            folder,
             merge: Merge {
                 replica,
                 locks: Locks::default(),

@@ -213,7 +213,7 @@ impl Choosing {
             is_forced,
             is_automatic,
         } = choice;
-        let group = folder.group_to_change(merge)?;
+        let group = folder.state.group_to_change(merge)?;
         if group.role(&merge.replica.me) != Some(Role::Owner) {
             return Err(CommandError::NotAllowed);
         }

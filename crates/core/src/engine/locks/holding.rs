@@ -359,7 +359,7 @@ impl Holding {
     ) {
         let (random, manager) = (&mut *cx.random, &mut self.manager);
         manager.handle_timeout(cx.now.boot, &mut || random.bytes16());
-        if folder.may_hold(merge).is_err() {
+        if folder.state.may_hold(merge).is_err() {
             // Nothing may be published now, so expired locks wait.
             let later = cx.now.boot.after(PUBLISH_TIMEOUT);
             self.expires.values_mut().for_each(|at| *at = later.max(*at));

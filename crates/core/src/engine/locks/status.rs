@@ -11,7 +11,8 @@ use std::collections::BTreeMap;
 use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, bytes_of, infallible};
 use crate::engine::context::Context;
 use crate::engine::context::lock_queries::Grant;
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::merge::Merge;
 use crate::ids::DeviceId;
 use crate::ledger::Item;
@@ -132,7 +133,7 @@ impl Breaks {
         let Item::LockBreak(broken) = item else { return };
         let is_own = lock.holder == merge.replica.me && merge.locks.is_held(lock.place);
         // A device that is catching up replays old events.
-        if !is_own || !lock.item.durable || folder.phase == Phase::CatchingUp {
+        if !is_own || !lock.item.durable || folder.state.phase == Phase::CatchingUp {
             return;
         }
         let breaks = &mut self.0;

@@ -204,7 +204,7 @@ impl Voting {
         folder: &Folder,
         cx: &mut Context<'_>,
     ) -> Voted {
-        if let Some(refusal) = folder.why_no_voter(request, merge) {
+        if let Some(refusal) = folder.state.why_no_voter(request, merge) {
             return Voted::from(refusal);
         }
         let mut voter = self.take_voter(cx.now);

@@ -14,13 +14,14 @@
 use std::ops::ControlFlow;
 use std::time::Duration;
 
+use super::Joining;
+use super::elsewhere::Elsewhere;
+use super::leaving::{Attempt, INTRODUCTIONS, Leaving, Step};
 use crate::access::Role;
 use crate::engine::context::{Context, Store};
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{CommandError, CommandId, CopyDepth, LeaveError, LeaveReport, Output, Reply};
-use crate::engine::membership::Joining;
-use crate::engine::membership::elsewhere::Elsewhere;
-use crate::engine::membership::leaving::{Attempt, INTRODUCTIONS, Leaving, Step};
 use crate::engine::merge::Merge;
 use crate::engine::peers::Peers;
 use crate::engine::peers::holders::{Scope, VerifiedFiles};
@@ -55,13 +56,14 @@ impl Leaving {
         }
         let report = LeaveReport::new(group.id);
         let has_others = group.members().any(|(device, ..)| *device != replica.me);
-        let is_unconfirmed = merge.replica.has_departed() && folder.phase == Phase::Removed && has_others;
+        let is_unconfirmed =
+            merge.replica.has_departed() && folder.state.phase == Phase::Removed && has_others;
         if !is_unconfirmed {
             // A departure from a forked log would also remove the other machine with this key.
             let can_record =
-                folder.group_to_change(merge).is_ok() && !replica.forks.forked(replica.me.short());
+                folder.state.group_to_change(merge).is_ok() && !replica.forks.forked(replica.me.short());
             if successor.is_some() {
-                folder.group_to_change(merge)?;
+                folder.state.group_to_change(merge)?;
                 if !can_record {
                     let text =
                         "Cannot hand over: another machine may have this device's key; see: syncctl status";
@@ -70,7 +72,7 @@ impl Leaving {
                 merge.replica.successor(group, successor)?;
             }
             if !can_record || !has_others {
-                let is_still_listed = has_others && folder.phase != Phase::Removed;
+                let is_still_listed = has_others && folder.state.phase != Phase::Removed;
                 let report = LeaveReport {
                     is_still_listed,
                     unverified: has_others.then(|| NOT_ASKED.to_owned()),
@@ -141,13 +143,13 @@ impl Leaving {
         peers: &mut Peers,
         cx: &mut Context<'_>,
     ) -> Result<Step, LeaveError> {
-        if folder.phase == Phase::Removed {
+        if folder.state.phase == Phase::Removed {
             attempt.report.unverified = Some(NOT_ASKED.to_owned());
             return Ok(Step::Done);
         }
         let successor = merge
             .replica
-            .successor(folder.group_to_change(merge)?, attempt.successor)?;
+            .successor(folder.state.group_to_change(merge)?, attempt.successor)?;
         let online = peers.online_members(merge);
         let lacks = online.iter().filter_map(|device| peers.lacked_by(device));
         let backlog = lacks.fold(folder.local.queue_len() as u64, |sum, lacks| {
@@ -163,7 +165,7 @@ impl Leaving {
         }
         let may_write = merge.replica.my_role().is_some_and(Role::may_write);
         if may_write && folder.has_unpublished_changes() {
-            if folder.paused {
+            if folder.state.paused {
                 return Err(LeaveError::Paused);
             }
             return Ok(Step::Wait(LeaveError::Unpublished));

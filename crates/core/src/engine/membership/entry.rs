@@ -3,18 +3,19 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::Joining;
+use super::admit::newest_role;
+use super::handshake::ActiveJoin;
+use super::lan::{LAN_QUIET, LAN_WAIT, founded_by};
+use super::removal::{REMOVED, write};
 use crate::access::Role;
 use crate::engine::context::Context;
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{
     CommandError, CommandId, LanDevice, Output, PairError, PairReply, RefuseReason, Reply, RequestFailed,
     Response,
 };
-use crate::engine::membership::Joining;
-use crate::engine::membership::admit::newest_role;
-use crate::engine::membership::handshake::ActiveJoin;
-use crate::engine::membership::lan::{LAN_QUIET, LAN_WAIT, founded_by};
-use crate::engine::membership::removal::{REMOVED, write};
 use crate::engine::merge::Merge;
 use crate::engine::peers::{Asked, Peers};
 use crate::engine::replica::group::Group;
@@ -154,7 +155,7 @@ impl Joining {
             }
             (Asked::Present, Ok(Response::Accepted { .. })) => {
                 // A member that has not received this device's departure yet still accepts it.
-                if folder.phase == Phase::Removed && !merge.replica.has_departed() {
+                if folder.state.phase == Phase::Removed && !merge.replica.has_departed() {
                     self.admitted_again(merge, folder, cx);
                 }
                 peers.ask_at(&from, cx.now.boot.after(Duration::from_millis(200)));
@@ -278,7 +279,7 @@ impl Joining {
         cx: &mut Context<'_>,
     ) -> bool {
         peers.leave_alone(&from, cx.now);
-        if folder.phase == Phase::Removed || !merge.replica.contradicts_nothing(events, cx.store()) {
+        if folder.state.phase == Phase::Removed || !merge.replica.contradicts_nothing(events, cx.store()) {
             return false;
         }
         let Some(group) = &merge.replica.group else {
@@ -329,7 +330,7 @@ impl Joining {
             .group
             .as_ref()
             .filter(|group| group.id == ticket.group);
-        let removed = folder.phase == Phase::Removed;
+        let removed = folder.state.phase == Phase::Removed;
         let is_other_group = here.is_none();
         self.is_resumed = false;
         if removed && !is_other_group {
@@ -380,7 +381,7 @@ impl Joining {
             self.must_compare = true;
             self.left = None;
             self.lan_found_at = None;
-            folder.phase = Phase::CatchingUp;
+            folder.state.phase = Phase::CatchingUp;
         }
         merge.replica.presented = members;
         self.dial = ticket.addresses.iter().take(MAX_DIAL).cloned().collect();

@@ -147,7 +147,7 @@ impl Joining {
             have.dots.iter().any(|dot| merge.replica.is_own(dot.device)) && !have.dots.iter().any(counts);
         if self.is_about_to_compare(folder) && is_own {
             folder.record_installed(path, None, cx);
-        } else if is_own && !have.entry.node.is_dir() && folder.takes_changes() {
+        } else if is_own && !have.entry.node.is_dir() && folder.state.takes_changes() {
             folder.notify_rejected(path, cx);
         }
     }

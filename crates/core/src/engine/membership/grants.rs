@@ -122,7 +122,7 @@ impl Joining {
         folder: &Folder,
         cx: &mut Context<'_>,
     ) -> Result<Item, CommandError> {
-        let group = folder.group_to_change(merge)?;
+        let group = folder.state.group_to_change(merge)?;
         if name.is_empty() || name.len() > MAX_NAME || name.chars().any(char::is_control) {
             return Err(CommandError::Invalid(
                 "The name must be 1 to 256 bytes long, without control characters",

@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use super::Joining;
 use crate::engine::context::Context;
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::io::Request;
 use crate::engine::merge::Merge;
 use crate::engine::peers::{Asked, Peers};
@@ -46,7 +47,7 @@ impl Joining {
             return;
         }
         let known = self.lan.insert(device, (group, cx.now.boot));
-        if folder.phase != Phase::NoGroup || merge.replica.group.is_some() {
+        if folder.state.phase != Phase::NoGroup || merge.replica.group.is_some() {
             return;
         }
         if known.map(|(group, _)| group) != Some(group) {

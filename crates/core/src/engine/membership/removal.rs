@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use super::Joining;
 use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, bytes_of, infallible};
 use crate::engine::context::Context;
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::io::MAX_PRESENT_BYTES;
 use crate::engine::merge::Merge;
 use crate::engine::replica::group::Group;
@@ -38,7 +39,7 @@ impl Joining {
         self.removed = None;
         self.must_compare = true;
         cx.pending.set_setting(REMOVED, None);
-        folder.phase = Phase::CatchingUp;
+        folder.state.phase = Phase::CatchingUp;
         self.keep_join_settings(cx.pending, merge);
         // These observations refer to the earlier state of the ledger, and may include held deletions.
         folder.local.forget_seen();

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use super::lan::LAN_QUIET;
+use super::{Joining, RECOVERY};
 use crate::access::{GrantFlags, Role, Scopes};
 use crate::engine::context::Context;
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{Output, RecoveredInstall, RecoverySecret};
-use crate::engine::membership::lan::LAN_QUIET;
-use crate::engine::membership::{Joining, RECOVERY};
 use crate::engine::merge::Merge;
 use crate::engine::peers::Peers;
 use crate::engine::replica::group::Change;
@@ -65,7 +66,7 @@ impl Joining {
             .as_ref()
             .is_some_and(|group| group.is_member(&merge.replica.me));
         if self.must_compare && !(self.compare_now && is_member) {
-            folder.phase = Phase::CatchingUp;
+            folder.state.phase = Phase::CatchingUp;
         } else {
             folder.recover_needs(merge, cx);
             folder.scan(self.must_compare, merge, cx);
@@ -118,7 +119,7 @@ impl Joining {
         }
         // A removal may invalidate grants with which other devices proved their membership; those devices can present their
         // grants again. But a device that is catching up knows the group only from such proofs, and must not discard them.
-        if !change.removed.is_empty() && folder.phase != Phase::CatchingUp {
+        if !change.removed.is_empty() && folder.state.phase != Phase::CatchingUp {
             merge.replica.presented.clear();
         }
         if moved {
@@ -136,7 +137,7 @@ impl Joining {
         // The events that proved a removal may since have become invalid.
         let shown = self.removed.take();
         self.removed = shown.filter(|events| merge.replica.ends_membership(events));
-        let (was_removed, is_removed) = (folder.phase == Phase::Removed, self.is_removed(merge));
+        let (was_removed, is_removed) = (folder.state.phase == Phase::Removed, self.is_removed(merge));
         if was_removed && !is_removed {
             self.admitted_again(merge, folder, cx);
         }

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::Peers;
 use crate::engine::context::Context;
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;
-use crate::engine::peers::Peers;
 use crate::ledger::{EndReason, Item, LockEnd};
 use crate::rel_path::RelPath;
 
@@ -33,8 +34,8 @@ impl Peers {
         folder.local.give_up_waiting(cx.now.boot);
         folder.release_behind_installs(cx);
         folder.release_dates();
-        !folder.rests()
-            && folder.phase != Phase::Removed
+        !folder.state.rests()
+            && folder.state.phase != Phase::Removed
             && !folder.local.queue.is_empty()
             && folder.may_publish()
             && cx.now.boot >= folder.local.next_at()
@@ -49,7 +50,7 @@ impl Peers {
     ) -> Option<Draft> {
         folder.retry_deferred(merge, cx);
         folder.retry_blocked(merge, cx);
-        let due = folder.followers_deadline(folder.may_publish() && !folder.rests());
+        let due = folder.followers_deadline(folder.may_publish() && !folder.state.rests());
         if due.is_none_or(|(at, _)| cx.now.boot < at) {
             return None;
         }
@@ -100,8 +101,8 @@ impl Peers {
         }
         // A device restored from a backup first gets its own events back from a member; otherwise this would fork its log.
         let is_current = self.has_compared_heads() && replica.own_events_missing() == 0;
-        let is_active = matches!(folder.phase, Phase::Scanning { .. } | Phase::Running);
-        if !is_current || !is_active || folder.stopping || replica.my_role().is_none() {
+        let is_active = matches!(folder.state.phase, Phase::Scanning { .. } | Phase::Running);
+        if !is_current || !is_active || folder.state.stopping || replica.my_role().is_none() {
             return None;
         }
         let annotations = upgrades.advertisement();

@@ -3,13 +3,14 @@
 use std::ops::ControlFlow;
 use std::time::Duration;
 
+use super::pace::{FORKED_ROUND, PENALTY, PageSize};
+use super::summaries::Confirmations;
+use super::{Peer, Peers, Place};
 use crate::engine::context::Context;
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{InboundId, RequestFailed, Response};
 use crate::engine::merge::Merge;
-use crate::engine::peers::pace::{FORKED_ROUND, PENALTY, PageSize};
-use crate::engine::peers::summaries::Confirmations;
-use crate::engine::peers::{Peer, Peers, Place};
 use crate::engine::replica::accept::Refused;
 use crate::engine::replica::rollback::OwnLogSize;
 use crate::ids::{DeviceId, ShortId};
@@ -169,7 +170,7 @@ impl Peers {
                 self.pull(from, merge, cx);
             }
             Ok(Response::Refused(_)) | Err(RequestFailed) => {
-                let removed = folder.phase == Phase::Removed;
+                let removed = folder.state.phase == Phase::Removed;
                 self.present(from, merge, cx);
                 self.ask_at(
                     &from,

@@ -2,10 +2,11 @@
 
 use super::Peers;
 use crate::engine::context::{Context, Store};
-use crate::engine::folder::reconcile::ready::Class;
-use crate::engine::folder::reconcile::similar::similar;
-use crate::engine::folder::reconcile::{MAX_QUEUED, Queued, Stage};
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
+use crate::engine::folder::run_state::Phase;
+use crate::engine::folder::work::ready::Class;
+use crate::engine::folder::work::similar::similar;
+use crate::engine::folder::work::{MAX_QUEUED, Queued, Stage};
 use crate::engine::io::{FetchJob, Output, SEND_ONLY_DIFFERS};
 use crate::engine::merge::Merge;
 use crate::engine::replica::versions::Want;
@@ -18,10 +19,10 @@ use crate::tree::{Installed, Node};
 impl Peers {
     /// Starts all fetches and installs that are possible now.
     pub(in crate::engine) fn schedule_work(&self, merge: &Merge, folder: &mut Folder, cx: &mut Context<'_>) {
-        if folder.paused || folder.halted || folder.phase == Phase::Removed {
+        if folder.state.paused || folder.state.halted || folder.state.phase == Phase::Removed {
             folder.work.fetching.cancel_all();
         }
-        if folder.phase != Phase::Running || folder.rests() || folder.waits_for_late_changes() {
+        if folder.state.phase != Phase::Running || folder.state.rests() || folder.waits_for_late_changes() {
             return;
         }
         folder.work.unblock();
@@ -41,11 +42,11 @@ impl Peers {
             let failed = std::mem::take(&mut folder.work.failed);
             folder.work.unused.extend(failed);
         }
-        folder.drop_unused(cx);
+        folder.work.drop_unused(cx);
         // Files installed before the comparison has ended durably would be taken for another group's after a crash.
         if folder.work.installing.is_empty() && !folder.local.is_releasing() {
             folder.start_installs(merge, cx);
-            folder.drop_unused(cx);
+            folder.work.drop_unused(cx);
         }
     }
 

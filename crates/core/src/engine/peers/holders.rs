@@ -179,7 +179,7 @@ impl Peers {
     /// Advances the eviction in progress. It runs between two groups of installs, so that it sees every downloaded file.
     fn evict(&mut self, merge: &Merge, folder: &mut Folder, cx: &mut Context<'_>) {
         while !folder.work.is_installing()
-            && !folder.stopping
+            && !folder.state.stopping
             && let Some(id) = folder.selection.eviction.as_ref().map(|eviction| eviction.id)
         {
             if let Some((_, report)) = self.take_check(id) {

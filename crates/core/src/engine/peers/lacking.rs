@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use super::{Asked, Peers};
 use crate::engine::context::Context;
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{Lacks, Request};
 use crate::engine::merge::Merge;
 use crate::ids::DeviceId;
@@ -53,7 +54,7 @@ impl Peers {
 
     /// Schedules a report if the amount of work has changed since the last one.
     pub(in crate::engine) fn note_lacking(&mut self, now: Now, folder: &Folder) {
-        if folder.phase != Phase::Running || folder.work.outstanding() == 0 {
+        if folder.state.phase != Phase::Running || folder.work.outstanding() == 0 {
             self.lack_reports = LackReports::default();
             return;
         }

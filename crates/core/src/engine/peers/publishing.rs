@@ -91,7 +91,7 @@ impl Peers {
             let is_stale = !folder.is_on_head(&path, store);
             // If enough voters can be reached, their answer decides whether the other device's lease has ended.
             let is_over = folder.leasing.is_wait_over(&path, now.boot) && (is_unanswered || !has_voters);
-            if !is_over && !is_stale && folder.takes_leases(merge) {
+            if !is_over && !is_stale && folder.state.takes_leases(merge) {
                 continue;
             }
             folder.leasing.set_stage(&path, Stage::Free);
@@ -190,7 +190,7 @@ impl Peers {
         cx: &mut Context<'_>,
     ) {
         let paths = folder.leasing.give_up(lock);
-        if !folder.takes_leases(merge) {
+        if !folder.state.takes_leases(merge) {
             return;
         }
         self.wait_for_others(paths.iter().cloned(), merge, folder, cx);
@@ -278,8 +278,8 @@ impl Peers {
             folder.local.renames.copies.clear();
         }
         if folder.local.renames.is_empty()
-            || folder.rests()
-            || !folder.takes_changes()
+            || folder.state.rests()
+            || !folder.state.takes_changes()
             || !folder.may_publish()
         {
             return;

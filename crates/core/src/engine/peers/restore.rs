@@ -28,7 +28,7 @@ impl Peers {
         now: BootInstant,
         folder: &mut Folder,
     ) -> Option<Restoring> {
-        if folder.mass.requested.is_empty() || folder.rests() || self.is_pulling() {
+        if folder.mass.requested.is_empty() || folder.state.rests() || self.is_pulling() {
             return None;
         }
         let (device, size) = folder.mass.requested.pop_first()?;

@@ -1,10 +1,11 @@
 //! Reports whether the folder, or one path, is in sync.
 
+use super::Peers;
 use crate::engine::context::Context;
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{Cause, FolderState, LockReport, WhyReport};
 use crate::engine::merge::Merge;
-use crate::engine::peers::Peers;
 use crate::engine::replica::versions::author_of;
 use crate::rel_path::RelPath;
 
@@ -16,10 +17,10 @@ impl Peers {
         merge: &Merge,
         folder: &Folder,
     ) -> FolderState {
-        match folder.phase {
+        match folder.state.phase {
             Phase::NoGroup | Phase::CatchingUp => FolderState::Starting,
             Phase::Removed => FolderState::Removed,
-            _ if folder.paused || folder.halted => FolderState::Paused,
+            _ if folder.state.paused || folder.state.halted => FolderState::Paused,
             Phase::Scanning { .. } => FolderState::Scanning,
             Phase::Running
                 if folder.work.outstanding() > 0
@@ -68,10 +69,10 @@ impl Peers {
         WhyReport {
             locks,
             needs_lock: merge.lacks_lock(&path, &state),
-            removal: folder.work.is_removal(&path),
+            removal: folder.work.removes(&path),
             copy_of: want.as_ref().and_then(|want| want.copy_of.clone()),
             present: have.is_some(),
-            paused: folder.paused,
+            paused: folder.state.paused,
             author: known_author,
             behind: self.behind(merge),
             cause,

@@ -8,7 +8,7 @@
 
 use super::Ignoring;
 use crate::engine::context::{Context, Store};
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
 use crate::engine::merge::Merge;
 use crate::ids::ContentHash;
 use crate::ignore::{FILE_MAX, GROUP_FILE};
@@ -134,7 +134,7 @@ impl Ignoring {
 impl Folder {
     /// Returns whether a joiner still waits for the group's rules. If so, a scan follows when they have arrived.
     pub(in crate::engine::folder) fn defer_scan(&mut self) -> bool {
-        let waits = self.phase == Phase::Scanning { joining: true } && self.ignoring.lacks_group_rules();
+        let waits = self.state.is_joining() && self.ignoring.lacks_group_rules();
         self.ignoring.group.owes_scan |= waits;
         waits
     }

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use super::Merging;
 use crate::engine::context::Context;
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::merge::Merge;
 use crate::engine::merging::{MergeError, MergePlan, is_empty_file};
 use crate::engine::replica::versions::conflicting;
@@ -77,7 +78,7 @@ impl Folder {
     fn next_merge(&self) -> Option<(BootInstant, &RelPath)> {
         self.merging
             .next()
-            .filter(|_| self.phase == Phase::Running && !self.rests())
+            .filter(|_| self.state.phase == Phase::Running && !self.state.rests())
     }
 
     pub(in crate::engine) fn merging_deadline(&self) -> Option<(BootInstant, &'static str)> {

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use super::Merging;
 use crate::engine::context::Context;
+use crate::engine::folder::Folder;
 use crate::engine::folder::births::now_ns;
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{InstallAction, InstallJob};
 use crate::engine::merge::Merge;
 use crate::engine::merging::{MergeChange, MergeError, MergeWrite};
@@ -72,7 +73,7 @@ impl Folder {
         let is_writing = (self.merging.pending.get(path)).is_some_and(|(change, until)| {
             cx.now.boot < *until && change.note.parents.first() == Some(&file.dot)
         });
-        if self.phase != Phase::Running || is_writing || parents.first() != Some(&file.dot) {
+        if self.state.phase != Phase::Running || is_writing || parents.first() != Some(&file.dot) {
             return Err(MergeError::Busy);
         }
         let installed = |parent: &Dot| {
@@ -96,7 +97,7 @@ impl Folder {
         cx: &Context<'_>,
     ) -> Result<(), MergeError> {
         // Plans are made from the durable state.
-        if self.rests() || cx.view.path_state(path).as_ref() != Some(state) {
+        if self.state.rests() || cx.view.path_state(path).as_ref() != Some(state) {
             return Err(MergeError::Busy);
         }
         if self.awaits_carry(path, state, &merge.replica, cx.store()) {

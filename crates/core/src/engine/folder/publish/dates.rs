@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::{Change, Local};
 use crate::engine::context::Store;
 use crate::engine::context::path_map::below;
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
 use crate::engine::io::FoundBy;
 use crate::engine::merge::Merge;
 use crate::engine::replica::Replica;
@@ -115,7 +115,7 @@ impl Folder {
     /// Queues for publishing the dates that have nothing left to wait for.
     pub(in crate::engine) fn release_dates(&mut self) {
         // Whether a joiner's dates count is known only once the whole folder has been compared.
-        if self.local.dates.is_empty() || self.phase == (Phase::Scanning { joining: true }) {
+        if self.local.dates.is_empty() || self.state.is_joining() {
             return;
         }
         if self.has_publishable() {

@@ -16,7 +16,7 @@ use self::route::Target;
 use super::Local;
 use super::joiner::has_inode_elsewhere;
 use crate::engine::context::{Context, Store};
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
 use crate::engine::io::Observed;
 use crate::engine::merge::draft::Draft;
 use crate::engine::merge::{IMPLIED_DIR, Merge};
@@ -229,7 +229,7 @@ impl Folder {
         merge: &Merge,
         store: Store<'_>,
     ) {
-        let is_joining = self.phase == Phase::Scanning { joining: true };
+        let is_joining = self.state.is_joining();
         let mut dirs = self.local.dir_moves.vacated(path, store);
         dirs.extend(
             draft

@@ -10,7 +10,8 @@
 use std::collections::BTreeMap;
 
 use crate::engine::context::Context;
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::merge::Merge;
 
 /// Setting: present after a gap, until its missing entries are dealt with. The shell writes it with an empty value before a
@@ -54,7 +55,7 @@ impl Folder {
         if self.local.guard.gap.is_some() {
             self.set_gap(Some(Gap::Download), cx);
             // Otherwise the first scan may find more, and downloads all of them when it ends.
-            if self.phase == Phase::Running {
+            if self.state.phase == Phase::Running {
                 self.download_after_gap(merge, cx);
             }
         }

@@ -22,7 +22,8 @@ use std::ops::Bound;
 use super::gap::Gap;
 use super::{Change, Local};
 use crate::engine::context::{Context, Store};
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{CommandError, FoundBy, Observed, Output, Reply};
 use crate::engine::merge::Merge;
 use crate::engine::replica::Replica;
@@ -217,7 +218,7 @@ impl Folder {
         local.guard.in_place.remove(path);
         let seen = local.queue.get(path).is_some_and(|queued| queued.after.is_none());
         let target = local.moves.target(path);
-        let is_first_scan = matches!(self.phase, Phase::Scanning { .. });
+        let is_first_scan = matches!(self.state.phase, Phase::Scanning { .. });
         // A hint at a directory also finds what was missing from it before. After a restart, only the end of the first scan
         // tells which paths those are.
         let guard = &local.guard;
@@ -288,7 +289,7 @@ impl Folder {
             let Some(have) = cx.store().installed(&path) else {
                 continue;
             };
-            if self.writes_anywhere(&merge.replica)
+            if self.state.writes_anywhere(&merge.replica)
                 && self.is_unsettled(&path, seen_at)
                 && !confirmed.contains(&path)
             {
@@ -301,7 +302,7 @@ impl Folder {
         }
         let count = doubtful.len();
         // Nothing is installed during a first scan, so any further entries are ones that a program created and removed meanwhile.
-        let lost = match self.phase {
+        let lost = match self.state.phase {
             Phase::Scanning { .. } => before.min(count as u64),
             _ => count as u64,
         };
@@ -324,7 +325,7 @@ impl Folder {
             self.set_gap(None, cx);
         }
         // A device that may not write publishes nothing, which is no answer to the question: it may get the right back.
-        if hold || self.writes_anywhere(&merge.replica) {
+        if hold || self.state.writes_anywhere(&merge.replica) {
             self.set_unanswered(hold, cx);
         }
         for (path, seen_at) in sure {
@@ -363,7 +364,7 @@ impl Folder {
 
     /// Returns whether a deletion needs no guard: it would not be published, or the entry was renamed.
     fn is_sure(&self, have: &Installed, marks: &mut BTreeMap<Mark, u32>, replica: &Replica) -> bool {
-        if !self.writes_anywhere(replica) {
+        if !self.state.writes_anywhere(replica) {
             return true;
         }
         let Some(left) = marks.get_mut(&Mark::of(&have.entry, &have.fingerprint)) else {
@@ -372,11 +373,6 @@ impl Folder {
         let renamed = *left > 0;
         *left = left.saturating_sub(1);
         renamed
-    }
-
-    fn writes_anywhere(&self, replica: &Replica) -> bool {
-        let role = replica.my_role().filter(|_| self.phase != Phase::Removed);
-        replica.mode.sends() && role.is_some_and(crate::access::Role::may_write)
     }
 
     /// Queues the files that replaced directories, except where deletions of the directory's entries still wait.

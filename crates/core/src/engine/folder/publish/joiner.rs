@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use super::{Change, Local};
 use crate::engine::context::path_map::below;
 use crate::engine::context::{Context, Store};
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{JoinCounts, Observed};
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;
@@ -172,7 +173,7 @@ impl Folder {
             let mut all = local.queue.values().chain(local.behind_installs.values());
             all.any(|change| change.import)
         };
-        if self.local.releasing && (self.phase == Phase::Removed || !waits(&self.local)) {
+        if self.local.releasing && (self.state.phase == Phase::Removed || !waits(&self.local)) {
             self.local.releasing = false;
             self.forget_joining(cx);
         }

@@ -28,7 +28,8 @@ use self::restore::Restoring;
 use self::tracker::{OPEN, Tracker, decode_rows, encode_rows, rows};
 use crate::engine::context::path_map::below;
 use crate::engine::context::{Context, Store};
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{CommandError, CommandId, DELETE_GUARD, MassChange, RestoreReport};
 use crate::engine::merge::Merge;
 use crate::engine::replica::Replica;
@@ -357,7 +358,7 @@ impl Folder {
         let (group, header, now) = (merge.replica.group.as_ref(), &event.header, cx.now);
         let is_alone = group.is_none_or(|group| group.members().count() < 2);
         // The history from before a device joined may contain mass changes that nobody was asked about.
-        let is_history = self.phase == Phase::CatchingUp
+        let is_history = self.state.phase == Phase::CatchingUp
             && self.installed_count == 0
             && merge.replica.rebuild.is_none()
             && (now.wall_ms.saturating_sub(header.hlc.wall_ms()) > LISTED_MS

@@ -3,7 +3,8 @@
 use super::joiner::{is_moved_back, unsaved_files};
 use super::{Change, entry_over};
 use crate::engine::context::Context;
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::io::Observed;
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;
@@ -59,8 +60,8 @@ impl Folder {
             self.held_changed(path, change.after, draft);
             return;
         }
-        let (moves, is_running) = (&mut self.local.dir_moves, self.phase == Phase::Running);
-        let joining = self.phase == Phase::Scanning { joining: true };
+        let (moves, is_running) = (&mut self.local.dir_moves, self.state.phase == Phase::Running);
+        let joining = self.state.is_joining();
         let found_in = |dir: &RelPath| {
             if !joining {
                 return Vec::new();

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use super::{Change, Local};
 use crate::engine::context::Store;
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
 use crate::engine::io::Observed;
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;
@@ -290,7 +290,7 @@ impl Folder {
     /// Returns the path that a new file was moved from: one where a file with the same inode and content is recorded.
     pub(super) fn moved_from(&self, path: &RelPath, change: &Change, store: Store<'_>) -> Option<RelPath> {
         let after = change.after.as_ref()?;
-        let joining = self.phase == Phase::Scanning { joining: true };
+        let joining = self.state.is_joining();
         let Node::File { size, .. } = after.entry.node else {
             return None;
         };

@@ -6,7 +6,8 @@
 use std::collections::BTreeMap;
 
 use crate::engine::context::{Context, Store};
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::io::CommandError;
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;
@@ -146,13 +147,13 @@ impl Folder {
                 "Only a send-only folder can override the changes of other devices",
             ));
         }
-        self.check_may_answer(false, merge)?;
-        if self.rests() {
+        self.state.check_may_answer(false, merge)?;
+        if self.state.rests() {
             return Err(CommandError::Invalid(
                 "Cannot override while sync is paused or stopping; run syncctl resume",
             ));
         }
-        if self.phase != Phase::Running || self.local.is_releasing() {
+        if self.state.phase != Phase::Running || self.local.is_releasing() {
             return Err(CommandError::Invalid(
                 "Cannot override until the folder has been scanned; see syncctl status",
             ));

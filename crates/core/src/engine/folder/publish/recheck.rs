@@ -6,7 +6,8 @@
 use std::collections::BTreeSet;
 
 use crate::engine::context::Context;
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{LookNo, Output};
 use crate::rel_path::RelPath;
 
@@ -61,7 +62,7 @@ impl Folder {
     /// Requests the comparison when no local change is left to publish.
     pub(in crate::engine) fn recheck_renames(&mut self, cx: &mut Context<'_>) {
         let is_idle =
-            || self.phase == Phase::Running && self.local.is_empty() && !self.local.guard.is_scanning();
+            || self.state.phase == Phase::Running && self.local.is_empty() && !self.local.guard.is_scanning();
         if self.local.recheck.dirs.is_empty() || !self.local.recheck.awaited.is_empty() || !is_idle() {
             return;
         }

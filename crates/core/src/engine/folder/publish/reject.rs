@@ -7,7 +7,8 @@
 use super::Change;
 use crate::engine::context::Context;
 use crate::engine::context::path_map::below;
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{Notification, Observed};
 use crate::engine::merge::Merge;
 use crate::rel_path::RelPath;
@@ -95,7 +96,7 @@ impl Folder {
         self.rejected = 0;
         self.local.refused.clear();
         self.work.retry_given_up();
-        if matches!(self.phase, Phase::Running) {
+        if matches!(self.state.phase, Phase::Running) {
             self.ask_scan(cx);
         }
     }

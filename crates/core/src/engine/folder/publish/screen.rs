@@ -18,8 +18,9 @@ use self::evidence::{Evidence, classify, has_unexplained_change_time, may_hide_w
 use self::identity::{former_fingerprint, recorded_file};
 use super::{Change, entry_over};
 use crate::engine::context::{Context, Store};
+use crate::engine::folder::Folder;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::folder::scrub::findings::{Finding, Stage};
-use crate::engine::folder::{Folder, Phase};
 use crate::engine::io::{FoundBy, LocalChange, Observed, Output};
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;
@@ -61,7 +62,7 @@ impl Folder {
             written_at,
             is_linked,
         };
-        if self.takes_changes() && self.scrub.timestamps.is_some() {
+        if self.state.takes_changes() && self.scrub.timestamps.is_some() {
             for change in &mut changes {
                 self.screen(change, evidence, cx);
             }
@@ -193,7 +194,7 @@ impl Folder {
             // The fingerprint lacks the mode, a change of which would explain the time.
             row.entry.mode == after.entry.mode
         } else {
-            matches!(self.phase, Phase::Scanning { .. })
+            matches!(self.state.phase, Phase::Scanning { .. })
         };
         let shows_write = was_unwatched
             && *from == change.path

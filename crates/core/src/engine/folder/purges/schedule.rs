@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use super::state::Order;
+use super::{Purges, SETTING, state};
 use crate::engine::context::Context;
-use crate::engine::folder::purges::state::Order;
-use crate::engine::folder::purges::{Purges, SETTING, state};
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::merge::Merge;
 use crate::engine::purging::PurgeStage;
 use crate::ids::EventId;
@@ -24,7 +25,7 @@ impl Purges {
         if has_due {
             self.guard_purges(merge, folder);
         }
-        if folder.phase != Phase::Running || folder.rests() || self.is_running {
+        if folder.state.phase != Phase::Running || folder.state.rests() || self.is_running {
             return None;
         }
         if has_due && self.retry_at.is_none() {
@@ -42,7 +43,7 @@ impl Purges {
             .iter()
             .filter(|order| order.stage == PurgeStage::Erased && !order.confirmed.contains(&me));
         let ids: BTreeSet<EventId> = erased.map(|order| order.id).collect();
-        let is_due = !self.is_running && !ids.is_empty() && folder.group_to_change(merge).is_ok();
+        let is_due = !self.is_running && !ids.is_empty() && folder.state.group_to_change(merge).is_ok();
         is_due.then_some(PurgeDone(ids))
     }
 

@@ -5,98 +5,24 @@
 
 mod plain;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{INSTALL_GROUP, Installing, Stage};
 use crate::engine::context::path_map::any_below;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
-use crate::engine::io::{InstallAction, InstallJob, InstallOutcome, InstallResult, LocalChange, Output};
+use crate::engine::folder::work::INSTALL_GROUP;
+use crate::engine::folder::work::dir_renames::{awaits_parent, covers, rename_job};
+use crate::engine::io::{InstallOutcome, InstallResult, Output};
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::was_full;
 use crate::engine::replica::dir_moves::Recorded;
 use crate::ledger::{DirMove, LogState, VerifiedEvent};
 use crate::rel_path::RelPath;
-use crate::time::BootInstant;
-use crate::tree::{Entry, Installed};
+use crate::tree::Entry;
 
 /// How long a move waits for its next event. No message says that the mover has stopped in the middle.
 const NEXT_EVENT: Duration = Duration::from_secs(30);
-/// The maximum number of moves that wait.
-const MAX_WAITING: usize = 4_096;
-
-/// Directory moves that are not applied to the disk yet.
-#[derive(Debug, Default)]
-pub(in crate::engine) struct DirRenames {
-    /// In the order of arrival, each with the time until which more of its events are expected.
-    waiting: Vec<(DirMove, Option<BootInstant>)>,
-    /// The old and new paths of `waiting`.
-    ends: BTreeSet<RelPath>,
-    /// The old and new paths of the renames in progress.
-    busy: BTreeSet<RelPath>,
-    /// When renames at these paths ended.
-    done: BTreeMap<RelPath, BootInstant>,
-}
-
-fn covers(dirs: &BTreeSet<RelPath>, path: &RelPath) -> bool {
-    !dirs.is_empty() && (dirs.contains(path) || path.ancestors().any(|dir| dirs.contains(&dir)))
-}
-
-impl DirRenames {
-    /// Returns whether installs at a path wait for a move.
-    pub(in crate::engine) fn covers(&self, path: &RelPath) -> bool {
-        covers(&self.ends, path) || covers(&self.busy, path)
-    }
-
-    /// Returns whether a report may be from before a rename at or above its path, both ends of which are scanned again.
-    pub(in crate::engine::folder) fn outdates(&self, change: &LocalChange) -> bool {
-        self.is_renaming(&change.path) || Some(change.seen_at) < self.done_at(&change.path)
-    }
-
-    /// Returns whether a rename at or above a path is in progress.
-    pub(super) fn is_renaming(&self, path: &RelPath) -> bool {
-        covers(&self.busy, path)
-    }
-
-    /// Returns when the last rename at or above a path ended.
-    pub(super) fn done_at(&self, path: &RelPath) -> Option<BootInstant> {
-        let first = (!self.done.is_empty()).then(|| path.clone());
-        let dirs = std::iter::successors(first, RelPath::parent);
-        dirs.filter_map(|dir| self.done.get(&dir).copied()).max()
-    }
-
-    pub(super) fn deadline(&self) -> Option<BootInstant> {
-        self.waiting.iter().filter_map(|(_, until)| *until).min()
-    }
-
-    pub(in crate::engine) fn timeout(&mut self, now: BootInstant) {
-        for (_, until) in &mut self.waiting {
-            until.take_if(|until| *until <= now);
-        }
-    }
-
-    /// Returns whether a move waits whose last event has arrived.
-    pub(in crate::engine) fn has_complete(&self) -> bool {
-        self.waiting.iter().any(|(_, until)| until.is_none())
-    }
-
-    pub(super) fn is_busy(&self) -> bool {
-        !self.busy.is_empty()
-    }
-
-    fn add(&mut self, moved: DirMove, until: Option<BootInstant>, store: Store<'_>) {
-        let mut incomplete = self.waiting.iter_mut().filter(|(_, until)| until.is_some());
-        if let Some(known) = incomplete.find(|(known, _)| *known == moved) {
-            known.1 = until;
-        } else if self.waiting.len() < MAX_WAITING
-            && (self.covers(&moved.from) || store.installed(&moved.from).is_some())
-        {
-            self.ends.extend([moved.from.clone(), moved.to.clone()]);
-            self.waiting.push((moved, until));
-        }
-    }
-}
 
 impl Folder {
     /// Returns whether installs at a path wait for a rename, of this device or another.
@@ -156,7 +82,7 @@ impl Folder {
             {
                 return true;
             }
-            if self.awaits_parent(&moved.to, cx.store()) {
+            if awaits_parent(&self.work, &moved.to, cx.store()) {
                 lacks_parent = true;
                 return true;
             }
@@ -164,7 +90,7 @@ impl Folder {
                 return true;
             };
             entries.insert(moved.from.clone(), found);
-            jobs.push(self.rename_job(moved, top));
+            jobs.push(rename_job(&mut self.work, moved, top));
             false
         });
         // One rename can make another one plain.
@@ -186,35 +112,6 @@ impl Folder {
         }
     }
 
-    /// Returns whether a directory above a path is about to be created.
-    fn awaits_parent(&self, path: &RelPath, store: Store<'_>) -> bool {
-        !store.is_below_file(path)
-            && path.ancestors().any(|dir| {
-                matches!(self.work.stage(&dir), Some(Stage::Ready | Stage::Queued))
-                    && store.installed(&dir).is_none()
-            })
-    }
-
-    fn rename_job(&mut self, DirMove { from, to }: &DirMove, top: Installed) -> InstallJob {
-        self.work.dir_renames.busy.extend([from.clone(), to.clone()]);
-        self.work.busy.extend([from.clone(), to.clone()]);
-        self.work.installing.push(Installing {
-            path: to.clone(),
-            want: None,
-            move_from: Some(from.clone()),
-            is_unrecorded: false,
-        });
-        InstallJob {
-            path: to.clone(),
-            expect: None,
-            action: InstallAction::Move {
-                from: from.clone(),
-                from_expect: top.fingerprint,
-                entry: top.entry,
-            },
-        }
-    }
-
     /// Handles the result of a rename.
     pub(super) fn dir_renamed(
         &mut self,
@@ -226,14 +123,8 @@ impl Folder {
         if matches!(result.outcome, InstallOutcome::Done(_)) {
             self.move_rows(from, &result.path, result.date_ns, merge, cx);
         }
-        let done = &mut self.work.dir_renames.done;
-        if done.len() >= MAX_WAITING {
-            let oldest = done.values().min().copied();
-            done.retain(|_, at| Some(*at) != oldest);
-        }
+        self.work.dir_renames.finish([from, &result.path], cx.now.boot);
         for end in [from, &result.path] {
-            self.work.dir_renames.busy.remove(end);
-            self.work.dir_renames.done.insert(end.clone(), cx.now.boot);
             self.work.note_done(end, cx.now.boot);
         }
         self.work.let_go_within([from, &result.path]);

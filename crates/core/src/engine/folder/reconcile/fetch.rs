@@ -1,8 +1,8 @@
 //! Handles the results of fetches.
 
-use super::{Queued, Stage};
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
+use crate::engine::folder::work::{Queued, Stage};
 use crate::engine::io::{FetchFailure, Notification};
 use crate::engine::merge::Merge;
 use crate::file_set::IN_USE;

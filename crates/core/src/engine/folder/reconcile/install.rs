@@ -2,10 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use super::prefetch::temporary_content;
-use super::{INSTALL_GROUP, Installing, Queued, Stage, content_of};
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
+use crate::engine::folder::work::dates::with_date_in_time;
+use crate::engine::folder::work::origins::origins;
+use crate::engine::folder::work::prefetch::temporary_content;
+use crate::engine::folder::work::waiting::must_wait;
+use crate::engine::folder::work::{INSTALL_GROUP, Installing, Queued, Stage, Work, content_of};
 use crate::engine::io::{
     InstallAction, InstallContext, InstallJob, InstallOutcome, InstallResult, Notification, Output,
 };
@@ -46,7 +49,7 @@ impl Folder {
     }
 
     pub(super) fn install_context(&self, jobs: &[InstallJob], store: Store<'_>) -> InstallContext {
-        let origins = self.origins(jobs, store);
+        let origins = origins(&self.work, &self.local.dir_moves, jobs, store);
         let keeps_mode = |job: &&InstallJob| {
             let (entry, before) = match &job.action {
                 InstallAction::SetMeta { entry } => (entry, Some(&job.path)),
@@ -102,30 +105,6 @@ impl Folder {
         }
     }
 
-    /// Starts jobs that restore file modes for the group that was just left.
-    pub(in crate::engine) fn put_modes_back(&mut self, jobs: Vec<InstallJob>, cx: &mut Context<'_>) {
-        self.work.unrecorded = jobs;
-        self.start_unrecorded(cx);
-    }
-
-    pub(super) fn start_unrecorded(&mut self, cx: &mut Context<'_>) {
-        let count = self.work.unrecorded.len().min(INSTALL_GROUP);
-        if count == 0 || self.work.is_installing() {
-            return;
-        }
-        let jobs: Vec<InstallJob> = self.work.unrecorded.drain(..count).collect();
-        for job @ InstallJob { path, .. } in &jobs {
-            self.work.busy.insert(path.clone());
-            self.work.installing.push(Installing {
-                path: path.clone(),
-                want: None,
-                move_from: job.untracked_source().cloned(),
-                is_unrecorded: true,
-            });
-        }
-        cx.emit(Output::Install(jobs));
-    }
-
     /// Turns a queued path into a job for the entry that is wanted now.
     fn install_job(&mut self, queued: Queued, merge: &Merge, cx: &mut Context<'_>) -> Option<InstallJob> {
         let wanted = self.work.stage(&queued.path) == Some(Stage::Queued)
@@ -139,7 +118,7 @@ impl Folder {
         let want = merge
             .want_with(&queued.path, queued.fetched, cx.store())
             .filter(|_| wanted);
-        let want = want.map(|want| self.with_date_in_time(&queued.path, want, have.as_ref()));
+        let want = want.map(|want| with_date_in_time(&self.work, &queued.path, want, have.as_ref()));
         let same = matches!((&want, &have), (Some(w), Some(h)) if w.entry.node == h.entry.node);
         let content = want
             .as_ref()
@@ -158,7 +137,7 @@ impl Folder {
         let usable = at_hand || movable;
         if let Some(want) = &want
             && at_hand
-            && self.must_wait(&queued, want, have.as_ref(), cx.store())
+            && must_wait(&self.work, &queued, want, have.as_ref(), cx.store())
         {
             self.work.waiting.push(queued);
             return None;
@@ -222,7 +201,7 @@ impl Folder {
             if let Some(content) = released.filter(|content| content_of(&want) == Some(*content)) {
                 self.work.unused.insert(content);
             }
-            return self.rescue(&path, have, taker, merge, cx.store());
+            return rescue(&mut self.work, &path, have, taker, merge, cx.store());
         }
         let move_from = move_from.filter(|_| movable);
         let expect = have.as_ref().map(|have| have.fingerprint);
@@ -270,39 +249,6 @@ impl Folder {
         })
     }
 
-    /// Moves a file that is about to be replaced or removed to another path that lacks its content, since it may be the only
-    /// copy.
-    fn rescue(
-        &mut self,
-        path: &RelPath,
-        have: &Installed,
-        taker: RelPath,
-        merge: &Merge,
-        store: Store<'_>,
-    ) -> Option<InstallJob> {
-        let want = merge.want(&taker, store)?;
-        let action = InstallAction::Move {
-            from: path.clone(),
-            from_expect: have.fingerprint,
-            entry: want.entry.clone(),
-        };
-        for busy in [&taker, path] {
-            self.work.busy.insert(busy.clone());
-            self.work.set_stage(busy, Stage::Installing);
-        }
-        self.work.installing.push(Installing {
-            path: taker.clone(),
-            want: Some(want),
-            move_from: Some(path.clone()),
-            is_unrecorded: false,
-        });
-        Some(InstallJob {
-            path: taker,
-            expect: None,
-            action,
-        })
-    }
-
     /// Handles the outcomes of a group of installs.
     pub(in crate::engine) fn installs_done(
         &mut self,
@@ -338,7 +284,7 @@ impl Folder {
         if !rescan.is_empty() {
             cx.emit(Output::Rescan(rescan.into_iter().collect()));
         }
-        self.start_unrecorded(cx);
+        self.work.start_unrecorded(cx);
     }
 
     fn install_done(
@@ -511,4 +457,37 @@ impl Folder {
             author,
         });
     }
+}
+
+/// Moves a file that is about to be replaced or removed to another path that lacks its content, since it may be the only
+/// copy.
+fn rescue(
+    work: &mut Work,
+    path: &RelPath,
+    have: &Installed,
+    taker: RelPath,
+    merge: &Merge,
+    store: Store<'_>,
+) -> Option<InstallJob> {
+    let want = merge.want(&taker, store)?;
+    let action = InstallAction::Move {
+        from: path.clone(),
+        from_expect: have.fingerprint,
+        entry: want.entry.clone(),
+    };
+    for busy in [&taker, path] {
+        work.busy.insert(busy.clone());
+        work.set_stage(busy, Stage::Installing);
+    }
+    work.installing.push(Installing {
+        path: taker.clone(),
+        want: Some(want),
+        move_from: Some(path.clone()),
+        is_unrecorded: false,
+    });
+    Some(InstallJob {
+        path: taker,
+        expect: None,
+        action,
+    })
 }

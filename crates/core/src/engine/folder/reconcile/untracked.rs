@@ -1,7 +1,5 @@
 //! Moves entries that are not synced along with their directory: ignored files, and files that this device may not publish.
 
-use super::{Stage, Work};
-use crate::engine::context::path_map::below;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
 use crate::engine::io::{InstallAction, InstallJob, Observed};
@@ -34,30 +32,6 @@ impl InstallJob {
                 entry,
             } if entry.node.is_dir() && from_expect.mode == 0 => Some(from),
             _ => None,
-        }
-    }
-}
-
-impl Work {
-    /// Retries the removal of the directories from which an untracked entry was moved.
-    pub(super) fn untracked_moved(&mut self, from: &RelPath) {
-        for dir in from.ancestors() {
-            if let Some(state) = self
-                .needs
-                .get_mut(&dir)
-                .filter(|state| state.stage == Stage::Parked)
-            {
-                state.attempts = 0;
-                self.make_ready(&dir);
-            }
-        }
-    }
-
-    /// Resumes the paths at and below both ends of a rename.
-    pub(in crate::engine) fn let_go_within(&mut self, ends: [&RelPath; 2]) {
-        for end in ends {
-            let inside: Vec<RelPath> = below(&self.needs, end).map(|(path, _)| path.clone()).collect();
-            inside.iter().chain([end]).for_each(|path| self.let_go(path));
         }
     }
 }

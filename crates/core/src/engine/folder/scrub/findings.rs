@@ -10,7 +10,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, bytes_of, infallible};
 use crate::engine::context::{Context, Store};
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::scrub::{Damage, DamageKind, DamageState};
 use crate::ids::ContentHash;
 use crate::rel_path::RelPath;
@@ -231,7 +232,7 @@ impl Folder {
     /// Returns the damage that users should know of, by path.
     pub(in crate::engine) fn damage(&self, now: Now, store: Store<'_>) -> Vec<Damage> {
         let is_open = |(path, finding): &(&RelPath, &Finding)| match finding.stage {
-            Stage::Pending => self.work.needs(path) || self.phase != Phase::Running,
+            Stage::Pending => self.work.needs(path) || self.state.phase != Phase::Running,
             Stage::Repaired | Stage::Shown => now.wall_ms < finding.at_ms.saturating_add(REPORT_MS),
             Stage::KeptBoth => {
                 let state = store.path_state(path).unwrap_or_default();

@@ -12,7 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{MAX_EXCLUDED, Selection, SelectionError};
 use crate::engine::context::Context;
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{Cause, CommandError, CommandId, CopyState, FileAt, Output};
 use crate::engine::merge::Merge;
 use crate::rel_path::RelPath;
@@ -116,7 +117,7 @@ impl Folder {
             changed,
             verified,
         } = request;
-        if self.phase != Phase::Running {
+        if self.state.phase != Phase::Running {
             return Err(SelectionError::NotReady);
         }
         if self.selection.eviction.is_some() {

@@ -157,7 +157,7 @@ impl Choosing {
         folder: &Folder,
         peers: &Peers,
     ) -> Option<Choice> {
-        let group = folder.group_to_change(merge).ok()?;
+        let group = folder.state.group_to_change(merge).ok()?;
         let me = merge.replica.me;
         let own_rank = rank(group, &me)?;
         let is_senior = |device: &DeviceId| {
@@ -245,7 +245,7 @@ impl Choosing {
         peers: &Peers,
         cx: &mut Context<'_>,
     ) -> Result<Option<LockReply>, CommandError> {
-        let group = folder.group_to_change(merge)?;
+        let group = folder.state.group_to_change(merge)?;
         if group.role(&merge.replica.me) != Some(Role::Owner) {
             return Err(CommandError::NotAllowed);
         }

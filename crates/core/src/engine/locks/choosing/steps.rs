@@ -74,7 +74,7 @@ impl Choosing {
         // conflict copy.
         let is_complete = merge.replica.missing(&trying.has).is_none() || cx.now.boot >= trying.until;
         let is_sealed = trying.seals.len() >= quorum(trying.before.len()) && is_complete;
-        let still = folder.group_to_change(merge);
+        let still = folder.state.group_to_change(merge);
         let is_next = still.is_ok_and(|group| group.epoch() + 1 == trying.next.epoch);
         if !is_next {
             self.end_choice(CommandError::Voters(VotersError::Contended), cx);
@@ -200,7 +200,7 @@ impl Choosing {
         } else if voters.all(|voter| group.is_member(voter)) {
             return;
         }
-        let is_occupied = self.is_busy() || is_leaving || folder.stopping;
+        let is_occupied = self.is_busy() || is_leaving || folder.state.stopping;
         if is_occupied || now < self.automatic.retry_at {
             return;
         }
@@ -228,7 +228,7 @@ impl Choosing {
         peers: &Peers,
         cx: &mut Context<'_>,
     ) -> Result<(), CommandError> {
-        let group = folder.group_to_change(merge)?;
+        let group = folder.state.group_to_change(merge)?;
         let most = group.voters(group.epoch()).map_or(1, |voters| voters.len());
         let choice = Choice {
             voters: self.pick_voters(

@@ -96,7 +96,7 @@ impl Holding {
         let Some(wish) = self.wishes.remove(&lock) else {
             return (None, self.drop_lapsed(lock, merge, folder, cx));
         };
-        let place = wish.place.filter(|_| folder.may_hold(merge).is_ok());
+        let place = wish.place.filter(|_| folder.state.may_hold(merge).is_ok());
         if let Some(place) = &place {
             self.own.remove(place);
         }
@@ -112,7 +112,7 @@ impl Holding {
     ) -> Option<Dot> {
         let (&place, _) = self.own.iter().find(|(_, own)| **own == lock)?;
         self.drop_lease(place, folder);
-        if folder.may_hold(merge).is_ok() {
+        if folder.state.may_hold(merge).is_ok() {
             return Some(place);
         }
         if let Some(grant) = cx.store().read_grant(place).filter(|grant| grant.item.durable) {
@@ -173,7 +173,7 @@ impl Holding {
             None => folder.missing_author(&wish.resource, &merge.replica, cx.store()),
         };
         let error = match behind {
-            None if folder.may_hold(merge).is_ok() => return self.take_grant(lock, merge, cx),
+            None if folder.state.may_hold(merge).is_ok() => return self.take_grant(lock, merge, cx),
             // By the time it could be recorded, another device may have the lock.
             None => LockError::Lapsed,
             Some(device) => LockError::Behind { device },

@@ -3,7 +3,8 @@
 use super::{Ending, Holding, PUBLISH_TIMEOUT, Wish};
 use crate::access::Role;
 use crate::engine::context::Context;
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::io::locks::NOTE;
 use crate::engine::io::{CommandError, CommandId, LockReply, LockReport, LookNo, Output};
 use crate::engine::merge::Merge;
@@ -74,8 +75,8 @@ impl Holding {
         folder: &Folder,
         cx: &mut Context<'_>,
     ) -> Result<(), CommandError> {
-        folder.may_hold(merge)?;
-        if folder.paused {
+        folder.state.may_hold(merge)?;
+        if folder.state.paused {
             return Err(CommandError::Invalid(
                 "Cannot publish the changes made under the lock while sync is paused; run: syncctl resume",
             ));
@@ -104,7 +105,7 @@ impl Holding {
         folder: &Folder,
         cx: &Context<'_>,
     ) -> Result<(LockReport, Item), CommandError> {
-        folder.may_hold(merge)?;
+        folder.state.may_hold(merge)?;
         if reason.len() > MAX_REASON {
             return Err(CommandError::Invalid(
                 "The reason is too long (at most 1024 bytes)",
@@ -157,7 +158,7 @@ impl Holding {
         folder: &mut Folder,
         cx: &mut Context<'_>,
     ) {
-        folder.phase = Phase::Removed;
+        folder.state.phase = Phase::Removed;
         self.forget_holding(merge, folder, cx);
     }
 }

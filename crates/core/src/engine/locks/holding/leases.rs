@@ -43,7 +43,7 @@ impl Holding {
     ) {
         folder.forget_done();
         folder.complete_tries(&merge.replica);
-        let takes = folder.takes_leases(merge);
+        let takes = folder.state.takes_leases(merge);
         let tries = folder.leasing.tries.iter();
         let is_over = |tried: &Try| {
             let mut paths = tried.paths.iter();
@@ -146,7 +146,7 @@ impl Holding {
     ) -> Vec<Item> {
         folder.forget_done();
         let lapsed = peers.end_waits(cx.now, merge, folder, cx.store());
-        if folder.takes_leases(merge) {
+        if folder.state.takes_leases(merge) {
             let changes = folder.local.queue().take(MAX_ITEMS);
             let wanted = changes
                 .filter(|&(path, change)| self.wants_lease((path, change), draft, merge, folder, peers, cx));

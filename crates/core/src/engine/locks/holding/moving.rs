@@ -7,11 +7,12 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
+use super::{Holding, Wish};
 use crate::engine::context::{Context, NO_COMMAND};
+use crate::engine::folder::Folder;
 use crate::engine::folder::locks::{LockMove, is_in_use};
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::run_state::Phase;
 use crate::engine::io::LockReport;
-use crate::engine::locks::holding::{Holding, Wish};
 use crate::engine::merge::Merge;
 use crate::engine::peers::Peers;
 use crate::ids::Dot;
@@ -31,7 +32,10 @@ impl Holding {
         cx: &Context<'_>,
     ) -> Option<(Vec<LockReport>, BTreeMap<Dot, LockMove>)> {
         let now = cx.now.boot;
-        if folder.rests() || folder.phase != Phase::Running || folder.may_hold(merge).is_err() {
+        if folder.state.rests()
+            || folder.state.phase != Phase::Running
+            || folder.state.may_hold(merge).is_err()
+        {
             self.lock_moves
                 .moves
                 .values_mut()

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use super::{Holding, PUBLISH_TIMEOUT};
 use crate::engine::context::Context;
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{CommandError, LockReport};
-use crate::engine::locks::holding::{Holding, PUBLISH_TIMEOUT};
 use crate::engine::merge::Merge;
 use crate::ids::Dot;
 use crate::lock::{LockNo, Resource};
@@ -27,7 +28,7 @@ impl Holding {
         if open.is_empty() {
             return None;
         }
-        if folder.may_hold(merge).is_err() {
+        if folder.state.may_hold(merge).is_err() {
             // Nothing may be published now, so the locks wait.
             let later = cx.now.boot.after(PUBLISH_TIMEOUT);
             let endings = self.ending.values_mut();
@@ -84,7 +85,7 @@ impl Holding {
         folder: &mut Folder,
         cx: &Context<'_>,
     ) -> Vec<Dot> {
-        let is_due = folder.may_hold(merge).is_ok() && folder.phase == Phase::Running;
+        let is_due = folder.state.may_hold(merge).is_ok() && folder.state.phase == Phase::Running;
         if !is_due || std::mem::replace(&mut folder.leasing.is_swept, true) {
             return Vec::new();
         }
@@ -116,7 +117,7 @@ impl Holding {
         let soon = cx.now.boot.after(SOON);
         let idle = held.iter().filter(|(_, held)| held.idle_at() <= soon);
         let idle: Vec<Dot> = idle.map(|(place, _)| *place).collect();
-        let may = folder.may_hold(merge).is_ok();
+        let may = folder.state.may_hold(merge).is_ok();
         let mut over = Vec::new();
         for place in idle {
             if !may {

@@ -25,7 +25,7 @@ impl Wish {
         folder: &Folder,
         cx: &Context<'_>,
     ) -> Result<(), CommandError> {
-        folder.may_hold(merge)?;
+        folder.state.may_hold(merge)?;
         merge.replica.mode.check_sends()?;
         let resource = &self.resource;
         if self.note.len() > MAX_NOTE {

@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use super::Voting;
 use crate::engine::context::Context;
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::merge::Merge;
 use crate::engine::peers::Peers;
 use crate::engine::replica::Replica;
@@ -73,7 +74,7 @@ impl Voting {
     ) {
         let replica = &merge.replica;
         // With a forked log, another machine may be voting with the same key.
-        let may_recover = matches!(folder.phase, Phase::Scanning { .. } | Phase::Running)
+        let may_recover = matches!(folder.state.phase, Phase::Scanning { .. } | Phase::Running)
             && !replica.forks.forked(replica.me.short());
         let forgotten = self.forgotten_epoch(merge);
         let Some((epoch, set)) = forgotten.filter(|_| may_recover) else {

@@ -2,14 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::QUIET;
 use crate::engine::context::Context;
+use crate::engine::folder::Folder;
 use crate::engine::folder::answers::restore_drafts;
 use crate::engine::folder::publish::mass::restore::Restoring;
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::run_state::Phase;
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;
 use crate::engine::peers::Peers;
-use crate::engine::peers::restore::QUIET;
 use crate::ledger::{EndReason, Item, LockEnd};
 
 /// What a restore needs next.
@@ -34,7 +35,7 @@ impl Peers {
             .or_else(|| self.requested_restore(cx.now.boot, folder))
         {
             run.wake_at.take_if(|at| *at <= cx.now.boot);
-            if let Err(error) = folder.check_may_answer(true, merge) {
+            if let Err(error) = folder.state.check_may_answer(true, merge) {
                 folder.release_fetched(&mut run);
                 folder.mass.undoing = None;
                 if let Some(id) = run.command {
@@ -55,7 +56,7 @@ impl Peers {
         folder: &mut Folder,
         cx: &mut Context<'_>,
     ) -> RestoreStep {
-        while folder.phase == Phase::Running
+        while folder.state.phase == Phase::Running
             && folder.may_publish()
             && run.fetching.is_empty()
             && run.flushing.is_empty()
@@ -65,7 +66,9 @@ impl Peers {
                 self.plan_restore(run, merge, folder, cx);
             } else if !run.unflushed.is_empty() {
                 run.flushing.extend(run.unflushed.keys());
-                folder.flush_contents(std::mem::take(&mut run.unflushed).into_iter(), cx);
+                folder
+                    .work
+                    .flush_contents(std::mem::take(&mut run.unflushed).into_iter(), cx);
             } else if !run.batch.is_empty() {
                 return RestoreStep::Publish(self.draft_batch(run, merge, folder, cx));
             } else if !run.queue.is_empty() {

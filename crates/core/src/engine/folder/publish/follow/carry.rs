@@ -2,7 +2,8 @@
 
 use super::route::Route;
 use crate::engine::context::{Context, Store};
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;
 use crate::engine::replica::Replica;
@@ -227,7 +228,7 @@ impl Folder {
         may_publish: bool,
     ) -> Option<(BootInstant, &'static str)> {
         let followers = &self.local.followers;
-        let is_due = may_publish && self.phase == Phase::Running && followers.is_any_ready();
+        let is_due = may_publish && self.state.phase == Phase::Running && followers.is_any_ready();
         is_due.then(|| {
             (
                 self.local.next_at().max(followers.not_before),

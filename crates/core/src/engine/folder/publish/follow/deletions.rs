@@ -9,8 +9,9 @@ use std::collections::BTreeMap;
 use super::route::MAX_RENAMES;
 use crate::engine::context::Store;
 use crate::engine::context::path_map::below;
+use crate::engine::folder::Folder;
 use crate::engine::folder::publish::Change;
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::run_state::Phase;
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;
 use crate::fold::{PathState, Version};
@@ -22,7 +23,10 @@ use crate::tree::Installed;
 impl Folder {
     /// Notes a path that has just been deleted, if it was deleted concurrently as well.
     pub(super) fn note_deletion(&mut self, path: &RelPath, state: &PathState) {
-        let is_current = matches!(self.phase, Phase::Running | Phase::Scanning { joining: false });
+        let is_current = matches!(
+            self.state.phase,
+            Phase::Running | Phase::Scanning { joining: false }
+        );
         if is_current && state.heads_with(None).len() > 1 {
             self.local.followers.deleted.insert(path.clone());
         }

@@ -23,22 +23,6 @@ impl Folder {
         ))
     }
 
-    pub(in crate::engine) fn check_may_answer(
-        &self,
-        restore: bool,
-        merge: &Merge,
-    ) -> Result<(), CommandError> {
-        let role = self.group_to_change(merge)?.role(&merge.replica.me);
-        if !role.is_some_and(Role::may_write) {
-            return Err(CommandError::NotAllowed);
-        }
-        if restore {
-            merge.replica.mode.check_sends()?;
-            self.check_may_restore()?;
-        }
-        Ok(())
-    }
-
     /// Returns the losses of the listed change that contains an event of a device.
     pub(in crate::engine) fn listed(
         &self,

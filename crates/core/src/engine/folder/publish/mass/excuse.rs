@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Env;
 use super::burst::{HOUR_MS, WINDOW_MS, elapsed_ms};
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;
 use crate::file_set::git::GitDir;
@@ -162,7 +162,7 @@ impl Folder {
             else {
                 continue;
             };
-            facts.is_joining = self.phase == Phase::Scanning { joining: true };
+            facts.is_joining = self.state.is_joining();
             facts.is_send_only |= matches!(item, Item::Del { .. }) && !merge.replica.mode.receives();
             if self.mass.tracked.remove(path) && !base.is_empty() {
                 facts.dispensable.insert(number);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
-use crate::engine::io::{CommandError, CommandId, RestoreFailure, RestoreOutcome};
+use crate::engine::io::{CommandId, RestoreFailure, RestoreOutcome};
 use crate::engine::merge::Merge;
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
@@ -25,15 +25,6 @@ pub(in crate::engine) struct Refetch {
 }
 
 impl Folder {
-    pub(in crate::engine) const fn check_may_restore(&self) -> Result<(), CommandError> {
-        if self.rests() {
-            return Err(CommandError::Invalid(
-                "Cannot restore while sync is paused or stopping; run syncctl resume",
-            ));
-        }
-        Ok(())
-    }
-
     pub(in crate::engine) fn held_files(&self, store: Store<'_>) -> Vec<RelPath> {
         let is_file = |path: &&RelPath| store.installed(path).is_some_and(|row| !row.entry.node.is_dir());
         self.local

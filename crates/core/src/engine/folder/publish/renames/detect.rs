@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use super::{Rename, within};
 use crate::engine::context::{Context, Store};
-use crate::engine::folder::{Folder, Phase};
+use crate::engine::folder::Folder;
 use crate::engine::io::{InstallJob, Output};
 use crate::engine::merge::Merge;
 use crate::engine::replica::Replica;
@@ -30,7 +30,7 @@ impl Folder {
     pub(in crate::engine) fn detect_renames(&mut self, merge: &Merge, cx: &mut Context<'_>) {
         self.local.recall_overtaken();
         let reported = std::mem::take(&mut self.local.renames.reported);
-        if reported.is_empty() || self.phase == (Phase::Scanning { joining: true }) {
+        if reported.is_empty() || self.state.is_joining() {
             return;
         }
         if reported.iter().any(|path| self.is_replaced_dir(path, cx.store())) {

@@ -8,7 +8,6 @@
 use super::{Need, Queued, Work};
 use crate::engine::context::Store;
 use crate::engine::context::path_map::below;
-use crate::engine::folder::Folder;
 use crate::engine::replica::versions::Want;
 use crate::lock::Resource;
 use crate::rel_path::RelPath;
@@ -49,7 +48,11 @@ impl Work {
 
     /// Holds back the removal of a conflict copy while its file lacks the version that resolved the conflict; returns whether it
     /// does. That version may never arrive, and the copy is then the only visible place of a user's work.
-    pub(super) fn waits_for_origin(&mut self, path: &RelPath, have: Option<&Installed>) -> bool {
+    pub(in crate::engine::folder) fn waits_for_origin(
+        &mut self,
+        path: &RelPath,
+        have: Option<&Installed>,
+    ) -> bool {
         let Some((origin, copy)) = have.and_then(|have| Some((have.copy_of.as_ref()?, have))) else {
             return false;
         };
@@ -80,27 +83,25 @@ impl Work {
     }
 }
 
-impl Folder {
-    /// Returns whether a queued path has to wait for another one; earlier jobs of the same group are marked as busy already.
-    pub(super) fn must_wait(
-        &self,
-        queued: &Queued,
-        want: &Want,
-        have: Option<&Installed>,
-        store: Store<'_>,
-    ) -> bool {
-        if queued.move_from.is_some() || self.work.waiting.len() >= MAX_WAITING {
-            return false;
-        }
-        let path = &queued.path;
-        let is_dir = |there: &Installed| there.entry.node.is_dir();
-        if have.is_some_and(is_dir) && !want.entry.node.is_dir() && self.work.is_to_be_emptied(path) {
-            return true;
-        }
-        let mut above = path.ancestors();
-        above.any(|above| {
-            let changes = self.work.needs(&above) && !self.work.is_busy(&above);
-            changes && store.installed(&above).is_some_and(|there| !is_dir(&there))
-        })
+/// Returns whether a queued path has to wait for another one; earlier jobs of the same group are marked as busy already.
+pub(in crate::engine::folder) fn must_wait(
+    work: &Work,
+    queued: &Queued,
+    want: &Want,
+    have: Option<&Installed>,
+    store: Store<'_>,
+) -> bool {
+    if queued.move_from.is_some() || work.waiting.len() >= MAX_WAITING {
+        return false;
     }
+    let path = &queued.path;
+    let is_dir = |there: &Installed| there.entry.node.is_dir();
+    if have.is_some_and(is_dir) && !want.entry.node.is_dir() && work.is_to_be_emptied(path) {
+        return true;
+    }
+    let mut above = path.ancestors();
+    above.any(|above| {
+        let changes = work.needs(&above) && !work.is_busy(&above);
+        changes && store.installed(&above).is_some_and(|there| !is_dir(&there))
+    })
 }

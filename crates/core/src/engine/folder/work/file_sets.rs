@@ -7,14 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Need, Work};
-use crate::engine::context::{Context, Store};
-use crate::engine::folder::Folder;
-use crate::engine::io::Output;
-use crate::engine::replica::versions::Want;
+use crate::engine::context::Store;
+use crate::file_set::Role;
 use crate::file_set::git::GitDir;
-use crate::file_set::{Role, WITHHELD};
 use crate::rel_path::RelPath;
-use crate::tree::Installed;
 
 /// Paths that wait for other members of their set.
 #[derive(Debug, Default)]
@@ -89,28 +85,5 @@ impl Work {
         paths.find(|path| {
             self.lacks_content(path) && store.installed(path).is_none() && path.file_name() != b"tables.list"
         })
-    }
-}
-
-impl Folder {
-    /// Keeps the row of a withheld companion equal to the ledger, so that nothing is fetched or installed for it.
-    pub(in crate::engine::folder) fn follow_withheld(
-        &mut self,
-        path: &RelPath,
-        want: Option<Want>,
-        cx: &mut Context<'_>,
-    ) {
-        let row = want.map(|want| Installed {
-            entry: want.entry,
-            fingerprint: WITHHELD,
-            dots: want.dots,
-            copy_of: want.copy_of,
-        });
-        self.work
-            .unused
-            .extend(row.as_ref().and_then(|row| row.entry.node.content()));
-        self.record_installed(path, row, cx);
-        // The scanner checks that the path is still a companion's, and reports a log that is missing here.
-        cx.emit(Output::Rescan(vec![path.clone()]));
     }
 }

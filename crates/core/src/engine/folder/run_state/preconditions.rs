@@ -1,14 +1,15 @@
-//! Whether the folder's state allows changing the group, holding locks, voting and leaving.
+//! Checks whether the folder's state allows an operation.
 
-use super::{Folder, Phase};
+use super::{Phase, RunState};
 use crate::access::Role;
-use crate::engine::context::Context;
-use crate::engine::io::{CommandError, Notification};
+use crate::engine::io::CommandError;
 use crate::engine::merge::Merge;
+use crate::engine::replica::Replica;
 use crate::engine::replica::group::Group;
+use crate::engine::scrub::ScrubError;
 use crate::lock::{Answer, Request};
 
-impl Folder {
+impl RunState {
     /// Returns the group, if this device may publish anything about it now.
     pub(in crate::engine) fn group_to_change<'m>(&self, merge: &'m Merge) -> Result<&'m Group, CommandError> {
         let group = merge.replica.group.as_ref().ok_or(CommandError::NoGroup)?;
@@ -51,13 +52,6 @@ impl Folder {
         Ok(())
     }
 
-    /// Deletions that await confirmation do not count: the group loses nothing without them.
-    pub(in crate::engine) fn has_unpublished_changes(&self) -> bool {
-        let local = &self.local;
-        let is_queued = local.queue_len() > 0 || local.deletions_held() == 0 && !local.is_empty();
-        is_queued || self.phase != Phase::Running || !local.unfinished.is_empty()
-    }
-
     /// Returns the answer to a request if this device is not a voter now.
     pub(in crate::engine) fn why_no_voter(&self, request: &Request, merge: &Merge) -> Option<Answer> {
         let group = merge.replica.group.as_ref();
@@ -83,17 +77,48 @@ impl Folder {
         }
     }
 
-    /// Stops the folder while an owner's event is skipped, and resumes it when that event has lost its authority.
-    pub(in crate::engine) fn update_halt(&mut self, merge: &Merge, cx: &mut Context<'_>) {
-        let owner = merge.replica.upgrade_required_by();
-        if std::mem::replace(&mut self.halted, owner.is_some()) == owner.is_some() {
-            return;
+    /// Returns whether this device takes leases now.
+    pub(in crate::engine) fn takes_leases(&self, merge: &Merge) -> bool {
+        !self.rests() && self.may_hold(merge).is_ok()
+    }
+
+    pub(in crate::engine::folder) fn writes_anywhere(&self, replica: &Replica) -> bool {
+        let role = replica.my_role().filter(|_| self.phase != Phase::Removed);
+        replica.mode.sends() && role.is_some_and(crate::access::Role::may_write)
+    }
+
+    pub(in crate::engine) fn check_may_answer(
+        &self,
+        restore: bool,
+        merge: &Merge,
+    ) -> Result<(), CommandError> {
+        let role = self.group_to_change(merge)?.role(&merge.replica.me);
+        if !role.is_some_and(Role::may_write) {
+            return Err(CommandError::NotAllowed);
         }
-        if let Some(device) = owner {
-            cx.notify(Notification::UpgradeNeeded { device });
-        } else if self.phase == (Phase::Scanning { joining: true }) {
-            // The results of the scan were not compared in the meantime.
-            self.ask_scan(cx);
+        if restore {
+            merge.replica.mode.check_sends()?;
+            self.check_may_restore()?;
+        }
+        Ok(())
+    }
+
+    pub(in crate::engine) const fn check_may_restore(&self) -> Result<(), CommandError> {
+        if self.rests() {
+            return Err(CommandError::Invalid(
+                "Cannot restore while sync is paused or stopping; run syncctl resume",
+            ));
+        }
+        Ok(())
+    }
+
+    pub(in crate::engine) fn check_may_scrub(&self) -> Result<(), ScrubError> {
+        if !self.takes_changes() {
+            Err(ScrubError::NotReady)
+        } else if self.rests() {
+            Err(ScrubError::Paused)
+        } else {
+            Ok(())
         }
     }
 }

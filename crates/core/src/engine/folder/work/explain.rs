@@ -4,7 +4,6 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use super::{Need, Stage, Work};
-use crate::engine::folder::Folder;
 use crate::engine::io::{Cause, RestoreFailure};
 use crate::ids::ContentHash;
 use crate::rel_path::RelPath;
@@ -19,9 +18,10 @@ const TWIN_RETRY: Duration = Duration::from_secs(1);
 /// The maximum number of stuck paths in `status`.
 pub(in crate::engine) const MAX_STUCK: usize = 100;
 const NO_SOURCE: &str = "no connected device has its content";
-const JOIN_HELD: &str =
+pub(in crate::engine::folder) const JOIN_HELD: &str =
     "it differs from the group's version; choose with: syncctl join --keep-both or --prefer-group";
-const DELETION_HELD: &str = "it is missing, and its deletion awaits confirmation: syncctl confirm-deletes";
+pub(in crate::engine::folder) const DELETION_HELD: &str =
+    "it is missing, and its deletion awaits confirmation: syncctl confirm-deletes";
 
 impl Work {
     /// Returns stuck paths with their reasons, at most [`MAX_STUCK`].
@@ -71,7 +71,7 @@ impl Work {
     /// Suspends a path until a peer reports its content; without such a report, peers are asked again at growing intervals. Paths
     /// that have waited long are retried together. `forked`: two machines have one key, and the other one may answer the next
     /// request.
-    pub(super) fn has_no_source(&mut self, path: &RelPath, forked: bool, now: Now) {
+    pub(in crate::engine::folder) fn has_no_source(&mut self, path: &RelPath, forked: bool, now: Now) {
         self.set_stage(path, Stage::Parked);
         let Some(state) = self.state_mut(path) else {
             return;
@@ -113,11 +113,6 @@ impl Work {
         }
     }
 
-    /// Returns whether a path is to be removed.
-    pub(in crate::engine) fn is_removal(&self, path: &RelPath) -> bool {
-        self.removes(path)
-    }
-
     /// Returns why a path is not in sync yet; `None` if nothing is to be done there.
     pub(in crate::engine::folder) fn cause(&self, path: &RelPath, now: BootInstant) -> Option<Cause> {
         let state = self.state(path)?;
@@ -141,18 +136,5 @@ impl Work {
                 Cause::Parked { reason, retry_in }
             }
         })
-    }
-}
-
-impl Folder {
-    /// Returns which answer of the user a path waits for.
-    pub(in crate::engine) fn waits_for_answer(&self, path: &RelPath) -> Option<&'static str> {
-        if self.local.holds(path) {
-            Some(JOIN_HELD)
-        } else if self.local.holds_deletion(path) {
-            Some(DELETION_HELD)
-        } else {
-            None
-        }
     }
 }

@@ -96,7 +96,7 @@ impl Work {
     }
 
     /// Unpacks the paths that want a content, so that [`Work::paths_lacking`] returns them.
-    pub(super) fn unpack_takers(&mut self, hash: &ContentHash) {
+    pub(in crate::engine::folder) fn unpack_takers(&mut self, hash: &ContentHash) {
         if self.backlog.len() == 0 {
             return;
         }

@@ -36,7 +36,7 @@ impl Work {
     /// Notes that a directory was not empty. Its entries either have needs of their own or are not synced. The first failures
     /// do not count unless `is_final`, since the rescan that follows may find a new file to publish. Returns whether the
     /// directory has begun to linger.
-    pub(super) fn note_not_empty(&mut self, dir: &RelPath, is_final: bool) -> bool {
+    pub(in crate::engine::folder) fn note_not_empty(&mut self, dir: &RelPath, is_final: bool) -> bool {
         self.removes(dir) && (is_final || self.is_stuck(dir)) && self.lingering.insert(dir.clone())
     }
 

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::Folder;
+use super::RunState;
 use crate::engine::context::Context;
 use crate::time::BootInstant;
 
@@ -30,7 +30,7 @@ pub(super) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> (bool, Option<Pau
     (value.is_some(), end)
 }
 
-impl Folder {
+impl RunState {
     pub(in crate::engine) fn save_pause(&self, cx: &mut Context<'_>) {
         let timed = |end: PauseEnd| [&[VERSION][..], &end.wall_ms.to_le_bytes()].concat();
         let value = self.paused.then(|| self.pause_end.map(timed).unwrap_or_default());

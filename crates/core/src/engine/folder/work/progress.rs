@@ -31,7 +31,7 @@ impl Work {
     }
 
     /// Returns whether any path lacks a content.
-    pub(super) fn is_wanted(&self, content: &ContentHash) -> bool {
+    pub(in crate::engine::folder) fn is_wanted(&self, content: &ContentHash) -> bool {
         self.paths_lacking(content).next().is_some()
     }
 

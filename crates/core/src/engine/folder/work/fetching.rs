@@ -36,10 +36,10 @@ enum State {
 
 /// One content that is being fetched.
 #[derive(Debug)]
-pub(super) struct Fetch {
+pub(in crate::engine::folder) struct Fetch {
     size: u64,
     class: Class,
-    pub(super) waiters: Vec<RelPath>,
+    pub(in crate::engine::folder) waiters: Vec<RelPath>,
     state: State,
     is_urgent: bool,
     /// Whether a restore needs it, although no path may.
@@ -47,7 +47,7 @@ pub(super) struct Fetch {
 }
 
 impl Fetch {
-    pub(super) fn is_cancelled(&self) -> bool {
+    pub(in crate::engine::folder) fn is_cancelled(&self) -> bool {
         self.state == State::Cancelled
     }
 }
@@ -155,7 +155,7 @@ impl Fetching {
         }
     }
 
-    pub(super) fn remove(&mut self, content: &ContentHash) -> Option<Fetch> {
+    pub(in crate::engine::folder) fn remove(&mut self, content: &ContentHash) -> Option<Fetch> {
         let fetch = self.fetches.remove(content)?;
         let (files, bytes) = &mut self.load[fetch.class as usize];
         (*files, *bytes) = (*files - 1, bytes.saturating_sub(fetch.size));

@@ -5,9 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Need, Work};
 use crate::engine::context::Store;
 use crate::engine::context::path_map::below;
-use crate::engine::folder::Folder;
 use crate::engine::io::{InstallAction, InstallJob};
-use crate::engine::replica::dir_moves::Recorded;
+use crate::engine::replica::dir_moves::{DirMoves, Recorded};
 use crate::fold::Version;
 use crate::ids::Dot;
 use crate::rel_path::RelPath;
@@ -85,44 +84,47 @@ impl Work {
     }
 }
 
-impl Folder {
-    /// Returns the former paths of the entries that jobs create, and of the directories that receive them.
-    pub(super) fn origins(&self, jobs: &[InstallJob], store: Store<'_>) -> BTreeMap<RelPath, RelPath> {
-        let mut origins = BTreeMap::new();
-        let mut arrivals = Arrivals(BTreeMap::new());
-        for moved in self.local.dir_moves.all() {
-            arrivals.0.entry(&moved.to).or_default().push(moved);
-        }
-        if arrivals.0.is_empty() && self.work.removable.is_empty() {
-            return origins;
-        }
-        let (mut dirs, mut lengths) = (BTreeSet::new(), BTreeMap::new());
-        for job in jobs {
-            let (InstallAction::Put { entry, .. } | InstallAction::Move { entry, .. }) = &job.action else {
-                continue;
-            };
-            dirs.extend(job.path.ancestors());
-            dirs.extend(entry.node.is_dir().then(|| job.path.clone()));
-            let Some(chain) = arrivals.chain(&job.path, store) else {
-                continue;
-            };
-            let paths = std::iter::successors(Some(job.path.clone()), RelPath::parent);
-            for path in paths.take_while(|path| path.is_within(&chain[0].to)) {
-                let back = |at: RelPath, moved: &&Recorded| at.rebased(&moved.to, &moved.from).unwrap_or(at);
-                let origin = chain.iter().fold(path.clone(), back);
-                // A directory that replaced another has no version for that move, so its files lead further back.
-                let is_longest = lengths.get(&path).is_none_or(|length| *length < chain.len());
-                if is_longest && origin != path && store.installed(&origin).is_some() {
-                    lengths.insert(path.clone(), chain.len());
-                    origins.insert(path, origin);
-                }
-            }
-        }
-        for dir in dirs {
-            if !origins.contains_key(&dir) && !dir.is_own() && store.installed(&dir).is_none() {
-                origins.extend(self.work.origin_by_files(&dir).map(|origin| (dir, origin)));
-            }
-        }
-        origins
+/// Returns the former paths of the entries that jobs create, and of the directories that receive them.
+pub(in crate::engine::folder) fn origins(
+    work: &Work,
+    dir_moves: &DirMoves,
+    jobs: &[InstallJob],
+    store: Store<'_>,
+) -> BTreeMap<RelPath, RelPath> {
+    let mut origins = BTreeMap::new();
+    let mut arrivals = Arrivals(BTreeMap::new());
+    for moved in dir_moves.all() {
+        arrivals.0.entry(&moved.to).or_default().push(moved);
     }
+    if arrivals.0.is_empty() && work.removable.is_empty() {
+        return origins;
+    }
+    let (mut dirs, mut lengths) = (BTreeSet::new(), BTreeMap::new());
+    for job in jobs {
+        let (InstallAction::Put { entry, .. } | InstallAction::Move { entry, .. }) = &job.action else {
+            continue;
+        };
+        dirs.extend(job.path.ancestors());
+        dirs.extend(entry.node.is_dir().then(|| job.path.clone()));
+        let Some(chain) = arrivals.chain(&job.path, store) else {
+            continue;
+        };
+        let paths = std::iter::successors(Some(job.path.clone()), RelPath::parent);
+        for path in paths.take_while(|path| path.is_within(&chain[0].to)) {
+            let back = |at: RelPath, moved: &&Recorded| at.rebased(&moved.to, &moved.from).unwrap_or(at);
+            let origin = chain.iter().fold(path.clone(), back);
+            // A directory that replaced another has no version for that move, so its files lead further back.
+            let is_longest = lengths.get(&path).is_none_or(|length| *length < chain.len());
+            if is_longest && origin != path && store.installed(&origin).is_some() {
+                lengths.insert(path.clone(), chain.len());
+                origins.insert(path, origin);
+            }
+        }
+    }
+    for dir in dirs {
+        if !origins.contains_key(&dir) && !dir.is_own() && store.installed(&dir).is_none() {
+            origins.extend(work.origin_by_files(&dir).map(|origin| (dir, origin)));
+        }
+    }
+    origins
 }

@@ -2,14 +2,13 @@
 
 use super::Work;
 use crate::engine::context::Context;
-use crate::engine::folder::Folder;
 use crate::engine::io::{InstallAction, InstallJob};
 use crate::ids::ContentHash;
 use crate::rel_path::{OWN_DIR, RelPath};
 use crate::tree::{Entry, Node};
 
 /// Returns the content whose temporary file has this path.
-pub(super) fn temporary_content(path: &RelPath) -> Option<ContentHash> {
+pub(in crate::engine::folder) fn temporary_content(path: &RelPath) -> Option<ContentHash> {
     let name = path.as_bytes().strip_prefix(OWN_DIR)?.strip_prefix(b"/tmp/")?;
     ContentHash::from_hex(std::str::from_utf8(name).ok()?).ok()
 }
@@ -36,21 +35,6 @@ impl InstallJob {
     }
 }
 
-impl Folder {
-    /// Starts making pinned contents of these sizes durable.
-    pub(in crate::engine) fn flush_contents(
-        &mut self,
-        contents: impl Iterator<Item = (ContentHash, u64)>,
-        cx: &mut Context<'_>,
-    ) {
-        for (content, size) in contents {
-            self.work.flushed.insert(content);
-            self.work.unrecorded.extend(InstallJob::flush(content, size));
-        }
-        self.start_unrecorded(cx);
-    }
-}
-
 impl Work {
     /// Registers a fetch; returns `false` if the content is already being fetched.
     pub(in crate::engine) fn start_prefetch(&mut self, content: ContentHash, size: u64) -> bool {
@@ -58,7 +42,7 @@ impl Work {
     }
 
     /// Returns whether an install must leave a temporary file in place.
-    pub(super) fn must_copy(&self, content: &ContentHash) -> bool {
+    pub(in crate::engine::folder) fn must_copy(&self, content: &ContentHash) -> bool {
         self.flushed.contains(content) || self.held.get(content).is_some_and(|count| *count > 1)
     }
 
@@ -79,5 +63,18 @@ impl Work {
         } else {
             self.unused.insert(content);
         }
+    }
+
+    /// Starts making pinned contents of these sizes durable.
+    pub(in crate::engine) fn flush_contents(
+        &mut self,
+        contents: impl Iterator<Item = (ContentHash, u64)>,
+        cx: &mut Context<'_>,
+    ) {
+        for (content, size) in contents {
+            self.flushed.insert(content);
+            self.unrecorded.extend(InstallJob::flush(content, size));
+        }
+        self.start_unrecorded(cx);
     }
 }

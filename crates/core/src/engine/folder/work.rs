@@ -1,0 +1,580 @@
+//! The paths that differ from the wanted tree. Their needs become fetches, and fetches become installs.
+//!
+//! A path with a need is in exactly one stage. The wanted entry is looked up again at each step, so a need never acts on an
+//! outdated one. One group of installs is in progress at a time; fetching goes on meanwhile.
+
+mod backlog;
+mod by_content;
+pub(super) mod dates;
+pub(super) mod dir_renames;
+pub(in crate::engine) mod explain;
+pub(in crate::engine) mod fetching;
+mod file_sets;
+pub(super) mod origins;
+mod overtaken;
+mod packed;
+pub(super) mod prefetch;
+mod progress;
+pub(in crate::engine) mod ready;
+mod removals;
+mod resume;
+mod schedule;
+pub(in crate::engine) mod similar;
+pub(in crate::engine) mod urgent;
+pub(super) mod waiting;
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use self::backlog::Backlog;
+use self::by_content::ByContent;
+use self::dir_renames::DirRenames;
+use self::fetching::Fetching;
+use self::file_sets::Ordering;
+use self::overtaken::Overtaken;
+use self::ready::ReadyPuts;
+use crate::engine::context::path_map::any_below;
+use crate::engine::context::times::Times;
+use crate::engine::io::{InstallContext, InstallJob};
+use crate::engine::replica::versions::Want;
+use crate::file_set::IN_USE;
+use crate::ids::ContentHash;
+use crate::rel_path::RelPath;
+use crate::time::{BootInstant, Now};
+
+/// The number of installs in one group: large enough to spread the cost of making them durable, small enough to show progress.
+pub(super) const INSTALL_GROUP: usize = 512;
+/// The number of paths that wait for an install group from which on nothing more is fetched; bounds the contents in the temporary
+/// directory.
+pub(in crate::engine) const MAX_QUEUED: usize = 2 * INSTALL_GROUP;
+/// The first delay before a failed path is retried; doubles up to [`RETRY_MAX`].
+const RETRY_MIN: Duration = Duration::from_millis(200);
+/// The longest delay before a failed path is retried.
+const RETRY_MAX: Duration = Duration::from_secs(60);
+/// The longest delay before a small file that a program has open is retried.
+const IN_USE_RETRY: Duration = Duration::from_secs(3);
+/// Each retry verifies the fetched content, so that delay grows by a second for this many bytes.
+const IN_USE_BYTES: u64 = 4 << 20;
+/// The number of installs whose end is remembered individually: those of the last groups. Reports older than these are checked
+/// again for every path.
+const MAX_DONE: usize = 16_384;
+/// The number of attempts after which a path counts as stuck.
+const STUCK_AFTER: u32 = 3;
+
+/// What a path needs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Need {
+    /// An entry is to be installed, and this many bytes of content fetched.
+    Put {
+        bytes: u64,
+        /// The content, if it has to be fetched.
+        content: Option<ContentHash>,
+    },
+    /// The entry is to be removed; a file's content may serve as the source of a move.
+    Remove { content: Option<ContentHash> },
+}
+
+/// A queued path whose current file must stay because other paths need its content.
+#[derive(Debug)]
+struct Blocked {
+    /// The content of the current file.
+    content: ContentHash,
+    queued: Queued,
+    /// The need of the path when it was blocked. If that changes, the fetched content is no longer the wanted one.
+    need: Option<Need>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::engine) enum Stage {
+    Ready,
+    Fetching,
+    Queued,
+    Installing,
+    /// Waits for a retry, a source or a scan.
+    Parked,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct NeedState {
+    need: Need,
+    stage: Stage,
+    attempts: u32,
+    /// How often no peer had the content.
+    unsourced: u32,
+    /// Whether somebody is waiting for the path.
+    is_urgent: bool,
+}
+
+#[derive(Debug, Clone)]
+pub(in crate::engine) struct Queued {
+    pub(in crate::engine) path: RelPath,
+    /// The content of the temporary file that it retains.
+    pub(in crate::engine) fetched: Option<ContentHash>,
+    pub(in crate::engine) move_from: Option<RelPath>,
+}
+
+#[derive(Debug)]
+pub(in crate::engine) struct Installing {
+    pub(super) path: RelPath,
+    pub(super) want: Option<Want>,
+    pub(super) move_from: Option<RelPath>,
+    /// Whether the result is not recorded: the job is one of [`Work::unrecorded`], or its group has been left since.
+    pub(super) is_unrecorded: bool,
+}
+
+/// The paths that need something, and the fetches and installs for them.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct Work {
+    /// The paths outside the backlog. Boxed, because paths arrive in order, which leaves the map's nodes half empty.
+    needs: BTreeMap<RelPath, Box<NeedState>>,
+    backlog: Backlog,
+    bytes: u64,
+    pub(in crate::engine) ready_puts: ReadyPuts,
+    pub(super) ready_removes: BTreeSet<RelPath>,
+    /// Ready removals that wait until no put is ready, because one needs their content.
+    pub(super) deferred_removes: BTreeSet<RelPath>,
+    pub(super) removable: BTreeMap<ContentHash, BTreeSet<RelPath>>,
+    /// Paths that lack a content, by content.
+    wanted: ByContent,
+    /// Paths with a file whose content others lack; they wait until that is in the temporary directory.
+    blocked: Vec<Blocked>,
+    /// Paths whose installed content changed since `blocked` was last checked.
+    replaced: BTreeSet<RelPath>,
+    /// Paths that wait for another path to make room (`waiting`).
+    pub(super) waiting: Vec<Queued>,
+    ordering: Ordering,
+    pub(in crate::engine) dir_renames: DirRenames,
+    /// Conflict copies that are removed once the file at another path has its new content, by that path.
+    resolved_copies: BTreeMap<RelPath, BTreeSet<RelPath>>,
+    /// Whether anything has changed since `waiting` was last checked.
+    pub(super) moved_on: bool,
+    pub(in crate::engine) fetching: Fetching,
+    /// The bytes already fetched of incomplete contents.
+    pub(in crate::engine) parts: BTreeMap<ContentHash, u64>,
+    /// Contents that may be in the temporary directory, in part or whole, though no fetch is in progress.
+    pub(in crate::engine) failed: BTreeSet<ContentHash>,
+    /// Temporary files that no path waits for, though installs in progress may read them.
+    pub(in crate::engine) unused: BTreeSet<ContentHash>,
+    /// Complete temporary files, each with the number of queued paths that use it.
+    pub(super) held: BTreeMap<ContentHash, usize>,
+    /// Durable temporary files that may be the only copy of a published version. An install copies them, because a crash can
+    /// lose a file that is being staged.
+    pub(super) flushed: BTreeSet<ContentHash>,
+    pub(in crate::engine) queue: VecDeque<Queued>,
+    pub(in crate::engine) installing: Vec<Installing>,
+    pub(in crate::engine) context: InstallContext,
+    /// Jobs whose results are not recorded: they move untracked entries, flush contents, or restore modes after leaving the group.
+    pub(super) unrecorded: Vec<InstallJob>,
+    pub(super) busy: BTreeSet<RelPath>,
+    pub(super) rescan_after: BTreeSet<RelPath>,
+    /// Contents that no peer had and that are now in the folder, or were and may be among the old versions.
+    appeared: BTreeSet<ContentHash>,
+    /// The content being fetched for each path, and the one fetched before a newer version was wanted: most chunks may be the
+    /// same.
+    overtaken: Overtaken,
+    /// Paths that are not retried until the folder changes.
+    pub(in crate::engine) given_up: BTreeSet<RelPath>,
+    /// Directories whose only need is a removal that fails because they are not empty.
+    lingering: BTreeSet<RelPath>,
+    /// When the newest installs ended.
+    done: Times<MAX_DONE>,
+    pub(in crate::engine) retry: BTreeSet<(BootInstant, RelPath)>,
+    pub(in crate::engine) unsourced: BTreeSet<RelPath>,
+    pub(super) reasons: BTreeMap<RelPath, Cow<'static, str>>,
+    /// Paths with needs of an earlier run, to be checked once the engine runs.
+    pub(super) recovered: Vec<RelPath>,
+}
+
+impl Work {
+    pub(in crate::engine) fn new(recovered: Vec<RelPath>) -> Self {
+        Self {
+            recovered,
+            ..Self::default()
+        }
+    }
+
+    pub(in crate::engine) fn is_empty(&self) -> bool {
+        self.needs.is_empty() && self.backlog.len() == 0
+    }
+
+    /// Returns whether a path needs anything.
+    pub(in crate::engine) fn needs(&self, path: &RelPath) -> bool {
+        self.state(path).is_some()
+    }
+
+    pub(in crate::engine) const fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    pub(in crate::engine) fn deadline(&self) -> Option<(BootInstant, &'static str)> {
+        let retry = self.retry.first().map(|(at, _)| (*at, "try a path again"));
+        let moved = self.dir_renames.deadline().map(|at| (at, "apply part of a move"));
+        retry.into_iter().chain(moved).min()
+    }
+
+    pub(in crate::engine) fn is_installing(&self) -> bool {
+        !self.installing.is_empty()
+    }
+
+    pub(in crate::engine) fn is_fetching(&self, content: &ContentHash) -> bool {
+        self.fetching.contains(content)
+    }
+
+    /// Returns whether a path waits with a fetched content to be installed.
+    pub(in crate::engine) fn is_holding(&self, content: &ContentHash) -> bool {
+        self.held.contains_key(content)
+    }
+
+    /// Returns whether an install is changing a path now.
+    pub(in crate::engine) fn is_busy(&self, path: &RelPath) -> bool {
+        self.busy.contains(path) || self.dir_renames.is_renaming(path)
+    }
+
+    /// Returns whether an install at a path, successful or not, ended after the path was observed.
+    pub(in crate::engine) fn is_outdated(&self, path: &RelPath, seen_at: BootInstant) -> bool {
+        Some(seen_at) <= self.done.last(path).max(self.dir_renames.done_at(path))
+    }
+
+    /// Records the end of an install at a path; it may have created the directories above.
+    pub(super) fn note_done(&mut self, path: &RelPath, at: BootInstant) {
+        for path in std::iter::once(path.clone()).chain(path.ancestors()) {
+            self.done.note(path, at);
+        }
+    }
+
+    /// Requests a rescan of a path for when its install has ended.
+    pub(super) fn rescan_after(&mut self, path: RelPath) {
+        self.rescan_after.insert(path);
+    }
+
+    /// Returns whether an install is in progress below a directory.
+    pub(super) fn is_busy_below(&self, dir: &RelPath) -> bool {
+        any_below(&self.busy, dir)
+    }
+
+    /// Like [`Work::rescan_after`], for all paths below another with an install in progress.
+    pub(super) fn rescan_below_after(&mut self, path: &RelPath) {
+        let busy = self.busy.iter().filter(|busy| busy.is_below(path));
+        self.rescan_after.extend(busy.cloned());
+    }
+
+    /// Sets the need of a path; returns whether it had one before.
+    pub(super) fn set(&mut self, path: &RelPath, need: Option<Need>) -> bool {
+        self.moved_on = true;
+        self.release_copies_of(path);
+        self.unpack(path);
+        let old = self.needs.get(path).map(|state| (state.need, state.stage));
+        if old.map(|(was, _)| was) != need {
+            self.lingering.remove(path);
+            self.fetching.needs_review |= old.is_some_and(|(was, stage)| match was {
+                Need::Put {
+                    content: Some(content),
+                    ..
+                } if self.is_fetching(&content) => true,
+                _ => stage == Stage::Fetching,
+            });
+            if let Some(need) = need {
+                self.ready_puts.note_new(path, need);
+            }
+        }
+        if let Some((was, _)) = old {
+            self.bytes -= bytes_of(was);
+            match was {
+                Need::Remove {
+                    content: Some(content),
+                } => remove_from(&mut self.removable, &content, path),
+                Need::Put {
+                    content: Some(content),
+                    ..
+                } => self.wanted.remove(&content, path),
+                Need::Remove { content: None } | Need::Put { content: None, .. } => {}
+            }
+            self.ready_puts.remove(path);
+            self.ready_removes.remove(path);
+            self.deferred_removes.remove(path);
+            self.unsourced.remove(path);
+        }
+        let Some(need) = need else {
+            self.needs.remove(path);
+            self.reasons.remove(path);
+            self.unused.extend(self.overtaken.forget(path));
+            if self.is_empty() {
+                self.backlog = Backlog::default();
+            }
+            return old.is_some();
+        };
+        self.bytes += bytes_of(need);
+        if let Need::Remove {
+            content: Some(content),
+        } = need
+            && !self.removable.contains_key(&content)
+        {
+            self.note_move_source(&content);
+        }
+        match need {
+            Need::Remove {
+                content: Some(content),
+            } => {
+                self.removable.entry(content).or_default().insert(path.clone());
+            }
+            Need::Put {
+                content: Some(content),
+                ..
+            } => self.wanted.insert(&content, path),
+            Need::Remove { content: None } | Need::Put { content: None, .. } => {}
+        }
+        let state = self
+            .needs
+            .entry(path.clone())
+            .or_insert_with(|| Box::new(NeedState::new(need)));
+        // A report about the same entry as before changes nothing for a path that was given up.
+        let is_given_up = old.is_some_and(|(was, _)| was == need) && self.given_up.contains(path);
+        state.need = need;
+        if matches!(state.stage, Stage::Ready | Stage::Parked) && !is_given_up {
+            self.make_ready(path);
+            self.pack(path);
+        }
+        old.is_some()
+    }
+
+    pub(in crate::engine) fn make_ready(&mut self, path: &RelPath) {
+        let Some(state) = self.state_mut(path) else {
+            return;
+        };
+        state.stage = Stage::Ready;
+        let need = state.need;
+        self.unsourced.remove(path);
+        self.given_up.remove(path);
+        match need {
+            Need::Put { bytes, content } => {
+                let class = self.ready_class(path, bytes, content);
+                self.ready_puts.insert(class, path.clone());
+            }
+            Need::Remove { .. } => {
+                self.deferred_removes.remove(path);
+                self.ready_removes.insert(path.clone());
+            }
+        }
+    }
+
+    pub(in crate::engine) fn set_stage(&mut self, path: &RelPath, stage: Stage) {
+        if let Some(state) = self.state_mut(path) {
+            state.stage = stage;
+        }
+    }
+
+    pub(in crate::engine) fn removes(&self, path: &RelPath) -> bool {
+        let need = self.needs.get(path).map(|state| state.need);
+        matches!(need, Some(Need::Remove { .. }))
+    }
+
+    pub(in crate::engine) fn stage(&self, path: &RelPath) -> Option<Stage> {
+        self.state(path).map(|state| state.stage)
+    }
+
+    /// Schedules a retry of a path, with a longer delay each time.
+    pub(in crate::engine) fn park(&mut self, path: &RelPath, reason: Option<String>, now: Now) {
+        let Some(state) = self.state_mut(path) else {
+            return;
+        };
+        state.stage = Stage::Parked;
+        let wait = RETRY_MIN
+            .saturating_mul(1 << state.attempts.min(10))
+            .min(RETRY_MAX);
+        let in_use = IN_USE_RETRY + Duration::from_secs(bytes_of(state.need) / IN_USE_BYTES);
+        let wait = if reason.as_deref() == Some(IN_USE) {
+            wait.min(in_use)
+        } else {
+            wait
+        };
+        state.attempts += 1;
+        if let Some(reason) = reason
+            && state.attempts >= STUCK_AFTER
+        {
+            self.reasons.insert(path.clone(), reason.into());
+        }
+        self.retry.insert((now.boot.after(wait), path.clone()));
+    }
+
+    /// Suspends a path until something changes.
+    pub(super) fn give_up_for_now(&mut self, path: &RelPath, reason: &'static str) {
+        if let Some(state) = self.state_mut(path) {
+            state.attempts = state.attempts.max(STUCK_AFTER);
+            self.reasons.insert(path.clone(), reason.into());
+            self.given_up.insert(path.clone());
+        }
+    }
+
+    /// Retries the paths that were suspended until something changes.
+    pub(in crate::engine) fn retry_given_up(&mut self) {
+        for path in std::mem::take(&mut self.given_up) {
+            if self.stage(&path) == Some(Stage::Parked) {
+                self.make_ready(&path);
+            }
+        }
+    }
+
+    /// Makes all parked paths ready.
+    pub(super) fn wake(&mut self) {
+        let parked = self
+            .needs
+            .iter()
+            .filter(|(_, state)| state.stage == Stage::Parked);
+        let parked: Vec<RelPath> = parked.map(|(path, _)| path.clone()).collect();
+        parked.iter().for_each(|path| self.make_ready(path));
+    }
+
+    /// Makes the paths ready that waited for a peer with their content.
+    pub(in crate::engine) fn sources_changed(&mut self) {
+        for path in std::mem::take(&mut self.unsourced) {
+            if self.stage(&path) == Some(Stage::Parked) {
+                self.make_ready(&path);
+            }
+        }
+    }
+
+    /// Drops all needs, because the group was left.
+    pub(in crate::engine) fn forget(&mut self) {
+        let busy = std::mem::take(&mut self.busy);
+        let mut installing = std::mem::take(&mut self.installing);
+        installing.iter_mut().for_each(|job| job.is_unrecorded = true);
+        let mut fetching = std::mem::take(&mut self.fetching);
+        fetching.cancel_all();
+        *self = Self {
+            fetching,
+            busy,
+            installing,
+            ..Self::default()
+        };
+    }
+
+    pub(in crate::engine) fn enqueue(&mut self, queued: Queued) {
+        self.set_stage(&queued.path, Stage::Queued);
+        self.queue.push_back(queued);
+    }
+
+    /// Releases a path's use of a temporary file; returns the file if no path uses it any more.
+    pub(super) fn release(&mut self, content: ContentHash) -> Option<ContentHash> {
+        let count = self.held.get_mut(&content)?;
+        *count -= 1;
+        if *count > 0 {
+            return None;
+        }
+        self.held.remove(&content);
+        Some(content)
+    }
+
+    /// Returns the path that lacks this content and may be given the file at `from`. If several paths lack it, none may: the user
+    /// could delete the moved file, not knowing of the others, before they have copied it.
+    pub(super) fn in_want_of(&self, content: &ContentHash, from: &RelPath) -> Option<RelPath> {
+        let mut takers = self.paths_lacking(content).filter(|path| *path != from);
+        let taker = takers.next().filter(|path| {
+            !path.is_below(from) && !self.is_busy(path) && !self.blocks_own_move(from, path)
+        })?;
+        takers.next().is_none().then(|| taker.clone())
+    }
+
+    /// Returns whether a path has failed so often that it counts as stuck.
+    pub(super) fn is_stuck(&self, path: &RelPath) -> bool {
+        let state = self.needs.get(path);
+        state.is_some_and(|state| state.attempts >= STUCK_AFTER)
+    }
+
+    /// Returns whether a move is stuck between two directories whose names differ only in case. Where the file system ignores
+    /// case, the new one cannot be created until the old one is empty, so the file is removed and fetched again instead.
+    fn blocks_own_move(&self, from: &RelPath, to: &RelPath) -> bool {
+        let folded = |path: &RelPath| String::from_utf8_lossy(path.as_bytes()).to_lowercase();
+        let is_respelled = |old: RelPath| {
+            to.ancestors()
+                .any(|new| new != old && folded(&new) == folded(&old))
+        };
+        self.is_stuck(to) && from.ancestors().any(is_respelled)
+    }
+
+    /// Returns whether another path lacks the content of the file at `from`, with no other copy available yet. Stuck paths do not
+    /// count, since they would keep the file at `from` in place for as long as they are stuck.
+    pub(super) fn must_stay(&self, content: &ContentHash, from: &RelPath) -> bool {
+        let mut takers = self.paths_lacking(content).filter(|path| *path != from);
+        let doomed = self.removable.get(content).into_iter().flatten();
+        let mut doomed = doomed.filter(|path| *path != from);
+        takers.any(|path| !self.is_stuck(path))
+            && !doomed.any(|path| !self.is_busy(path))
+            && !self.held.contains_key(content)
+    }
+
+    /// Records that the installed content of a path changed or was removed.
+    pub(super) fn note_replaced(&mut self, path: &RelPath) {
+        if !self.blocked.is_empty() {
+            self.replaced.insert(path.clone());
+        }
+    }
+
+    /// Queues the blocked paths whose content is safe elsewhere, or no longer there.
+    pub(in crate::engine) fn unblock(&mut self) {
+        let replaced = std::mem::take(&mut self.replaced);
+        for blocked in std::mem::take(&mut self.blocked) {
+            let Blocked {
+                content,
+                queued,
+                need,
+            } = &blocked;
+            let waits = self.stage(&queued.path) == Some(Stage::Queued)
+                && self.need(&queued.path) == *need
+                && !replaced.contains(&queued.path);
+            if waits && self.must_stay(content, &queued.path) {
+                self.blocked.push(blocked);
+            } else {
+                self.queue.push_back(blocked.queued);
+            }
+        }
+    }
+
+    /// Blocks a path until the content of its current file is safe elsewhere, or the path needs something else.
+    pub(super) fn block(&mut self, content: ContentHash, queued: Queued) {
+        let need = self.need(&queued.path);
+        self.blocked.push(Blocked {
+            content,
+            queued,
+            need,
+        });
+    }
+
+    fn need(&self, path: &RelPath) -> Option<Need> {
+        self.state(path).map(|state| state.need)
+    }
+
+    /// Takes a path that is to be removed and has this content, as the source of a move to `to`.
+    pub(in crate::engine) fn move_source(&mut self, content: &ContentHash, to: &RelPath) -> Option<RelPath> {
+        let candidates = self.removable.get(content)?;
+        let path = candidates
+            .iter()
+            .filter(|path| !self.blocks_own_move(path, to))
+            .find(|path| self.ready_removes.contains(*path) || self.deferred_removes.contains(*path))?
+            .clone();
+        self.deferred_removes.remove(&path);
+        self.ready_removes.remove(&path);
+        self.set_stage(&path, Stage::Queued);
+        Some(path)
+    }
+}
+
+fn bytes_of(need: Need) -> u64 {
+    match need {
+        Need::Put { bytes, .. } => bytes,
+        Need::Remove { .. } => 0,
+    }
+}
+
+fn remove_from(map: &mut BTreeMap<ContentHash, BTreeSet<RelPath>>, content: &ContentHash, path: &RelPath) {
+    if let Some(paths) = map.get_mut(content) {
+        paths.remove(path);
+        if paths.is_empty() {
+            map.remove(content);
+        }
+    }
+}
+
+pub(super) fn content_of(want: &Option<Want>) -> Option<ContentHash> {
+    want.as_ref().and_then(Want::content)
+}
