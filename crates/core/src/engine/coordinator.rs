@@ -84,7 +84,10 @@ impl Parts {
             self.leaving.connected(cx.now.boot);
         }
         match input {
-            Input::IgnoreRules(rules) => self.folder.set_ignore_rules(rules, cx),
+            Input::IgnoreRules(rules) => self
+                .folder
+                .ignoring
+                .replace_rules(rules, &mut self.folder.work, cx),
             Input::Start { installs } => {
                 self.start(installs, cx);
                 self.replay(cx);
@@ -154,7 +157,7 @@ impl Parts {
             self.joining.founded_on_lan(&mut self.peers, cx);
         }
         self.peers.work_timeout(cx.now, &mut self.folder);
-        self.folder.ignoring_timeout(&self.merge, cx);
+        self.folder.apply_ignore_rules(&self.merge, cx);
         self.folder.merging_timeout(&self.merge, cx);
         self.holding.holding_timeout(&self.merge, &self.folder, cx);
     }
@@ -228,7 +231,7 @@ impl Parts {
     fn stop(&mut self, cx: &mut Context<'_>) {
         self.end_all_leases(cx);
         self.choosing.save_presence(&self.merge, &self.peers, cx);
-        self.folder.ignoring.record.save(cx);
+        self.folder.ignoring.save(cx);
         self.folder.state.stopping = true;
     }
 
@@ -259,7 +262,9 @@ impl Parts {
         self.folder.settle_suspects(&self.merge, cx);
         self.publish_followers(cx);
         self.settle_mass_changes(cx);
-        self.folder.resume_scan(cx);
+        if self.folder.ignoring.take_deferred_scan(&self.folder.state) {
+            self.folder.ask_scan(cx);
+        }
         self.folder.recheck_renames(cx);
         self.peers.settle_copies(&self.merge, &mut self.folder, cx);
         self.peers.schedule_work(&self.merge, &mut self.folder, cx);

@@ -17,6 +17,7 @@ pub(super) mod publish;
 pub(super) mod purges;
 pub(super) mod reconcile;
 pub(super) mod run_state;
+mod scans;
 pub(super) mod scrub;
 pub(super) mod selection;
 pub(super) mod work;
@@ -28,13 +29,12 @@ use self::publish::Local;
 use self::publish::guard::DELETIONS_HELD;
 use self::publish::joiner::JOIN_COUNTS;
 use self::publish::mass::MassChanges;
-use self::run_state::{Phase, RunState};
+use self::run_state::RunState;
 use self::scrub::Scrub;
 use self::selection::Selection;
 use self::work::Work;
 use crate::engine::context::Context;
-use crate::engine::io::{EngineConfig, Output, Recovered, ScanNo};
-use crate::engine::merge::Merge;
+use crate::engine::io::{EngineConfig, Recovered, ScanNo};
 use crate::engine::replica::{COMPARE, PRESENTED};
 
 /// The state of the folder on this device.
@@ -84,22 +84,6 @@ impl Folder {
             scan_no: ScanNo::default(),
             awaits_scan: false,
             rejected: 0,
-        }
-    }
-
-    /// Requests a full scan. From now on the ends of earlier scans are ignored.
-    pub(super) fn ask_scan(&mut self, cx: &mut Context<'_>) {
-        self.scan_no.0 += 1;
-        self.awaits_scan = true;
-        self.local.recheck_local_only();
-        cx.emit(Output::Scan(self.scan_no));
-    }
-
-    pub(super) fn scan(&mut self, joining: bool, merge: &Merge, cx: &mut Context<'_>) {
-        self.state.phase = Phase::Scanning { joining };
-        self.ignoring.load_group_versions(merge, cx.store());
-        if !self.ignoring.is_walking() && !self.defer_scan() {
-            self.ask_scan(cx);
         }
     }
 

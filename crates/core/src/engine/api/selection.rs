@@ -108,19 +108,13 @@ impl SyncEngine {
     /// Returns the patterns that apply in addition to the written ones, because directories were renamed.
     #[must_use]
     pub fn moved_patterns(&self) -> &[MovedPattern] {
-        &self.parts.folder.ignoring.anchors.moved
+        self.parts.folder.ignoring.moved_patterns()
     }
 
     /// Stops applying the moved patterns with these texts.
     pub fn drop_moved_patterns(&mut self, texts: &[String], now: Now, view: &dyn StateView) {
         self.with(now, view, |parts, cx| {
-            let ignoring = &mut parts.folder.ignoring;
-            ignoring
-                .anchors
-                .moved
-                .retain(|pattern| !texts.contains(&pattern.text));
-            ignoring.anchors.save(cx);
-            ignoring.set_rules(Arc::clone(&ignoring.rules), cx);
+            parts.folder.ignoring.drop_moved_patterns(texts, cx);
         });
     }
 
@@ -162,14 +156,14 @@ impl SyncEngine {
 
     /// Returns the record of kept-back entries if it has changed, for a copy that outlasts the store.
     pub const fn poll_kept_back(&mut self) -> Option<Vec<u8>> {
-        self.parts.folder.ignoring.record.written.take()
+        self.parts.folder.ignoring.take_saved_record()
     }
 
     /// Returns the pages of that record that have changed; an empty one is to be removed. From the first call on, this replaces
     /// [`poll_kept_back`](Self::poll_kept_back). Internal.
     #[doc(hidden)]
     pub fn poll_kept_back_pages(&mut self) -> BTreeMap<u8, Vec<u8>> {
-        self.parts.folder.ignoring.record.take_pages()
+        self.parts.folder.ignoring.take_saved_pages()
     }
 
     /// Returns the paths to which synced files were renamed although a built-in pattern ignores them. Internal.
@@ -186,7 +180,7 @@ impl SyncEngine {
     /// Declares that the caller compiles [`group_rule_versions`](Self::group_rule_versions) into the ignore rules, so that the
     /// engine waits for them where necessary. Call it before [`Input::Start`](crate::engine::Input::Start).
     pub const fn track_group_rules(&mut self) {
-        self.parts.folder.ignoring.group.is_tracked = true;
+        self.parts.folder.ignoring.track_group_rules();
     }
 
     /// Returns whether this device is joining, and publishes nothing until it has the group's rules.
@@ -209,7 +203,7 @@ impl SyncEngine {
     /// Returns whether the group's ignore file existed and has been deleted.
     #[must_use]
     pub const fn is_group_file_deleted(&self) -> bool {
-        self.parts.folder.ignoring.group.is_deleted
+        self.parts.folder.ignoring.is_group_file_deleted()
     }
 
     /// Returns whether the group's ignore file was recently deleted, and other devices may apply rules that this one never got.
@@ -225,6 +219,6 @@ impl SyncEngine {
         folder
             .state
             .takes_changes()
-            .then_some(&folder.ignoring.group.versions)
+            .then_some(folder.ignoring.group_versions())
     }
 }

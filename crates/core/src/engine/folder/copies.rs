@@ -14,7 +14,7 @@ impl Folder {
         let have = cx.store().installed(path)?;
         // A held mass change may never be accepted, and then this file is the one that counts.
         let is_outdated = self.work.needs(path) && !self.mass.is_waiting(path);
-        let is_ignored = have.is_set_aside() || self.is_ignored(path, None, Some(&have));
+        let is_ignored = have.is_set_aside() || self.ignoring.is_ignored(path, None, Some(&have));
         let content = have
             .entry
             .node
@@ -36,7 +36,7 @@ impl Folder {
         let origin = want.as_ref().and_then(|want| want.copy_of.as_ref());
         let is_excluded =
             self.selection.excludes(path) || origin.is_some_and(|it| self.selection.excludes(it));
-        if is_excluded || self.is_ignored(path, want.as_ref(), have.as_ref()) {
+        if is_excluded || self.ignoring.is_ignored(path, want.as_ref(), have.as_ref()) {
             return Err(CopyState::LeftOut);
         }
         if self.scrub.findings.pending(path).is_some() && self.work.needs(path) {

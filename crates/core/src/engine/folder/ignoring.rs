@@ -28,11 +28,10 @@ use self::anchors::Anchors;
 use self::consent::Consent;
 use self::group_rules::GroupRules;
 use self::record::Record;
-use super::Folder;
-use super::run_state::Phase;
+use super::run_state::RunState;
+use super::work::Work;
 use crate::engine::context::{Context, Store};
 use crate::engine::io::Observed;
-use crate::engine::merge::Merge;
 use crate::engine::replica::versions::Want;
 use crate::ignore::{IgnoreNothing, IgnoreRules};
 use crate::rel_path::RelPath;
@@ -42,8 +41,8 @@ use crate::tree::{Installed, Node};
 /// Setting: the rules that were last applied to all paths.
 const IGNORED_BY: &str = "ignored_by";
 /// The number of paths that are updated at once.
-const PORTION: usize = 512;
-/// The pause between two portions, so that other work gets its turn.
+const BATCH: usize = 512;
+/// The pause between two batches, so that other work gets its turn.
 const PAUSE: Duration = Duration::from_millis(5);
 
 /// The set of paths that is being updated.
@@ -70,23 +69,45 @@ impl Walk {
             at: BootInstant::default(),
         }
     }
+
+    /// Returns the next paths, and whether they are the last.
+    fn advance(&mut self, store: Store<'_>) -> (Vec<RelPath>, bool) {
+        let mut paths = Vec::new();
+        if self.part == Part::Pending {
+            paths.extend(store.paths_under_way());
+            self.part = Part::Installed;
+        }
+        for _ in 0..BATCH {
+            let after = self.after.as_ref();
+            self.after = match self.part {
+                Part::Live => store.view.next_live_below(None, after),
+                Part::Pending | Part::Installed => store.view.next_installed_below(None, after),
+            };
+            match &self.after {
+                Some(path) => paths.push(path.clone()),
+                None if self.part == Part::Live => return (paths, true),
+                None => self.part = Part::Live,
+            }
+        }
+        (paths, false)
+    }
 }
 
 /// The ignore rules, and the progress of applying new ones.
 #[derive(Debug)]
 pub(in crate::engine) struct Ignoring {
-    pub(in crate::engine) rules: Arc<dyn IgnoreRules>,
+    rules: Arc<dyn IgnoreRules>,
     /// The rules that were last applied to all paths.
     applied: [u8; 32],
     walk: Option<Walk>,
-    pub(in crate::engine) group: GroupRules,
-    pub(in crate::engine) anchors: Anchors,
-    pub(in crate::engine) record: Record,
+    group: GroupRules,
+    anchors: Anchors,
+    record: Record,
     consent: Consent,
     /// Paths whose needs must be updated because they are withheld now, or no longer.
     stale: Vec<RelPath>,
     /// Paths that are no longer ignored and have not been scanned since.
-    unseen: BTreeSet<RelPath>,
+    unscanned: BTreeSet<RelPath>,
     /// Whether the scan that covers them has not ended yet.
     waiting: bool,
 }
@@ -105,7 +126,7 @@ impl Ignoring {
             walk: None,
             group: GroupRules::default(),
             anchors: Anchors::recover(settings),
-            unseen: BTreeSet::new(),
+            unscanned: BTreeSet::new(),
             waiting: false,
         }
     }
@@ -127,7 +148,7 @@ impl Ignoring {
 
     /// Returns whether fetches for a path have to wait for the scan, or for the rules to contain the installed ignore file.
     pub(in crate::engine) fn holds(&self, path: &RelPath) -> bool {
-        (self.waiting && self.unseen.contains(path)) || self.pins(path)
+        (self.waiting && self.unscanned.contains(path)) || self.pins(path)
     }
 
     pub(in crate::engine) fn set_rules(&mut self, rules: Arc<dyn IgnoreRules>, cx: &mut Context<'_>) {
@@ -158,153 +179,123 @@ impl Ignoring {
 
     /// Notes that the entry at a path is known, or does not matter.
     pub(super) fn seen(&mut self, path: &RelPath) {
-        self.unseen.remove(path);
+        self.unscanned.remove(path);
     }
-}
 
-impl Folder {
-    /// Returns when the next portion is due, or the record of kept-back entries needs attention.
-    pub(in crate::engine) fn ignoring_deadline(&self) -> Option<(BootInstant, &'static str)> {
-        let Ignoring {
+    /// Notes a path that is no longer ignored, and whose entry on disk is unknown.
+    pub(super) fn note_unscanned(&mut self, path: RelPath) {
+        self.unscanned.insert(path);
+    }
+
+    pub(super) fn is_unscanned(&self, path: &RelPath) -> bool {
+        self.unscanned.contains(path)
+    }
+
+    pub(super) fn rules(&self) -> Arc<dyn IgnoreRules> {
+        Arc::clone(&self.rules)
+    }
+
+    /// Takes the paths whose needs must be updated because they are withheld now, or no longer.
+    pub(super) fn take_stale(&mut self) -> Vec<RelPath> {
+        std::mem::take(&mut self.stale)
+    }
+
+    /// Returns the next paths to update by the new rules, if a batch is due. The caller must update them within this input, and
+    /// the needs of the last run must be loaded: they distinguish paths that were ignored from others.
+    pub(super) fn next_batch(&mut self, cx: &mut Context<'_>) -> Option<Vec<RelPath>> {
+        let walk = self.walk.as_mut().filter(|walk| walk.at <= cx.now.boot)?;
+        let (paths, is_last) = walk.advance(cx.store());
+        walk.at = cx.now.boot.after(PAUSE);
+        if is_last {
+            self.walk = None;
+            self.applied = self.rules.id();
+            self.save_applied(cx);
+        }
+        Some(paths)
+    }
+
+    /// Returns whether the rules are complete and applied, so that a full scan counts. Otherwise one follows when they are.
+    pub(super) fn allows_scan(&mut self, state: &RunState) -> bool {
+        !self.is_walking() && !self.defer_scan(state)
+    }
+
+    /// Handles the end of a full scan that counts; returns whether fetches have waited for it.
+    pub(super) fn scan_ended(&mut self, cx: &mut Context<'_>) -> bool {
+        self.end_sightings(cx);
+        std::mem::take(&mut self.waiting)
+    }
+
+    /// Stores the record of kept-back entries, if it has changed.
+    pub(in crate::engine) fn save(&mut self, cx: &mut Context<'_>) {
+        self.record.save(cx);
+    }
+
+    pub(super) fn save_if_due(&mut self, cx: &mut Context<'_>) {
+        if self.record.save_at <= cx.now.boot {
+            self.record.save(cx);
+        }
+    }
+
+    /// Takes the record as last saved, for a shell that copies it whole.
+    pub(in crate::engine) const fn take_saved_record(&mut self) -> Option<Vec<u8>> {
+        self.record.written.take()
+    }
+
+    /// Takes the saved pages of the record that the shell has yet to copy.
+    pub(in crate::engine) fn take_saved_pages(&mut self) -> BTreeMap<u8, Vec<u8>> {
+        self.record.take_pages()
+    }
+
+    /// Returns when the next batch is due, or the record of kept-back entries needs attention.
+    pub(in crate::engine) fn deadline(&self, state: &RunState) -> Option<(BootInstant, &'static str)> {
+        let Self {
             walk, record, stale, ..
-        } = &self.ignoring;
-        let walk = walk.as_ref().filter(|_| self.may_walk()).map(|walk| walk.at);
-        let stale = (self.may_walk() && !stale.is_empty()).then(BootInstant::default);
+        } = self;
+        let walk = walk
+            .as_ref()
+            .filter(|_| state.takes_changes())
+            .map(|walk| walk.at);
+        let stale = (state.takes_changes() && !stale.is_empty()).then(BootInstant::default);
         let save = record.is_changed().then_some(record.save_at);
         let at = [walk, stale, save].into_iter().flatten().min()?;
         Some((at, "apply the ignore rules"))
     }
 
-    /// Returns whether the needs of the last run are loaded; they distinguish paths that were ignored from others.
-    const fn may_walk(&self) -> bool {
-        matches!(self.state.phase, Phase::Scanning { .. } | Phase::Running)
-    }
-
-    /// Sets the ignore rules.
-    pub(in crate::engine) fn set_ignore_rules(&mut self, rules: Arc<dyn IgnoreRules>, cx: &mut Context<'_>) {
-        let was_pinned = self.ignoring.pins_group_file();
-        self.ignoring.set_rules(rules, cx);
-        self.ignoring.follow_early_renames(cx);
-        self.ignoring.review_record(cx);
+    /// Takes new rules from the shell, and resumes the install of the ignore file if it waited for them.
+    pub(in crate::engine) fn replace_rules(
+        &mut self,
+        rules: Arc<dyn IgnoreRules>,
+        work: &mut Work,
+        cx: &mut Context<'_>,
+    ) {
+        let was_pinned = self.pins_group_file();
+        self.set_rules(rules, cx);
+        self.follow_early_renames(cx);
+        self.review_record(cx);
         if was_pinned {
-            self.work.wake();
+            work.wake();
         }
     }
 
-    /// Applies new rules to the next portion of paths.
-    pub(in crate::engine) fn ignoring_timeout(&mut self, merge: &Merge, cx: &mut Context<'_>) {
-        if self.ignoring.record.save_at <= cx.now.boot {
-            self.ignoring.record.save(cx);
-        }
-        if !self.may_walk() {
-            return;
-        }
-        for path in std::mem::take(&mut self.ignoring.stale) {
-            if cx.store().is_live(&path) || cx.store().installed(&path).is_some() {
-                self.update_need(&path, merge, cx);
-                // After a crash, only the record shows that the path lacks a need.
-                self.ignoring.record.save(cx);
-            }
-        }
-        let Some(mut walk) = self.ignoring.walk.take_if(|walk| walk.at <= cx.now.boot) else {
-            return;
-        };
-        let done = self.walk_portion(&mut walk, merge, cx);
-        walk.at = cx.now.boot.after(PAUSE);
-        if !done {
-            self.ignoring.walk = Some(walk);
-            return;
-        }
-        self.ignoring.applied = self.ignoring.rules.id();
-        self.keep_ignored_by(cx);
-        if !self.defer_scan() {
-            self.ask_scan(cx);
-        }
-    }
-
-    fn keep_ignored_by(&mut self, cx: &mut Context<'_>) {
-        let id = self.ignoring.applied.to_vec();
+    fn save_applied(&self, cx: &mut Context<'_>) {
+        let id = self.applied.to_vec();
         cx.pending.set_setting(IGNORED_BY, Some(id));
     }
 
     /// Resets the state after the group was left: nothing is known about any path.
-    pub(in crate::engine) fn ignoring_left_group(&mut self, cx: &mut Context<'_>) {
-        self.ignoring.unseen.clear();
-        self.ignoring.anchors.save(cx);
-        self.ignoring.consent.save(cx);
-        if !self.ignoring.record.is_empty() {
-            self.ignoring.record.rewrite();
-            self.ignoring.record.save(cx);
+    pub(in crate::engine) fn left_group(&mut self, cx: &mut Context<'_>) {
+        self.unscanned.clear();
+        self.anchors.save(cx);
+        self.consent.save(cx);
+        if !self.record.is_empty() {
+            self.record.rewrite();
+            self.record.save(cx);
         }
-        self.selection.left_group(cx);
-        match &mut self.ignoring.walk {
+
+        match &mut self.walk {
             Some(walk) => *walk = Walk::new(),
-            None => self.keep_ignored_by(cx),
+            None => self.save_applied(cx),
         }
-    }
-
-    fn walk_portion(&mut self, walk: &mut Walk, merge: &Merge, cx: &mut Context<'_>) -> bool {
-        if walk.part == Part::Pending {
-            for path in cx.store().paths_under_way() {
-                self.look_anew(&path, merge, cx);
-            }
-            walk.part = Part::Installed;
-        }
-        for _ in 0..PORTION {
-            let after = walk.after.as_ref();
-            let next = match walk.part {
-                Part::Live => cx.view.next_live_below(None, after),
-                Part::Pending | Part::Installed => cx.view.next_installed_below(None, after),
-            };
-            match next {
-                Some(path) => {
-                    self.look_anew(&path, merge, cx);
-                    walk.after = Some(path);
-                }
-                None if walk.part == Part::Live => return true,
-                None => {
-                    walk.part = Part::Live;
-                    walk.after = None;
-                }
-            }
-        }
-        false
-    }
-
-    /// Updates the needs of a path and its conflict copies by the current rules.
-    fn look_anew(&mut self, path: &RelPath, merge: &Merge, cx: &mut Context<'_>) {
-        let state = cx.store().path_state(path).unwrap_or_default();
-        let copies = state.shown.iter().map(|(name, _)| name.clone());
-        for name in std::iter::once(path.clone()).chain(copies) {
-            let needed = self.work.needs(&name);
-            self.update_need(&name, merge, cx);
-            let have = cx.store().installed(&name);
-            let unseen = have.as_ref().map_or(!needed, Installed::is_set_aside);
-            if unseen && self.work.needs(&name) {
-                self.ignoring.unseen.insert(name);
-            }
-        }
-    }
-
-    /// Handles the end of a scan; returns `false` if the scan does not count, since another one follows with newer rules.
-    /// Otherwise, a path that the scan did not report has no entry.
-    pub(in crate::engine) fn ignoring_scanned(&mut self, cx: &mut Context<'_>) -> bool {
-        if self.ignoring.is_walking() || self.defer_scan() {
-            return false;
-        }
-        self.local.prune_local_only();
-        self.ignoring.end_sightings(cx);
-        if std::mem::take(&mut self.ignoring.waiting) {
-            self.work.wake();
-        }
-        true
-    }
-
-    /// Returns whether an entry without an installed row was made while the group's version was ignored or excluded here.
-    pub(super) fn is_unseen(&self, path: &RelPath, merge: &Merge, store: Store<'_>) -> bool {
-        let filled = || merge.want(path, store).is_some_and(|want| want.dot.is_some());
-        let not_reached = self.ignoring.is_walking() && !self.work.needs(path) && filled();
-        self.ignoring.unseen.contains(path) || not_reached || (self.selection.excludes(path) && filled())
     }
 
     /// Returns whether this device ignores or withholds a path, given its wanted and its installed entry.
@@ -318,13 +309,13 @@ impl Folder {
             .map(|have| have.copy_of.as_ref())
             .or_else(|| want.map(|want| want.copy_of.as_ref()))
             .flatten();
-        let rules = &self.ignoring.rules;
+        let rules = &self.rules;
         let by_origin = origin
             .filter(|_| path.is_own() || have.is_none())
             .is_some_and(|origin| rules.is_ignored(origin, dir));
         by_origin
             || !path.is_own() && rules.is_ignored(path, dir)
-            || (self.ignoring.is_withheld(path) && self.ignoring.is_kept_file(path))
+            || (self.is_withheld(path) && self.is_kept_file(path))
     }
 
     /// Returns whether a report has no effect because its path is ignored or kept back.
@@ -343,21 +334,14 @@ impl Folder {
         } else {
             Some(path)
         };
-        judged.is_some_and(|path| self.ignoring.rules.is_ignored(path, is_dir))
-            || self.ignoring.is_withheld(path)
-            || (after.is_some() && self.ignoring.is_kept_file(path))
-    }
-
-    /// Retains the installed row of an ignored path for when it is no longer ignored.
-    pub(super) fn set_aside(&mut self, path: &RelPath, have: Installed, cx: &mut Context<'_>) {
-        if !have.is_set_aside() {
-            self.record_installed(path, Some(have.set_aside()), cx);
-        }
+        judged.is_some_and(|path| self.rules.is_ignored(path, is_dir))
+            || self.is_withheld(path)
+            || (after.is_some() && self.is_kept_file(path))
     }
 
     /// Returns why a directory cannot be removed or replaced, given some of its entries.
     pub(super) fn why_not_empty(&self, holds: &[RelPath]) -> String {
-        let rules = &self.ignoring.rules;
+        let rules = &self.rules;
         let ignored = |path: &&RelPath| rules.is_ignored(path, false) || rules.is_ignored(path, true);
         match (holds.iter().find(ignored), holds.first()) {
             (Some(path), _) => format!("the directory still contains {path}, which is ignored here"),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Folder;
 use super::run_state::Phase;
-use crate::engine::context::{Context, Store};
+use crate::engine::context::Context;
 use crate::engine::io::{BatchNo, Notification};
 use crate::engine::merge::Merge;
 use crate::ids::Dot;
@@ -13,8 +13,6 @@ use crate::time::BootInstant;
 
 /// The longest time between two looks at the wall clock, which can be set while the folder is paused.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
-/// The maximum number of files of unknown origin that a joiner publishes without asking.
-const MAX_UNASKED_IMPORTS: usize = 100;
 
 impl Folder {
     /// Pauses indefinitely, or resumes; returns whether the folder has resumed.
@@ -49,27 +47,6 @@ impl Folder {
         }
     }
 
-    /// Handles the end of a full scan. If it was the first one, returns whether it was a joiner's; the folder is running once
-    /// [`Self::end_first_scan`] has been called.
-    pub(in crate::engine) fn scan_ended(&mut self, merge: &Merge, cx: &mut Context<'_>) -> Option<bool> {
-        self.awaits_scan = false;
-        let joins_paused = self.state.rests() && self.state.is_joining();
-        if joins_paused || !self.state.takes_changes() {
-            // Nothing was compared; the folder is scanned again when it is resumed or the group's events have arrived.
-            self.scan_failed();
-            return None;
-        }
-        if !self.ignoring_scanned(cx) {
-            return None;
-        }
-        self.judge_deletions(merge, cx);
-        self.work.retry_given_up();
-        match self.state.phase {
-            Phase::Scanning { joining } => Some(joining),
-            _ => None,
-        }
-    }
-
     /// Lets the next event be published at once; returns the number of waiting changes, if there are any.
     pub(in crate::engine) fn hurry_publishing(&mut self) -> Option<usize> {
         if self.local.queue.is_empty() {
@@ -81,21 +58,6 @@ impl Folder {
         Some(self.local.queue.len())
     }
 
-    /// Starts normal operation; returns whether a joiner's files of unknown origin are few enough to publish without asking.
-    pub(in crate::engine) fn end_first_scan(
-        &mut self,
-        joining: bool,
-        merge: &Merge,
-        store: Store<'_>,
-    ) -> bool {
-        if joining {
-            self.forget_joiners_dates(&merge.replica, store);
-        }
-        self.state.phase = Phase::Running;
-        self.local.find_late_changes();
-        joining && self.local.held.len() <= MAX_UNASKED_IMPORTS
-    }
-
     /// Returns the folder's next deadline and its reason.
     pub(in crate::engine) fn next_deadline(&self) -> Option<(BootInstant, &'static str)> {
         let may_publish = self.may_publish() && !self.state.rests() && self.state.phase != Phase::Removed;
@@ -103,7 +65,7 @@ impl Folder {
             self.work.deadline(),
             self.state.pause_deadline(),
             self.mass.deadline(),
-            self.ignoring_deadline(),
+            self.ignoring.deadline(&self.state),
             self.merging_deadline(),
             self.scrub.deadline(),
             self.leasing.deadline(may_publish.then(|| self.local.next_at())),
@@ -121,7 +83,8 @@ impl Folder {
         self.mass.clear(cx);
         self.installed_count = 0;
         self.copies_count = 0;
-        self.ignoring_left_group(cx);
+        self.ignoring.left_group(cx);
+        self.selection.left_group(cx);
         if self.state.paused {
             self.state.save_pause(cx);
         }

@@ -99,12 +99,12 @@ impl Folder {
             self.forget_held_deletion(path, cx);
         }
         let have = cx.store().installed(path);
-        let ignored = self.is_ignored(path, want.as_ref(), have.as_ref());
+        let ignored = self.ignoring.is_ignored(path, want.as_ref(), have.as_ref());
         let receives = merge.replica.mode.receives();
         match (want, have) {
             (_, have) if ignored => {
-                if let Some(have) = have {
-                    self.set_aside(path, have, cx);
+                if let Some(have) = have.filter(|have| !have.is_set_aside()) {
+                    self.record_installed(path, Some(have.set_aside()), cx);
                 }
                 None
             }

@@ -279,7 +279,7 @@ pub(in crate::engine) fn entry_over(have: &Installed, after: &Observed) -> Entry
 impl Folder {
     /// Handles changes that the scanner found.
     pub(super) fn local_changes(&mut self, mut changes: Vec<LocalChange>, cx: &mut Context<'_>) {
-        if !self.state.takes_changes() || self.defer_scan() {
+        if !self.state.takes_changes() || self.ignoring.defer_scan(&self.state) {
             // The scan that follows finds them again.
             return;
         }

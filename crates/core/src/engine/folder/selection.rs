@@ -385,11 +385,9 @@ impl Folder {
     fn drop_unconfirmed_rows(&mut self, dir: &RelPath, cx: &mut Context<'_>) {
         let mut after = None;
         while let Some(path) = cx.view.next_installed_below(Some(dir), after.as_ref()) {
-            if cx
-                .store()
-                .installed(&path)
-                .is_some_and(|have| have.is_set_aside() && !self.is_ignored(&path, None, Some(&have)))
-            {
+            if cx.store().installed(&path).is_some_and(|have| {
+                have.is_set_aside() && !self.ignoring.is_ignored(&path, None, Some(&have))
+            }) {
                 self.record_installed(&path, None, cx);
             }
             after = Some(path);

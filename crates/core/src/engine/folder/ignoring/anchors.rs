@@ -109,6 +109,19 @@ impl Ignoring {
             self.follow_rename(&from, &to, cx);
         }
     }
+
+    pub(in crate::engine) fn moved_patterns(&self) -> &[MovedPattern] {
+        &self.anchors.moved
+    }
+
+    /// Stops applying the moved patterns with these texts.
+    pub(in crate::engine) fn drop_moved_patterns(&mut self, texts: &[String], cx: &mut Context<'_>) {
+        self.anchors
+            .moved
+            .retain(|pattern| !texts.contains(&pattern.text));
+        self.anchors.save(cx);
+        self.set_rules(self.rules(), cx);
+    }
 }
 
 fn encode(moved: &[MovedPattern]) -> Vec<u8> {

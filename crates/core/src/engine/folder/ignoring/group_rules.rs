@@ -7,8 +7,8 @@
 //! * a file that holds this version is not replaced, so the version never stops applying in between.
 
 use super::Ignoring;
-use crate::engine::context::{Context, Store};
-use crate::engine::folder::Folder;
+use crate::engine::context::Store;
+use crate::engine::folder::run_state::RunState;
 use crate::engine::merge::Merge;
 use crate::ids::ContentHash;
 use crate::ignore::{FILE_MAX, GROUP_FILE};
@@ -129,23 +129,30 @@ impl Ignoring {
             .installed
             .is_some_and(|content| !self.rules.has_group_version(&content))
     }
-}
 
-impl Folder {
     /// Returns whether a joiner still waits for the group's rules. If so, a scan follows when they have arrived.
-    pub(in crate::engine::folder) fn defer_scan(&mut self) -> bool {
-        let waits = self.state.is_joining() && self.ignoring.lacks_group_rules();
-        self.ignoring.group.owes_scan |= waits;
+    pub(in crate::engine::folder) fn defer_scan(&mut self, state: &RunState) -> bool {
+        let waits = state.is_joining() && self.lacks_group_rules();
+        self.group.owes_scan |= waits;
         waits
     }
 
-    /// Requests the scan that was deferred, once it is possible.
-    pub(in crate::engine) fn resume_scan(&mut self, cx: &mut Context<'_>) {
-        if std::mem::take(&mut self.ignoring.group.owes_scan)
-            && !self.defer_scan()
-            && !self.ignoring.is_walking()
-        {
-            self.ask_scan(cx);
-        }
+    /// Returns whether a scan was deferred and is to be requested now.
+    pub(in crate::engine) fn take_deferred_scan(&mut self, state: &RunState) -> bool {
+        std::mem::take(&mut self.group.owes_scan) && !self.defer_scan(state) && !self.is_walking()
+    }
+
+    /// Declares that the shell compiles [`Self::group_versions`] into the rules.
+    pub(in crate::engine) const fn track_group_rules(&mut self) {
+        self.group.is_tracked = true;
+    }
+
+    pub(in crate::engine) const fn is_group_file_deleted(&self) -> bool {
+        self.group.is_deleted
+    }
+
+    /// Returns the content and size of each current version of the group's file.
+    pub(in crate::engine) fn group_versions(&self) -> &[(ContentHash, u64)] {
+        &self.group.versions
     }
 }

@@ -61,7 +61,7 @@ impl Folder {
             .winner()
             .filter(|file| file.entry.is_some() && !parents.is_empty());
         let file = file.ok_or(MergeError::NoConflict)?;
-        if !merge.replica.may_write(path) || self.is_ignored(path, None, None) {
+        if !merge.replica.may_write(path) || self.ignoring.is_ignored(path, None, None) {
             return Err(MergeError::NotAllowed);
         }
         if merge

@@ -2,7 +2,7 @@
 
 use super::joiner::{is_moved_back, unsaved_files};
 use super::{Change, entry_over};
-use crate::engine::context::Context;
+use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
 use crate::engine::folder::run_state::Phase;
 use crate::engine::io::Observed;
@@ -46,7 +46,10 @@ impl Folder {
                 return;
             }
         }
-        if self.is_report_ignored(&path, change.after.as_ref(), have.as_ref()) {
+        if self
+            .ignoring
+            .is_report_ignored(&path, change.after.as_ref(), have.as_ref())
+        {
             return;
         }
         if path.is_own() && have.as_ref().is_none_or(|have| have.copy_of.is_none()) {
@@ -325,5 +328,12 @@ impl Folder {
             }
         }
         self.record_installed(path, None, cx);
+    }
+
+    /// Returns whether an entry without an installed row was made while the group's version was ignored or excluded here.
+    pub(super) fn is_unseen(&self, path: &RelPath, merge: &Merge, store: Store<'_>) -> bool {
+        let filled = || merge.want(path, store).is_some_and(|want| want.dot.is_some());
+        let not_reached = self.ignoring.is_walking() && !self.work.needs(path) && filled();
+        self.ignoring.is_unscanned(path) || not_reached || (self.selection.excludes(path) && filled())
     }
 }

@@ -107,7 +107,7 @@ impl Folder {
         if !jobs.is_empty() {
             self.work.context = self.install_context(&jobs, cx.store());
             self.work.context.moved_entries = entries;
-            self.work.context.rules = Some(self.ignoring.rules.clone());
+            self.work.context.rules = Some(self.ignoring.rules());
             cx.emit(Output::Install(jobs));
         }
     }

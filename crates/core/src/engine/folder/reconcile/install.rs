@@ -349,7 +349,7 @@ impl Folder {
                     self.look_at_dates_above(&path, merge, cx);
                 }
                 rescan.insert(path.clone());
-                Some(Some(self.why_not_empty(&holds)))
+                Some(Some(self.ignoring.why_not_empty(&holds)))
             }
             InstallOutcome::Failed(reason) if reason == IN_USE => Some(Some(reason)),
             InstallOutcome::Failed(reason) if reason == InstallContext::DIR_CHANGED => {

@@ -81,8 +81,9 @@ impl Folder {
                 continue;
             };
             // The kind of the entry is unknown, and a pattern may apply to directories only.
-            let [before, after] = [from, &to]
-                .map(|path| [None, Some(&as_dir)].map(|kind| self.is_report_ignored(path, kind, None)));
+            let [before, after] = [from, &to].map(|path| {
+                [None, Some(&as_dir)].map(|kind| self.ignoring.is_report_ignored(path, kind, None))
+            });
             let stays_ignored =
                 before.contains(&true) && before.iter().zip(after).all(|(was, is)| is || !was);
             let stays_refused = !merge.replica.may_write(from)

@@ -48,7 +48,8 @@ impl Folder {
             // Only the device that made the move knows whether its user has deleted a version that it had seen.
             let was_seen = replica.is_before((version.dot, version.hlc), route.moved, store);
             let is_mine = !is_fallback || (is_author && !was_seen);
-            let would_hide = self.is_ignored(&route.to, None, None) && !self.is_ignored(path, None, None);
+            let would_hide = self.ignoring.is_ignored(&route.to, None, None)
+                && !self.ignoring.is_ignored(path, None, None);
             // A winner that goes elsewhere or stays is another file of the same name.
             let is_rival = |winner| {
                 let other = self.route(path, winner, replica, store);

@@ -120,7 +120,7 @@ impl Folder {
                     })
             })
         };
-        let is_in_vain = (self.selection.excludes(&to) || self.is_ignored(&to, None, None))
+        let is_in_vain = (self.selection.excludes(&to) || self.ignoring.is_ignored(&to, None, None))
             && store.installed(&to).is_none_or(|row| row.entry.node != *node)
             && deletions(path).any(|(head, to)| {
                 !is_own(&head) && is_lost(&head, to) && self.has_replaced(path, &head, node, store)
@@ -191,7 +191,7 @@ impl Folder {
         merge.replica.may_write(to)
             && merge.is_free(to, store)
             && !self.mass.is_unanswered(from)
-            && !self.is_ignored(to, None, None)
+            && !self.ignoring.is_ignored(to, None, None)
             && !is_changing(from)
             && !is_changing(to)
     }

@@ -40,7 +40,8 @@ impl Folder {
         let moved = |old: &RelPath| {
             let row = store.installed(old)?;
             let (origin, path) = (row.copy_of.as_ref()?.rebased(from, to)?, old.rebased(from, to)?);
-            let is_synced = !self.is_ignored(&origin, None, None) && !self.selection.excludes(&origin);
+            let is_synced =
+                !self.ignoring.is_ignored(&origin, None, None) && !self.selection.excludes(&origin);
             (is_synced && self.local.seen_at(&origin).is_some())
                 .then(|| (path.clone(), MovedCopy { path, origin, row }))
         };

@@ -92,7 +92,8 @@ impl Folder {
                 self.mass.holds(path) || self.local.renames.covers(path) || self.ignoring.holds(path)
             };
             old.rebased(from, to).is_some_and(|new| {
-                let is_synced = !self.is_ignored(&new, None, Some(row)) && !self.selection.excludes(&new);
+                let is_synced =
+                    !self.ignoring.is_ignored(&new, None, Some(row)) && !self.selection.excludes(&new);
                 (old == from || self.work.removes(old))
                     && row.copy_of.is_none()
                     && is_synced
