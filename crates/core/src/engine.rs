@@ -40,11 +40,11 @@ use std::collections::BTreeSet;
 
 pub use api::recovery::{OwnLogNotes, Rebuilder};
 pub use folder::answers::{MassReport, RestorePreview};
-pub use folder::publish::gap::GAP;
-pub use folder::publish::local_only::LOCAL_ONLY;
+pub use folder::local_only::LOCAL_ONLY;
 pub use folder::publish::overriding::{OverrideOutcome, OverrideReport};
 pub use folder::selection::SelectionError;
 pub use folder::selection::evict::{EvictionReport, ExcludeRequest};
+pub use folder::unpublished::gap::GAP;
 pub use folder::work::fetching::FetchChanges;
 pub use folder::work::urgent::Remaining;
 pub use io::*;
@@ -100,7 +100,7 @@ impl SyncEngine {
 
     /// Sets by how many minutes local time is ahead of UTC, for the names of conflict copies; 0 if it is never called.
     pub const fn set_utc_offset(&mut self, minutes: i16) {
-        self.parts.folder.local.utc_offset = minutes;
+        self.parts.folder.utc_offset = minutes;
     }
 
     /// Handles one input. This cannot fail: an invalid message is an input as well.
@@ -193,13 +193,13 @@ impl SyncEngine {
     /// Returns the number of local changes that wait to be published; above a few thousand the caller pauses the scanner.
     #[must_use]
     pub fn local_backlog(&self) -> usize {
-        self.parts.folder.local.queue_len()
+        self.parts.folder.unpublished.queue().len()
     }
 
     /// Returns the paths whose deletions are held until the user answers.
     #[must_use]
     pub const fn held_deletions(&self) -> &BTreeSet<RelPath> {
-        self.parts.folder.local.held_deletions()
+        self.parts.folder.unpublished.guard().held()
     }
 
     /// Returns whether this device may publish changes of a path.

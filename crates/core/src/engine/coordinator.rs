@@ -23,6 +23,7 @@ use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::folder::purges::Purges;
 use crate::engine::folder::run_state::Phase;
+use crate::engine::folder::unpublished::WaitsFor;
 use crate::engine::folder::work::explain::MAX_STUCK;
 use crate::engine::io::{EngineConfig, Input, Recovered, Status};
 use crate::engine::locks::choosing::Choosing;
@@ -99,10 +100,10 @@ impl Parts {
                 self.scan_finished(cx);
                 self.leaving.scan_ended();
             }
-            Input::Looked(no) if no.is_for_names() => self.folder.local.recheck.looked(no),
+            Input::Looked(no) if no.is_for_names() => self.folder.renames.looked(no),
             Input::Looked(no) => self.holding.looked(no),
             Input::ScanFailed => {
-                self.folder.scan_failed();
+                self.folder.unpublished.scan_failed();
                 self.leaving.scan_ended();
             }
             Input::Connected {
@@ -122,7 +123,8 @@ impl Parts {
             Input::Persisted(no) => {
                 let no = cx.outbox.persisted(no);
                 let installed = cx.pending.persisted(no);
-                self.folder.local.persisted(no, installed, cx.now.boot);
+                self.folder.pace.persisted(no);
+                self.folder.unpublished.persisted(installed, cx.now.boot);
             }
             Input::Fetched(contents) => {
                 for content in &contents {
@@ -136,7 +138,7 @@ impl Parts {
                 self.folder.fetch_failed(content, reason, &self.merge, cx);
             }
             Input::Parts(parts) => self.folder.work.set_parts(parts),
-            Input::Unfinished(paths) => self.folder.local.unfinished = paths,
+            Input::Unfinished(paths) => self.folder.unpublished.set_unfinished(paths),
             Input::Installed(results) => self.folder.installs_done(results, &self.merge, cx),
             Input::Command { id, command } => self.command(id, command, cx),
             Input::Stop => self.stop(cx),
@@ -181,10 +183,9 @@ impl Parts {
     /// Returns a snapshot of the state, for display.
     pub(super) fn status(&self) -> Status {
         let locked_out = || {
-            let moves = self
-                .folder
-                .local
-                .stuck_moves()
+            let held = self.folder.renames.held().chain(self.folder.followers.blocked());
+            let moves = held
+                .map(|(path, reason)| (path.clone(), reason.clone()))
                 .chain(self.holding.lock_moves.stuck());
             self.folder.leasing.stuck().chain(moves)
         };
@@ -208,15 +209,15 @@ impl Parts {
             conflicts: self.folder.copies_count,
             events: self.merge.replica.logs.values().map(LogState::size).sum(),
             peers: self.peers.peer_statuses(&self.merge),
-            join_held: self.folder.local.held() as u64,
-            deletions_held: self.folder.local.deletions_held() as u64,
+            join_held: self.folder.unpublished.waiting(WaitsFor::JoinChoice).len() as u64,
+            deletions_held: self.folder.unpublished.guard().held().len() as u64,
             mass_changes: self.folder.mass_changes(&self.merge),
             stuck: locked_out()
                 .chain(self.folder.work.stuck())
                 .take(MAX_STUCK)
                 .collect(),
             stuck_count: locked_out().count() as u64 + self.folder.work.stuck_count(),
-            join: self.folder.local.join_counts(),
+            join: self.folder.join.report(&self.folder.unpublished),
             own_events_missing: self.merge.replica.own_events_missing(),
             join_requests: self.joining.requests.shown(),
             rejected: self.folder.rejected,
@@ -274,7 +275,7 @@ impl Parts {
         self.peers.announce_in_sync(&self.merge, &self.folder, cx);
         self.peers.note_lacking(cx.now, &self.folder);
         self.settle_leaving(cx);
-        if self.folder.work.is_empty() && self.folder.local.is_empty() {
+        if self.folder.work.is_empty() && self.folder.is_all_published() {
             cx.pending.forget_recent();
         }
     }

@@ -2,46 +2,65 @@
 
 pub(super) mod answers;
 mod births;
+pub(super) mod connections;
 mod copies;
+mod deps;
 mod dir_inodes;
 pub(super) mod drafts;
 pub(super) mod events;
 mod explain;
+pub(super) mod follow;
 mod ignoring;
+mod join_progress;
 pub(super) mod leases;
 mod lifecycle;
+pub(super) mod local_only;
 pub(super) mod locks;
 mod merges;
 mod needs;
+mod pace;
 pub(super) mod publish;
 pub(super) mod purges;
 pub(super) mod reconcile;
+pub(super) mod renames;
 pub(super) mod run_state;
 mod scans;
 pub(super) mod scrub;
 pub(super) mod selection;
+pub(super) mod unpublished;
+mod vanished;
 pub(super) mod work;
 
+use self::follow::Followers;
 use self::ignoring::Ignoring;
+use self::join_progress::JoinProgress;
 use self::leases::Leasing;
+use self::local_only::LocalOnly;
 use self::merges::Merging;
-use self::publish::Local;
-use self::publish::guard::DELETIONS_HELD;
-use self::publish::joiner::JOIN_COUNTS;
+use self::pace::Pace;
 use self::publish::mass::MassChanges;
+use self::renames::Renames;
 use self::run_state::RunState;
 use self::scrub::Scrub;
 use self::selection::Selection;
+use self::unpublished::Unpublished;
+use self::vanished::Vanished;
 use self::work::Work;
-use crate::engine::context::Context;
 use crate::engine::io::{EngineConfig, Recovered, ScanNo};
-use crate::engine::replica::{COMPARE, PRESENTED};
+use crate::engine::replica::dir_moves::DirMoves;
 
 /// The state of the folder on this device.
 #[derive(Debug)]
 pub(super) struct Folder {
     pub(super) state: RunState,
-    pub(super) local: Local,
+    pub(super) unpublished: Unpublished,
+    pub(super) pace: Pace,
+    pub(super) renames: Renames,
+    pub(super) followers: Followers,
+    pub(super) dir_moves: DirMoves,
+    vanished: Vanished,
+    pub(super) local_only: LocalOnly,
+    pub(super) join: JoinProgress,
     pub(super) mass: MassChanges,
     pub(super) work: Work,
     pub(super) ignoring: Ignoring,
@@ -57,6 +76,8 @@ pub(super) struct Folder {
     awaits_scan: bool,
     /// The number of local changes that were not published because this device's role does not allow them.
     pub(super) rejected: u64,
+    /// The minutes by which local time is ahead of UTC.
+    pub(super) utc_offset: i16,
 }
 
 impl Folder {
@@ -66,12 +87,14 @@ impl Folder {
 
         Self {
             state: RunState::recover(settings),
-            local: Local::new(
-                config.delete_guard,
-                settings.contains_key(DELETIONS_HELD),
-                settings.get(JOIN_COUNTS),
-            )
-            .with_stored(settings),
+            unpublished: Unpublished::recover(config.delete_guard, settings),
+            pace: Pace::default(),
+            renames: Renames::recover(settings),
+            followers: Followers::default(),
+            dir_moves: DirMoves::recover(settings),
+            vanished: Vanished::default(),
+            local_only: LocalOnly::default(),
+            join: JoinProgress::recover(settings),
             mass: MassChanges::new(config.delete_guard, settings),
             work: Work::new(recovered.needs.clone()),
             ignoring: Ignoring::recover(settings),
@@ -84,15 +107,8 @@ impl Folder {
             scan_no: ScanNo::default(),
             awaits_scan: false,
             rejected: 0,
+            utc_offset: 0,
         }
-    }
-
-    /// Deletes the settings of a join, once the folder has been compared and its new files are published. Not earlier: after
-    /// a restart between the two, the files must be compared again, or they would be taken for edits.
-    fn forget_joining(&self, cx: &mut Context<'_>) {
-        cx.pending.set_setting(COMPARE, None);
-        cx.pending.set_setting(JOIN_COUNTS, None);
-        cx.pending.set_setting(PRESENTED, None);
     }
 }
 

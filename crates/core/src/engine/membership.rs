@@ -29,8 +29,8 @@ use self::removal::shown_before;
 use crate::engine::context::Context;
 use crate::engine::context::pending::Pending;
 use crate::engine::folder::Folder;
-use crate::engine::folder::publish::gap::GAP;
 use crate::engine::folder::run_state::Phase;
+use crate::engine::folder::unpublished::gap::GAP;
 use crate::engine::io::{
     CommandError, CommandId, EngineConfig, Output, RecoverySecret, Redeem, Reply, Request,
 };

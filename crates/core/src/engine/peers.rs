@@ -285,7 +285,7 @@ impl Peers {
             || folder.state.halted
             || folder.work.outstanding() > 0
             || folder.ignoring.is_walking()
-            || !folder.local.is_empty()
+            || !folder.is_all_published()
         {
             return;
         }

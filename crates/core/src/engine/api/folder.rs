@@ -78,8 +78,8 @@ impl SyncEngine {
         let is_file = |(_, found): &(&RelPath, &Fingerprint)| found.mode & S_IFMT != S_IFDIR;
         self.parts
             .folder
-            .local
-            .refused
+            .local_only
+            .entries()
             .iter()
             .filter(is_file)
             .map(|(path, _)| path)
@@ -88,8 +88,7 @@ impl SyncEngine {
     /// Returns whether a changed file has not been published yet, including one that waits for the other end of its move.
     #[must_use]
     pub fn has_unpublished_files(&self) -> bool {
-        self.parts.folder.local.unpublished_files().next().is_some()
-            || !self.parts.folder.local.renames.is_empty()
+        self.parts.folder.unpublished_files().next().is_some() || !self.parts.folder.renames.is_empty()
     }
 
     /// Makes the group's folder equal to this send-only one. An [`Output::Reply`] with `id` follows when that is durable.

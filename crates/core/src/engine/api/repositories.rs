@@ -259,11 +259,17 @@ impl SyncEngine {
             return false;
         }
         let Some(dir) = dir.path() else {
-            return folder.work.is_empty() && folder.local.is_empty();
+            return folder.work.is_empty() && folder.is_all_published();
         };
         let copies = RelPath::parse([OWN_DIR, b"/conflicts/", dir.as_bytes()].concat());
-        let is_busy =
-            |dir| folder.work.needs_below(dir) || folder.local.queue().any(|(path, _)| path.is_below(dir));
+        let is_busy = |dir| {
+            folder.work.needs_below(dir)
+                || folder
+                    .unpublished
+                    .queue()
+                    .iter()
+                    .any(|(path, _)| path.is_below(dir))
+        };
         !std::iter::once(dir).chain(&copies).any(is_busy)
     }
 
@@ -281,7 +287,11 @@ impl SyncEngine {
     #[must_use]
     pub fn awaits_move(&self, dir: &GitDir, view: &dyn StateView) -> bool {
         let (folder, replica) = (&self.parts.folder, &self.parts.merge.replica);
-        dir.path()
-            .is_some_and(|dir| folder.has_conflict_to_carry(dir, replica, self.store(view)))
+        dir.path().is_some_and(|dir| {
+            folder
+                .followers
+                .router(&folder.dir_moves)
+                .has_conflict_to_carry(dir, replica, self.store(view))
+        })
     }
 }

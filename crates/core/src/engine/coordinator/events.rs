@@ -115,7 +115,9 @@ impl Parts {
             .has_just_been_removed(&self.merge, &mut self.folder, cx)
         {
             self.holding.become_removed(&self.merge, &mut self.folder, cx);
-            self.folder.note_released(cx);
+            self.folder
+                .join
+                .finish(&self.folder.state, &self.folder.unpublished, cx);
         }
         if change.denied {
             self.merge.replica.report_denied(event.header.author, None, cx);

@@ -27,11 +27,10 @@ impl Parts {
     }
 
     pub(super) fn publish_draft(&mut self, mut draft: Draft, cx: &mut Context<'_>) {
-        draft.sign(&self.joining.name, self.folder.local.utc_offset);
+        draft.sign(&self.joining.name, self.folder.utc_offset);
         draft.notify_paths(cx);
         self.publish_annotated(EventKind::Work, draft.items, draft.annotations, cx);
-        self.folder.local.published_at = Some(cx.now.boot);
-        self.folder.local.published_in = cx.pending.open();
+        self.folder.pace.published(cx);
     }
 
     /// Handles the end of a full scan.
@@ -40,9 +39,10 @@ impl Parts {
             return;
         };
         // The rules for joiners apply to everything that the scan found, so nothing may stay in the queue beyond this phase.
-        while joining && let Some(before) = self.folder.hurry_publishing() {
+        while joining && let before @ 1.. = self.folder.unpublished.queue().len() {
+            self.folder.pace.hurry();
             self.publish_local(cx);
-            if self.folder.local.queue.len() == before {
+            if self.folder.unpublished.queue().len() == before {
                 break;
             }
         }
@@ -54,9 +54,11 @@ impl Parts {
 
     /// Publishes the deletions and versions that follow a move; must run before installs are scheduled.
     pub(super) fn publish_followers(&mut self, cx: &mut Context<'_>) {
-        let deletions = self.folder.repeated_deletions(&self.merge, cx.store());
+        let (followers, deps) = self.folder.split_followers();
+        let deletions = followers.repeated_deletions(deps, &self.merge, cx.store());
         self.publish_drafts(deletions, cx);
-        if let Some(draft) = self.peers.due_followers(&self.merge, &mut self.folder, cx) {
+        let (followers, deps) = self.folder.split_followers();
+        if let Some(draft) = followers.draft_due(&self.peers, deps, &self.merge, cx) {
             self.publish_draft(draft, cx);
             self.hold(cx);
         }

@@ -2,7 +2,6 @@
 
 use super::Folder;
 use super::publish::overriding::{OverrideOutcome, OverrideReport};
-use super::run_state::Phase;
 use crate::engine::context::{Context, Store};
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::{Draft, MovedCopy};
@@ -14,22 +13,6 @@ use crate::rel_path::RelPath;
 pub(in crate::engine) const MAX_OVERRIDE_PASSES: usize = 4;
 
 impl Folder {
-    /// Drafts the deletions that follow a move.
-    pub(in crate::engine) fn repeated_deletions(&mut self, merge: &Merge, store: Store<'_>) -> Vec<Draft> {
-        if self.state.phase != Phase::Running || self.state.rests() {
-            return Vec::new();
-        }
-        let revived = self.take_revived(merge, store).into_iter();
-        Draft::split(
-            revived.map(|(path, dot)| Item::Del {
-                path,
-                base: vec![dot],
-                moved_to: None,
-            }),
-            Draft::default,
-        )
-    }
-
     /// Drafts one author's moved conflict copies as versions of their files, and removes them from `rest`. Returns the draft and
     /// the paths of the copies, to which an install then gives their new names.
     pub(in crate::engine) fn draft_moved_copies(

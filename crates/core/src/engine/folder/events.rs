@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use super::Folder;
+use super::follow::came_from;
 use crate::access::Writable;
 use crate::engine::context::Context;
-use crate::engine::folder::Folder;
 use crate::engine::merge::Merge;
 use crate::ids::Dot;
 use crate::ledger::{Item, LogState, VerifiedEvent};
@@ -29,7 +30,7 @@ impl Folder {
         log: &LogState,
         merge: &Merge,
     ) -> Option<Applied> {
-        self.note_edits(event, log, &merge.replica);
+        self.followers.note_edits(event, log, &merge.replica);
         let group = merge.replica.group.as_ref()?;
         Some(Applied {
             writable: group.writable_at(&event.header.author, log.name, event.header.seq),
@@ -66,7 +67,8 @@ impl Folder {
         let mut state = cx.store().path_state_to_change(path);
         let was_live = state.is_live(path);
         merge.apply_item(event, (dot, log), &item, &mut state, cx);
-        self.note_edit(log, &item, path, &state, cx.store());
+        let (followers, deps) = self.split_followers();
+        followers.note_edit(log, &item, path, &state, deps, cx.store());
         cx.pending.set_path_state(path, Some(state));
         applied.touched.push((path.clone(), was_live));
     }
@@ -85,7 +87,7 @@ impl Folder {
         }
         self.refresh_touched(applied.touched, merge, cx);
         self.track_mass_changes(event, log.name, merge, cx);
-        self.look_behind_moves(event, merge, cx);
+        self.check_move_sources(event, merge, cx);
         if applied.denied.is_some() {
             merge
                 .replica
@@ -106,6 +108,43 @@ impl Folder {
         let waiting: Vec<RelPath> = waiting.collect();
         for path in waiting {
             self.update_need(&path, merge, cx);
+        }
+    }
+
+    /// Handles the directory moves of an applied event.
+    pub(in crate::engine) fn apply_dir_moves(
+        &mut self,
+        event: &VerifiedEvent,
+        log: &LogState,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        self.queue_dir_renames(event, log, merge, cx);
+        let dirs = self
+            .followers
+            .record_moves(event, log, &mut self.dir_moves, &merge.replica, cx);
+        let (followers, deps) = self.split_followers();
+        followers.check_moved_dirs(dirs, event, log, deps, merge, cx);
+    }
+
+    /// Checks the paths again from which this device's event moved files: their deletion may have been published before.
+    pub(in crate::engine) fn check_move_sources(
+        &mut self,
+        event: &VerifiedEvent,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        if event.header.author != merge.replica.me {
+            return;
+        }
+        for item in &event.body.items {
+            if let Item::Put(put) = item
+                && let Some(from) = came_from(put)
+                && cx.store().is_live(from)
+            {
+                self.followers.expect_edit(from);
+                self.update_need(from, merge, cx);
+            }
         }
     }
 }

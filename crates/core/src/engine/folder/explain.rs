@@ -1,7 +1,7 @@
 //! Reports why a path is not in sync.
 
 use super::Folder;
-use super::publish::local_only::LOCAL_ONLY;
+use super::local_only::LOCAL_ONLY;
 use crate::engine::context::Store;
 use crate::engine::io::{Cause, RECEIVE_ONLY_LOCAL, RestoreFailure};
 use crate::engine::merge::Merge;
@@ -24,16 +24,20 @@ impl Folder {
     ) -> Cause {
         if !self.state.takes_changes() {
             Cause::Starting
-        } else if self.local.holds(path) {
+        } else if self.unpublished.awaits_join_choice(path) {
             Cause::JoinHeld
-        } else if self.local.holds_deletion(path) {
+        } else if self.unpublished.guard().holds(path) {
             Cause::DeletionHeld
         } else if self.mass.is_waiting(path) {
             Cause::Parked {
                 reason: Some(MASS_HELD.to_owned()),
                 retry_in: None,
             }
-        } else if let Some(reason) = self.local.why_not_moved(path) {
+        } else if let Some(reason) = self
+            .renames
+            .why_held(path)
+            .or_else(|| self.followers.blocked().get(path))
+        {
             Cause::Parked {
                 reason: Some(reason.clone()),
                 retry_in: None,
@@ -51,11 +55,11 @@ impl Folder {
                 reason: Some(reason),
                 retry_in: None,
             }
-        } else if self.local.is_waiting(path) {
+        } else if self.unpublished.is_waiting(path) {
             Cause::Publishing
         } else if let Some(cause) = self.work.cause(path, now.boot) {
             cause
-        } else if self.local.is_local_only(path) {
+        } else if self.local_only.contains(path) {
             let reason = if merge.replica.mode.sends() {
                 LOCAL_ONLY
             } else {

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use super::Folder;
 use super::locks::Granted;
+use super::work::waiting::missing_copy;
 use crate::engine::context::Store;
 use crate::engine::context::lock_queries::Grant;
 use crate::engine::context::path_map::below;
@@ -314,10 +315,9 @@ impl Leasing {
 impl Folder {
     /// Removes the entries of changes that no longer wait to be published.
     pub(in crate::engine) fn forget_done(&mut self) {
-        let local = &self.local;
         self.leasing
             .waiting
-            .retain(|path, _| local.queued(path).is_some());
+            .retain(|path, _| self.unpublished.queue().get(path).is_some());
     }
 
     /// Marks the requests for which all events that the voters reported are present.
@@ -337,7 +337,7 @@ impl Folder {
 
     /// Returns whether the installed entry at a path is the current version, and all conflict copies are present.
     pub(in crate::engine) fn is_on_head(&self, path: &RelPath, store: Store<'_>) -> bool {
-        if self.missing_copy(path, store).is_some() {
+        if missing_copy(&self.work, path, store).is_some() {
             return false;
         }
         let have = store.installed(path);

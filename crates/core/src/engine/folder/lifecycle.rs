@@ -3,10 +3,17 @@
 use std::time::Duration;
 
 use super::Folder;
+use super::follow::Followers;
+use super::join_progress::JoinProgress;
+use super::local_only::LocalOnly;
+use super::pace::Pace;
+use super::renames::Renames;
 use super::run_state::Phase;
+use super::vanished::Vanished;
 use crate::engine::context::Context;
-use crate::engine::io::{BatchNo, Notification};
+use crate::engine::io::Notification;
 use crate::engine::merge::Merge;
+use crate::engine::replica::dir_moves::DirMoves;
 use crate::ids::Dot;
 use crate::lock::Resource;
 use crate::time::BootInstant;
@@ -25,7 +32,8 @@ impl Folder {
         if paused {
             return false;
         }
-        self.local.find_late_changes();
+        self.followers
+            .find_late_changes(&self.unpublished, &self.dir_moves);
         // Results of the scan were not compared while the folder was paused.
         if self.state.is_joining() {
             self.ask_scan(cx);
@@ -47,20 +55,10 @@ impl Folder {
         }
     }
 
-    /// Lets the next event be published at once; returns the number of waiting changes, if there are any.
-    pub(in crate::engine) fn hurry_publishing(&mut self) -> Option<usize> {
-        if self.local.queue.is_empty() {
-            return None;
-        }
-        self.local.published_at = None;
-        self.local.delayed_until = BootInstant::default();
-        self.local.published_in = BatchNo(0);
-        Some(self.local.queue.len())
-    }
-
     /// Returns the folder's next deadline and its reason.
     pub(in crate::engine) fn next_deadline(&self) -> Option<(BootInstant, &'static str)> {
-        let may_publish = self.may_publish() && !self.state.rests() && self.state.phase != Phase::Removed;
+        let may_publish =
+            self.pace.may_publish() && !self.state.rests() && self.state.phase != Phase::Removed;
         let deadlines = [
             self.work.deadline(),
             self.state.pause_deadline(),
@@ -68,9 +66,13 @@ impl Folder {
             self.ignoring.deadline(&self.state),
             self.merging_deadline(),
             self.scrub.deadline(),
-            self.leasing.deadline(may_publish.then(|| self.local.next_at())),
-            self.followers_deadline(may_publish),
-            self.local.deadline(may_publish && self.has_publishable()),
+            self.leasing.deadline(may_publish.then(|| self.pace.next_at())),
+            self.followers.deadline(&self.state, &self.pace),
+            self.renames.deadline(),
+            self.unpublished
+                .deadline()
+                .map(|at| (at, "publish files without what they were moved from")),
+            (may_publish && self.has_publishable()).then(|| (self.pace.next_at(), "publish local changes")),
         ];
         deadlines.into_iter().flatten().min()
     }
@@ -78,7 +80,15 @@ impl Folder {
     /// Deletes the folder's state of the group, but keeps whether it is paused.
     pub(in crate::engine) fn forget_folder(&mut self, cx: &mut Context<'_>) {
         self.work.forget();
-        self.local.clear();
+        self.unpublished.clear();
+        self.pace = Pace::default();
+        self.renames = Renames::default();
+        self.followers = Followers::default();
+        self.dir_moves = DirMoves::default();
+        self.vanished = Vanished::default();
+        self.local_only = LocalOnly::default();
+        self.join = JoinProgress::default();
+        self.utc_offset = 0;
         self.scrub.forget_group();
         self.mass.clear(cx);
         self.installed_count = 0;
@@ -107,9 +117,9 @@ impl Folder {
 
     /// Deletions that await confirmation do not count: the group loses nothing without them.
     pub(in crate::engine) fn has_unpublished_changes(&self) -> bool {
-        let local = &self.local;
-        let is_queued = local.queue_len() > 0 || local.deletions_held() == 0 && !local.is_empty();
-        is_queued || self.state.phase != Phase::Running || !local.unfinished.is_empty()
+        let is_queued = self.unpublished.queue().len() > 0
+            || self.unpublished.guard().held().len() == 0 && !self.is_all_published();
+        is_queued || self.state.phase != Phase::Running || self.unpublished.has_unfinished()
     }
 
     /// Stops the folder while an owner's event is skipped, and resumes it when that event has lost its authority.

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use super::Folder;
+use super::work::waiting::missing_copy;
 use crate::engine::context::lock_queries::Grant;
 use crate::engine::context::{Context, Store};
 use crate::engine::io::LockReport;
 use crate::engine::merge::Merge;
 use crate::engine::replica::Replica;
 use crate::engine::replica::dir_moves::is_trash;
-use crate::ids::{DeviceId, Dot, ShortId};
+use crate::ids::{DeviceId, ShortId};
 use crate::ledger::Policy;
 use crate::lock::{Certificate, Resource};
 use crate::rel_path::RelPath;
@@ -127,7 +128,7 @@ impl Folder {
             // The other devices' versions will never arrive here.
             return None;
         }
-        let missing = self.missing_copy(resource.path(), store);
+        let missing = missing_copy(&self.work, resource.path(), store);
         let winner = || {
             let path = self.work.needed_in(resource)?;
             let state = store.path_state(&path).unwrap_or_default();
@@ -153,15 +154,6 @@ impl Folder {
         }
     }
 
-    /// Returns the version of a missing conflict copy of a path. The holder of a lock must have the copies too: one that
-    /// another device deletes meanwhile is restored.
-    pub(super) fn missing_copy(&self, path: &RelPath, store: Store<'_>) -> Option<Dot> {
-        let state = store.path_state(path)?;
-        let mut shown = state.shown.iter();
-        let missing = shown.find(|(name, _)| self.work.needs(name));
-        missing.map(|(_, dot)| *dot)
-    }
-
     /// Returns the move of a lock whose file or directory has a new path.
     pub(in crate::engine) fn lock_move(
         &self,
@@ -176,7 +168,7 @@ impl Folder {
         let since = (lock.place, store.read_grant(lock.place)?.hlc);
         let is_reused = is_in_use(path, store);
         let to = if is_reused {
-            let to = self.local.dir_moves.route_after(path, since, replica, store);
+            let to = self.dir_moves.route_after(path, since, replica, store);
             let to = to.filter(|to| is_in_use(to, store) && !is_trash(to))?;
             if from.is_subtree() {
                 Resource::subtree(to)
@@ -184,14 +176,18 @@ impl Folder {
                 Resource::file(to)
             }
         } else if from.is_subtree() {
-            let route = self.local.dir_moves.route(path, Some(since), replica, store);
+            let route = self.dir_moves.route(path, Some(since), replica, store);
             Resource::subtree(
                 route
                     .filter(|(_, moved)| !moved.is_before(since, replica, store))?
                     .0,
             )
         } else {
-            Resource::file(self.renamed_since(path, since, replica, store)?)
+            Resource::file(
+                self.followers
+                    .router(&self.dir_moves)
+                    .renamed_since(path, since, replica, store)?,
+            )
         };
         Some(LockMove {
             from: from.clone(),

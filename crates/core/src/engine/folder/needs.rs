@@ -87,16 +87,17 @@ impl Folder {
         if needed && !self.work.needs(path) {
             self.look_at_dates_above(path, merge, cx);
         }
-        self.look_after_edit(path, is_settled, merge, cx);
-        if let Some(from) = self.take_returned(path, cx.store()) {
+        let (followers, deps) = self.split_followers();
+        followers.check(path, is_settled, deps, merge, cx);
+        if let Some(from) = self.unpublished.take_returned(path, cx.store()) {
             self.update_need(&from, merge, cx);
         }
     }
 
     fn find_need(&mut self, path: &RelPath, merge: &Merge, cx: &mut Context<'_>) -> Option<Need> {
         let want = merge.want(path, cx.store());
-        if want.is_none() {
-            self.forget_held_deletion(path, cx);
+        if want.is_none() && self.unpublished.forget_held_deletion(path, cx.store()) {
+            self.record_installed(path, None, cx);
         }
         let have = cx.store().installed(path);
         let ignored = self.ignoring.is_ignored(path, want.as_ref(), have.as_ref());
@@ -120,7 +121,7 @@ impl Folder {
             {
                 None
             }
-            (None, Some(_)) if self.local.holds_deletion(path) => None,
+            (None, Some(_)) if self.unpublished.guard().holds(path) => None,
             // The user put this file at the path of a conflict copy that this device may not discard. The copy was removed, so
             // the file can stay.
             (None, Some(have)) if path.is_own() && have.copy_of.is_none() => {
@@ -189,8 +190,8 @@ impl Folder {
         cx: &mut Context<'_>,
     ) {
         if let Some(row) = &installed {
-            self.local.vanished.note_recorded(row);
-            self.local.forget_local_only(path);
+            self.vanished.note_recorded(row);
+            self.local_only.remove(path);
             self.ignoring.note_installed(path, row);
             self.ignoring.seen(path);
             self.scrub.findings.follow(path, row);
@@ -205,7 +206,7 @@ impl Folder {
             )
         };
         if dir_inode(&installed).is_some_and(|ino| Some(ino) != dir_inode(&old)) {
-            self.local.births.note_recorded(path, cx);
+            self.renames.note_recorded_dir(path, cx);
         }
         let count = |i: &Option<Installed>| u64::from(i.is_some());
         let copies = |i: &Option<Installed>| u64::from(i.as_ref().is_some_and(|i| i.copy_of.is_some()));

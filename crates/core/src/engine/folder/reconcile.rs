@@ -18,7 +18,7 @@ impl Folder {
     pub(in crate::engine) fn recover_needs(&mut self, merge: &Merge, cx: &mut Context<'_>) {
         self.restore_dir_inodes(cx);
         let recovered = std::mem::take(&mut self.work.recovered);
-        self.recover_edits(&recovered, &merge.replica);
+        self.followers.recover_edits(&recovered, &merge.replica);
         for path in recovered {
             // The update may record the need again.
             cx.pending.set_need(&path, false);
@@ -71,12 +71,21 @@ impl Folder {
 
     /// Returns which answer of the user a path waits for.
     pub(in crate::engine) fn waits_for_answer(&self, path: &RelPath) -> Option<&'static str> {
-        if self.local.holds(path) {
+        if self.unpublished.awaits_join_choice(path) {
             Some(JOIN_HELD)
-        } else if self.local.holds_deletion(path) {
+        } else if self.unpublished.guard().holds(path) {
             Some(DELETION_HELD)
         } else {
             None
         }
+    }
+
+    /// Returns whether installs wait for late changes to be published. Once a move is applied to the disk, nothing shows that
+    /// these were made before it.
+    pub(in crate::engine) fn waits_for_late_changes(&mut self) -> bool {
+        if self.followers.has_late_changes() && !self.has_publishable() {
+            self.followers.end_late_changes();
+        }
+        self.followers.has_late_changes()
     }
 }

@@ -2,6 +2,7 @@
 
 use super::Folder;
 use super::run_state::Phase;
+use super::unpublished::WaitsFor;
 use crate::engine::context::{Context, Store};
 use crate::engine::io::Output;
 use crate::engine::merge::Merge;
@@ -16,7 +17,7 @@ impl Folder {
     pub(in crate::engine) fn ask_scan(&mut self, cx: &mut Context<'_>) {
         self.scan_no.0 += 1;
         self.awaits_scan = true;
-        self.local.recheck_local_only();
+        self.local_only.expect_reports();
         cx.emit(Output::Scan(self.scan_no));
     }
 
@@ -35,18 +36,22 @@ impl Folder {
         let joins_paused = self.state.rests() && self.state.is_joining();
         if joins_paused || !self.state.takes_changes() {
             // Nothing was compared; the folder is scanned again when it is resumed or the group's events have arrived.
-            self.scan_failed();
+            self.unpublished.scan_failed();
             return None;
         }
         if !self.ignoring.allows_scan(&self.state) {
             // Another scan follows, with newer rules.
             return None;
         }
-        self.local.prune_local_only();
+        self.local_only.prune();
         if self.ignoring.scan_ended(cx) {
             self.work.wake();
         }
-        self.judge_deletions(merge, cx);
+        let (unpublished, mut deps) = self.split_unpublished();
+        for path in unpublished.judge_deletions(&mut deps, merge, cx) {
+            self.update_need(&path, merge, cx);
+        }
+        self.download_after_gap(merge, cx);
         self.work.retry_given_up();
         match self.state.phase {
             Phase::Scanning { joining } => Some(joining),
@@ -62,11 +67,12 @@ impl Folder {
         store: Store<'_>,
     ) -> bool {
         if joining {
-            self.forget_joiners_dates(&merge.replica, store);
+            self.unpublished.forget_joiners_dates(&merge.replica, store);
         }
         self.state.phase = Phase::Running;
-        self.local.find_late_changes();
-        joining && self.local.held.len() <= MAX_UNASKED_IMPORTS
+        self.followers
+            .find_late_changes(&self.unpublished, &self.dir_moves);
+        joining && self.unpublished.waiting(WaitsFor::JoinChoice).len() <= MAX_UNASKED_IMPORTS
     }
 
     /// Applies new ignore rules to the next batch of paths.

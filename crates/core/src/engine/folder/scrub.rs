@@ -168,7 +168,7 @@ impl Folder {
                 Some(Cause::Waiting | Cause::Fetching { .. } | Cause::Queued | Cause::Installing)
             )
         });
-        let is_undecided = cx.now.boot < until && paths().any(|path| self.local.is_waiting(path));
+        let is_undecided = cx.now.boot < until && paths().any(|path| self.unpublished.is_waiting(path));
         if is_undecided {
             self.scrub.wake_at = Some(self.scrub.wake_at.map_or(until, |at| at.min(until)));
         }
@@ -218,7 +218,7 @@ impl Folder {
             let is_row = |now: Installed| now.fingerprint == row.fingerprint && now.entry == row.entry;
             let is_current = cx.store().installed(&path).is_some_and(is_row)
                 && !self.work.is_busy(&path)
-                && !self.local.is_waiting(&path);
+                && !self.unpublished.is_waiting(&path);
             match check {
                 Check::Intact => {}
                 Check::Failed(why) => {

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::publish::Change;
+use super::Folder;
+use super::run_state::Phase;
+use super::unpublished::change::Change;
 use super::work::similar::similar;
-use super::{Folder, Phase};
 use crate::content::CHUNK_SIZE;
 use crate::engine::context::pending::Pending;
 use crate::engine::context::{Context, Outbox, Random, Store};
@@ -161,7 +162,12 @@ impl Layers {
                 found_by: FoundBy::Watcher,
             };
             folder.local_changes(vec![change], cx);
-            let change: Change = folder.local.queued(&rel(path)).cloned().expect("it is queued");
+            let change: Change = folder
+                .unpublished
+                .queue()
+                .get(&rel(path))
+                .cloned()
+                .expect("it is queued");
             let mut draft = Draft::default();
             folder.take_change(rel(path), change, &mut draft, merge, cx);
             draft.items

@@ -152,7 +152,7 @@ impl Leaving {
             .successor(folder.state.group_to_change(merge)?, attempt.successor)?;
         let online = peers.online_members(merge);
         let lacks = online.iter().filter_map(|device| peers.lacked_by(device));
-        let backlog = lacks.fold(folder.local.queue_len() as u64, |sum, lacks| {
+        let backlog = lacks.fold(folder.unpublished.queue().len() as u64, |sum, lacks| {
             sum.saturating_add(lacks.bytes).saturating_add(lacks.paths)
         });
         let has_shrunk = backlog < std::mem::replace(&mut attempt.backlog, backlog);
@@ -232,7 +232,7 @@ impl Attempt {
                 self.until = cx.now.boot.after(PATIENCE);
                 let older: Vec<DeviceId> = report.unverified_on.into_iter().collect();
                 let older = merge.replica.display_names(&older).join(", ");
-                self.report.unverified = if folder.local.has_local_only() {
+                self.report.unverified = if !folder.local_only.entries().is_empty() {
                     Some("this device may not publish some of its files".to_owned())
                 } else if folder.ignoring.withheld().next().is_some() {
                     Some(

@@ -3,7 +3,7 @@
 use super::Joining;
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
-use crate::engine::folder::publish::Change;
+use crate::engine::folder::unpublished::WaitsFor;
 use crate::engine::io::{CommandError, CommandId, JoinChoice, Output, RecoveredInstall, Reply};
 use crate::engine::merge::Merge;
 use crate::ids::Dot;
@@ -19,20 +19,11 @@ impl Joining {
         folder: &mut Folder,
         cx: &mut Context<'_>,
     ) {
-        for (path, after) in std::mem::take(&mut folder.local.held) {
+        for (path, change) in folder.unpublished.take_all(WaitsFor::JoinChoice) {
             match choice {
-                JoinChoice::KeepBoth => {
-                    folder.local.queue.insert(
-                        path,
-                        Change {
-                            after: Some(after),
-                            seen_at: None,
-                            import: true,
-                            claims: false,
-                        },
-                    );
-                }
+                JoinChoice::KeepBoth => folder.unpublished.insert(WaitsFor::Event, path, change),
                 JoinChoice::PreferGroup => {
+                    let Some(after) = change.after else { continue };
                     cx.keep_manifest(&after);
                     folder.record_unversioned(&path, &after, cx);
                     folder.update_need(&path, merge, cx);
@@ -40,8 +31,8 @@ impl Joining {
             }
         }
         self.compared();
-        folder.local.releasing = true;
-        folder.note_released(cx);
+        folder.join.begin_release();
+        folder.join.finish(&folder.state, &folder.unpublished, cx);
     }
 
     /// Handles the user's choice about held files.
@@ -53,7 +44,7 @@ impl Joining {
         folder: &mut Folder,
         cx: &mut Context<'_>,
     ) {
-        let reply = if folder.local.held.is_empty() {
+        let reply = if folder.unpublished.waiting(WaitsFor::JoinChoice).is_empty() {
             Err(CommandError::Invalid(
                 "No files await a choice between the local and the group's version",
             ))

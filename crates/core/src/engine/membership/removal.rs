@@ -42,8 +42,9 @@ impl Joining {
         folder.state.phase = Phase::CatchingUp;
         self.keep_join_settings(cx.pending, merge);
         // These observations refer to the earlier state of the ledger, and may include held deletions.
-        folder.local.forget_seen();
-        folder.note_gap(cx);
+        folder.unpublished.forget_seen();
+        folder.renames.forget_seen();
+        folder.unpublished.note_gap(cx);
     }
 }
 

@@ -1,19 +1,14 @@
 //! Decides when this device's events are due, where that depends on its peers.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use super::Peers;
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::folder::run_state::Phase;
 use crate::engine::merge::Merge;
-use crate::engine::merge::draft::Draft;
 use crate::ledger::{EndReason, Item, LockEnd};
 use crate::rel_path::RelPath;
-
-/// The time between two attempts while versions wait.
-const RETRY: Duration = Duration::from_millis(500);
 
 impl Peers {
     /// Returns whether some peer has no events that this device lacks.
@@ -28,39 +23,10 @@ impl Peers {
         folder: &mut Folder,
         cx: &mut Context<'_>,
     ) -> bool {
-        folder.local.vanished.expire(cx.now.boot);
-        folder.detect_renames(merge, cx);
-        self.release_renames(merge, folder, cx);
-        folder.local.give_up_waiting(cx.now.boot);
-        folder.release_behind_installs(cx);
-        folder.release_dates();
-        !folder.state.rests()
-            && folder.state.phase != Phase::Removed
-            && !folder.local.queue.is_empty()
-            && folder.may_publish()
-            && cx.now.boot >= folder.local.next_at()
-    }
-
-    /// Drafts the versions that follow a move, if some are ready and an event may be published now.
-    pub(in crate::engine) fn due_followers(
-        &mut self,
-        merge: &Merge,
-        folder: &mut Folder,
-        cx: &mut Context<'_>,
-    ) -> Option<Draft> {
-        folder.retry_deferred(merge, cx);
-        folder.retry_blocked(merge, cx);
-        let due = folder.followers_deadline(folder.may_publish() && !folder.state.rests());
-        if due.is_none_or(|(at, _)| cx.now.boot < at) {
-            return None;
+        for lease in folder.release_renames(self, merge, cx) {
+            self.request_release(&lease.holder, lease.item.resources, merge, cx);
         }
-        let draft = self.draft_followers(merge, folder, cx);
-        if draft.items.is_empty() {
-            folder.local.followers.not_before = cx.now.boot.after(RETRY);
-            return None;
-        }
-        folder.local.followers.has_moved = true;
-        Some(draft)
+        folder.release_changes(cx)
     }
 
     /// Returns the ends of the other devices' leases on these paths, which would fence the override. Waiting would not help: a holder that is

@@ -44,7 +44,7 @@ impl Peers {
         }
         folder.work.drop_unused(cx);
         // Files installed before the comparison has ended durably would be taken for another group's after a crash.
-        if folder.work.installing.is_empty() && !folder.local.is_releasing() {
+        if folder.work.installing.is_empty() && !folder.join.is_releasing() {
             folder.start_installs(merge, cx);
             folder.work.drop_unused(cx);
         }

@@ -1,7 +1,6 @@
 //! When a change must wait for other devices: for a lease, or for the device that made a move.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use super::{Asked, Peers};
 use crate::engine::context::lock_queries::Grant;
@@ -9,9 +8,7 @@ use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
 use crate::engine::folder::leases::Stage;
 use crate::engine::folder::locks::Granted;
-use crate::engine::folder::publish::follow::carry::Carry;
-use crate::engine::folder::publish::renames::obstacle::locked;
-use crate::engine::folder::publish::{Change, entry_over};
+use crate::engine::folder::unpublished::change::{Change, entry_over};
 use crate::engine::io::Request;
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;
@@ -21,13 +18,6 @@ use crate::lock::{Certificate, LockError, LockNo, Resource, quorum};
 use crate::rel_path::RelPath;
 use crate::time::Now;
 use crate::tree::Node;
-
-/// How long a rename waits for a connected device to end its lease.
-const RECALL: Duration = Duration::from_secs(5);
-/// How long a version waits for others that are still arriving, so that related files are carried in one event.
-const BATCH: Duration = Duration::from_secs(3);
-/// How long an author leaves the carrying to the device that made the move, while that is connected.
-const DEFER: Duration = Duration::from_secs(10);
 
 impl Peers {
     /// Returns whether both this device and another connected one may change a path.
@@ -119,11 +109,15 @@ impl Peers {
         folder: &Folder,
         store: Store<'_>,
     ) -> bool {
-        if path.is_own() || change.is_import() || folder.work.is_busy(path) || folder.local.holds(path) {
+        if path.is_own()
+            || change.is_import()
+            || folder.work.is_busy(path)
+            || folder.unpublished.awaits_join_choice(path)
+        {
             return false;
         }
         // An entry observed before an install looks like an edit of the installed one.
-        if folder.is_outdated(path, change, store) {
+        if change.is_outdated(path, &folder.work, store) {
             return false;
         }
         let other = merge.open_lock_of_other(path, store);
@@ -261,127 +255,6 @@ impl Peers {
         }
         if !taken.is_empty() {
             self.request_release(holder, resources.clone(), merge, cx);
-        }
-    }
-
-    /// Queues the open renames for publishing once they are complete and allowed. They go together, since they may be nested.
-    pub(in crate::engine) fn release_renames(
-        &mut self,
-        merge: &Merge,
-        folder: &mut Folder,
-        cx: &mut Context<'_>,
-    ) {
-        let now = cx.now.boot;
-        folder.local.renames.deadline = None;
-        if folder.local.queue.is_empty() && now >= folder.local.renames.last_report_at.after(RECALL) {
-            folder.local.renames.parts.clear();
-            folder.local.renames.copies.clear();
-        }
-        if folder.local.renames.is_empty()
-            || folder.state.rests()
-            || !folder.state.takes_changes()
-            || !folder.may_publish()
-        {
-            return;
-        }
-        folder.retry_held(merge, cx);
-        let open = folder.local.renames.gathering();
-        if open.is_empty() {
-            return;
-        }
-        let waits = open
-            .iter()
-            .filter_map(|(from, rename)| folder.gathers_until(from, rename, cx));
-        let due = waits.max().unwrap_or_default().max(folder.local.next_at());
-        if now < due {
-            folder.local.renames.deadline = Some(due);
-            return;
-        }
-        if folder.rescan_stale(cx) {
-            return;
-        }
-        let mut allowed: Vec<_> = open.into_iter().map(|(from, rename)| (from, rename.to)).collect();
-        folder.hold_forbidden(&mut allowed, merge, cx.store());
-        if self.waits_for_leases(&allowed, merge, folder, cx) {
-            return;
-        }
-        for (from, to) in allowed {
-            let Some(rename) = folder.local.renames.remove(&from) else {
-                continue;
-            };
-            if !merge.replica.may_write(&to) {
-                folder.restore_source(&from, merge, cx);
-            } else if merge.replica.may_write(&from) {
-                folder.pair_up(&from, &rename, &merge.replica, cx.store());
-            }
-            folder.work.let_go_within([&from, &to]);
-        }
-        folder.local.unpark(now);
-    }
-
-    /// Asks connected devices to end their leases at the ends of renames; returns whether to wait for that.
-    fn waits_for_leases(
-        &mut self,
-        renames: &[(RelPath, RelPath)],
-        merge: &Merge,
-        folder: &mut Folder,
-        cx: &mut Context<'_>,
-    ) -> bool {
-        let mut leases = merge.locks_of_others(cx.store());
-        leases.retain(|lease| {
-            self.get(&lease.holder).is_some()
-                && renames.iter().any(|(from, to)| locked(lease, from, to).is_some())
-        });
-        let open = &mut folder.local.renames;
-        let recalled = open.recalled_until.take();
-        let until = recalled.unwrap_or(cx.now.boot.after(RECALL));
-        if leases.is_empty() || cx.now.boot >= until {
-            return false;
-        }
-        (open.recalled_until, open.deadline) = (Some(until), Some(until));
-        for lease in leases.into_iter().filter(|_| recalled.is_none()) {
-            self.request_release(&lease.holder, lease.item.resources, merge, cx);
-        }
-        true
-    }
-
-    /// Drafts an event with the versions that are ready to be carried to their new paths.
-    pub(in crate::engine) fn draft_followers(
-        &self,
-        merge: &Merge,
-        folder: &mut Folder,
-        cx: &mut Context<'_>,
-    ) -> Draft {
-        let mut draft = Draft {
-            seq: merge.replica.own_log().size(),
-            ..Draft::default()
-        };
-        let is_receiving = self.is_pulling() || !folder.work.is_empty();
-        for (path, since) in folder.local.followers.ready.clone() {
-            let waited = cx.now.boot.since(since);
-            if draft.is_full() || (is_receiving && waited < BATCH) {
-                continue;
-            }
-            if let Some(carry) = folder.check_carry(&path, !folder.work.needs(&path), merge, cx)
-                && waited >= self.delay_of(&carry, merge)
-                && [&path, &carry.route.to]
-                    .iter()
-                    .all(|end| !draft.written.contains(*end))
-                && carry.credit_author(&merge.replica, &mut draft, cx.store())
-            {
-                carry.add_to(path, &mut draft, cx.store());
-            }
-        }
-        draft
-    }
-
-    /// Returns how long to leave a version to the device that made the move.
-    fn delay_of(&self, carry: &Carry, merge: &Merge) -> Duration {
-        let mover = merge.replica.logs.get(&carry.route.moved.0.device);
-        match mover.and_then(|log| self.get(&log.author)) {
-            _ if !carry.is_fallback => Duration::ZERO,
-            Some(_) => DEFER,
-            None => BATCH,
         }
     }
 }

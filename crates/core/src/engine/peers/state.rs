@@ -3,10 +3,12 @@
 use super::Peers;
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
+use crate::engine::folder::connections::Connections;
 use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{Cause, FolderState, LockReport, WhyReport};
 use crate::engine::merge::Merge;
 use crate::engine::replica::versions::author_of;
+use crate::ids::DeviceId;
 use crate::rel_path::RelPath;
 
 impl Peers {
@@ -25,8 +27,8 @@ impl Peers {
             Phase::Running
                 if folder.work.outstanding() > 0
                     || folder.ignoring.is_walking()
-                    || !folder.local.is_empty()
-                    || folder.local.recheck.is_pending()
+                    || !folder.is_all_published()
+                    || folder.renames.is_rechecking()
                     || self.is_pulling() =>
             {
                 FolderState::Syncing
@@ -79,5 +81,15 @@ impl Peers {
             copies,
             path,
         }
+    }
+}
+
+impl Connections for Peers {
+    fn is_connected(&self, device: &DeviceId) -> bool {
+        self.get(device).is_some()
+    }
+
+    fn is_pulling(&self) -> bool {
+        self.is_pulling()
     }
 }

@@ -7,7 +7,7 @@
 use super::{Leasing, Stage};
 use crate::engine::context::Store;
 use crate::engine::folder::Folder;
-use crate::engine::folder::publish::Change;
+use crate::engine::folder::unpublished::change::Change;
 use crate::engine::merge::Merge;
 use crate::ledger::Policy;
 use crate::lock::Resource;
@@ -42,7 +42,7 @@ impl Folder {
     /// Returns whether a change at a path that a resource covers is about to be published.
     pub(in crate::engine) fn waits_in(&self, resource: &Resource) -> bool {
         let needs_it = |path: &RelPath| self.leasing.is_barred(path);
-        self.local.waits_in(resource, needs_it)
+        self.unpublished.waits_in(resource, needs_it)
     }
 
     /// Returns whether a change must wait until this device has locked its file.

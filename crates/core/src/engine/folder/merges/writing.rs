@@ -79,7 +79,7 @@ impl Folder {
         let installed = |parent: &Dot| {
             let copy = state.shown.iter().find(|(_, dot)| dot == parent);
             let name = copy.map_or(path, |(name, _)| name);
-            let is_settled = !self.work.needs(name) && !self.local.is_waiting(name);
+            let is_settled = !self.work.needs(name) && !self.unpublished.is_waiting(name);
             let have = store
                 .installed(name)
                 .filter(|have| is_settled && have.dots.contains(parent));
@@ -100,7 +100,11 @@ impl Folder {
         if self.state.rests() || cx.view.path_state(path).as_ref() != Some(state) {
             return Err(MergeError::Busy);
         }
-        if self.awaits_carry(path, state, &merge.replica, cx.store()) {
+        if self
+            .followers
+            .router(&self.dir_moves)
+            .awaits_carry(path, state, &merge.replica, cx.store())
+        {
             return Err(MergeError::Busy);
         }
         // A write that ignored a user's lock never becomes the file by itself.

@@ -6,32 +6,32 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Change, Local};
 use crate::engine::folder::Folder;
-use crate::engine::folder::leases::Leasing;
+use crate::engine::folder::unpublished::WaitsFor;
+use crate::engine::folder::unpublished::change::Change;
 use crate::rel_path::RelPath;
 
-impl Local {
+impl Folder {
     /// Returns a test for whether a queued change waits. `lacks_lock` has the arguments of [`Leasing::blocks`].
     fn blocked<'l>(
         &'l self,
-        leasing: &'l Leasing,
+
         lacks_lock: impl Fn(&RelPath, bool) -> bool + 'l,
     ) -> impl Fn(&RelPath, &Change) -> bool + 'l {
         let mut waiting = BTreeSet::new();
-        for path in leasing.waiting.keys() {
-            if (self.queue.get(path)).is_some_and(|change| lacks_lock(path, change.is_dir())) {
+        for path in self.leasing.waiting.keys() {
+            if (self.unpublished.queue().get(path)).is_some_and(|change| lacks_lock(path, change.is_dir())) {
                 waiting.insert(path);
             }
         }
-        let (parts, parked) = (&self.renames.parts, &self.renames.parked);
+        let (parts, parked) = (self.renames.parts(), self.unpublished.waiting(WaitsFor::Rename));
         let dirs: BTreeSet<_> = waiting.iter().filter_map(|path| parts.get(*path)).collect();
         // In separate events, the moves of a swap would read as a move and its reversal.
         let ends: BTreeSet<_> = dirs.iter().flat_map(|moved| [&moved.from, &moved.to]).collect();
         move |path, change| {
-            let other_end = || self.moves.other_end(path);
+            let other_end = || self.unpublished.pairs().other_end(path);
             lacks_lock(path, change.is_dir())
-                || self.is_unfinished(path, change.is_dir())
+                || self.unpublished.is_unfinished(path, change.is_dir())
                 || (!parked.is_empty() && other_end().is_some_and(|other| parked.contains_key(other)))
                 || (!waiting.is_empty() && other_end().is_some_and(|other| waiting.contains(other)))
                 || (!ends.is_empty()
@@ -40,37 +40,43 @@ impl Local {
                         .is_some_and(|moved| ends.contains(&moved.from) || ends.contains(&moved.to)))
         }
     }
-}
 
-impl Folder {
     /// Returns whether a queued change waits for nothing, or only for a lease that was granted.
     pub(in crate::engine) fn has_publishable(&self) -> bool {
-        if self.local.queue.is_empty() {
+        if self.unpublished.queue().is_empty() {
             return false;
         }
         let leasing = &self.leasing;
         let lacks_lock = |path: &RelPath, is_dir| !leasing.allows_publishing(path, is_dir);
-        let is_blocked = self.local.blocked(leasing, lacks_lock);
-        self.local.queue().any(|(path, change)| !is_blocked(path, change))
+        let is_blocked = self.blocked(lacks_lock);
+        self.unpublished
+            .queue()
+            .iter()
+            .any(|(path, change)| !is_blocked(path, change))
     }
 
     /// Removes the changes that wait from the queue, and returns them.
     pub(super) fn take_blocked(&mut self) -> BTreeMap<RelPath, Change> {
         let leasing = &self.leasing;
-        if leasing.is_idle() && self.local.unfinished.is_empty() && self.local.renames.parked.is_empty() {
+        if leasing.is_idle()
+            && !self.unpublished.has_unfinished()
+            && self.unpublished.waiting(WaitsFor::Rename).is_empty()
+        {
             return BTreeMap::new();
         }
         let paths: Vec<RelPath> = {
-            let is_blocked = self
-                .local
-                .blocked(leasing, |path, is_dir| leasing.blocks(path, is_dir));
+            let is_blocked = self.blocked(|path, is_dir| leasing.blocks(path, is_dir));
             let blocked = self
-                .local
+                .unpublished
                 .queue()
+                .iter()
                 .filter(|(path, change)| is_blocked(path, change));
             blocked.map(|(path, _)| path.clone()).collect()
         };
-        let queue = &mut self.local.queue;
-        paths.iter().filter_map(|path| queue.remove_entry(path)).collect()
+
+        paths
+            .iter()
+            .filter_map(|path| self.unpublished.remove(WaitsFor::Event, path))
+            .collect()
     }
 }

@@ -3,9 +3,9 @@
 //!
 //! The file stays in place in the meantime; its need is suspended until the version has been published again.
 
-use super::Change;
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
+use crate::engine::folder::unpublished::change::Change;
 use crate::engine::io::Observed;
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;
@@ -32,7 +32,7 @@ impl Folder {
             import: false,
             claims: true,
         };
-        self.local.queue.entry(path.clone()).or_insert(change);
+        self.unpublished.requeue(path.clone(), change);
         // The stored need makes the next start check the path again after a crash.
         self.work.set(path, None);
         cx.pending.set_need(path, true);

@@ -1,8 +1,8 @@
 //! Changes in the daemon's own directory, which contains the conflict copies that cannot be placed next to their path.
 
-use super::Change;
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
+use crate::engine::folder::unpublished::change::Change;
 use crate::engine::io::Observed;
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;

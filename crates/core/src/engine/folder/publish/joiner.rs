@@ -2,38 +2,20 @@
 
 use std::collections::BTreeMap;
 
-use super::{Change, Local};
 use crate::engine::context::path_map::below;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
-use crate::engine::folder::run_state::Phase;
-use crate::engine::io::{JoinCounts, Observed};
+use crate::engine::folder::unpublished::change::Change;
+use crate::engine::folder::unpublished::{Unpublished, WaitsFor};
+use crate::engine::io::Observed;
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;
 use crate::fold::names::origin_by_name;
 use crate::rel_path::RelPath;
 use crate::tree::{Installed, Node};
 
-/// Setting: the counts so far, [`JoinCounts::same`], `old` and `new` as u64, little-endian.
-pub(in crate::engine::folder) const JOIN_COUNTS: &str = "join_counts";
 /// The number of entries by which a directory is judged.
 const SAMPLE: usize = 256;
-
-/// Reads what [`Folder::keep_join_counts`] wrote.
-pub(super) fn read_counts(bytes: &[u8]) -> JoinCounts {
-    let mut numbers = bytes.chunks_exact(8).map(|chunk| {
-        let mut eight = [0; 8];
-        eight.copy_from_slice(chunk);
-        u64::from_le_bytes(eight)
-    });
-    let mut next = || numbers.next().unwrap_or_default();
-    JoinCounts {
-        same: next(),
-        old: next(),
-        new: next(),
-        differing: 0,
-    }
-}
 
 /// Returns whether a recorded file was moved to a path where the group has nothing. It may equal an old version there, but is no
 /// old copy: removed as one, it would be gone from both paths.
@@ -60,22 +42,6 @@ pub(super) fn unsaved_files(
     let queued = below(queue, dir).take(SAMPLE);
     let queued = queued.filter_map(|(path, change)| Some((path.clone(), change.after()?.entry.node.clone())));
     recorded.chain(queued).collect()
-}
-
-impl Local {
-    /// Returns the joiner's files, counted by kind, while some are held.
-    pub(in crate::engine) fn join_counts(&self) -> Option<JoinCounts> {
-        let differing = self.held.len() as u64;
-        (differing > 0).then_some(JoinCounts {
-            differing,
-            ..self.counts
-        })
-    }
-
-    /// Returns whether files that were held wait to be published.
-    pub(in crate::engine) const fn is_releasing(&self) -> bool {
-        self.releasing
-    }
 }
 
 impl Folder {
@@ -105,7 +71,7 @@ impl Folder {
         };
         if same.is_some() || !dots.is_empty() || is_old_conflict_copy() {
             if !after.entry.node.is_dir() {
-                let counts = &mut self.local.counts;
+                let counts = &mut self.join.counts;
                 let count = if same.is_some() {
                     &mut counts.same
                 } else {
@@ -123,7 +89,7 @@ impl Folder {
             self.record_installed(&path, Some(installed), cx);
             draft.adopted.push(path);
         } else if want.is_none() && !cx.store().has_history(&path) {
-            self.local.counts.new += u64::from(!after.entry.node.is_dir());
+            self.join.counts.new += u64::from(!after.entry.node.is_dir());
             self.changed(path, None, (after, false), draft, merge, cx);
         } else if after.entry.node.is_dir() {
             // A directory of any origin counts as the wanted directory there, or is removed if it is empty.
@@ -131,51 +97,22 @@ impl Folder {
             draft.adopted.push(path);
         } else if joining {
             self.note_lookalike(&path, &after, want.as_ref(), cx.now.wall_ms);
-            self.local.held.insert(path, after);
+            self.unpublished
+                .insert(WaitsFor::JoinChoice, path, Change::import(after));
         } else {
             self.changed(path, None, (after, true), draft, merge, cx);
         }
     }
+}
 
-    /// Returns whether a joiner's directory, which the group has moved away, has files that the group had there. Its new files
-    /// then follow the move.
-    pub(super) fn is_old_copy_of_moved(&self, dir: &RelPath, store: Store<'_>) -> bool {
-        let saved = store.saved_below(dir).take(SAMPLE);
-        let saved = saved.filter_map(|path| Some((path.clone(), store.installed(&path)?.entry.node)));
-        saved
-            .chain(unsaved_files(dir, &self.local.queue, store))
-            .any(|(path, node)| {
-                node.size() > 0 && !store.is_live(&path) && !store.versions_with(&path, &node).is_empty()
-            })
-    }
-
-    pub(super) fn held_changed(&mut self, path: RelPath, after: Option<Observed>, draft: &mut Draft) {
-        match after {
-            Some(after) => {
-                self.local.held.insert(path, after);
-            }
-            None => {
-                self.local.held.remove(&path);
-                draft.adopted.push(path);
-            }
-        }
-    }
-
-    pub(in crate::engine) fn keep_join_counts(&mut self, cx: &mut Context<'_>) {
-        let JoinCounts { same, old, new, .. } = self.local.counts;
-        let bytes = [same, old, new].iter().flat_map(|n| n.to_le_bytes()).collect();
-        cx.pending.set_setting(JOIN_COUNTS, Some(bytes));
-    }
-
-    /// Ends the release once all files that were held are published.
-    pub(in crate::engine) fn note_released(&mut self, cx: &mut Context<'_>) {
-        let waits = |local: &Local| {
-            let mut all = local.queue.values().chain(local.behind_installs.values());
-            all.any(|change| change.import)
-        };
-        if self.local.releasing && (self.state.phase == Phase::Removed || !waits(&self.local)) {
-            self.local.releasing = false;
-            self.forget_joining(cx);
-        }
-    }
+/// Returns whether a joiner's directory, which the group has moved away, has files that the group had there. Its new files
+/// then follow the move.
+pub(super) fn is_old_copy_of_moved(unpublished: &Unpublished, dir: &RelPath, store: Store<'_>) -> bool {
+    let saved = store.saved_below(dir).take(SAMPLE);
+    let saved = saved.filter_map(|path| Some((path.clone(), store.installed(&path)?.entry.node)));
+    saved
+        .chain(unsaved_files(dir, unpublished.queue(), store))
+        .any(|(path, node)| {
+            node.size() > 0 && !store.is_live(&path) && !store.versions_with(&path, &node).is_empty()
+        })
 }

@@ -244,14 +244,14 @@ impl MassChanges {
     }
 
     /// Returns whether a file's rewrite awaits an answer, as of the last applied event.
-    pub(super) fn is_rewrite_pending(&self, path: &RelPath, store: Store<'_>) -> bool {
+    pub(in crate::engine::folder) fn is_rewrite_pending(&self, path: &RelPath, store: Store<'_>) -> bool {
         let logs = self.held.trackers.keys();
         let mut changes = logs.filter_map(|log| self.held.current(*log, path, store));
         changes.any(|change| change.kind == Kind::Rewrite && !change.before.node.is_dir())
     }
 
     /// Returns whether the change of a path is part of a mass change that no user has answered, or may turn out to be.
-    pub(super) fn is_unanswered(&self, path: &RelPath) -> bool {
+    pub(in crate::engine::folder) fn is_unanswered(&self, path: &RelPath) -> bool {
         self.holds(path) || self.held.trackers.values().any(|it| it.change(path).is_some())
     }
 }
@@ -263,7 +263,7 @@ impl Folder {
         let (dirty, questions) = (std::mem::take(&mut mass.dirty), mass.held.pending.len());
         if std::mem::take(&mut mass.selection_changed) {
             mass.held.trackers.retain(|_, _| mass.limit.is_some());
-            mass.held.rebuild(&self.local.dir_moves, merge, cx.store());
+            mass.held.rebuild(&self.dir_moves, merge, cx.store());
             // A restore in progress still needs the directories of its bursts.
             for (log, tracker) in mass.held.trackers.iter_mut().filter(|_| mass.restoring.is_none()) {
                 let is_pending = |path| mass.held.pending.get(log).is_some_and(|it| it.contains_key(path));
@@ -311,7 +311,7 @@ impl Folder {
                     .values()
                     .filter_map(|files| files.get(path)?.content);
                 contents.any(|content| store.view.path_with_content(&content).is_some())
-                    || (mass.holds(path) && !self.local.dir_moves.vacated(path, store).is_empty())
+                    || (mass.holds(path) && !self.dir_moves.vacated(path, store).is_empty())
             }
             Some(have) if have.copy_of.is_some() => false,
             Some(have) if have.entry.node.is_dir() => below(&mass.waiting, path).next().is_some(),

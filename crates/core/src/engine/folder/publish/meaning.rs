@@ -1,13 +1,19 @@
 //! Interprets one change on disk, at the moment in which it is published.
 
 use super::joiner::{is_moved_back, unsaved_files};
-use super::{Change, entry_over};
+use super::moves::without_lock_mode;
+use super::reused::{moves_shared, publish_reused_dirs};
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
+use crate::engine::folder::follow::deletions::withdraw_carried;
 use crate::engine::folder::run_state::Phase;
+use crate::engine::folder::unpublished::WaitsFor;
+use crate::engine::folder::unpublished::change::{Change, entry_over};
+use crate::engine::folder::work::Work;
 use crate::engine::io::Observed;
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;
+use crate::engine::replica::versions::Want;
 use crate::file_set::WITHHELD;
 use crate::file_set::sqlite::is_database_size;
 use crate::ledger::{Item, Put, PutFlags};
@@ -41,7 +47,7 @@ impl Folder {
             after.entry = entry_over(have, after);
             if is_date
                 && after.entry.mode == have.entry.mode
-                && self.awaits_mode(&path, have, merge, cx.store())
+                && awaits_mode(&self.work, &path, have, merge, cx.store())
             {
                 return;
             }
@@ -56,20 +62,26 @@ impl Folder {
             self.hidden_place_taken(path, change, draft, merge, cx);
             return;
         }
-        if change.after.is_none() && self.local.refused.remove(&path).is_some() {
+        if change.after.is_none() && self.local_only.remove(&path) {
             self.work.retry_given_up();
         }
-        if self.local.holds(&path) && !change.import {
-            self.held_changed(path, change.after, draft);
+        if self.unpublished.awaits_join_choice(&path) && !change.import {
+            if let Some(after) = change.after {
+                self.unpublished
+                    .insert(WaitsFor::JoinChoice, path, Change::import(after));
+            } else {
+                self.unpublished.remove(WaitsFor::JoinChoice, &path);
+                draft.adopted.push(path);
+            }
             return;
         }
-        let (moves, is_running) = (&mut self.local.dir_moves, self.state.phase == Phase::Running);
+        let (moves, is_running) = (&mut self.dir_moves, self.state.phase == Phase::Running);
         let joining = self.state.is_joining();
         let found_in = |dir: &RelPath| {
             if !joining {
                 return Vec::new();
             }
-            let mut files = unsaved_files(dir, &self.local.queue, cx.store());
+            let mut files = unsaved_files(dir, self.unpublished.queue(), cx.store());
             files.extend(
                 change
                     .after()
@@ -86,12 +98,12 @@ impl Folder {
             cx.store(),
         );
         if let Some(after) = &change.after {
-            self.publish_reused_dirs(&path, after, draft, merge, cx.store());
+            publish_reused_dirs(self.split_followers().1, &path, after, draft, merge, cx.store());
         }
         let brought = |after: &Observed| joining && have.is_none() && !after.entry.node.is_dir();
         let brought = !change.import && change.after.as_ref().is_some_and(brought);
         if self.is_known(&path, &change, have.as_ref(), draft, merge, cx) {
-            self.local.counts.same += u64::from(brought);
+            self.join.counts.same += u64::from(brought);
             draft.adopted.push(path);
             return;
         }
@@ -105,7 +117,14 @@ impl Folder {
         let file = change.after.as_ref().filter(|_| !change.is_dir());
         let is_replaced = |have: &&Installed| file.is_none_or(|file| file.entry.node != have.entry.node);
         if let Some(have) = have.as_ref().filter(is_replaced) {
-            self.withdraw_carried(&path, (have, file.is_some()), draft, merge, cx.store());
+            withdraw_carried(
+                self.split_followers().1,
+                &path,
+                (have, file.is_some()),
+                draft,
+                merge,
+                cx.store(),
+            );
         }
         match change.after {
             Some(after) if path.is_own() => {
@@ -119,7 +138,7 @@ impl Folder {
             {
                 self.joiner_entry(path, after, joining, draft, merge, cx);
             }
-            Some(after) if have.is_none() && self.local.renames.defer_copy(&path, &after, draft) => {}
+            Some(after) if have.is_none() && self.renames.defer_copy(&path, &after, draft) => {}
             Some(after) => self.changed(path, have, (after, change.import), draft, merge, cx),
             None if have.as_ref().is_some_and(Installed::is_set_aside) => {
                 self.record_installed(&path, None, cx);
@@ -177,7 +196,7 @@ impl Folder {
         };
         if let Some(have) = have.filter(is_same) {
             if have.entry.node.is_dir() && have.fingerprint.ino != after.fingerprint.ino {
-                self.local.vanished.insert(path, have);
+                self.vanished.insert(path, have);
             }
             if have.fingerprint != after.fingerprint {
                 let installed = Installed {
@@ -189,7 +208,7 @@ impl Folder {
             }
             return true;
         }
-        if have.is_none() && self.local.vanished.file(path, after).is_some() {
+        if have.is_none() && self.vanished.file(path, after).is_some() {
             // Other devices that moved the file here as well need to know that this user did: a new file at its old path is a
             // different one.
             return false;
@@ -237,8 +256,8 @@ impl Folder {
                 .get(&(after.fingerprint.ino, after.entry.node.clone()))
                 .cloned()
         });
-        let entry = self.without_lock_mode(&path, &after, draft, merge, cx.store());
-        let moved_from = moved_from.or_else(|| self.local.vanished.take_file(&path, &after));
+        let entry = without_lock_mode(&self.vanished, &path, &after, draft, merge, cx.store());
+        let moved_from = moved_from.or_else(|| self.vanished.take_file(&path, &after));
         let mut base = Vec::new();
         let mut metadata = false;
         let pending = self.merging.take_pending(&path, have.as_ref(), &after.entry.node);
@@ -247,7 +266,7 @@ impl Folder {
             draft.annotate(note);
         } else if !is_copy && !import {
             let state = cx.store().path_state(&path).unwrap_or_default();
-            base = self.moves_shared(have.as_ref(), &after, &state, cx.store());
+            base = moves_shared(&self.unpublished, have.as_ref(), &after, &state, cx.store());
             metadata = have
                 .as_ref()
                 .is_some_and(|have| have.entry.node == after.entry.node);
@@ -276,7 +295,7 @@ impl Folder {
             .as_ref()
             .filter(|have| have.fingerprint.ino != after.fingerprint.ino)
         {
-            self.local.vanished.insert(&path, have);
+            self.vanished.insert(&path, have);
         }
         let dot = draft.next_dot(merge.replica.own_log().name);
         let flags = PutFlags { import, metadata };
@@ -316,7 +335,7 @@ impl Folder {
             if !base.is_empty() {
                 let moved_to = draft.moved.get(path).cloned();
                 match have {
-                    Some(have) if moved_to.is_none() => self.local.vanished.insert(path, &have),
+                    Some(have) if moved_to.is_none() => self.vanished.insert(path, &have),
                     have => draft.moved_rows.extend(have.map(|have| (path.clone(), have))),
                 }
                 draft.written.insert(path.clone());
@@ -336,4 +355,18 @@ impl Folder {
         let not_reached = self.ignoring.is_walking() && !self.work.needs(path) && filled();
         self.ignoring.is_unscanned(path) || not_reached || (self.selection.excludes(path) && filled())
     }
+}
+
+/// Returns whether another device's mode is still to be installed on a directory. A date is published with the installed
+/// mode, and would undo that one. It may not even have been set: after a `chown`, the scanner cannot tell.
+pub(super) fn awaits_mode(
+    work: &Work,
+    dir: &RelPath,
+    have: &Installed,
+    merge: &Merge,
+    store: Store<'_>,
+) -> bool {
+    let has_other_mode =
+        |want: Want| want.dot.is_some() && want.entry.node.is_dir() && want.entry.mode != have.entry.mode;
+    merge.replica.mode.receives() && work.needs(dir) && merge.want(dir, store).is_some_and(has_other_mode)
 }

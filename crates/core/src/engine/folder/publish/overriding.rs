@@ -40,16 +40,16 @@ impl Folder {
         let origin = want.as_ref().and_then(|want| want.copy_of.as_ref());
         let is_copy = origin.is_some() && (have.is_none() || path.is_own());
         let target = origin.filter(|_| is_copy).unwrap_or(path);
-        let local = &self.local;
-        let is_changing = local.is_waiting(path)
-            || local.renames.covers(path)
-            || local.is_unfinished(path, false)
+
+        let is_changing = self.unpublished.is_waiting(path)
+            || self.renames.covers(path)
+            || self.unpublished.is_unfinished(path, false)
             || have.as_ref().is_some_and(Installed::is_set_aside);
         let content = have.as_ref().and_then(|have| have.entry.node.content());
         let finding = self.scrub.findings.get(path);
         if !merge.replica.may_write(target) {
             OverrideOutcome::Skipped("this device has no write access to it")
-        } else if local.holds(path) || local.guard.covers(path) {
+        } else if self.unpublished.awaits_join_choice(path) || self.unpublished.guard().covers(path) {
             OverrideOutcome::Skipped("it awaits confirmation; see syncctl status")
         } else if finding.is_some_and(|finding| Some(finding.found) == content) {
             OverrideOutcome::Skipped("it may be damaged; see syncctl scrub")
@@ -153,7 +153,7 @@ impl Folder {
                 "Cannot override while sync is paused or stopping; run syncctl resume",
             ));
         }
-        if self.state.phase != Phase::Running || self.local.is_releasing() {
+        if self.state.phase != Phase::Running || self.join.is_releasing() {
             return Err(CommandError::Invalid(
                 "Cannot override until the folder has been scanned; see syncctl status",
             ));

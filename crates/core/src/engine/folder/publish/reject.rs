@@ -4,18 +4,14 @@
 //! edited file is kept as an old version. A file at a path where the group has nothing is left alone, and checked again when the
 //! role changes.
 
-use super::Change;
 use crate::engine::context::Context;
-use crate::engine::context::path_map::below;
 use crate::engine::folder::Folder;
 use crate::engine::folder::run_state::Phase;
+use crate::engine::folder::unpublished::change::Change;
 use crate::engine::io::{Notification, Observed};
 use crate::engine::merge::Merge;
 use crate::rel_path::RelPath;
 use crate::tree::Installed;
-
-/// The maximum number of such files that are remembered, so that each is reported once; any others are reported at every scan.
-const MAX_REFUSED: usize = 16_384;
 
 impl Folder {
     /// Handles a change that this device may not publish; returns `false` if it may.
@@ -38,10 +34,10 @@ impl Folder {
         let known = change.after.as_ref().map(|after| after.fingerprint);
         // A file that was left alone may have become the group's in the meantime, and have been deleted from it again.
         let is_news = wanted || have.is_some();
-        if !is_news && known.is_some() && self.local.refused.get(path) == known.as_ref() {
+        if !is_news && known.is_some() && self.local_only.entries().get(path) == known.as_ref() {
             return true;
         }
-        self.local.refused.remove(path);
+        self.local_only.remove(path);
         match &change.after {
             Some(after) if wanted => self.record_refused(path, after, cx),
             // A change of its date or mode, as through a hard link, does not make a deleted file the user's own.
@@ -49,9 +45,7 @@ impl Folder {
                 self.record_refused(path, after, cx);
             }
             Some(after) => {
-                if self.local.refused.len() < MAX_REFUSED {
-                    self.local.refused.insert(path.clone(), after.fingerprint);
-                }
+                self.local_only.insert(path, after.fingerprint);
                 self.forget_row(path, have, cx);
             }
             None => self.forget_row(path, have, cx),
@@ -82,19 +76,10 @@ impl Folder {
         }
     }
 
-    /// Returns whether a directory contains files that this device may not publish. The directory stays until the user removes
-    /// them; retrying would change nothing.
-    pub(in crate::engine::folder) fn holds_refused(&self, holds: &[RelPath]) -> bool {
-        let refused = |held: &RelPath| {
-            self.local.refused.contains_key(held) || below(&self.local.refused, held).next().is_some()
-        };
-        holds.iter().any(refused)
-    }
-
     /// Scans the folder again after a change of this device's rights, to check the files that were left alone.
     pub(in crate::engine) fn own_role_changed(&mut self, cx: &mut Context<'_>) {
         self.rejected = 0;
-        self.local.refused.clear();
+        self.local_only.clear();
         self.work.retry_given_up();
         if matches!(self.state.phase, Phase::Running) {
             self.ask_scan(cx);

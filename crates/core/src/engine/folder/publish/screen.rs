@@ -16,11 +16,12 @@ use std::collections::BTreeMap;
 
 use self::evidence::{Evidence, classify, has_unexplained_change_time, may_hide_write, unmatched};
 use self::identity::{former_fingerprint, recorded_file};
-use super::{Change, entry_over};
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
 use crate::engine::folder::run_state::Phase;
 use crate::engine::folder::scrub::findings::{Finding, Stage};
+use crate::engine::folder::unpublished::WaitsFor;
+use crate::engine::folder::unpublished::change::{Change, entry_over};
 use crate::engine::io::{FoundBy, LocalChange, Observed, Output};
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;
@@ -88,7 +89,7 @@ impl Folder {
             return;
         }
         let finding = self.known_damage(path, after, cx.store()).or_else(|| {
-            let before = recorded_file((path, after), have.as_ref(), &self.local.vanished, cx.store())
+            let before = recorded_file((path, after), have.as_ref(), &self.vanished, cx.store())
                 .filter(|(_, row)| !self.has_waiting_edit(path, after, row, cx.store()))?;
             self.new_damage(change, &before, evidence, cx)
         });
@@ -154,9 +155,9 @@ impl Folder {
     /// screened, so it proves nothing.
     fn has_waiting_edit(&self, path: &RelPath, after: &Observed, row: &Installed, store: Store<'_>) -> bool {
         let waiting = self
-            .local
+            .unpublished
             .report(path)
-            .filter(|change| !self.is_outdated(path, change, store));
+            .filter(|change| !change.is_outdated(path, &self.work, store));
         waiting.and_then(Change::after).is_some_and(|waiting| {
             waiting.fingerprint.ino == after.fingerprint.ino && waiting.entry.node != row.entry.node
         })
@@ -220,7 +221,7 @@ impl Folder {
     pub(in crate::engine) fn settle_suspects(&mut self, merge: &Merge, cx: &mut Context<'_>) {
         let suspects = &mut self.scrub.suspects;
         let ready: Vec<_> = suspects
-            .extract_if(.., |path, _| !self.local.is_waiting(path))
+            .extract_if(.., |path, _| !self.unpublished.is_waiting(path))
             .collect();
         for (path, suspect) in ready {
             let (mut finding, observed) = (suspect.finding, suspect.observed);
@@ -235,13 +236,8 @@ impl Folder {
             }
             finding.stage = Stage::KeptBoth;
             self.scrub.findings.insert(&path, finding);
-            let change = Change {
-                after: Some(observed),
-                seen_at: None,
-                import: true,
-                claims: false,
-            };
-            self.local.queue.insert(path, change);
+            self.unpublished
+                .insert(WaitsFor::Event, path, Change::import(observed));
         }
     }
 

@@ -27,7 +27,7 @@ const NEXT_EVENT: Duration = Duration::from_secs(30);
 impl Folder {
     /// Returns whether installs at a path wait for a rename, of this device or another.
     pub(in crate::engine) fn awaits_rename(&self, path: &RelPath) -> bool {
-        self.local.renames.covers(path) || self.work.dir_renames.covers(path)
+        self.renames.covers(path) || self.work.dir_renames.covers(path)
     }
 
     /// Queues the directory moves of an applied event.
@@ -51,12 +51,7 @@ impl Folder {
 
     /// Queues the moves that the last run has not applied.
     pub(super) fn recover_dir_renames(&mut self, store: Store<'_>) {
-        let newest: BTreeMap<_, _> = self
-            .local
-            .dir_moves
-            .all()
-            .map(|moved| (&moved.from, moved))
-            .collect();
+        let newest: BTreeMap<_, _> = self.dir_moves.all().map(|moved| (&moved.from, moved)).collect();
         let mut moves: Vec<&Recorded> = newest.into_values().collect();
         moves.sort_by_key(|moved| moved.at.1);
         for Recorded { from, to, .. } in moves {
@@ -69,7 +64,7 @@ impl Folder {
 
     /// Starts the renames that are possible. If there are none, leaves the complete moves to ordinary installs.
     pub(in crate::engine) fn start_dir_renames(&mut self, merge: &Merge, cx: &mut Context<'_>) {
-        if !self.work.dir_renames.has_complete() || self.work.is_installing() || self.local.is_releasing() {
+        if !self.work.dir_renames.has_complete() || self.work.is_installing() || self.join.is_releasing() {
             return;
         }
         let (mut jobs, mut entries) = (Vec::new(), BTreeMap::new());

@@ -16,8 +16,8 @@ impl Folder {
             .work
             .removable
             .get(content)
-            .filter(|_| !self.local.renames.is_empty());
-        sources.is_some_and(|paths| paths.iter().any(|path| self.local.renames.covers(path)))
+            .filter(|_| !self.renames.is_empty());
+        sources.is_some_and(|paths| paths.iter().any(|path| self.renames.covers(path)))
     }
 
     /// Handles contents that are complete in the temporary directory.

@@ -37,7 +37,7 @@ impl Folder {
             jobs.extend(self.install_job(queued, merge, cx));
         }
         if !jobs.is_empty() {
-            self.note_install_dirs(&jobs, cx.store());
+            self.renames.note_install_dirs(&jobs, cx.store());
             self.work.context = self.install_context(&jobs, cx.store());
             // A file that was found at a join has no version either.
             self.work
@@ -49,7 +49,7 @@ impl Folder {
     }
 
     pub(super) fn install_context(&self, jobs: &[InstallJob], store: Store<'_>) -> InstallContext {
-        let origins = origins(&self.work, &self.local.dir_moves, jobs, store);
+        let origins = origins(&self.work, &self.dir_moves, jobs, store);
         let keeps_mode = |job: &&InstallJob| {
             let (entry, before) = match &job.action {
                 InstallAction::SetMeta { entry } => (entry, Some(&job.path)),
@@ -67,12 +67,12 @@ impl Folder {
         // A scan has shown that a directory whose deletion awaits confirmation was not renamed.
         let dirs = above
             .into_iter()
-            .filter(|dir| !self.local.holds_deletion(dir))
+            .filter(|dir| !self.unpublished.guard().holds(dir))
             .filter_map(|dir| {
                 let row = store
                     .installed(&dir)
                     .filter(|row| row.entry.node.is_dir() && !row.is_set_aside())?;
-                let ino = if receiving.contains(&dir) || self.local.is_waiting(&dir) {
+                let ino = if receiving.contains(&dir) || self.unpublished.is_waiting(&dir) {
                     row.fingerprint.ino
                 } else {
                     0
@@ -344,7 +344,7 @@ impl Folder {
                 let origin = want.as_ref().and_then(|want| want.copy_of.as_ref());
                 let may_not_discard =
                     path.is_own() && origin.is_some_and(|origin| !merge.replica.may_write(origin));
-                blocked = may_not_discard || self.holds_refused(&holds);
+                blocked = may_not_discard || self.local_only.is_any_within(&holds);
                 if self.work.note_not_empty(&path, blocked) {
                     self.look_at_dates_above(&path, merge, cx);
                 }
@@ -377,7 +377,7 @@ impl Folder {
     /// Requests a scan if the watcher has missed the change of a directory above a path. Only a full scan finds a new name
     /// anywhere, and subjects a deletion to the mass-delete guard.
     fn find_changed_dir(&mut self, path: &RelPath, cx: &mut Context<'_>) {
-        let is_reported = |dir: RelPath| self.local.is_waiting(&dir) || self.local.renames.covers(&dir);
+        let is_reported = |dir: RelPath| self.unpublished.is_waiting(&dir) || self.renames.covers(&dir);
         if self.work.was_refused(path) && !self.awaits_scan && !path.ancestors().any(is_reported) {
             self.ask_scan(cx);
         }
@@ -400,7 +400,7 @@ impl Folder {
             dots: Vec::new(),
             copy_of: None,
         };
-        self.local.forget_date(dir);
+        self.unpublished.forget_date(dir);
         self.record_installed(dir, Some(installed), cx);
         self.update_need(dir, merge, cx);
     }
@@ -445,7 +445,7 @@ impl Folder {
             dots: want.dots,
             copy_of: want.copy_of,
         });
-        self.local.forget_date(path);
+        self.unpublished.forget_date(path);
         self.record_installed(path, installed, cx);
         // An eviction is not a change that arrived from the group.
         if self.selection.is_removing() {

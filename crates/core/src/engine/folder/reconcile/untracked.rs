@@ -76,7 +76,7 @@ impl Folder {
         };
         for from in entries {
             let is_tracked = store.installed(from).is_some_and(|row| !row.is_set_aside());
-            let route = || self.local.dir_moves.route(from, None, &merge.replica, store);
+            let route = || self.dir_moves.route(from, None, &merge.replica, store);
             let Some((to, _)) = (!is_tracked).then(route).flatten() else {
                 continue;
             };

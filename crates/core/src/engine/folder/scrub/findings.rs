@@ -238,7 +238,7 @@ impl Folder {
                 let state = store.path_state(path).unwrap_or_default();
                 let found = finding.node(finding.found);
                 let is_conflict = !state.shown.is_empty() && !state.heads_with(Some(&found)).is_empty();
-                is_conflict || self.local.is_waiting(path) || self.local.holds(path)
+                is_conflict || self.unpublished.is_waiting(path) || self.unpublished.awaits_join_choice(path)
             }
             Stage::Published => {
                 let is_current = |row: Installed| {

@@ -134,7 +134,6 @@ impl Folder {
             return Err(SelectionError::TooMany);
         }
         let unpublished = self
-            .local
             .unpublished_files()
             .filter(|path| dirs.iter().any(|dir| path.is_below(dir)));
         self.selection.report = EvictionReport {
@@ -208,7 +207,7 @@ impl Folder {
             if is_same
                 && self.selection.excludes(&path)
                 && !self.work.needs(&path)
-                && !self.local.is_waiting(&path)
+                && !self.unpublished.is_waiting(&path)
             {
                 eviction.removing.push((path, node, fingerprint));
             }

@@ -9,6 +9,7 @@ use super::{Need, Queued, Work};
 use crate::engine::context::Store;
 use crate::engine::context::path_map::below;
 use crate::engine::replica::versions::Want;
+use crate::ids::Dot;
 use crate::lock::Resource;
 use crate::rel_path::RelPath;
 use crate::tree::Installed;
@@ -104,4 +105,13 @@ pub(in crate::engine::folder) fn must_wait(
         let changes = work.needs(&above) && !work.is_busy(&above);
         changes && store.installed(&above).is_some_and(|there| !is_dir(&there))
     })
+}
+
+/// Returns the version of a missing conflict copy of a path. The holder of a lock must have the copies too: one that
+/// another device deletes meanwhile is restored.
+pub(in crate::engine::folder) fn missing_copy(work: &Work, path: &RelPath, store: Store<'_>) -> Option<Dot> {
+    let state = store.path_state(path)?;
+    let mut shown = state.shown.iter();
+    let missing = shown.find(|(name, _)| work.needs(name));
+    missing.map(|(_, dot)| *dot)
 }

@@ -1,9 +1,10 @@
 //! Drafts the event for waiting local changes, together with the leases that they need.
 
+use super::Holding;
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
+use crate::engine::folder::publish::moves::find_moves;
 use crate::engine::io::{JoinCounts, Output};
-use crate::engine::locks::holding::Holding;
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;
 use crate::engine::peers::Peers;
@@ -34,8 +35,8 @@ impl Holding {
             wall_ms: cx.now.wall_ms,
             ..Draft::default()
         };
-        let counts = folder.local.counts;
-        folder.find_moves(&mut draft, cx.store());
+        let counts = folder.join.counts;
+        find_moves(&folder.unpublished, &mut draft, cx.store());
         let (recorded, locked) = self.record_leases(&mut draft, cx.now, merge, folder, peers, cx.store());
         let lapsed = self.ask_leases(&draft, merge, folder, peers, cx);
         lapsed.into_iter().for_each(|item| draft.add(item));
@@ -72,10 +73,10 @@ impl Holding {
         for path in adopted {
             folder.update_need(&path, merge, cx);
         }
-        if counts != folder.local.counts {
-            folder.keep_join_counts(cx);
+        if counts != folder.join.counts {
+            folder.join.save(cx);
         }
-        folder.note_released(cx);
+        folder.join.finish(&folder.state, &folder.unpublished, cx);
         if !outdated.is_empty() {
             cx.emit_now(Output::Rescan(outdated));
         }

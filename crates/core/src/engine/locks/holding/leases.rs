@@ -8,7 +8,7 @@ use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
 use crate::engine::folder::leases::{Held, Stage, Try};
 use crate::engine::folder::locks::Granted;
-use crate::engine::folder::publish::Change;
+use crate::engine::folder::unpublished::change::Change;
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;
 use crate::engine::peers::Peers;
@@ -48,7 +48,7 @@ impl Holding {
         let is_over = |tried: &Try| {
             let mut paths = tried.paths.iter();
             match tried.is_complete {
-                true => !paths.any(|path| folder.local.queued(path).is_some()),
+                true => !paths.any(|path| folder.unpublished.queue().get(path).is_some()),
                 false => cx.now.boot >= tried.until,
             }
         };
@@ -147,7 +147,7 @@ impl Holding {
         folder.forget_done();
         let lapsed = peers.end_waits(cx.now, merge, folder, cx.store());
         if folder.state.takes_leases(merge) {
-            let changes = folder.local.queue().take(MAX_ITEMS);
+            let changes = folder.unpublished.queue().iter().take(MAX_ITEMS);
             let wanted = changes
                 .filter(|&(path, change)| self.wants_lease((path, change), draft, merge, folder, peers, cx));
             let wanted = wanted.map(|(path, _)| path.clone());
@@ -206,7 +206,7 @@ impl Holding {
         if !merge.locks.any_of_others(merge.replica.me.short()) {
             return;
         }
-        let changes = folder.local.queue().take(MAX_ITEMS);
+        let changes = folder.unpublished.queue().iter().take(MAX_ITEMS);
         let wanted = changes
             .filter(|&(path, change)| self.wants_lease((path, change), draft, merge, folder, peers, cx));
         let wanted: Vec<RelPath> = wanted.map(|(path, _)| path.clone()).collect();
@@ -282,7 +282,7 @@ impl Holding {
                 continue;
             };
             let is_good = |path: &RelPath| {
-                let change = folder.local.queued(path);
+                let change = folder.unpublished.queue().get(path);
                 change.is_some_and(|change| peers.is_lockable(path, change, draft, merge, folder, store))
             };
             let is_valid = self

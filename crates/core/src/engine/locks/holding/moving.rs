@@ -43,7 +43,7 @@ impl Holding {
             self.lock_moves.tried_at = (0, 0);
             return None;
         }
-        let has_moved = folder.local.take_has_moved() && !self.own.is_empty();
+        let has_moved = folder.followers.take_has_moved() && !self.own.is_empty();
         if !has_moved && self.lock_moves.moves.is_empty() {
             return None;
         }

@@ -60,7 +60,7 @@ impl Holding {
             return false;
         };
         let is_barred = |path: &RelPath| folder.leasing.is_barred(path);
-        let waits = |resource: &Resource| folder.local.waits_in(resource, is_barred);
+        let waits = |resource: &Resource| folder.unpublished.waits_in(resource, is_barred);
         if ending.is_looked && !report.resources.iter().any(waits) {
             ending.report = Some(report.clone());
             return true;

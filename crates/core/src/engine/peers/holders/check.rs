@@ -95,7 +95,7 @@ impl CopyCheck {
         let (mut walk, mut queue, mut report) = (None, Vec::new(), CopyReport::default());
         match &mut scope {
             Scope::Folder(_) => {
-                let unpublished = folder.local.unpublished_files();
+                let unpublished = folder.unpublished_files();
                 report.lacking = unpublished
                     .map(|path| (path.clone(), CopyState::Unpublished))
                     .collect();

@@ -57,7 +57,7 @@ impl Peers {
         cx: &mut Context<'_>,
     ) -> RestoreStep {
         while folder.state.phase == Phase::Running
-            && folder.may_publish()
+            && folder.pace.may_publish()
             && run.fetching.is_empty()
             && run.flushing.is_empty()
             && run.wake_at.is_none()

@@ -40,7 +40,7 @@ impl Folder {
                     listings.load(at, *log, Env::new(self.mass.limit, merge, store));
             }
         }
-        losses.rebuild(&self.local.dir_moves, merge, store);
+        losses.rebuild(&self.dir_moves, merge, store);
         let unknown =
             CommandError::Invalid("No such change of that device is listed here; see syncctl status");
         Some(losses).filter(|it| !it.trackers.is_empty()).ok_or(unknown)

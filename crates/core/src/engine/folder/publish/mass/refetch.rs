@@ -27,8 +27,9 @@ pub(in crate::engine) struct Refetch {
 impl Folder {
     pub(in crate::engine) fn held_files(&self, store: Store<'_>) -> Vec<RelPath> {
         let is_file = |path: &&RelPath| store.installed(path).is_some_and(|row| !row.entry.node.is_dir());
-        self.local
-            .held_deletions()
+        self.unpublished
+            .guard()
+            .held()
             .iter()
             .filter(is_file)
             .cloned()
@@ -60,7 +61,7 @@ impl Folder {
 
     /// Returns the path of a restored file, which follows a directory that was renamed while the file was missing.
     fn carried_to(&self, path: &RelPath, merge: &Merge, store: Store<'_>) -> RelPath {
-        let route = || self.local.dir_moves.route(path, None, &merge.replica, store);
+        let route = || self.dir_moves.route(path, None, &merge.replica, store);
         let moved = (!store.is_live(path)).then(route).flatten();
         moved.map_or_else(|| path.clone(), |(to, _)| to)
     }

@@ -167,8 +167,9 @@ impl Folder {
         let is_installed = store
             .installed(path)
             .is_some_and(|have| have.entry.node == put.entry.node && !have.is_set_aside());
-        let is_changing =
-            self.local.guard.covers(path) || self.local.is_waiting(path) || self.work.is_busy(path);
+        let is_changing = self.unpublished.guard().covers(path)
+            || self.unpublished.is_waiting(path)
+            || self.work.is_busy(path);
         content_of(&put.entry).filter(|_| !is_installed || is_changing)
     }
 

@@ -4,7 +4,7 @@
 
 use super::evidence::unmatched;
 use crate::engine::context::Store;
-use crate::engine::folder::publish::vanished::Vanished;
+use crate::engine::folder::vanished::Vanished;
 use crate::engine::io::Observed;
 use crate::rel_path::RelPath;
 use crate::tree::{Fingerprint, Installed};

@@ -81,15 +81,15 @@ impl Folder {
         if !is_vacated
             || !is_free
             || lacks_parent
-            || self.local.has_changes_near(from)
-            || self.local.has_changes_near(to)
+            || self.unpublished.has_changes_near(from)
+            || self.unpublished.has_changes_near(to)
         {
             return None;
         }
         let rows = rows_within(from, MAX_ENTRIES, store);
         let is_plain = |(old, row): (&RelPath, &Installed)| {
             let is_held = |path: &RelPath| {
-                self.mass.holds(path) || self.local.renames.covers(path) || self.ignoring.holds(path)
+                self.mass.holds(path) || self.renames.covers(path) || self.ignoring.holds(path)
             };
             old.rebased(from, to).is_some_and(|new| {
                 let is_synced =

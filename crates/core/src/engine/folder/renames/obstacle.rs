@@ -1,8 +1,8 @@
 //! Roles and locks that prevent a rename from being published.
 
+use super::Renames;
 use crate::engine::context::Store;
 use crate::engine::context::lock_queries::Grant;
-use crate::engine::folder::Folder;
 use crate::engine::merge::Merge;
 use crate::lock::Resource;
 use crate::rel_path::RelPath;
@@ -37,7 +37,7 @@ pub(super) fn waits_for(from: &RelPath, held: &RelPath) -> String {
     not_synced(from, &format!("it waits for the move of {held}"))
 }
 
-impl Folder {
+impl Renames {
     /// Returns what prevents a rename; `locks` are those of other devices.
     pub(super) fn obstacle(
         &self,
@@ -73,7 +73,7 @@ impl Folder {
             ));
         }
         let overlaps = |a: &RelPath| [from, to].iter().any(|b| a.is_within(b) || b.is_below(a));
-        let mut open = self.local.renames.open.iter();
+        let mut open = self.open.iter();
         let other = open.find(|(old, rename)| {
             rename.held.is_some() && *old != from && (overlaps(old) || overlaps(&rename.to))
         });

@@ -1,38 +1,57 @@
 //! Decides when this device carries a version to its new path.
 
+use std::time::Duration;
+
 use super::route::Route;
+use super::{FollowDeps, Followers};
 use crate::engine::context::{Context, Store};
-use crate::engine::folder::Folder;
-use crate::engine::folder::run_state::Phase;
+use crate::engine::folder::connections::Connections;
+use crate::engine::folder::pace::Pace;
+use crate::engine::folder::run_state::{Phase, RunState};
+use crate::engine::folder::unpublished::WaitsFor;
+use crate::engine::folder::work::waiting::missing_copy;
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;
 use crate::engine::replica::Replica;
-use crate::file_set::Role;
-use crate::file_set::git::GitDir;
-use crate::fold::{PathState, Version};
+use crate::fold::Version;
 use crate::ledger::{Item, Put, PutFlags};
 use crate::lock::Token;
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
 
+/// How long a version waits for others that are still arriving, so that related files are carried in one event.
+const BATCH: Duration = Duration::from_secs(3);
+
+/// How long an author leaves the carrying to the device that made the move, while that is connected.
+const DEFER: Duration = Duration::from_secs(10);
+
+/// The time between two attempts while versions wait.
+const RETRY: Duration = Duration::from_millis(500);
+
 /// A version that this device is to carry.
 #[derive(Debug)]
 pub(in crate::engine) struct Carry {
     version: Version,
-    pub(in crate::engine) route: Route,
+    route: Route,
     /// Whether it lost a conflict, and so must not become the file at its new path.
     has_lost: bool,
     /// Whether this device is only the version's author, and steps in if no other device carries it.
-    pub(in crate::engine) is_fallback: bool,
+    is_fallback: bool,
     /// Whether it also stays at its old path: a git object in a directory that holds a repository again. Which of the two
     /// repositories needs it depends on where each ref ends up.
     is_shared: bool,
 }
 
-impl Folder {
+impl Followers {
     /// Returns the next version to carry from a path. The winner goes last, so that no conflict copy takes its place.
-    fn next_carry(&self, path: &RelPath, merge: &Merge, store: Store<'_>) -> Option<Carry> {
-        let replica = &merge.replica;
+    fn next_carry(
+        &self,
+        path: &RelPath,
+        deps: FollowDeps<'_>,
+        merge: &Merge,
+        store: Store<'_>,
+    ) -> Option<Carry> {
+        let (replica, router) = (&merge.replica, self.router(deps.dir_moves));
         // A send-only device could not follow the move that it published.
         let may_carry = replica.mode.receives() && replica.may_write(path);
         let state = store.path_state(path).filter(|_| may_carry)?;
@@ -43,23 +62,23 @@ impl Folder {
             .any(|(_, holder)| *holder == replica.me);
         let is_author = state.standing().any(|version| replica.is_own(version.dot.device));
         state.copies().into_iter().chain(winner).find_map(|version| {
-            let route = self.route(path, version, replica, store)?;
+            let route = router.route(path, version, replica, store)?;
             let is_fallback = !is_holder && !route.is_late && !replica.is_own(route.moved.0.device);
             // Only the device that made the move knows whether its user has deleted a version that it had seen.
             let was_seen = replica.is_before((version.dot, version.hlc), route.moved, store);
             let is_mine = !is_fallback || (is_author && !was_seen);
-            let would_hide = self.ignoring.is_ignored(&route.to, None, None)
-                && !self.ignoring.is_ignored(path, None, None);
+            let would_hide = deps.ignoring.is_ignored(&route.to, None, None)
+                && !deps.ignoring.is_ignored(path, None, None);
             // A winner that goes elsewhere or stays is another file of the same name.
             let is_rival = |winner| {
-                let other = self.route(path, winner, replica, store);
-                other.is_some_and(|other| other.to == route.to) || !self.local.dir_moves.covers(path)
+                let other = router.route(path, winner, replica, store);
+                other.is_some_and(|other| other.to == route.to) || !deps.dir_moves.covers(path)
             };
             let is_beaten = Some(version) != winner && winner.is_none_or(is_rival);
             // A save under a lock beats the mover's, even if that was published later because the lock held the move back.
             let is_outdated = was_seen && route.base.is_empty() && version.standing.token == Token::default();
             let has_lost = is_beaten || version.import || is_outdated;
-            let is_shared = self.is_in_new_repository(path, replica, store);
+            let is_shared = router.is_in_new_repository(path, replica, store);
             let is_done = is_shared && store.is_live(&route.to);
             (is_mine && !is_done && !would_hide && replica.may_write(&route.to)).then(|| Carry {
                 version: version.clone(),
@@ -71,100 +90,53 @@ impl Folder {
         })
     }
 
-    /// Returns whether a path is an object of a git repository that stays where it is.
-    fn is_in_new_repository(&self, path: &RelPath, replica: &Replica, store: Store<'_>) -> bool {
-        let Some((dir, Role::Object)) = GitDir::member(path, |entry| store.is_live(entry)) else {
-            return false;
-        };
-        dir.file("HEAD").is_some_and(|head| {
-            let state = store.path_state(&head).unwrap_or_default();
-            let mut files = state.heads.iter().filter(|version| version.entry.is_some());
-            files.any(|version| self.route(&head, version, replica, store).is_none())
-        })
-    }
-
-    /// Returns whether one side of a conflict in a moved directory belongs at the new path, whichever device is to carry it.
-    pub(in crate::engine) fn has_conflict_to_carry(
-        &self,
-        dir: &RelPath,
-        replica: &Replica,
-        store: Store<'_>,
-    ) -> bool {
-        let has_one = |path: RelPath| {
-            let state = store.path_state(&path).unwrap_or_default();
-            let mut files = state.standing().filter(|version| version.entry.is_some());
-            !state.copies().is_empty()
-                && files.any(|version| self.route(&path, version, replica, store).is_some())
-        };
-        self.local.dir_moves.covers(dir) && store.live_within(dir).into_iter().any(has_one)
-    }
-
-    /// Returns whether a version of a moved file is still at its old path. It may replace one of the versions that came first.
-    pub(in crate::engine::folder) fn awaits_carry(
-        &self,
-        path: &RelPath,
-        state: &PathState,
-        replica: &Replica,
-        store: Store<'_>,
-    ) -> bool {
-        let source = |version: &Version| match store.item_at(version.dot)? {
-            Item::Put(put) => put.moved_from.filter(|from| from != path),
-            _ => None,
-        };
-        state.standing().filter_map(source).any(|from| {
-            let old = store.path_state(&from).unwrap_or_default();
-            let files = old.standing().filter(|version| version.entry.is_some());
-            let mut routes = files.filter_map(|version| self.route(&from, version, replica, store));
-            routes.any(|route| route.to == *path)
-        })
-    }
-
     /// Checks again whether a version at a path is to be carried; `is_settled` is true if the path needs nothing else.
-    pub(in crate::engine::folder) fn look_after_edit(
+    pub(in crate::engine::folder) fn check(
         &mut self,
         path: &RelPath,
         is_settled: bool,
+        deps: FollowDeps<'_>,
         merge: &Merge,
         cx: &mut Context<'_>,
     ) {
-        self.check_carry(path, is_settled, merge, cx);
+        self.check_carry(path, is_settled, deps, merge, cx);
         // The path may be a conflict copy whose content a carry waited for.
         if is_settled
-            && !self.local.followers.unchecked.is_empty()
+            && !self.unchecked.is_empty()
             && let Some(origin) = cx.store().copy_origin(path)
         {
-            self.check_carry(&origin, !self.work.needs(&origin), merge, cx);
+            self.check_carry(&origin, !deps.work.needs(&origin), deps, merge, cx);
         }
     }
 
-    /// Like [`Self::look_after_edit`]; returns the version that is ready to be carried.
+    /// Like [`Self::check`]; returns the version that is ready to be carried.
     pub(in crate::engine) fn check_carry(
         &mut self,
         path: &RelPath,
         is_settled: bool,
+        deps: FollowDeps<'_>,
         merge: &Merge,
         cx: &mut Context<'_>,
     ) -> Option<Carry> {
-        let followers = &mut self.local.followers;
-        let since = followers.ready.remove(path);
-        let was_blocked = followers.blocked.remove(path).is_some();
-        let was_deferred = followers.deferred.remove(path).is_some();
-        if !followers.unchecked.remove(path) && !was_blocked && !was_deferred && since.is_none() {
+        let since = self.ready.remove(path);
+        let was_blocked = self.blocked.remove(path).is_some();
+        let was_deferred = self.deferred.remove(path).is_some();
+        if !self.unchecked.remove(path) && !was_blocked && !was_deferred && since.is_none() {
             return None;
         }
-        let is_settled = is_settled && self.missing_copy(path, cx.store()).is_none();
+        let is_settled = is_settled && missing_copy(deps.work, path, cx.store()).is_none();
         let carry = is_settled
-            .then(|| self.next_carry(path, merge, cx.store()))
+            .then(|| self.next_carry(path, deps, merge, cx.store()))
             .flatten();
         cx.pending.set_need(path, !is_settled || carry.is_some());
         if !is_settled {
-            self.local.followers.unchecked.insert(path.clone());
+            self.unchecked.insert(path.clone());
             return None;
         }
         let carry = carry?;
         let to = &carry.route.to;
-        if self.local.defers_carry(path, to) {
-            self.local.followers.deferred.insert(path.clone(), to.clone());
+        if defers_carry(deps, path, to) {
+            self.deferred.insert(path.clone(), to.clone());
             return None;
         }
         if let Some(why) = [path, to]
@@ -179,63 +151,108 @@ impl Folder {
                     .then(|| "it is another device's change, and you have locked that path".to_owned())
             })
             .or_else(|| {
-                let is_held = self.mass.is_rewrite_pending(path, cx.store());
+                let is_held = deps.mass.is_rewrite_pending(path, cx.store());
                 is_held.then(|| "its change awaits confirmation; see syncctl status".to_owned())
             })
         {
-            self.local
-                .followers
-                .blocked
+            self.blocked
                 .insert(path.clone(), format!("not moved to {to} yet: {why}"));
             return None;
         }
-        self.local
-            .followers
-            .ready
-            .insert(path.clone(), since.unwrap_or(cx.now.boot));
+        self.ready.insert(path.clone(), since.unwrap_or(cx.now.boot));
         Some(carry)
     }
 
     /// Checks the deferred versions again whose local changes are published or dropped. Neither needs to touch their paths.
-    pub(in crate::engine) fn retry_deferred(&mut self, merge: &Merge, cx: &mut Context<'_>) {
-        let local = &self.local;
+    pub(in crate::engine) fn retry_deferred(
+        &mut self,
+        deps: FollowDeps<'_>,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
         // A large rename has many inputs, and may defer many versions.
-        if !local.queue.is_empty() || !local.renames.parked.is_empty() {
+        if !deps.unpublished.queue().is_empty() || !deps.unpublished.waiting(WaitsFor::Rename).is_empty() {
             return;
         }
-        let deferred = local.followers.deferred.iter();
-        let free = deferred.filter(|(path, to)| !local.defers_carry(path, to));
+        let deferred = self.deferred.iter();
+        let free = deferred.filter(|(path, to)| !defers_carry(deps, path, to));
         for path in free.map(|(path, _)| path.clone()).collect::<Vec<_>>() {
-            self.look_after_edit(&path, !self.work.needs(&path), merge, cx);
+            self.check(&path, !deps.work.needs(&path), deps, merge, cx);
         }
     }
 
     /// Checks the blocked versions again if a lock may have ended.
-    pub(in crate::engine) fn retry_blocked(&mut self, merge: &Merge, cx: &mut Context<'_>) {
-        let followers = &mut self.local.followers;
-        if followers.blocked.is_empty() || followers.checked_at == merge.rights_version() {
+    pub(in crate::engine) fn retry_blocked(
+        &mut self,
+        deps: FollowDeps<'_>,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        if self.blocked.is_empty() || self.checked_at == merge.rights_version() {
             return;
         }
-        followers.checked_at = merge.rights_version();
-        let blocked: Vec<RelPath> = followers.blocked.keys().cloned().collect();
+        self.checked_at = merge.rights_version();
+        let blocked: Vec<RelPath> = self.blocked.keys().cloned().collect();
         for path in blocked {
-            self.look_after_edit(&path, !self.work.needs(&path), merge, cx);
+            self.check(&path, !deps.work.needs(&path), deps, merge, cx);
         }
     }
 
     /// Returns when to carry the versions that are ready.
-    pub(in crate::engine) fn followers_deadline(
+    pub(in crate::engine::folder) fn deadline(
         &self,
-        may_publish: bool,
+        state: &RunState,
+        pace: &Pace,
     ) -> Option<(BootInstant, &'static str)> {
-        let followers = &self.local.followers;
-        let is_due = may_publish && self.state.phase == Phase::Running && followers.is_any_ready();
+        let is_due =
+            pace.may_publish() && !state.rests() && state.phase == Phase::Running && !self.ready.is_empty();
         is_due.then(|| {
             (
-                self.local.next_at().max(followers.not_before),
+                pace.next_at().max(self.not_before),
                 "carry versions that a move left behind",
             )
         })
+    }
+
+    /// Drafts an event with the versions that are ready to be carried, if one may be published now.
+    pub(in crate::engine) fn draft_due(
+        &mut self,
+        peers: &impl Connections,
+        deps: FollowDeps<'_>,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) -> Option<Draft> {
+        self.retry_deferred(deps, merge, cx);
+        self.retry_blocked(deps, merge, cx);
+        self.deadline(deps.state, deps.pace)
+            .filter(|(at, _)| *at <= cx.now.boot)?;
+
+        let mut draft = Draft {
+            seq: merge.replica.own_log().size(),
+            ..Draft::default()
+        };
+        let is_receiving = peers.is_pulling() || !deps.work.is_empty();
+        for (path, since) in self.ready.clone() {
+            let waited = cx.now.boot.since(since);
+            if draft.is_full() || (is_receiving && waited < BATCH) {
+                continue;
+            }
+            if let Some(carry) = self.check_carry(&path, !deps.work.needs(&path), deps, merge, cx)
+                && waited >= carry.delay(peers, merge)
+                && [&path, &carry.route.to]
+                    .iter()
+                    .all(|end| !draft.written.contains(*end))
+                && carry.credit_author(&merge.replica, &mut draft, cx.store())
+            {
+                carry.add_to(path, &mut draft, cx.store());
+            }
+        }
+        if draft.items.is_empty() {
+            self.not_before = cx.now.boot.after(RETRY);
+            return None;
+        }
+        self.has_moved = true;
+        Some(draft)
     }
 }
 
@@ -347,4 +364,22 @@ impl Carry {
             Item::Discard { path, drop: carried }
         });
     }
+
+    /// Returns how long to leave the version to the device that made the move.
+    fn delay(&self, peers: &impl Connections, merge: &Merge) -> Duration {
+        match merge.replica.logs.get(&self.route.moved.0.device) {
+            _ if !self.is_fallback => Duration::ZERO,
+            Some(mover) if peers.is_connected(&mover.author) => DEFER,
+            _ => BATCH,
+        }
+    }
+}
+
+/// Returns whether an unpublished change keeps a version from being carried to its new path.
+fn defers_carry(deps: FollowDeps<'_>, path: &RelPath, to: &RelPath) -> bool {
+    // A held deletion is not known to be the user's intention yet.
+    deps.unpublished.is_waiting(path)
+        || deps.renames.covers(path)
+        || deps.unpublished.guard().covers(path)
+        || deps.unpublished.guard().covers(to)
 }

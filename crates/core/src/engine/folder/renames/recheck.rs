@@ -1,13 +1,12 @@
 //! Compares both ends of a directory rename with the installed table once more, after everything known is published.
 //!
-//! Reports about a rename are set aside, dropped and requested again in several places. If one is lost, the directory would stay
+//! Reports about a rename are parked, dropped and requested again in several places. If one is lost, the directory would stay
 //! under both names on other devices until the next full scan. The folder is not in sync before this comparison has ended.
 
 use std::collections::BTreeSet;
 
+use super::Renames;
 use crate::engine::context::Context;
-use crate::engine::folder::Folder;
-use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{LookNo, Output};
 use crate::rel_path::RelPath;
 
@@ -37,14 +36,6 @@ impl Recheck {
         }
     }
 
-    pub(in crate::engine) fn is_pending(&self) -> bool {
-        !self.dirs.is_empty() || !self.awaited.is_empty()
-    }
-
-    pub(in crate::engine) fn looked(&mut self, no: LookNo) {
-        self.awaited.remove(&no);
-    }
-
     pub(super) fn look(&mut self, paths: Vec<RelPath>, cx: &mut Context<'_>) -> LookNo {
         self.looks += 1;
         let no = LookNo(RECHECK | self.looks);
@@ -58,15 +49,21 @@ impl Recheck {
     }
 }
 
-impl Folder {
-    /// Requests the comparison when no local change is left to publish.
-    pub(in crate::engine) fn recheck_renames(&mut self, cx: &mut Context<'_>) {
-        let is_idle =
-            || self.state.phase == Phase::Running && self.local.is_empty() && !self.local.guard.is_scanning();
-        if self.local.recheck.dirs.is_empty() || !self.local.recheck.awaited.is_empty() || !is_idle() {
-            return;
+impl Renames {
+    /// Returns whether the ends of a rename have yet to be compared.
+    pub(in crate::engine) fn is_rechecking(&self) -> bool {
+        !self.recheck.dirs.is_empty() || !self.recheck.awaited.is_empty()
+    }
+
+    pub(in crate::engine) fn looked(&mut self, no: LookNo) {
+        self.recheck.awaited.remove(&no);
+    }
+
+    /// Requests the comparison, unless one is in progress. No local change may be left to publish.
+    pub(in crate::engine::folder) fn start_recheck(&mut self, cx: &mut Context<'_>) {
+        if !self.recheck.dirs.is_empty() && self.recheck.awaited.is_empty() {
+            let paths = std::mem::take(&mut self.recheck.dirs).into_iter().collect();
+            self.recheck.look(paths, cx);
         }
-        let paths = std::mem::take(&mut self.local.recheck.dirs).into_iter().collect();
-        self.local.recheck.look(paths, cx);
     }
 }

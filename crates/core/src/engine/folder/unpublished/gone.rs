@@ -4,21 +4,21 @@
 //! in the queue, or were recorded but not yet durable when it looked: the scanner did not know of them, and nothing else would
 //! check those paths again.
 
-use super::{Change, Local};
+use super::change::Change;
+use super::{Unpublished, WaitsFor};
 use crate::engine::context::path_map::below;
 use crate::engine::context::{Context, Store};
-use crate::engine::folder::Folder;
-use crate::engine::io::{BatchNo, Observed, Output};
+use crate::engine::folder::work::Work;
+use crate::engine::io::{Observed, Output};
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
 
 /// The maximum number of paths that are remembered as recorded; for reports older than these, the paths are rescanned.
 pub(super) const MAX_RECORDED: usize = 65_536;
 
-impl Local {
-    /// Records that all batches up to this one are durable, and the paths whose installed rows they contain.
-    pub(in crate::engine) fn persisted(&mut self, no: BatchNo, paths: Vec<RelPath>, now: BootInstant) {
-        self.persisted = no;
+impl Unpublished {
+    /// Records the paths whose installed rows have become durable.
+    pub(in crate::engine) fn persisted(&mut self, paths: Vec<RelPath>, now: BootInstant) {
         for path in paths {
             self.recorded.note(path, now);
         }
@@ -35,27 +35,30 @@ impl Local {
 
     /// Returns the paths below another with changes that wait for a decision.
     fn known_below(&self, path: &RelPath) -> Vec<RelPath> {
-        let queued = below(&self.queue, path).map(|(other, _)| other);
-        let held = below(&self.held, path).map(|(other, _)| other);
-        let moved = below(self.moves.waiting(), path).map(|(other, _)| other);
-        let parked = below(&self.renames.parked, path).map(|(other, _)| other);
-        queued.chain(held).chain(moved).chain(parked).cloned().collect()
+        let reasons = [
+            WaitsFor::Event,
+            WaitsFor::JoinChoice,
+            WaitsFor::MoveSource,
+            WaitsFor::Rename,
+        ];
+        let changes = reasons
+            .into_iter()
+            .flat_map(|reason| below(&self.changes[reason], path));
+        changes.map(|(other, _)| other.clone()).collect()
     }
-}
 
-impl Folder {
     /// Handles the consequences of a report for the entries below its path.
-    pub(super) fn look_below(
+    pub(in crate::engine::folder) fn update_below(
         &mut self,
         path: &RelPath,
         change: &Change,
-        now: BootInstant,
+        work: &mut Work,
         cx: &mut Context<'_>,
     ) {
         match change.after.as_ref().filter(|after| after.entry.node.is_dir()) {
-            None => self.report_missing_below(path, change.seen_at, now, cx),
+            None => self.report_missing_below(path, change.seen_at, work, cx),
             Some(dir) if self.is_other_dir(path, dir, cx.store()) => {
-                self.rescan_known_below(path, change.seen_at, cx);
+                self.rescan_known_below(path, change.seen_at, work, cx);
             }
             Some(_) => {}
         }
@@ -63,7 +66,7 @@ impl Folder {
 
     /// Returns whether a directory replaced the one that was last observed at a path.
     fn is_other_dir(&self, path: &RelPath, after: &Observed, store: Store<'_>) -> bool {
-        let before = match self.local.report(path) {
+        let before = match self.report(path) {
             Some(waiting) => waiting.after.as_ref().map(|before| before.fingerprint.ino),
             None => store.installed(path).map(|have| have.fingerprint.ino),
         };
@@ -72,15 +75,15 @@ impl Folder {
 
     /// Returns the paths below another that the scanner may have missed when it read the store at `seen_at`.
     fn missed_below(
-        &mut self,
+        &self,
         path: &RelPath,
         seen_at: Option<BootInstant>,
         cx: &mut Context<'_>,
     ) -> Vec<RelPath> {
-        let mut missed = self.local.known_below(path);
+        let mut missed = self.known_below(path);
         missed.extend(cx.store().installed_below(Some(path)));
         if let Some(seen_at) = seen_at {
-            let recorded = &self.local.recorded;
+            let recorded = &self.recorded;
             missed.extend(recorded.below_since(path, seen_at).cloned());
             if recorded.has_forgotten(seen_at) {
                 cx.emit_now(Output::Rescan(vec![path.clone()]));
@@ -94,26 +97,26 @@ impl Folder {
         &mut self,
         path: &RelPath,
         seen_at: Option<BootInstant>,
-        now: BootInstant,
+        work: &mut Work,
         cx: &mut Context<'_>,
     ) {
-        self.work.rescan_below_after(path);
+        work.rescan_below_after(path);
         let mut missed = self.missed_below(path, seen_at, cx);
-        missed.retain(|path| !self.local.holds_deletion(path));
+        missed.retain(|path| !self.guard.holds(path));
         for path in missed {
-            let change = Change {
-                after: None,
-                seen_at,
-                import: false,
-                claims: false,
-            };
-            self.local.add(path, change, None, now);
+            self.add(path, Change::seen(None, seen_at), None, cx.now.boot);
         }
     }
 
     /// Requests a rescan, by name, of all known paths below a path.
-    fn rescan_known_below(&mut self, path: &RelPath, seen_at: Option<BootInstant>, cx: &mut Context<'_>) {
-        self.work.rescan_below_after(path);
+    fn rescan_known_below(
+        &mut self,
+        path: &RelPath,
+        seen_at: Option<BootInstant>,
+        work: &mut Work,
+        cx: &mut Context<'_>,
+    ) {
+        work.rescan_below_after(path);
         let paths = self.missed_below(path, seen_at, cx);
         if !paths.is_empty() {
             cx.emit_now(Output::Rescan(paths));

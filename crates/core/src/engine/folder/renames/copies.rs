@@ -3,16 +3,15 @@
 //! An event has one version of a path, so the losing versions follow in events of their own, which are stored in the same batch.
 //! They are imports, which cannot win.
 
-use super::Renames;
+use super::{RenameDeps, Renames};
 use crate::engine::context::Store;
-use crate::engine::folder::Folder;
 use crate::engine::io::Observed;
 use crate::engine::merge::draft::{Draft, MovedCopy};
 use crate::rel_path::RelPath;
 
 impl Renames {
     /// Leaves a new file to `Parts::publish_moved_copies` if it is an unchanged conflict copy; returns whether it is.
-    pub(in crate::engine::folder::publish) fn defer_copy(
+    pub(in crate::engine::folder) fn defer_copy(
         &mut self,
         path: &RelPath,
         after: &Observed,
@@ -26,26 +25,25 @@ impl Renames {
         draft.moved_copies.push(copy);
         true
     }
-}
 
-impl Folder {
     /// Notes the conflict copies among the old paths of a renamed directory.
     pub(super) fn note_moved_copies(
         &mut self,
         old_paths: &[RelPath],
         from: &RelPath,
         to: &RelPath,
+        deps: &RenameDeps<'_>,
         store: Store<'_>,
     ) {
         let moved = |old: &RelPath| {
             let row = store.installed(old)?;
             let (origin, path) = (row.copy_of.as_ref()?.rebased(from, to)?, old.rebased(from, to)?);
             let is_synced =
-                !self.ignoring.is_ignored(&origin, None, None) && !self.selection.excludes(&origin);
-            (is_synced && self.local.seen_at(&origin).is_some())
+                !deps.ignoring.is_ignored(&origin, None, None) && !deps.selection.excludes(&origin);
+            (is_synced && deps.unpublished.observed(&origin).is_some())
                 .then(|| (path.clone(), MovedCopy { path, origin, row }))
         };
         let copies: Vec<_> = old_paths.iter().filter_map(moved).collect();
-        self.local.renames.copies.extend(copies);
+        self.copies.extend(copies);
     }
 }

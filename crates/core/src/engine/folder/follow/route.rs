@@ -4,11 +4,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::Followers;
 use crate::engine::context::Store;
-use crate::engine::folder::Folder;
 use crate::engine::replica::Replica;
-use crate::engine::replica::dir_moves::{At, is_trash};
-use crate::fold::Version;
+use crate::engine::replica::dir_moves::{At, DirMoves, is_trash};
+use crate::file_set::Role;
+use crate::file_set::git::GitDir;
+use crate::fold::{PathState, Version};
 use crate::ids::{Dot, ShortId};
 use crate::ledger::{Body, Item};
 use crate::rel_path::RelPath;
@@ -127,13 +129,13 @@ impl History {
 /// Where a version belongs.
 #[derive(Debug)]
 pub(in crate::engine) struct Route {
-    pub(in crate::engine) to: RelPath,
+    pub(super) to: RelPath,
     /// The versions there that it replaces; none if they contain changes that its author had not seen.
     pub(super) base: Vec<Dot>,
     /// The earlier saves of it that were carried there. It replaces them even if it has lost a conflict.
     pub(super) earlier: Vec<Dot>,
     /// The move that left it behind.
-    pub(in crate::engine) moved: At,
+    pub(super) moved: At,
     /// Whether no other device can know that the move applies.
     pub(super) is_late: bool,
     /// The file that gets the old path back.
@@ -162,13 +164,30 @@ pub(in crate::engine) struct Target {
     pub(super) node: Node,
 }
 
-impl Folder {
+/// Traces versions through the known moves.
+#[derive(Clone, Copy)]
+pub(in crate::engine) struct Router<'a> {
+    dir_moves: &'a DirMoves,
+    /// The targets of moves that this device recorded only at the new path.
+    moved: &'a BTreeMap<RelPath, Target>,
+}
+
+impl Followers {
+    pub(in crate::engine) const fn router<'a>(&'a self, dir_moves: &'a DirMoves) -> Router<'a> {
+        Router {
+            dir_moves,
+            moved: &self.moved,
+        }
+    }
+}
+
+impl Router<'_> {
     fn history(&self, path: &RelPath, store: Store<'_>) -> History {
         let versions = store.versions_of(path);
         let is_successor = |version: &&Version| {
             version.node().is_some_and(|node| !node.is_dir())
                 && !version.base.is_empty()
-                && self.local.dir_moves.is_in_successor(path, version.dot)
+                && self.dir_moves.is_in_successor(path, version.dot)
         };
         let successors = versions.values().filter(is_successor).map(|version| version.dot);
         History {
@@ -203,7 +222,7 @@ impl Folder {
             .file_route(path, &lineage, &history, replica, store)
             .or_else(|| {
                 let written = Some((version.dot, version.hlc));
-                let (to, moved) = self.local.dir_moves.route(path, written, replica, store)?;
+                let (to, moved) = self.dir_moves.route(path, written, replica, store)?;
                 // The moved file is the first version at its new path.
                 let there = self.history(&to, store);
                 let is_known = |head: &&Version| {
@@ -243,12 +262,7 @@ impl Folder {
         // it would be carried as an edit of this version, and replace it.
         let stays = |file: &Version| {
             let written = Some((file.dot, file.hlc));
-            file.hlc == route.moved.1
-                || self
-                    .local
-                    .dir_moves
-                    .route(path, written, replica, store)
-                    .is_none()
+            file.hlc == route.moved.1 || self.dir_moves.route(path, written, replica, store).is_none()
         };
         let displaced = history.displaced(path, version, &lineage, route.moved, replica, store);
         route.displaced = displaced.filter(stays);
@@ -258,7 +272,7 @@ impl Folder {
             file.dot.device == route.moved.0.device
                 && !file.import
                 && (route.is_late || !lineage.contains(&file.dot))
-                && self.local.dir_moves.move_in_event(path, route.moved.0).is_some()
+                && self.dir_moves.move_in_event(path, route.moved.0).is_some()
         };
         if !route.displaced.iter().all(is_in_new_dir) {
             return None;
@@ -308,7 +322,7 @@ impl Folder {
             }
             // After a directory move, a file at the old path is another one.
             let has_left = |end: &Version| {
-                let moved = self.local.dir_moves.move_in_event(&target.path, end.dot);
+                let moved = self.dir_moves.move_in_event(&target.path, end.dot);
                 moved.is_some() && there.replaced_by(end).contains(&target.put)
             };
             let next = there.last_end(replica, has_left);
@@ -363,7 +377,7 @@ impl Folder {
                 let had = |target: &&Target| {
                     target.put.device == end.dot.device && history.has_node(&end.base, &target.node)
                 };
-                let noted = self.local.followers.moved.get(from).filter(had).cloned();
+                let noted = self.moved.get(from).filter(had).cloned();
                 return noted.or_else(|| self.target_in_moved_dir(end, from, history, store));
             }
             _ => return self.target_in_moved_dir(end, from, history, store),
@@ -387,11 +401,7 @@ impl Folder {
         history: &History,
         store: Store<'_>,
     ) -> Option<Target> {
-        let path = self
-            .local
-            .dir_moves
-            .move_in_event(from, end.dot)?
-            .new_path(from)?;
+        let path = self.dir_moves.move_in_event(from, end.dot)?.new_path(from)?;
         let distance = |put: &Version| put.dot.seq.abs_diff(end.dot.seq);
         let is_it = |put: &Version| {
             let is_unchanged = put.node().is_some_and(|node| history.has_node(&end.base, node));
@@ -405,6 +415,54 @@ impl Folder {
             path,
             put: put.dot,
             node: put.entry?.node,
+        })
+    }
+
+    /// Returns whether a path is an object of a git repository that stays where it is.
+    pub(super) fn is_in_new_repository(&self, path: &RelPath, replica: &Replica, store: Store<'_>) -> bool {
+        let Some((dir, Role::Object)) = GitDir::member(path, |entry| store.is_live(entry)) else {
+            return false;
+        };
+        dir.file("HEAD").is_some_and(|head| {
+            let state = store.path_state(&head).unwrap_or_default();
+            let mut files = state.heads.iter().filter(|version| version.entry.is_some());
+            files.any(|version| self.route(&head, version, replica, store).is_none())
+        })
+    }
+
+    /// Returns whether one side of a conflict in a moved directory belongs at the new path, whichever device is to carry it.
+    pub(in crate::engine) fn has_conflict_to_carry(
+        &self,
+        dir: &RelPath,
+        replica: &Replica,
+        store: Store<'_>,
+    ) -> bool {
+        let has_one = |path: RelPath| {
+            let state = store.path_state(&path).unwrap_or_default();
+            let mut files = state.standing().filter(|version| version.entry.is_some());
+            !state.copies().is_empty()
+                && files.any(|version| self.route(&path, version, replica, store).is_some())
+        };
+        self.dir_moves.covers(dir) && store.live_within(dir).into_iter().any(has_one)
+    }
+
+    /// Returns whether a version of a moved file is still at its old path. It may replace one of the versions that came first.
+    pub(in crate::engine::folder) fn awaits_carry(
+        &self,
+        path: &RelPath,
+        state: &PathState,
+        replica: &Replica,
+        store: Store<'_>,
+    ) -> bool {
+        let source = |version: &Version| match store.item_at(version.dot)? {
+            Item::Put(put) => put.moved_from.filter(|from| from != path),
+            _ => None,
+        };
+        state.standing().filter_map(source).any(|from| {
+            let old = store.path_state(&from).unwrap_or_default();
+            let files = old.standing().filter(|version| version.entry.is_some());
+            let mut routes = files.filter_map(|version| self.route(&from, version, replica, store));
+            routes.any(|route| route.to == *path)
         })
     }
 }

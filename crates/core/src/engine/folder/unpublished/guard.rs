@@ -19,14 +19,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-use super::gap::Gap;
-use super::{Change, Local};
+use super::change::Change;
+use super::gap::{GAP, Gap};
+use super::{Unpublished, WaitsFor};
 use crate::engine::context::{Context, Store};
-use crate::engine::folder::Folder;
-use crate::engine::folder::run_state::Phase;
-use crate::engine::io::{CommandError, FoundBy, Observed, Output, Reply};
+use crate::engine::folder::run_state::{Phase, RunState};
+use crate::engine::folder::work::Work;
+use crate::engine::io::{CommandError, FoundBy, Observed, Output};
 use crate::engine::merge::Merge;
-use crate::engine::replica::Replica;
 use crate::fold::Version;
 use crate::rel_path::RelPath;
 use crate::time::{BootInstant, Now};
@@ -58,13 +58,13 @@ impl Mark {
 
 /// The state of the guard. `found` and `held` contain installed paths only, so they are bounded by the size of the folder.
 #[derive(Debug, Default)]
-pub(super) struct Guard {
+pub(in crate::engine) struct Guard {
     /// The number of deletions that is always allowed; `None` allows all.
     limit: Option<usize>,
     /// Whether held deletions wait for an answer; durable.
     unanswered: bool,
     /// Durable.
-    pub(super) gap: Option<Gap>,
+    gap: Option<Gap>,
     /// Paths that the current scan found missing, and when it looked.
     found: BTreeMap<RelPath, BootInstant>,
     /// The number of entries in the folder when the current scan sent its first report.
@@ -78,60 +78,70 @@ pub(super) struct Guard {
     unsettled: BTreeSet<RelPath>,
     /// Held deletions that the user confirmed, until a scan has found them again.
     confirmed: BTreeSet<RelPath>,
-    /// Files and links that replaced a directory whose entries are found missing or held.
-    in_place: BTreeMap<RelPath, Change>,
+}
+
+/// The other parts that the guard uses.
+pub(in crate::engine::folder) struct GuardDeps<'a> {
+    pub(in crate::engine::folder) state: &'a RunState,
+    pub(in crate::engine::folder) work: &'a mut Work,
+    pub(in crate::engine::folder) installed_count: u64,
 }
 
 impl Guard {
-    pub(super) fn new(limit: Option<usize>, unanswered: bool) -> Self {
+    pub(super) fn recover(limit: Option<usize>, settings: &BTreeMap<String, Vec<u8>>) -> Self {
+        let gap = Gap::recover(settings);
+        // The question after a gap stays open even if the guard is disabled.
+        let unanswered = settings.contains_key(DELETIONS_HELD) && (limit.is_some() || gap.is_some());
         Self {
             limit,
-            unanswered: unanswered && limit.is_some(),
+            unanswered,
+            gap,
             ..Self::default()
         }
     }
 
-    /// Restores the stored gap. Its question stays open even if the guard is disabled.
-    pub(super) fn recover_gap(&mut self, settings: &BTreeMap<String, Vec<u8>>) {
-        self.gap = Gap::recover(settings);
-        self.unanswered |= self.gap.is_some() && settings.contains_key(DELETIONS_HELD);
+    /// Returns the paths whose deletions are held.
+    pub(in crate::engine) const fn held(&self) -> &BTreeSet<RelPath> {
+        &self.held
+    }
+
+    pub(in crate::engine::folder) fn holds(&self, path: &RelPath) -> bool {
+        self.held.contains(path)
+    }
+
+    /// Returns whether the user has asked for the missing entries by joining again.
+    pub(in crate::engine::folder) fn wants_download(&self) -> bool {
+        self.gap == Some(Gap::Download)
     }
 
     /// Drops the reports of the current scan; held deletions stay held.
-    pub(super) fn forget_seen(&mut self) {
+    pub(super) fn forget_scan(&mut self) {
         self.found.clear();
         self.before = None;
         self.arrived.clear();
-        self.in_place.clear();
     }
 
     /// Drops everything that belongs to the group that was left.
     pub(super) fn clear(&mut self) {
-        *self = Self::new(self.limit, false);
+        *self = Self {
+            limit: self.limit,
+            ..Self::default()
+        };
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.found.is_empty() && self.held.is_empty() && self.confirmed.is_empty() && self.in_place.is_empty()
+        self.found.is_empty() && self.held.is_empty() && self.confirmed.is_empty()
     }
 
     /// Returns whether a full scan has reported something and has not ended.
-    pub(super) const fn is_scanning(&self) -> bool {
+    pub(in crate::engine::folder) const fn is_scanning(&self) -> bool {
         self.before.is_some()
     }
 
     /// Returns whether the deletion of a path waits here.
-    pub(super) fn covers(&self, path: &RelPath) -> bool {
+    pub(in crate::engine::folder) fn covers(&self, path: &RelPath) -> bool {
         let waits = self.held.contains(path) || self.confirmed.contains(path);
         self.found.contains_key(path) || waits || self.unsettled.contains(path)
-    }
-
-    /// Removes a path that has an entry again, or whose deletion no longer waits.
-    fn release(&mut self, path: &RelPath) {
-        self.found.remove(path);
-        self.held.remove(path);
-        self.unsettled.remove(path);
-        self.confirmed.remove(path);
-        self.in_place.remove(path);
     }
 
     /// Returns whether the deletion of a path, or of something below it, waits here.
@@ -147,6 +157,26 @@ impl Guard {
             || is_any_below(self.held.range(after.clone()), dir)
             || is_any_below(self.confirmed.range(after), dir)
     }
+
+    pub(super) fn set_gap(&mut self, gap: Option<Gap>, cx: &mut Context<'_>) {
+        if std::mem::replace(&mut self.gap, gap) != gap {
+            cx.pending.set_setting(GAP, gap.map(Gap::encode));
+        }
+    }
+
+    fn set_unanswered(&mut self, unanswered: bool, cx: &mut Context<'_>) {
+        if self.unanswered != unanswered {
+            self.unanswered = unanswered;
+            cx.pending.set_setting(DELETIONS_HELD, unanswered.then(Vec::new));
+        }
+    }
+
+    /// Returns whether the wanted entry is installed at a path.
+    fn has_arrived(&self, path: &RelPath, store: Store<'_>) -> bool {
+        let state = store.path_state(path).unwrap_or_default();
+        let is_wanted = |row: Installed| state.winner().and_then(Version::node) == Some(&row.entry.node);
+        !self.covers(path) && store.installed(path).is_some_and(is_wanted)
+    }
 }
 
 /// Returns whether any of these paths, which are sorted and come after `dir`, is below it.
@@ -157,88 +187,74 @@ fn is_any_below<'a>(mut paths: impl Iterator<Item = &'a RelPath>, dir: &RelPath)
     next.is_some_and(|path| path.is_below(dir))
 }
 
-impl Local {
-    /// Returns whether a deletion at a path is held.
-    pub(in crate::engine::folder) fn holds_deletion(&self, path: &RelPath) -> bool {
-        self.guard.held.contains(path)
-    }
-
-    /// Returns the number of held deletions.
-    pub(in crate::engine) fn deletions_held(&self) -> usize {
-        self.guard.held.len()
-    }
-
-    /// Returns the paths whose deletions are held.
-    pub(in crate::engine) const fn held_deletions(&self) -> &BTreeSet<RelPath> {
-        &self.guard.held
-    }
-}
-
-impl Folder {
+impl Unpublished {
     /// Retains a deletion that was not observed as it happened, and changes that depend on one; returns any other change.
-    pub(super) fn guarded(
+    pub(in crate::engine::folder) fn guarded(
         &mut self,
         path: &RelPath,
         change: Change,
         found_by: FoundBy,
+        deps: &GuardDeps<'_>,
         store: Store<'_>,
     ) -> Option<Change> {
         if found_by == FoundBy::Scan {
-            self.local.guard.before.get_or_insert(self.installed_count);
+            self.guard.before.get_or_insert(deps.installed_count);
         }
-        if self.local.guard.limit.is_none() && self.local.guard.gap.is_none() {
+        if self.guard.limit.is_none() && self.guard.gap.is_none() {
             return Some(change);
         }
         let Some(after) = &change.after else {
-            // What went while it was ignored is never published as a deletion, so it needs no guarding.
+            // An entry that disappeared while it was ignored is never published as deleted.
             let row = store.installed(path);
             if row.as_ref().is_some_and(Installed::is_set_aside) {
-                self.local.guard.release(path);
+                self.release_deletion(path);
                 return Some(change);
             }
-            let change = self.guarded_deletion(path, change, found_by);
-            if let (None, Some(row)) = (&change, row) {
-                self.note_missing(path, &row);
-            }
-            return change;
+            return self.guarded_deletion(path, change, found_by, deps.state);
         };
-        self.local.guard.release(path);
-        self.note_arrival(path, after, change.seen_at, store);
-        let guard = &mut self.local.guard;
-        if !after.entry.node.is_dir() && guard.covers_below(path) {
-            guard.in_place.insert(path.clone(), change);
+        self.release_deletion(path);
+        self.note_arrival(path, after, change.seen_at, deps.work, store);
+
+        if !after.entry.node.is_dir() && self.guard.covers_below(path) {
+            self.changes[WaitsFor::DeletionsBelow].insert(path.clone(), change);
             return None;
         }
         Some(change)
     }
 
-    fn guarded_deletion(&mut self, path: &RelPath, change: Change, found_by: FoundBy) -> Option<Change> {
-        let local = &mut self.local;
-        local.guard.arrived.remove(path);
-        local.guard.in_place.remove(path);
-        let seen = local.queue.get(path).is_some_and(|queued| queued.after.is_none());
-        let target = local.moves.target(path);
-        let is_first_scan = matches!(self.state.phase, Phase::Scanning { .. });
+    fn guarded_deletion(
+        &mut self,
+        path: &RelPath,
+        change: Change,
+        found_by: FoundBy,
+        state: &RunState,
+    ) -> Option<Change> {
+        self.guard.arrived.remove(path);
+        self.changes[WaitsFor::DeletionsBelow].remove(path);
+        let seen = self.changes[WaitsFor::Event]
+            .get(path)
+            .is_some_and(|queued| queued.after.is_none());
+        let target = self.pairs.target(path);
+        let is_first_scan = matches!(state.phase, Phase::Scanning { .. });
         // A hint at a directory also finds what was missing from it before. After a restart, only the end of the first scan
         // tells which paths those are.
-        let guard = &local.guard;
+        let guard = &self.guard;
         let was_missing =
             guard.held.contains(path) || (is_first_scan && (guard.gap.is_some() || guard.unanswered));
         let is_witnessed = (seen || found_by == FoundBy::Watcher) && !was_missing;
         if target.is_some() || is_witnessed {
             if let Some(target) = target {
-                local.guard.arrived.remove(target);
+                self.guard.arrived.remove(target);
             }
-            local.guard.release(path);
+            self.release_deletion(path);
             return Some(change);
         }
         // No deletion was observed while the daemon was down, however the first scan comes to look at the path.
-        if found_by == FoundBy::Look && !is_first_scan && !local.guard.covers_at_or_below(path) {
+        if found_by == FoundBy::Look && !is_first_scan && !self.guard.covers_at_or_below(path) {
             return Some(change);
         }
-        local.withdraw(path);
-        local
-            .guard
+        self.withdraw(path);
+        self.guard
             .found
             .insert(path.clone(), change.seen_at.unwrap_or_default());
         None
@@ -250,13 +266,14 @@ impl Folder {
         path: &RelPath,
         after: &Observed,
         seen_at: Option<BootInstant>,
+        work: &Work,
         store: Store<'_>,
     ) {
-        let guard = &self.local.guard;
+        let guard = &self.guard;
         if guard.before.is_none() || guard.arrived.len() >= MAX_ARRIVED {
             return;
         }
-        if self.work.is_busy(path) || seen_at.is_some_and(|at| self.work.is_outdated(path, at)) {
+        if work.is_busy(path) || seen_at.is_some_and(|at| work.is_outdated(path, at)) {
             return;
         }
         let known = store.installed(path);
@@ -265,21 +282,27 @@ impl Folder {
         let content = after.entry.node.content().filter(|_| after.entry.node.size() > 0);
         let unknown = content.is_some_and(|content| store.view.path_with_content(&content).is_none());
         if !stays && !unknown {
-            self.local.guard.arrived.insert(path.clone(), mark);
+            self.guard.arrived.insert(path.clone(), mark);
         }
     }
 
-    /// Decides, after a full scan, whether the deletions that it found are published or held.
-    pub(in crate::engine) fn judge_deletions(&mut self, merge: &Merge, cx: &mut Context<'_>) {
-        let guard = &mut self.local.guard;
+    /// Decides, after a full scan, whether the deletions that it found are published or held. Returns the paths whose
+    /// needs must be updated.
+    pub(in crate::engine::folder) fn judge_deletions(
+        &mut self,
+        deps: &mut GuardDeps<'_>,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) -> BTreeSet<RelPath> {
+        let guard = &mut self.guard;
         let found = std::mem::take(&mut guard.found);
-        let before = guard.before.take().unwrap_or(self.installed_count);
+        let before = guard.before.take().unwrap_or(deps.installed_count);
         let arrived = std::mem::take(&mut guard.arrived);
         let confirmed = std::mem::take(&mut guard.confirmed);
         let was_held = std::mem::take(&mut guard.held);
         guard.unsettled.clear();
         guard.moved.clear();
-        let limit = guard.limit;
+        let (limit, may_write) = (guard.limit, deps.state.writes_anywhere(&merge.replica));
         let mut marks: BTreeMap<Mark, u32> = BTreeMap::new();
         for mark in arrived.into_values() {
             *marks.entry(mark).or_default() += 1;
@@ -289,12 +312,9 @@ impl Folder {
             let Some(have) = cx.store().installed(&path) else {
                 continue;
             };
-            if self.state.writes_anywhere(&merge.replica)
-                && self.is_unsettled(&path, seen_at)
-                && !confirmed.contains(&path)
-            {
+            if may_write && is_unsettled(deps.work, &path, seen_at) && !confirmed.contains(&path) {
                 unsettled.push((path, seen_at));
-            } else if confirmed.contains(&path) || self.is_sure(&have, &mut marks, &merge.replica) {
+            } else if confirmed.contains(&path) || !may_write || take_arrival(&have, &mut marks) {
                 sure.push((path, seen_at));
             } else {
                 doubtful.push((path, seen_at));
@@ -302,7 +322,7 @@ impl Folder {
         }
         let count = doubtful.len();
         // Nothing is installed during a first scan, so any further entries are ones that a program created and removed meanwhile.
-        let lost = match self.state.phase {
+        let lost = match deps.state.phase {
             Phase::Scanning { .. } => before.min(count as u64),
             _ => count as u64,
         };
@@ -310,139 +330,91 @@ impl Folder {
         // While any deletion is unsettled, a question that was asked stays open.
         let any = count > 0 || !unsettled.is_empty();
         // Without other members there are no copies to protect, and none to download.
-        let is_after_gap = self.local.guard.gap.is_some() && merge.replica.other_members().next().is_some();
-        let hold = (count > 0 && many) || (any && (self.local.guard.unanswered || is_after_gap));
+        let is_after_gap = self.guard.gap.is_some() && merge.replica.other_members().next().is_some();
+        let hold = (count > 0 && many) || (any && (self.guard.unanswered || is_after_gap));
         if hold {
             // A rescan by name would count as an observed deletion, so these paths are marked as unsettled.
-            self.look_again_at(&unsettled, cx);
-            self.local.guard.unsettled = unsettled.iter().map(|(path, _)| path.clone()).collect();
+            rescan(deps.work, &unsettled, cx);
+            self.guard.unsettled = unsettled.iter().map(|(path, _)| path.clone()).collect();
             doubtful.append(&mut unsettled);
             hold_above(&mut sure, &mut doubtful);
-            self.local.guard.held = doubtful.into_iter().map(|(path, _)| path).collect();
+            self.guard.held = doubtful.into_iter().map(|(path, _)| path).collect();
         } else {
             sure.append(&mut doubtful);
             sure.append(&mut unsettled);
-            self.set_gap(None, cx);
+            self.guard.set_gap(None, cx);
         }
         // A device that may not write publishes nothing, which is no answer to the question: it may get the right back.
-        if hold || self.state.writes_anywhere(&merge.replica) {
-            self.set_unanswered(hold, cx);
+        if hold || may_write {
+            self.guard.set_unanswered(hold, cx);
         }
         for (path, seen_at) in sure {
-            self.report_missing_below(&path, Some(seen_at), cx.now.boot, cx);
-            self.local.add(path, deletion(seen_at), None, cx.now.boot);
+            self.report_missing_below(&path, Some(seen_at), deps.work, cx);
+            self.add(path, Change::seen(None, Some(seen_at)), None, cx.now.boot);
         }
         self.release_in_place(cx.now);
         // A confirmed path that has its entry after all is treated like any other.
-        let touched: BTreeSet<RelPath> = was_held
+        was_held
             .into_iter()
             .chain(confirmed)
-            .chain(self.local.guard.held.clone())
-            .collect();
-        for path in touched {
-            self.update_need(&path, merge, cx);
-        }
-        self.download_after_gap(merge, cx);
-    }
-
-    /// Returns whether a path was scanned while an install was changing it, so that it has to be scanned again.
-    fn is_unsettled(&self, path: &RelPath, seen_at: BootInstant) -> bool {
-        self.work.is_busy(path) || self.work.is_outdated(path, seen_at)
-    }
-
-    /// Requests a rescan of paths; those with an install in progress are rescanned when it has ended.
-    fn look_again_at(&mut self, paths: &[(RelPath, BootInstant)], cx: &mut Context<'_>) {
-        let (busy, settled): (Vec<RelPath>, Vec<RelPath>) = paths
-            .iter()
-            .map(|(path, _)| path.clone())
-            .partition(|path| self.work.is_busy(path));
-        busy.into_iter().for_each(|path| self.work.rescan_after(path));
-        if !settled.is_empty() {
-            cx.emit(Output::Rescan(settled));
-        }
-    }
-
-    /// Returns whether a deletion needs no guard: it would not be published, or the entry was renamed.
-    fn is_sure(&self, have: &Installed, marks: &mut BTreeMap<Mark, u32>, replica: &Replica) -> bool {
-        if !self.state.writes_anywhere(replica) {
-            return true;
-        }
-        let Some(left) = marks.get_mut(&Mark::of(&have.entry, &have.fingerprint)) else {
-            return false;
-        };
-        let renamed = *left > 0;
-        *left = left.saturating_sub(1);
-        renamed
+            .chain(self.guard.held.clone())
+            .collect()
     }
 
     /// Queues the files that replaced directories, except where deletions of the directory's entries still wait.
-    fn release_in_place(&mut self, now: Now) {
-        for (path, change) in std::mem::take(&mut self.local.guard.in_place) {
-            if self.local.guard.covers_below(&path) {
-                self.local.guard.in_place.insert(path, change);
+    pub(in crate::engine::folder) fn release_in_place(&mut self, now: Now) {
+        for (path, change) in std::mem::take(&mut self.changes[WaitsFor::DeletionsBelow]) {
+            if self.guard.covers_below(&path) {
+                self.changes[WaitsFor::DeletionsBelow].insert(path, change);
             } else {
-                self.local.add(path, change, None, now.boot);
+                self.add(path, change, None, now.boot);
             }
-        }
-    }
-
-    fn set_unanswered(&mut self, unanswered: bool, cx: &mut Context<'_>) {
-        if self.local.guard.unanswered != unanswered {
-            self.local.guard.unanswered = unanswered;
-            cx.pending.set_setting(DELETIONS_HELD, unanswered.then(Vec::new));
         }
     }
 
     /// Handles a full scan that failed: the deletions that it found prove nothing.
     pub(in crate::engine) fn scan_failed(&mut self) {
-        let guard = &mut self.local.guard;
-        guard.found.clear();
-        guard.arrived.clear();
-        guard.before = None;
+        self.guard.forget_scan();
         // The next scan reports the others again.
-        let in_place = std::mem::take(&mut guard.in_place);
-        guard.in_place = in_place
-            .into_iter()
-            .filter(|(path, _)| guard.covers_below(path))
-            .collect();
+        self.changes[WaitsFor::DeletionsBelow].retain(|path, _| self.guard.covers_below(path));
     }
 
     /// Releases the held deletion of a path that the group does not want any more either, unless the entry turns out to be there
     /// and is still to be removed. The deletion of a conflict copy still waits, since it would also discard a version that may be
     /// wanted elsewhere. So does that of a file that was written under another device's lock and is to become a copy now,
     /// and that of a moved file until it is at its new path: the mover may not have its bytes, and must learn that they are gone.
-    pub(in crate::engine::folder) fn forget_held_deletion(&mut self, path: &RelPath, cx: &mut Context<'_>) {
-        if !self.local.holds_deletion(path) {
-            return;
+    ///
+    /// Returns whether the installed row of the path is to be dropped.
+    pub(in crate::engine::folder) fn forget_held_deletion(
+        &mut self,
+        path: &RelPath,
+        store: Store<'_>,
+    ) -> bool {
+        if !self.guard.holds(path) {
+            return false;
         }
-        let have = cx.store().installed(path);
-        let state = cx.store().path_state(path).unwrap_or_default();
+        let have = store.installed(path);
+        let state = store.path_state(path).unwrap_or_default();
         let is_wanted = |have: Installed| {
             have.copy_of.is_some() || state.fenced.iter().any(|write| have.dots.contains(&write.dot))
         };
         let deletions = state.heads_with(None).into_iter();
-        let targets = deletions.filter_map(|dot| cx.store().moved_to(dot));
+        let targets = deletions.filter_map(|dot| store.moved_to(dot));
         let awaited = targets
             .filter(|_| have.is_some())
-            .find(|to| !self.has_arrived(to, cx.store()));
+            .find(|to| !self.guard.has_arrived(to, store));
         if let Some(to) = awaited {
-            self.local.guard.moved.insert(to, path.clone());
+            self.guard.moved.insert(to, path.clone());
         } else if !have.is_some_and(is_wanted) {
-            if self.local.guard.unsettled.contains(path) {
+            if self.guard.unsettled.contains(path) {
                 // The pending rescan reports what the install left there.
-                self.local.guard.held.remove(path);
+                self.guard.held.remove(path);
             } else {
-                self.local.guard.release(path);
-                self.record_installed(path, None, cx);
+                self.release_deletion(path);
+                return true;
             }
         }
-    }
-
-    /// Returns whether the wanted entry is installed at a path.
-    fn has_arrived(&self, path: &RelPath, store: Store<'_>) -> bool {
-        let state = store.path_state(path).unwrap_or_default();
-        let is_wanted = |row: Installed| state.winner().and_then(Version::node) == Some(&row.entry.node);
-        !self.local.guard.covers(path) && store.installed(path).is_some_and(is_wanted)
+        false
     }
 
     /// Returns the held path of a file that has returned at this one.
@@ -451,40 +423,51 @@ impl Folder {
         to: &RelPath,
         store: Store<'_>,
     ) -> Option<RelPath> {
-        let has_returned = self.local.guard.moved.contains_key(to) && self.has_arrived(to, store);
-        has_returned.then(|| self.local.guard.moved.remove(to))?
+        let has_returned = self.guard.moved.contains_key(to) && self.guard.has_arrived(to, store);
+        has_returned.then(|| self.guard.moved.remove(to))?
     }
 
-    /// Handles the user's answer about held deletions.
-    pub(in crate::engine) fn confirm_deletes(
+    /// Removes a path that has an entry again, or whose deletion no longer waits.
+    fn release_deletion(&mut self, path: &RelPath) {
+        self.guard.found.remove(path);
+        self.guard.held.remove(path);
+        self.guard.unsettled.remove(path);
+        self.guard.confirmed.remove(path);
+        self.changes[WaitsFor::DeletionsBelow].remove(path);
+    }
+
+    /// Records that the folder has not been synced for some time.
+    pub(in crate::engine) fn note_gap(&mut self, cx: &mut Context<'_>) {
+        self.guard.set_gap(self.guard.gap.or(Some(Gap::Ask)), cx);
+    }
+
+    /// Takes a join of the folder's own group as the answer to the question after a gap.
+    pub(in crate::engine::folder) fn note_rejoined(&mut self, cx: &mut Context<'_>) {
+        self.guard.set_gap(self.guard.gap.and(Some(Gap::Download)), cx);
+    }
+
+    /// Closes the question about the held deletions, and returns their paths. Unless they are to be restored, the next scan
+    /// publishes those that it finds again.
+    pub(in crate::engine::folder) fn answer(
         &mut self,
         restore: bool,
-        merge: &Merge,
         cx: &mut Context<'_>,
-    ) -> Result<Reply, CommandError> {
-        if restore {
-            merge.replica.mode.check_receives()?;
-        }
-        let held = std::mem::take(&mut self.local.guard.held);
+    ) -> Result<BTreeSet<RelPath>, CommandError> {
+        let held = std::mem::take(&mut self.guard.held);
         if held.is_empty() {
-            Err(CommandError::Invalid("No deletions await confirmation"))
-        } else {
-            self.set_unanswered(false, cx);
-            self.set_gap(None, cx);
-            if restore {
-                for path in held {
-                    self.local.guard.found.remove(&path);
-                    self.record_installed(&path, None, cx);
-                    self.update_need(&path, merge, cx);
-                }
-                self.release_in_place(cx.now);
-            } else {
-                self.mass.note_confirmed(held.clone(), cx.now.boot);
-                self.local.guard.confirmed = held;
-                self.ask_scan(cx);
-            }
-            Ok(Reply::Done)
+            return Err(CommandError::Invalid("No deletions await confirmation"));
         }
+        self.guard.set_unanswered(false, cx);
+        self.guard.set_gap(None, cx);
+        if !restore {
+            self.guard.confirmed.clone_from(&held);
+        }
+        Ok(held)
+    }
+
+    /// Drops the deletion of a restored path that the current scan has found again.
+    pub(in crate::engine::folder) fn forget_missing(&mut self, path: &RelPath) {
+        self.guard.found.remove(path);
     }
 }
 
@@ -494,11 +477,29 @@ fn hold_above(sure: &mut Vec<(RelPath, BootInstant)>, doubtful: &mut Vec<(RelPat
     doubtful.extend(sure.extract_if(.., |(path, _)| above.contains(path)));
 }
 
-fn deletion(seen_at: BootInstant) -> Change {
-    Change {
-        after: None,
-        seen_at: Some(seen_at),
-        import: false,
-        claims: false,
+/// Returns whether a path was scanned while an install was changing it, so that it has to be scanned again.
+fn is_unsettled(work: &Work, path: &RelPath, seen_at: BootInstant) -> bool {
+    work.is_busy(path) || work.is_outdated(path, seen_at)
+}
+
+/// Requests a rescan of paths; those with an install in progress are rescanned when it has ended.
+fn rescan(work: &mut Work, paths: &[(RelPath, BootInstant)], cx: &mut Context<'_>) {
+    let (busy, settled): (Vec<RelPath>, Vec<RelPath>) = paths
+        .iter()
+        .map(|(path, _)| path.clone())
+        .partition(|path| work.is_busy(path));
+    busy.into_iter().for_each(|path| work.rescan_after(path));
+    if !settled.is_empty() {
+        cx.emit(Output::Rescan(settled));
     }
+}
+
+/// Returns whether a missing entry was renamed, and uses up the new entry that shows it.
+fn take_arrival(have: &Installed, marks: &mut BTreeMap<Mark, u32>) -> bool {
+    let Some(left) = marks.get_mut(&Mark::of(&have.entry, &have.fingerprint)) else {
+        return false;
+    };
+    let renamed = *left > 0;
+    *left = left.saturating_sub(1);
+    renamed
 }

@@ -1,0 +1,46 @@
+//! Borrows one part of the folder together with the parts that it may use.
+
+use super::Folder;
+use super::follow::{FollowDeps, Followers};
+use super::renames::{RenameDeps, Renames};
+use super::unpublished::Unpublished;
+use super::unpublished::guard::GuardDeps;
+
+impl Folder {
+    pub(super) const fn split_unpublished(&mut self) -> (&mut Unpublished, GuardDeps<'_>) {
+        let deps = GuardDeps {
+            state: &self.state,
+            work: &mut self.work,
+            installed_count: self.installed_count,
+        };
+        (&mut self.unpublished, deps)
+    }
+
+    pub(super) const fn split_renames(&mut self) -> (&mut Renames, RenameDeps<'_>) {
+        let deps = RenameDeps {
+            state: &self.state,
+            selection: &self.selection,
+            vanished: &self.vanished,
+            unpublished: &mut self.unpublished,
+            work: &mut self.work,
+            ignoring: &mut self.ignoring,
+            pace: &mut self.pace,
+        };
+        (&mut self.renames, deps)
+    }
+
+    pub(in crate::engine) const fn split_followers(&mut self) -> (&mut Followers, FollowDeps<'_>) {
+        let deps = FollowDeps {
+            state: &self.state,
+            pace: &self.pace,
+            unpublished: &self.unpublished,
+            renames: &self.renames,
+            dir_moves: &self.dir_moves,
+            work: &self.work,
+            ignoring: &self.ignoring,
+            selection: &self.selection,
+            mass: &self.mass,
+        };
+        (&mut self.followers, deps)
+    }
+}
