@@ -39,8 +39,8 @@ pub mod scrub;
 use std::collections::BTreeSet;
 
 pub use api::recovery::{OwnLogNotes, Rebuilder};
-pub use folder::answers::{MassReport, RestorePreview};
 pub use folder::local_only::LOCAL_ONLY;
+pub use folder::mass::report::{MassReport, RestorePreview};
 pub use folder::publish::overriding::{OverrideOutcome, OverrideReport};
 pub use folder::selection::SelectionError;
 pub use folder::selection::evict::{EvictionReport, ExcludeRequest};

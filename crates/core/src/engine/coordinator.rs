@@ -128,13 +128,17 @@ impl Parts {
             }
             Input::Fetched(contents) => {
                 for content in &contents {
-                    self.folder.restore_fetched(*content, Ok(()));
+                    self.folder
+                        .mass
+                        .restore_fetched(*content, Ok(()), &mut self.folder.work);
                 }
                 self.folder.fetched(&contents, &self.merge, cx);
             }
             Input::FetchFailed { content, .. } if self.folder.work.take_stale_failure(&content) => {}
             Input::FetchFailed { content, reason } => {
-                self.folder.restore_fetched(content, Err(&reason));
+                self.folder
+                    .mass
+                    .restore_fetched(content, Err(&reason), &mut self.folder.work);
                 self.folder.fetch_failed(content, reason, &self.merge, cx);
             }
             Input::Parts(parts) => self.folder.work.set_parts(parts),
@@ -211,7 +215,7 @@ impl Parts {
             peers: self.peers.peer_statuses(&self.merge),
             join_held: self.folder.unpublished.waiting(WaitsFor::JoinChoice).len() as u64,
             deletions_held: self.folder.unpublished.guard().held().len() as u64,
-            mass_changes: self.folder.mass_changes(&self.merge),
+            mass_changes: self.folder.mass.questions(&self.merge),
             stuck: locked_out()
                 .chain(self.folder.work.stuck())
                 .take(MAX_STUCK)
@@ -270,7 +274,8 @@ impl Parts {
         self.peers.settle_copies(&self.merge, &mut self.folder, cx);
         self.peers.schedule_work(&self.merge, &mut self.folder, cx);
         self.settle_purges(cx);
-        self.folder.finish_refetches(&self.merge, cx);
+        let (mass, deps) = self.folder.split_mass();
+        mass.finish_refetches(&deps, &self.merge, cx);
         self.folder.settle_scrubs(cx);
         self.peers.announce_in_sync(&self.merge, &self.folder, cx);
         self.peers.note_lacking(cx.now, &self.folder);

@@ -1,6 +1,5 @@
 //! The folder on this device: local changes to publish, contents to fetch, versions to install, and ignored paths.
 
-pub(super) mod answers;
 mod births;
 pub(super) mod connections;
 mod copies;
@@ -16,6 +15,7 @@ pub(super) mod leases;
 mod lifecycle;
 pub(super) mod local_only;
 pub(super) mod locks;
+pub(super) mod mass;
 mod merges;
 mod needs;
 mod pace;
@@ -36,9 +36,9 @@ use self::ignoring::Ignoring;
 use self::join_progress::JoinProgress;
 use self::leases::Leasing;
 use self::local_only::LocalOnly;
+use self::mass::MassChanges;
 use self::merges::Merging;
 use self::pace::Pace;
-use self::publish::mass::MassChanges;
 use self::renames::Renames;
 use self::run_state::RunState;
 use self::scrub::Scrub;

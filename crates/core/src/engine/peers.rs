@@ -15,7 +15,6 @@ mod limits;
 pub(super) mod members;
 pub(super) mod pace;
 pub(super) mod publishing;
-pub(super) mod restore;
 mod state;
 mod summaries;
 mod waiting;
@@ -163,10 +162,6 @@ impl Peers {
 
     pub(super) fn is_pushing(&self) -> bool {
         self.map.values().any(|peer| peer.pushes > 0)
-    }
-
-    pub(super) fn is_pulling(&self) -> bool {
-        self.map.values().any(|peer| peer.pulling)
     }
 
     /// Invalidates the cached digest of all heads.

@@ -7,6 +7,7 @@ mod worktrees;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::engine::SyncEngine;
+use crate::engine::folder::connections::Connections;
 use crate::engine::folder::run_state::Phase;
 use crate::engine::io::StateView;
 use crate::engine::lineage::{former_versions, original};

@@ -197,7 +197,7 @@ impl SyncEngine {
         let folder = &self.parts.folder;
         self.is_group_file_deleted()
             || folder.state.phase != Phase::Running
-            || !folder.mass_changes(&self.parts.merge).is_empty()
+            || !folder.mass.questions(&self.parts.merge).is_empty()
     }
 
     /// Returns whether the group's ignore file existed and has been deleted.

@@ -2,41 +2,48 @@
 
 use super::Parts;
 use crate::engine::context::Context;
-use crate::engine::folder::publish::mass::restore::Restoring;
+use crate::engine::folder::mass::restore::Restoring;
+use crate::engine::folder::mass::restore::steps::RestoreStep;
 use crate::engine::io::{CommandId, Reply};
-use crate::engine::peers::restore::steps::RestoreStep;
 use crate::ids::DeviceId;
 use crate::ledger::{Annotation, EventKind};
 
 impl Parts {
     /// Brings the guard up to date; must run before installs are scheduled.
     pub(super) fn settle_mass_changes(&mut self, cx: &mut Context<'_>) {
-        self.folder.update_guard(&self.merge, cx);
-        if let Some(confirmation) = self.folder.forwarded_confirmation(&self.merge, cx) {
+        let (mass, mut deps) = self.folder.split_mass();
+        mass.update(&mut deps, &self.merge, cx);
+        if let Some(confirmation) =
+            self.folder
+                .mass
+                .forwarded_confirmation(&self.folder.state, &self.merge, cx)
+        {
             self.publish(EventKind::Work, vec![confirmation], cx);
         }
-        while let Some(mut run) = self.peers.next_restore(&self.merge, &mut self.folder, cx) {
+        while let (mass, mut deps) = self.folder.split_mass()
+            && let Some(mut run) = mass.next_restore(&self.peers, &mut deps, &self.merge, cx)
+        {
             if !self.run_restore(&mut run, cx) {
-                self.folder.mass.restoring = Some(run);
+                self.folder.mass.suspend_restore(run);
                 break;
             }
-            if let Some(id) = run.command {
-                let drafts = self.folder.closing_drafts(&run, &self.merge, cx);
-                self.publish_drafts(drafts, cx);
-                self.folder.mass.reply_with_report(id, run.report, cx);
-            }
-            self.folder.mass.undoing = None;
+            let (mass, mut deps) = self.folder.split_mass();
+            let drafts = mass.closing_drafts(&run, &mut deps, &self.merge, cx);
+            self.publish_drafts(drafts, cx);
+            self.folder.mass.end_restore(run, cx);
         }
-        self.folder.update_holds(&self.merge, cx);
+        let (mass, mut deps) = self.folder.split_mass();
+        mass.update_holds(&mut deps, &self.merge, cx);
     }
 
     /// Publishes the batches of a restore that are ready; returns whether it is over.
     fn run_restore(&mut self, run: &mut Restoring, cx: &mut Context<'_>) -> bool {
         loop {
-            match self.peers.step_restore(run, &self.merge, &mut self.folder, cx) {
+            let (mass, mut deps) = self.folder.split_mass();
+            match mass.step_restore(run, &self.peers, &mut deps, &self.merge, cx) {
                 RestoreStep::Publish(drafts) => {
                     self.publish_drafts(drafts, cx);
-                    self.folder.release_fetched(run);
+                    run.release_fetched(&mut self.folder.work);
                 }
                 RestoreStep::Wait => return false,
                 RestoreStep::Done => return true,
@@ -54,7 +61,8 @@ impl Parts {
     ) {
         match self
             .folder
-            .review_mass_change(id, device, restore, &self.merge, cx)
+            .mass
+            .review(id, device, restore, &self.folder.state, &self.merge, cx)
         {
             Ok(None) => {}
             Ok(Some(confirmation)) => {

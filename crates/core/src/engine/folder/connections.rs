@@ -1,5 +1,6 @@
 //! The view that the folder's parts have of the layer above them.
 
+use crate::engine::merge::Merge;
 use crate::ids::DeviceId;
 
 /// The state of the connections to other devices.
@@ -8,4 +9,10 @@ pub(in crate::engine) trait Connections {
 
     /// Returns whether events are being received.
     fn is_pulling(&self) -> bool;
+
+    /// Returns the connected devices, in order.
+    fn devices(&self) -> impl Iterator<Item = DeviceId>;
+
+    /// Returns whether a member may have events that are missing here, and is expected to report them soon.
+    fn waits_for_members(&self, merge: &Merge) -> bool;
 }

@@ -2,6 +2,7 @@
 
 use super::Folder;
 use super::follow::{FollowDeps, Followers};
+use super::mass::{MassChanges, MassDeps};
 use super::renames::{RenameDeps, Renames};
 use super::unpublished::Unpublished;
 use super::unpublished::guard::GuardDeps;
@@ -42,5 +43,16 @@ impl Folder {
             mass: &self.mass,
         };
         (&mut self.followers, deps)
+    }
+
+    pub(in crate::engine) const fn split_mass(&mut self) -> (&mut MassChanges, MassDeps<'_>) {
+        let deps = MassDeps {
+            state: &self.state,
+            pace: &self.pace,
+            unpublished: &self.unpublished,
+            dir_moves: &self.dir_moves,
+            work: &mut self.work,
+        };
+        (&mut self.mass, deps)
     }
 }

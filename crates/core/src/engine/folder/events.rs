@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::Folder;
 use super::follow::came_from;
+use super::run_state::Phase;
 use crate::access::Writable;
 use crate::engine::context::Context;
 use crate::engine::merge::Merge;
@@ -86,7 +87,8 @@ impl Folder {
             self.follow_renames(event, log, merge, cx);
         }
         self.refresh_touched(applied.touched, merge, cx);
-        self.track_mass_changes(event, log.name, merge, cx);
+        let is_new_member = self.state.phase == Phase::CatchingUp && self.installed_count == 0;
+        self.mass.track(event, log.name, is_new_member, merge, cx);
         self.check_move_sources(event, merge, cx);
         if applied.denied.is_some() {
             merge

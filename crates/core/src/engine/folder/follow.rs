@@ -14,8 +14,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use self::route::Target;
 use super::ignoring::Ignoring;
+use super::mass::MassChanges;
 use super::pace::Pace;
-use super::publish::mass::MassChanges;
 use super::renames::Renames;
 use super::run_state::RunState;
 use super::selection::Selection;

@@ -9,7 +9,6 @@ mod claim;
 mod deletions;
 mod hidden;
 pub(super) mod joiner;
-pub(in crate::engine) mod mass;
 mod meaning;
 pub(in crate::engine) mod moves;
 pub(in crate::engine) mod overriding;

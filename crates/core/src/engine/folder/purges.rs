@@ -185,7 +185,7 @@ impl Purges {
 
 impl Folder {
     pub(in crate::engine) fn has_mass_change(&self, merge: &Merge) -> bool {
-        !self.mass_changes(merge).is_empty() || self.unpublished.guard().held().len() > 0
+        !self.mass.questions(merge).is_empty() || self.unpublished.guard().held().len() > 0
     }
 }
 

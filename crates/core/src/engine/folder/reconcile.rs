@@ -55,7 +55,10 @@ impl Folder {
                 continue;
             }
             let have = store.installed(&path);
-            if self.hold_if_pending(&path, have.as_ref(), store) {
+            if self
+                .mass
+                .hold_if_pending(&path, have.as_ref(), &self.dir_moves, &mut self.work, store)
+            {
                 continue;
             }
             if self.work.waits_for_set(&path, store) || self.work.waits_for_origin(&path, have.as_ref()) {

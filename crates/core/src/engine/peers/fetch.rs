@@ -98,7 +98,13 @@ impl Peers {
             return folder.work.wait_for_answer(path, SEND_ONLY_DIFFERS);
         }
         let have = cx.store().installed(&path);
-        if folder.hold_if_pending(&path, have.as_ref(), cx.store()) {
+        if folder.mass.hold_if_pending(
+            &path,
+            have.as_ref(),
+            &folder.dir_moves,
+            &mut folder.work,
+            cx.store(),
+        ) {
             return;
         }
         if merge.has_busy_writer(&path, have.as_ref(), cx.now, cx.store()) {

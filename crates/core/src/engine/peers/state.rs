@@ -89,7 +89,21 @@ impl Connections for Peers {
         self.get(device).is_some()
     }
 
+    fn devices(&self) -> impl Iterator<Item = DeviceId> {
+        self.connected().map(|(device, _)| *device)
+    }
+
     fn is_pulling(&self) -> bool {
-        self.is_pulling()
+        self.map.values().any(|peer| peer.pulling)
+    }
+
+    fn waits_for_members(&self, merge: &Merge) -> bool {
+        let mut connected = self.connected();
+        if connected.any(|(_, peer)| peer.answer_deadline.is_some()) {
+            return true;
+        }
+        let mut members = merge.replica.group.iter().flat_map(|group| group.members());
+        let has_answered = |device: &DeviceId| *device == merge.replica.me || self.has_caught_up(device);
+        self.connect_deadline.is_some() && !members.all(|(device, ..)| has_answered(device))
     }
 }

@@ -57,15 +57,4 @@ impl Peers {
         let first = unanswered.chain(self.connect_deadline).min()?;
         Some((first, "wait for a member no longer"))
     }
-
-    /// Returns whether a member may have events that are missing here, and is expected to report them soon.
-    pub(in crate::engine) fn waits_for_members(&self, merge: &Merge) -> bool {
-        let mut connected = self.connected();
-        if connected.any(|(_, peer)| peer.answer_deadline.is_some()) {
-            return true;
-        }
-        let mut members = merge.replica.group.iter().flat_map(|group| group.members());
-        let has_answered = |device: &DeviceId| *device == merge.replica.me || self.has_caught_up(device);
-        self.connect_deadline.is_some() && !members.all(|(device, ..)| has_answered(device))
-    }
 }

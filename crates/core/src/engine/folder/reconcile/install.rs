@@ -263,7 +263,7 @@ impl Folder {
         for (mut job, mut result) in installing.into_iter().zip(results) {
             debug_assert_eq!(job.path, result.path, "results come in the order of the jobs");
             if let Some(content) = temporary_content(&job.path) {
-                self.restore_flushed(content, result.outcome);
+                self.mass.restore_flushed(content, result.outcome, &mut self.work);
                 continue;
             }
             if let Some(want) = job.want.as_mut().filter(|_| result.date_ns != 0) {

@@ -177,6 +177,12 @@ impl Guard {
         let is_wanted = |row: Installed| state.winner().and_then(Version::node) == Some(&row.entry.node);
         !self.covers(path) && store.installed(path).is_some_and(is_wanted)
     }
+
+    /// Returns the held deletions of files and links.
+    pub(in crate::engine) fn held_files(&self, store: Store<'_>) -> Vec<RelPath> {
+        let is_file = |path: &&RelPath| store.installed(path).is_some_and(|row| !row.entry.node.is_dir());
+        self.held.iter().filter(is_file).cloned().collect()
+    }
 }
 
 /// Returns whether any of these paths, which are sorted and come after `dir`, is below it.

@@ -41,7 +41,7 @@ impl Holding {
         let lapsed = self.ask_leases(&draft, merge, folder, peers, cx);
         lapsed.into_iter().for_each(|item| draft.add(item));
         let outdated = folder.fill_draft(&mut draft, locked, merge, cx);
-        folder.note_circumstances(&mut draft, merge);
+        folder.mass.note_circumstances(&mut draft, &folder.state, merge);
         let adopted = std::mem::take(&mut draft.adopted);
         (
             draft,

@@ -23,23 +23,23 @@ pub(in crate::engine) struct Listing {
     start: u64,
     end: u64,
     /// The events with selected changes.
-    pub(in crate::engine) from: u64,
-    pub(in crate::engine) to: u64,
+    pub(super) from: u64,
+    pub(super) to: u64,
     /// When this device last saw it grow.
-    pub(in crate::engine) seen_ms: u64,
+    pub(super) seen_ms: u64,
     /// The pause that ends it; 0 once it has ended.
     pause_ms: u64,
-    pub(in crate::engine) deletions: u64,
-    pub(in crate::engine) rewrites: u64,
+    pub(super) deletions: u64,
+    pub(super) rewrites: u64,
     /// The number of changes that have no excuse, until a user answers.
-    pub(in crate::engine) unexpected: u64,
-    pub(in crate::engine) restored: u64,
+    pub(super) unexpected: u64,
+    pub(super) restored: u64,
 }
 
 /// The listings of one log, oldest first, and its last day.
 #[derive(Debug)]
 pub(in crate::engine) struct Listings {
-    pub(in crate::engine) all: Vec<Listing>,
+    pub(super) all: Vec<Listing>,
     pub(super) window: Burst,
     /// The number of events that were added.
     size: u64,

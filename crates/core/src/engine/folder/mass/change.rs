@@ -28,17 +28,17 @@ pub(in crate::engine) enum Kind {
 #[derive(Debug, Clone)]
 pub(in crate::engine) struct Change {
     pub(super) kind: Kind,
-    pub(in crate::engine) first: Dot,
+    pub(super) first: Dot,
     pub(super) last: Dot,
     /// The time and event at which the content was lost.
     pub(super) hlc: Hlc,
-    pub(in crate::engine) seq: u64,
+    pub(super) seq: u64,
     /// The path at which it was lost, if `first` only moved it there.
     pub(super) lost_at: Option<RelPath>,
     /// The replaced entry.
-    pub(in crate::engine) before: Entry,
+    pub(super) before: Entry,
     /// The path of the replaced entry; the change itself may follow a rename.
-    pub(in crate::engine) before_path: RelPath,
+    pub(super) before_path: RelPath,
     /// The time at which the replaced entry was written.
     pub(super) before_hlc: Hlc,
     /// Whether the same burst had created the replaced entry.

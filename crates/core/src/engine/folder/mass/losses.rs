@@ -15,18 +15,18 @@ use crate::rel_path::RelPath;
 /// A file with a pending change.
 #[derive(Debug)]
 pub(in crate::engine) struct Lost {
-    pub(in crate::engine) kind: Kind,
-    pub(in crate::engine) seq: u64,
-    pub(in crate::engine) content: Option<ContentHash>,
+    pub(super) kind: Kind,
+    pub(super) seq: u64,
+    pub(super) content: Option<ContentHash>,
     /// See [`Change::lost_at`].
-    pub(in crate::engine) at: Option<RelPath>,
+    pub(super) at: Option<RelPath>,
 }
 
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Losses {
     pub(super) trackers: BTreeMap<ShortId, Tracker>,
     /// No log has an empty map.
-    pub(in crate::engine) pending: BTreeMap<ShortId, BTreeMap<RelPath, Lost>>,
+    pub(super) pending: BTreeMap<ShortId, BTreeMap<RelPath, Lost>>,
     /// The former contents of the pending files.
     pub(super) contents: BTreeSet<ContentHash>,
 }

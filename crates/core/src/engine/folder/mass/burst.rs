@@ -40,7 +40,7 @@ struct Written {
 pub(in crate::engine) struct Burst {
     /// Whether every change counts, as for a listing.
     pub(super) counts_all: bool,
-    pub(in crate::engine) changes: BTreeMap<RelPath, Change>,
+    pub(super) changes: BTreeMap<RelPath, Change>,
     /// The paths of the changes that form a mass change.
     pub(super) selected: BTreeSet<RelPath>,
     /// The time and event of the last selected change.

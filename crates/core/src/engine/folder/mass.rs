@@ -8,10 +8,12 @@ mod answer;
 mod burst;
 pub(in crate::engine) mod change;
 mod excuse;
+mod hold;
 mod listing;
 pub(in crate::engine) mod losses;
 pub(in crate::engine) mod refetch;
 mod relocation;
+pub(in crate::engine) mod report;
 pub(in crate::engine) mod restore;
 mod selection;
 mod tracker;
@@ -20,34 +22,32 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use self::burst::{Burst, WINDOW_MS};
-use self::change::Kind;
 use self::listing::{LISTED_MS, Listings};
 use self::losses::Losses;
 use self::refetch::Refetch;
 use self::restore::Restoring;
 use self::tracker::{OPEN, Tracker, decode_rows, encode_rows, rows};
-use crate::engine::context::path_map::below;
+use super::pace::Pace;
+use super::run_state::RunState;
+use super::unpublished::Unpublished;
+use super::work::Work;
 use crate::engine::context::{Context, Store};
-use crate::engine::folder::Folder;
-use crate::engine::folder::run_state::Phase;
-use crate::engine::io::{CommandError, CommandId, DELETE_GUARD, MassChange, RestoreReport};
+use crate::engine::io::{CommandError, CommandId, DELETE_GUARD, RestoreReport};
 use crate::engine::merge::Merge;
 use crate::engine::replica::Replica;
-use crate::fold::Version;
+use crate::engine::replica::dir_moves::DirMoves;
 use crate::ids::{DeviceId, ShortId};
 use crate::ledger::{Item, VerifiedEvent};
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
-use crate::tree::Installed;
 
 /// The settings with the bounds of the bursts, with the listings, and with the holds of release a19c34f.
 const STORED: [&str; 3] = ["mass_bursts", "mass_listings", "mass_changes"];
-/// The number of paths that the status names for each device.
-const MAX_EXAMPLES: usize = 5;
+
 /// The delay of a deferred evaluation for each change in its burst: several times the cost of evaluating it.
 const DELAY_PER_CHANGE: Duration = Duration::from_micros(100);
 
-/// What a burst reads.
+/// The inputs of a burst.
 #[derive(Clone, Copy)]
 struct Env<'a> {
     limit: usize,
@@ -66,37 +66,46 @@ impl<'a> Env<'a> {
     }
 }
 
+/// The other parts that the guard uses.
+pub(in crate::engine) struct MassDeps<'a> {
+    pub(super) state: &'a RunState,
+    pub(super) pace: &'a Pace,
+    pub(super) unpublished: &'a Unpublished,
+    pub(super) dir_moves: &'a DirMoves,
+    pub(super) work: &'a mut Work,
+}
+
 /// The state of the guard.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct MassChanges {
     /// The number of changes that is always allowed; `None` turns the questions off.
-    pub(in crate::engine) limit: Option<usize>,
+    limit: Option<usize>,
     /// The values of [`STORED`].
     stored: [Option<Vec<u8>>; 3],
     is_recovered: bool,
     /// The changes that await an answer.
-    pub(in crate::engine) held: Losses,
-    pub(in crate::engine) listings: BTreeMap<ShortId, Listings>,
+    held: Losses,
+    listings: BTreeMap<ShortId, Listings>,
     /// When to evaluate the bursts that were not evaluated after their last event.
-    pub(in crate::engine) evaluate_at: Option<BootInstant>,
+    evaluate_at: Option<BootInstant>,
     /// When a held change last grew.
-    pub(in crate::engine) grew_at: Option<BootInstant>,
+    grew_at: Option<BootInstant>,
     /// Whether all of `held` is out of date, and otherwise the paths for which it may be.
     selection_changed: bool,
     dirty: BTreeSet<RelPath>,
     /// Paths whose install is held here.
-    pub(in crate::engine) waiting: BTreeMap<RelPath, ()>,
+    waiting: BTreeMap<RelPath, ()>,
     /// Locally changed files that git can recreate.
-    pub(in crate::engine) tracked: BTreeSet<RelPath>,
+    tracked: BTreeSet<RelPath>,
     /// Deletions by this device that need no further answer, and when that expires.
-    pub(in crate::engine) confirmed: Option<(BTreeSet<RelPath>, BootInstant)>,
-    pub(in crate::engine) restoring: Option<Restoring>,
+    confirmed: Option<(BTreeSet<RelPath>, BootInstant)>,
+    restoring: Option<Restoring>,
     /// The listed change that is being restored, unless the held ones are.
-    pub(in crate::engine) undoing: Option<Losses>,
-    pub(in crate::engine) refetches: Vec<Refetch>,
+    undoing: Option<Losses>,
+    refetches: Vec<Refetch>,
     /// Restores that members with release a19c34f asked for, with the number of events that each covers.
-    pub(in crate::engine) requested: BTreeMap<DeviceId, u64>,
-    pub(in crate::engine) reports: BTreeMap<CommandId, RestoreReport>,
+    requested: BTreeMap<DeviceId, u64>,
+    reports: BTreeMap<CommandId, RestoreReport>,
 }
 
 impl MassChanges {
@@ -118,8 +127,8 @@ impl MassChanges {
     pub(in crate::engine) fn clear(&mut self, cx: &mut Context<'_>) {
         let old = std::mem::take(self);
         (self.limit, self.is_recovered) = (old.limit, true);
-        let refetches = old.refetches.iter().map(|run| run.command);
-        for id in refetches.chain(old.restoring.and_then(|run| run.command)) {
+        let refetches = old.refetches.iter().map(|run| run.command());
+        for id in refetches.chain(old.restoring.and_then(|run| run.command())) {
             cx.reply(id, Err(CommandError::NoGroup));
         }
     }
@@ -164,8 +173,8 @@ impl MassChanges {
 
     pub(in crate::engine) fn deadline(&self) -> Option<(BootInstant, &'static str)> {
         let evaluate = self.evaluate_at.map(|at| (at, "evaluate a mass change"));
-        let restore = self.restoring.as_ref().and_then(|run| run.wake_at);
-        let refetches = self.refetches.iter().filter_map(|run| run.give_up_at);
+        let restore = self.restoring.as_ref().and_then(Restoring::deadline);
+        let refetches = self.refetches.iter().filter_map(Refetch::deadline);
         let refetches = refetches.map(|at| (at, "report files that did not come back"));
         refetches
             .chain(evaluate)
@@ -176,25 +185,6 @@ impl MassChanges {
     /// Returns the changes that the restore in progress undoes.
     pub(in crate::engine) fn target(&self) -> &Losses {
         self.undoing.as_ref().unwrap_or(&self.held)
-    }
-
-    /// Ends the wait of a path whose need has changed. Returns the directories that waited only for it.
-    pub(in crate::engine) fn forget(&mut self, path: &RelPath) -> Vec<RelPath> {
-        self.mark_dirty(path);
-        self.stop_waiting(path)
-    }
-
-    fn stop_waiting(&mut self, path: &RelPath) -> Vec<RelPath> {
-        let mut free = Vec::new();
-        if self.waiting.remove(path).is_some() {
-            for dir in path.ancestors() {
-                if below(&self.waiting, &dir).next().is_some() {
-                    break;
-                }
-                free.extend(self.waiting.remove(&dir).map(|()| dir));
-            }
-        }
-        free
     }
 
     fn mark_dirty(&mut self, path: &RelPath) {
@@ -215,10 +205,6 @@ impl MassChanges {
         self.held.trackers.values().flat_map(Tracker::bursts)
     }
 
-    pub(in crate::engine::folder) fn is_waiting(&self, path: &RelPath) -> bool {
-        self.waiting.contains_key(path)
-    }
-
     /// Records deletions by this device that the other devices need not ask about.
     pub(in crate::engine) fn note_confirmed(&mut self, paths: BTreeSet<RelPath>, now: BootInstant) {
         self.confirmed = Some((paths, now.after(Duration::from_millis(WINDOW_MS))));
@@ -237,170 +223,61 @@ impl MassChanges {
         self.save(cx);
     }
 
-    /// Returns whether a file's change is pending, or follows a mass change and has not been evaluated yet.
-    pub(in crate::engine::folder) fn holds(&self, path: &RelPath) -> bool {
-        self.held.pending.values().any(|files| files.contains_key(path))
-            || self.bursts().any(|burst| burst.unevaluated.contains(path))
-    }
-
-    /// Returns whether a file's rewrite awaits an answer, as of the last applied event.
-    pub(in crate::engine::folder) fn is_rewrite_pending(&self, path: &RelPath, store: Store<'_>) -> bool {
-        let logs = self.held.trackers.keys();
-        let mut changes = logs.filter_map(|log| self.held.current(*log, path, store));
-        changes.any(|change| change.kind == Kind::Rewrite && !change.before.node.is_dir())
-    }
-
-    /// Returns whether the change of a path is part of a mass change that no user has answered, or may turn out to be.
-    pub(in crate::engine::folder) fn is_unanswered(&self, path: &RelPath) -> bool {
-        self.holds(path) || self.held.trackers.values().any(|it| it.change(path).is_some())
-    }
-}
-
-impl Folder {
-    /// Updates the pending changes, and resumes the installs that are no longer held.
-    pub(in crate::engine) fn update_holds(&mut self, merge: &Merge, cx: &mut Context<'_>) {
-        let mass = &mut self.mass;
-        let (dirty, questions) = (std::mem::take(&mut mass.dirty), mass.held.pending.len());
-        if std::mem::take(&mut mass.selection_changed) {
-            mass.held.trackers.retain(|_, _| mass.limit.is_some());
-            mass.held.rebuild(&self.dir_moves, merge, cx.store());
-            // A restore in progress still needs the directories of its bursts.
-            for (log, tracker) in mass.held.trackers.iter_mut().filter(|_| mass.restoring.is_none()) {
-                let is_pending = |path| mass.held.pending.get(log).is_some_and(|it| it.contains_key(path));
-                if !tracker.relocated.changes.keys().any(is_pending) {
-                    let files = mass.held.pending.get(log);
-                    tracker.closed.retain(|(burst, _)| {
-                        files.is_some_and(|it| burst.selected.iter().any(|path| it.contains_key(path)))
-                    });
-                }
-            }
-            mass.save(cx);
-        } else {
-            for path in dirty {
-                mass.held.update(&path, cx.store());
-                if mass.is_waiting(&path) {
-                    for path in mass.stop_waiting(&path).into_iter().chain([path]) {
-                        self.work.let_go(&path);
-                    }
-                }
-            }
-            if mass.held.pending.len() == questions {
-                return;
-            }
-        }
-        // The scheduler holds again whatever is still pending.
-        for path in std::mem::take(&mut mass.waiting).into_keys() {
-            self.work.let_go(&path);
-        }
-    }
-
-    /// Suspends the install at a path if it would apply a pending change; returns whether it did.
-    pub(in crate::engine) fn hold_if_pending(
-        &mut self,
-        path: &RelPath,
-        have: Option<&Installed>,
-        store: Store<'_>,
-    ) -> bool {
-        let mass = &self.mass;
-        let is_guarded = match have {
-            // The former content may still be at the path from which the file was moved.
-            None => {
-                let mut contents = mass
-                    .held
-                    .pending
-                    .values()
-                    .filter_map(|files| files.get(path)?.content);
-                contents.any(|content| store.view.path_with_content(&content).is_some())
-                    || (mass.holds(path) && !self.dir_moves.vacated(path, store).is_empty())
-            }
-            Some(have) if have.copy_of.is_some() => false,
-            Some(have) if have.entry.node.is_dir() => below(&mass.waiting, path).next().is_some(),
-            Some(have) => {
-                mass.holds(path)
-                    || have
-                        .entry
-                        .node
-                        .content()
-                        .is_some_and(|it| mass.held.contents.contains(&it))
-            }
-        };
-        let is_held = is_guarded && {
-            let state = store.path_state(path).unwrap_or_default();
-            state.winner().and_then(Version::node) != have.map(|have| &have.entry.node)
-        };
-        if is_held {
-            self.work.hold_back(path);
-            self.mass.waiting.insert(path.clone(), ());
-        }
-        is_held
-    }
-
-    /// Returns the mass changes that await an answer.
-    pub(in crate::engine) fn mass_changes(&self, merge: &Merge) -> Vec<MassChange> {
-        let changes = self.mass.held.pending.iter().filter_map(|(log, files)| {
-            Some(MassChange {
-                device: merge.replica.logs.get(log)?.author,
-                count: files.len() as u64,
-                examples: files.keys().take(MAX_EXAMPLES).cloned().collect(),
-            })
-        });
-        changes.collect()
-    }
-
-    /// Passes a work event of `log` to the guard, after it was applied to the fold.
-    pub(in crate::engine) fn track_mass_changes(
+    /// Passes a work event of `log` to the guard, after it was applied to the fold. `is_new_member` is true while a device without
+    /// files catches up.
+    pub(in crate::engine) fn track(
         &mut self,
         event: &VerifiedEvent,
         log: ShortId,
+        is_new_member: bool,
         merge: &Merge,
         cx: &mut Context<'_>,
     ) {
         let (group, header, now) = (merge.replica.group.as_ref(), &event.header, cx.now);
         let is_alone = group.is_none_or(|group| group.members().count() < 2);
         // The history from before a device joined may contain mass changes that nobody was asked about.
-        let is_history = self.state.phase == Phase::CatchingUp
-            && self.installed_count == 0
+        let is_history = is_new_member
             && merge.replica.rebuild.is_none()
             && (now.wall_ms.saturating_sub(header.hlc.wall_ms()) > LISTED_MS
                 || group.is_none_or(|group| !group.had_second_device(header.hlc)));
-        let mass = &mut self.mass;
-        let env = Env::new(mass.limit, merge, cx.store());
-        if mass.listings.contains_key(&log)
-            || mass.held.trackers.contains_key(&log)
+
+        let env = Env::new(self.limit, merge, cx.store());
+        if self.listings.contains_key(&log)
+            || self.held.trackers.contains_key(&log)
             || !(is_alone || is_history)
         {
-            let listings = mass.listings.entry(log);
+            let listings = self.listings.entry(log);
             let listings = listings.or_insert_with(|| Listings::replay(Vec::new(), log, (0, 0), env));
             listings.add(event, log, now.wall_ms, env);
             let mut deferred = listings.window.deferred();
-            if mass.limit.is_some() {
-                let tracker = mass.held.trackers.entry(log).or_default();
-                mass.selection_changed |= tracker.add(event, log, env);
+            if self.limit.is_some() {
+                let tracker = self.held.trackers.entry(log).or_default();
+                self.selection_changed |= tracker.add(event, log, env);
                 let open = &tracker.open;
                 deferred = deferred.max(open.deferred());
                 if open
                     .last_selected
                     .is_some_and(|(_, seq)| open.deferred() > 0 || seq == header.seq)
                 {
-                    mass.grew_at = Some(now.boot);
+                    self.grew_at = Some(now.boot);
                 }
             }
-            if deferred as usize > env.limit || mass.grew_at == Some(now.boot) {
-                mass.evaluate_at
+            if deferred as usize > env.limit || self.grew_at == Some(now.boot) {
+                self.evaluate_at
                     .get_or_insert(now.boot.after(DELAY_PER_CHANGE * deferred));
             }
         }
         let paths = || event.body.items.iter().filter_map(Item::path);
-        paths().for_each(|path| mass.mark_dirty(path));
+        paths().for_each(|path| self.mark_dirty(path));
         let is_relocated = |path| {
-            mass.held
+            self.held
                 .trackers
                 .values()
                 .any(|it| it.relocated.old_paths.contains(path))
         };
-        mass.selection_changed |=
-            !mass.held.pending.is_empty() && (!event.dir_moves().is_empty() || paths().any(is_relocated));
-        mass.apply_answers(event, log, merge, cx.store());
-        mass.save(cx);
+        self.selection_changed |=
+            !self.held.pending.is_empty() && (!event.dir_moves().is_empty() || paths().any(is_relocated));
+        self.apply_answers(event, log, merge, cx.store());
+        self.save(cx);
     }
 }

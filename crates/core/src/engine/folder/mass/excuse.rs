@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Env;
 use super::burst::{HOUR_MS, WINDOW_MS, elapsed_ms};
-use crate::engine::folder::Folder;
+use super::{Env, MassChanges};
+use crate::engine::folder::run_state::RunState;
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;
 use crate::file_set::git::GitDir;
@@ -153,23 +153,35 @@ pub(super) fn destroyed_repository(path: &RelPath, is_deletion: bool, env: Env<'
     (is_object || git.path() == path.parent().as_ref()).then_some(git)
 }
 
-impl Folder {
+impl MassChanges {
     /// Records in an event with local changes what only this device knows about them.
-    pub(in crate::engine) fn note_circumstances(&mut self, draft: &mut Draft, merge: &Merge) {
+    pub(in crate::engine) fn note_circumstances(
+        &mut self,
+        draft: &mut Draft,
+        state: &RunState,
+        merge: &Merge,
+    ) {
         let mut facts = Circumstances::default();
         for (item, number) in draft.items.iter().zip(0..) {
             let (Item::Put(crate::ledger::Put { path, base, .. }) | Item::Del { path, base, .. }) = item
             else {
                 continue;
             };
-            facts.is_joining = self.state.is_joining();
+            facts.is_joining = state.is_joining();
             facts.is_send_only |= matches!(item, Item::Del { .. }) && !merge.replica.mode.receives();
-            if self.mass.tracked.remove(path) && !base.is_empty() {
+            if self.tracked.remove(path) && !base.is_empty() {
                 facts.dispensable.insert(number);
             }
         }
         if facts != Circumstances::default() {
             draft.annotate(&facts);
         }
+    }
+
+    /// Records whether git can recreate a file.
+    pub(in crate::engine) fn note_tracked(&mut self, path: &RelPath, is_tracked: bool) {
+        let tracked = &mut self.tracked;
+        tracked.remove(path);
+        tracked.extend(is_tracked.then(|| path.clone()));
     }
 }

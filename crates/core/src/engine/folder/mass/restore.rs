@@ -3,20 +3,20 @@
 //! Progress is not stored. A restored file leaves the mass change through its own Put, so after a crash or a failure exactly
 //! the remaining files still await an answer.
 
+pub(in crate::engine) mod steps;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::MassChanges;
-use super::change::content_of;
-use crate::engine::context::{Context, Store};
-use crate::engine::folder::Folder;
+use crate::engine::context::Context;
+use crate::engine::folder::work::Work;
 use crate::engine::io::{
     CommandError, CommandId, FetchFailure, InstallOutcome, Reply, RestoreFailure, RestoreOutcome,
     RestoreReport,
 };
-use crate::engine::merge::Merge;
 use crate::ids::{ContentHash, DeviceId, ShortId};
-use crate::ledger::{Put, Restore};
+use crate::ledger::{Item, Restore};
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
 
@@ -33,23 +33,23 @@ pub(in crate::engine) type Target = (ShortId, RelPath);
 #[derive(Debug)]
 pub(in crate::engine) struct Restoring {
     /// `None` if a member with release a19c34f asked for it.
-    pub(in crate::engine) command: Option<CommandId>,
-    pub(in crate::engine) answer: Restore,
+    command: Option<CommandId>,
+    answer: Restore,
     /// The directory to which the user has limited it.
-    pub(in crate::engine) within: Option<RelPath>,
-    pub(in crate::engine) wait_until: BootInstant,
-    pub(in crate::engine) wake_at: Option<BootInstant>,
-    pub(in crate::engine) is_planned: bool,
-    pub(in crate::engine) queue: BTreeSet<Target>,
+    within: Option<RelPath>,
+    wait_until: BootInstant,
+    wake_at: Option<BootInstant>,
+    is_planned: bool,
+    queue: BTreeSet<Target>,
     /// Files under another device's lease, which are tried again.
-    pub(in crate::engine) leased: BTreeSet<Target>,
-    pub(in crate::engine) batch: Vec<Target>,
-    pub(in crate::engine) fetching: BTreeSet<ContentHash>,
+    leased: BTreeSet<Target>,
+    batch: Vec<Target>,
+    fetching: BTreeSet<ContentHash>,
     /// The contents of the batch that have yet to be made durable, with their sizes.
-    pub(in crate::engine) unflushed: BTreeMap<ContentHash, u64>,
-    pub(in crate::engine) flushing: BTreeSet<ContentHash>,
-    pub(in crate::engine) fetched: BTreeMap<ContentHash, Result<(), RestoreFailure>>,
-    pub(in crate::engine) report: RestoreReport,
+    unflushed: BTreeMap<ContentHash, u64>,
+    flushing: BTreeSet<ContentHash>,
+    fetched: BTreeMap<ContentHash, Result<(), RestoreFailure>>,
+    report: RestoreReport,
 }
 
 impl Restoring {
@@ -58,6 +58,7 @@ impl Restoring {
         command: Option<CommandId>,
         device: DeviceId,
         size: u64,
+        within: Option<RelPath>,
         now: BootInstant,
     ) -> Self {
         Self {
@@ -67,7 +68,7 @@ impl Restoring {
                 from: size,
                 size,
             },
-            within: None,
+            within,
             wait_until: now.after(MAX_WAIT),
             wake_at: None,
             is_planned: false,
@@ -89,6 +90,23 @@ impl Restoring {
     pub(in crate::engine) fn fail(&mut self, path: RelPath, failure: RestoreFailure) {
         self.report.push((path, RestoreOutcome::Failed(failure)));
     }
+
+    pub(super) const fn command(&self) -> Option<CommandId> {
+        self.command
+    }
+
+    pub(super) const fn deadline(&self) -> Option<BootInstant> {
+        self.wake_at
+    }
+
+    /// Releases the temporary files of the last batch.
+    pub(in crate::engine) fn release_fetched(&mut self, work: &mut Work) {
+        for (content, result) in std::mem::take(&mut self.fetched) {
+            if result.is_ok() {
+                work.unpin(content);
+            }
+        }
+    }
 }
 
 impl MassChanges {
@@ -109,20 +127,32 @@ impl MassChanges {
         }
         self.reports.insert(id, report);
     }
-}
 
-impl Folder {
+    /// Puts back a restore that has to wait.
+    pub(in crate::engine) fn suspend_restore(&mut self, run: Restoring) {
+        self.restoring = Some(run);
+    }
+
+    /// Ends a restore whose last event is published.
+    pub(in crate::engine) fn end_restore(&mut self, run: Restoring, cx: &mut Context<'_>) {
+        if let Some(id) = run.command {
+            self.reply_with_report(id, run.report, cx);
+        }
+        self.undoing = None;
+    }
+
     /// Passes the result of a fetch to a restore that waits for it.
     pub(in crate::engine) fn restore_fetched(
         &mut self,
         content: ContentHash,
         result: Result<(), &FetchFailure>,
+        work: &mut Work,
     ) {
-        if let Some(run) = &mut self.mass.restoring
+        if let Some(run) = &mut self.restoring
             && run.fetching.remove(&content)
         {
             if result.is_ok() {
-                self.work.pin(content);
+                work.pin(content);
             } else {
                 run.unflushed.remove(&content);
             }
@@ -139,8 +169,9 @@ impl Folder {
         &mut self,
         content: ContentHash,
         outcome: InstallOutcome,
+        work: &mut Work,
     ) {
-        if let Some(run) = &mut self.mass.restoring
+        if let Some(run) = &mut self.restoring
             && run.flushing.remove(&content)
         {
             match outcome {
@@ -149,45 +180,16 @@ impl Folder {
                 // An install for another path has used the file, so it is fetched again.
                 _ => run.fetched.remove(&content),
             };
-            self.work.unpin(content);
+            work.unpin(content);
         }
     }
+}
 
-    pub(in crate::engine) fn release_fetched(&mut self, run: &mut Restoring) {
-        for (content, result) in std::mem::take(&mut run.fetched) {
-            if result.is_ok() {
-                self.work.unpin(content);
-            }
-        }
-    }
-
-    /// Returns the content that must be fetched before a Put is published; `None` if the file is still in place.
-    pub(in crate::engine) fn missing_content(&self, put: &Put, store: Store<'_>) -> Option<ContentHash> {
-        let path = &put.path;
-        let is_installed = store
-            .installed(path)
-            .is_some_and(|have| have.entry.node == put.entry.node && !have.is_set_aside());
-        let is_changing = self.unpublished.guard().covers(path)
-            || self.unpublished.is_waiting(path)
-            || self.work.is_busy(path);
-        content_of(&put.entry).filter(|_| !is_installed || is_changing)
-    }
-
-    /// Returns the Put that restores a deleted directory with its mode.
-    pub(in crate::engine) fn directory_put(
-        &self,
-        log: ShortId,
-        dir: &RelPath,
-        merge: &Merge,
-        store: Store<'_>,
-    ) -> Option<(RelPath, Put)> {
-        let change = self.mass.target().current(log, dir, store);
-        let put = change
-            .filter(|change| change.before.node.is_dir() && !store.is_live(dir))?
-            .inverse(dir, store);
-        merge
-            .restore_obstacle(&put, store)
-            .is_none()
-            .then(|| (dir.clone(), put))
+/// Returns the item that closes the question about the first `size` events of a device.
+pub(super) const fn confirmation(device: DeviceId, size: u64) -> Item {
+    Item::Reviewed {
+        device,
+        size,
+        restore: false,
     }
 }

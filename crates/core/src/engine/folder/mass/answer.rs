@@ -1,0 +1,209 @@
+//! Answers to the guard: those of this device's user, and those that arrive as events.
+
+use super::losses::Losses;
+use super::restore::{Restoring, confirmation};
+use super::tracker::Tracker;
+use super::{Env, MassChanges, MassDeps};
+use crate::access::Role;
+use crate::engine::context::{Context, Store};
+use crate::engine::folder::run_state::RunState;
+use crate::engine::io::{CommandError, CommandId};
+use crate::engine::merge::Merge;
+use crate::engine::replica::dir_moves::DirMoves;
+use crate::ids::{DeviceId, ShortId};
+use crate::ledger::{Annotation as _, Item, Restore, VerifiedEvent};
+use crate::rel_path::RelPath;
+
+impl MassChanges {
+    pub(in crate::engine) fn check_pending(
+        &self,
+        device: DeviceId,
+        merge: &Merge,
+    ) -> Result<(), CommandError> {
+        let first = self.held.pending_of(device, merge).next();
+        first.map(drop).ok_or(CommandError::Invalid(
+            "No changes from that device await confirmation here",
+        ))
+    }
+
+    /// Returns the losses of the listed change that contains an event of a device.
+    pub(in crate::engine) fn listed(
+        &self,
+        (device, seq): (DeviceId, u64),
+        dir_moves: &DirMoves,
+        merge: &Merge,
+        store: Store<'_>,
+    ) -> Result<Losses, CommandError> {
+        let mut losses = Losses::default();
+        for (log, listings) in &self.listings {
+            if let Some(at) = listings
+                .find(seq)
+                .filter(|_| merge.replica.logs.get(log).is_some_and(|it| it.author == device))
+            {
+                losses.trackers.entry(*log).or_default().open =
+                    listings.load(at, *log, Env::new(self.limit, merge, store));
+            }
+        }
+        losses.rebuild(dir_moves, merge, store);
+        let unknown =
+            CommandError::Invalid("No such change of that device is listed here; see syncctl status");
+        Some(losses).filter(|it| !it.trackers.is_empty()).ok_or(unknown)
+    }
+
+    /// Handles the user's answer about a device's mass change. Returns the confirmation to publish, or `None` if a restore has
+    /// begun, which replies when it has finished.
+    pub(in crate::engine) fn review(
+        &mut self,
+        id: CommandId,
+        device: DeviceId,
+        restore: bool,
+        state: &RunState,
+        merge: &Merge,
+        cx: &Context<'_>,
+    ) -> Result<Option<Item>, CommandError> {
+        // Other members may hold changes that this device does not: an older release holds more, and near the limit the count
+        // depends on the order of concurrent events. A viewer cannot answer for itself.
+        let replica = &merge.replica;
+        let has_viewer = replica
+            .group
+            .iter()
+            .any(|group| group.members().any(|(_, role, _)| !role.may_write()));
+        let may_be_for_others = has_viewer || replica.members_lacking(Restore::TAG).next().is_some();
+        let logs = replica.logs.values().filter(|log| log.author == device);
+        let mut listed = logs
+            .filter_map(|log| self.listings.get(&log.name))
+            .flat_map(|it| &it.all);
+        let asked = if !restore && (may_be_for_others || listed.any(|it| it.unexpected > 0)) {
+            Ok(())
+        } else {
+            self.check_pending(device, merge)
+        };
+        asked?;
+        self.check_is_free(restore, state, merge)?;
+        if restore {
+            self.restoring = Some(Restoring::new(Some(id), device, u64::MAX, None, cx.now.boot));
+            return Ok(None);
+        }
+        Ok(Some(confirmation(device, merge.replica.log_size(device))))
+    }
+
+    /// Begins to undo a device's held changes, or the listed change that contains one of its events, in the whole folder or in
+    /// one directory. It replies when it has finished.
+    pub(in crate::engine) fn begin_undo(
+        &mut self,
+        id: CommandId,
+        (device, listed): (DeviceId, Option<u64>),
+        within: Option<RelPath>,
+        deps: &MassDeps<'_>,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) -> Result<(), CommandError> {
+        self.check_is_free(true, deps.state, merge)?;
+        self.evaluate(merge, cx);
+        match listed {
+            Some(seq) => {
+                self.undoing = Some(self.listed((device, seq), deps.dir_moves, merge, cx.store())?)
+            }
+            None => self.check_pending(device, merge)?,
+        }
+        self.restoring = Some(Restoring::new(Some(id), device, u64::MAX, within, cx.now.boot));
+        Ok(())
+    }
+
+    fn check_is_free(&self, restore: bool, state: &RunState, merge: &Merge) -> Result<(), CommandError> {
+        state.check_may_answer(restore, merge)?;
+        let busy = CommandError::Invalid("A restore is in progress; answer again when it has finished");
+        self.restoring.as_ref().map_or(Ok(()), |_| Err(busy))
+    }
+
+    /// Returns the confirmation of this device's mass change if its user has already confirmed each deletion to the local guard.
+    pub(in crate::engine) fn forwarded_confirmation(
+        &mut self,
+        state: &RunState,
+        merge: &Merge,
+        cx: &Context<'_>,
+    ) -> Option<Item> {
+        let me = merge.replica.me;
+        self.confirmed.take_if(|(_, until)| *until < cx.now.boot);
+        let (confirmed, _) = self.confirmed.as_ref()?;
+        let covers_all = self.held.pending_of(me, merge).all(|(log, path, _)| {
+            // The file's directory may have been renamed while its deletion was held.
+            let change = || self.held.current(log, path, cx.store());
+            confirmed.contains(path) || change().is_some_and(|change| confirmed.contains(&change.before_path))
+        });
+        let is_evaluated = self.is_evaluated();
+        let is_due = covers_all
+            && is_evaluated
+            && self.check_pending(me, merge).is_ok()
+            && state.check_may_answer(false, merge).is_ok();
+        is_due.then(|| confirmation(me, merge.replica.log_size(me)))
+    }
+
+    /// Applies the answers in an event of `log`.
+    pub(super) fn apply_answers(
+        &mut self,
+        event: &VerifiedEvent,
+        log: ShortId,
+        merge: &Merge,
+        store: Store<'_>,
+    ) {
+        let (replica, restore) = (&merge.replica, event.restore());
+        let env = Env::new(self.limit, merge, store);
+        let logs_of = |device| replica.logs.values().filter(move |log| log.author == device);
+        if !replica
+            .role_at(log, event.header.seq)
+            .is_some_and(Role::may_write)
+        {
+            return;
+        }
+        for (log, restore) in restore
+            .iter()
+            .flat_map(|it| logs_of(it.device).map(move |log| (log, it)))
+        {
+            self.listings
+                .entry(log.name)
+                .and_modify(|it| it.note_restore(restore.from, event, env));
+        }
+        for item in &event.body.items {
+            let &Item::Reviewed {
+                device,
+                size,
+                restore: is_request,
+            } = item
+            else {
+                continue;
+            };
+            if is_request {
+                // Release a19c34f expects the other members to publish the inverse. The hold lasts until one of them has.
+                self.requested.insert(device, size.min(replica.log_size(device)));
+                continue;
+            }
+            for log in logs_of(device) {
+                let size = size.min(log.size());
+                if let Some(listings) = self.listings.get_mut(&log.name).filter(|_| restore.is_none()) {
+                    listings.accept(size, event.header.hlc.wall_ms(), env);
+                }
+                let Some(tracker) = self
+                    .held
+                    .trackers
+                    .get_mut(&log.name)
+                    .filter(|it| it.answered < size)
+                else {
+                    continue;
+                };
+                let old = std::mem::replace(
+                    tracker,
+                    Tracker {
+                        answered: size,
+                        ..Tracker::default()
+                    },
+                );
+                // After a confirmation the count starts at zero. After a restore the rest of the same operation is held too.
+                let start = if restore.is_none() { size } else { 0 };
+                old.bounds()
+                    .for_each(|[from, end, _]| tracker.replay([from.max(start), end, size], log, env));
+                self.selection_changed = true;
+            }
+        }
+    }
+}

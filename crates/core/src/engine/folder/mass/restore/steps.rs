@@ -1,0 +1,342 @@
+//! Advances a restore from one published batch to the next.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::{Restoring, Target, confirmation};
+use crate::engine::context::{Context, Store};
+use crate::engine::folder::connections::Connections;
+use crate::engine::folder::mass::change::content_of;
+use crate::engine::folder::mass::{MassChanges, MassDeps};
+use crate::engine::folder::run_state::{Phase, RunState};
+use crate::engine::io::{FetchJob, Output, RestoreFailure, RestoreOutcome};
+use crate::engine::merge::Merge;
+use crate::engine::merge::draft::Draft;
+use crate::ids::{ContentHash, DeviceId, ShortId};
+use crate::ledger::{EndReason, Item, LockEnd, Put, Restore};
+use crate::rel_path::RelPath;
+use crate::time::BootInstant;
+
+/// The maximum number of files in a batch; bounds the fetcher's queue.
+const BATCH_FILES: usize = 2_048;
+
+/// The bytes to fetch at which a batch is full.
+const BATCH_BYTES: u64 = 256 << 20;
+
+/// A restore starts when the mass change has not grown for this long, and checks leases at this interval.
+pub(in crate::engine) const QUIET: Duration = Duration::from_secs(1);
+
+/// The next step of a restore.
+pub(in crate::engine) enum RestoreStep {
+    Publish(Vec<Draft>),
+    Wait,
+    Done,
+}
+
+impl MassChanges {
+    /// Takes the restore in progress, or one that a member with release a19c34f asked for. Fails those that are not allowed.
+    pub(in crate::engine) fn next_restore(
+        &mut self,
+        peers: &impl Connections,
+        deps: &mut MassDeps<'_>,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) -> Option<Restoring> {
+        while let Some(mut run) = self
+            .restoring
+            .take()
+            .or_else(|| self.requested_restore(cx.now.boot, peers, deps.state))
+        {
+            run.wake_at.take_if(|at| *at <= cx.now.boot);
+            if let Err(error) = deps.state.check_may_answer(true, merge) {
+                run.release_fetched(deps.work);
+                self.undoing = None;
+                if let Some(id) = run.command {
+                    cx.reply(id, Err(error));
+                }
+            } else {
+                return Some(run);
+            }
+        }
+        None
+    }
+
+    /// Does all work that is possible before the next event.
+    pub(in crate::engine) fn step_restore(
+        &mut self,
+        run: &mut Restoring,
+        peers: &impl Connections,
+        deps: &mut MassDeps<'_>,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) -> RestoreStep {
+        while deps.state.phase == Phase::Running
+            && deps.pace.may_publish()
+            && run.fetching.is_empty()
+            && run.flushing.is_empty()
+            && run.wake_at.is_none()
+        {
+            if !run.is_planned {
+                self.plan_restore(run, peers, deps, merge, cx);
+            } else if !run.unflushed.is_empty() {
+                run.flushing.extend(run.unflushed.keys());
+                deps.work
+                    .flush_contents(std::mem::take(&mut run.unflushed).into_iter(), cx);
+            } else if !run.batch.is_empty() {
+                return RestoreStep::Publish(self.draft_batch(run, peers, deps, merge, cx));
+            } else if !run.queue.is_empty() {
+                self.fetch_batch(run, peers, deps, merge, cx);
+            } else if !run.leased.is_empty() {
+                run.queue = std::mem::take(&mut run.leased);
+                run.wake_at = Some(cx.now.boot.after(QUIET));
+            } else {
+                return RestoreStep::Done;
+            }
+        }
+        RestoreStep::Wait
+    }
+
+    fn draft_batch(
+        &self,
+        run: &mut Restoring,
+        peers: &impl Connections,
+        deps: &MassDeps<'_>,
+        merge: &Merge,
+        cx: &Context<'_>,
+    ) -> Vec<Draft> {
+        let (mut puts, mut dirs, mut lapsed) = (BTreeMap::new(), BTreeSet::new(), BTreeSet::new());
+        for target in std::mem::take(&mut run.batch) {
+            // Events may have arrived during the fetch.
+            let Some(put) = self.prepare_put(&target, run, peers, merge, cx) else {
+                continue;
+            };
+            let ((log, path), store) = (target, cx.store());
+            match missing_content(deps, &put, store).map(|content| run.fetched.get(&content).cloned()) {
+                Some(None) => drop(run.queue.insert((log, path))),
+                Some(Some(Err(failure))) => run.fail(path, failure),
+                None | Some(Some(Ok(()))) => {
+                    if let Some(change) = self.target().current(log, &path, store) {
+                        change.report_restored(&path, &mut run.report);
+                    }
+                    lapsed.extend(merge.open_lock_of_other(&path, store).map(|lease| lease.place));
+                    dirs.extend(path.ancestors().map(|dir| (log, dir)));
+                    puts.insert(path, put);
+                }
+            }
+        }
+        puts.extend(
+            dirs.iter()
+                .filter_map(|(log, dir)| self.directory_put(*log, dir, merge, cx.store())),
+        );
+        let ends = lapsed.into_iter().map(|grant| {
+            Item::LockEnd(LockEnd {
+                grant,
+                reason: EndReason::Lapsed,
+            })
+        });
+        restore_drafts(ends.chain(puts.into_values().map(Item::Put)), run.answer)
+    }
+
+    pub(in crate::engine) fn requested_restore(
+        &mut self,
+        now: BootInstant,
+        peers: &impl Connections,
+        state: &RunState,
+    ) -> Option<Restoring> {
+        if self.requested.is_empty() || state.rests() || peers.is_pulling() {
+            return None;
+        }
+        let (device, size) = self.requested.pop_first()?;
+        let mut run = Restoring::new(None, device, size, None, now);
+        // The member publishes the files that it still has right after its answer.
+        run.wake_at = Some(now.after(QUIET));
+        Some(run)
+    }
+
+    pub(in crate::engine) fn plan_restore(
+        &mut self,
+        run: &mut Restoring,
+        peers: &impl Connections,
+        deps: &mut MassDeps<'_>,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        let now = cx.now.boot;
+        let is_growing = self.grew_at.is_some_and(|at| now < at.after(QUIET));
+        if (is_growing || peers.is_pulling() || peers.waits_for_members(merge)) && now < run.wait_until {
+            run.wake_at = Some(now.after(QUIET));
+            return;
+        }
+        self.evaluate(merge, cx);
+        self.update_holds(deps, merge, cx);
+        let (losses, mut answer) = (self.target(), run.answer);
+        answer.size = answer.size.min(merge.replica.log_size(answer.device));
+        answer.from = answer.size;
+        for (log, path, lost) in losses.pending_of(answer.device, merge) {
+            if lost.seq < answer.size && run.covers(path) {
+                answer.from = answer.from.min(lost.seq);
+                run.queue.insert((log, path.clone()));
+            }
+        }
+        let mut report = losses.left_alone(answer.device, merge, cx.store());
+        report.retain(|(path, _)| run.covers(path));
+        (run.answer, run.report, run.is_planned) = (answer, report, true);
+    }
+
+    /// Returns the Put that restores a file, if it can be published now. Otherwise records the reason, or defers the file.
+    pub(in crate::engine) fn prepare_put(
+        &self,
+        target: &Target,
+        run: &mut Restoring,
+        peers: &impl Connections,
+        merge: &Merge,
+        cx: &Context<'_>,
+    ) -> Option<Put> {
+        let ((log, path), store) = (target, cx.store());
+        let change = self.target().current(*log, path, store);
+        let Some(change) = change.filter(|change| change.is_before_valid(store)) else {
+            run.report.push((path.clone(), RestoreOutcome::Superseded));
+            return None;
+        };
+        let put = change.inverse(path, store);
+        match (
+            merge.restore_obstacle(&put, store),
+            merge.open_lock_of_other(path, store),
+        ) {
+            (Some(failure), _) => run.fail(path.clone(), failure),
+            (None, Some(_)) if cx.now.boot < run.wait_until => drop(run.leased.insert(target.clone())),
+            (None, Some(lease)) if peers.is_connected(&lease.holder) => {
+                run.fail(path.clone(), RestoreFailure::Locked);
+            }
+            (None, _) => return Some(put),
+        }
+        None
+    }
+
+    pub(in crate::engine) fn fetch_batch(
+        &self,
+        run: &mut Restoring,
+        peers: &impl Connections,
+        deps: &mut MassDeps<'_>,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        let mut from: Vec<DeviceId> = peers
+            .devices()
+            .filter(|device| merge.replica.is_member(device))
+            .collect();
+        from.sort_by_key(|device| *device == run.answer.device);
+        let (mut jobs, mut bytes) = (Vec::new(), 0_u64);
+        while run.batch.len() < BATCH_FILES
+            && bytes < BATCH_BYTES
+            && let Some(target) = run.queue.pop_first()
+        {
+            let Some(put) = self.prepare_put(&target, run, peers, merge, cx) else {
+                continue;
+            };
+            run.batch.push(target);
+            let Some(content) = missing_content(deps, &put, cx.store()) else {
+                continue;
+            };
+            let size = put.entry.node.size();
+            run.fetching.insert(content);
+            run.unflushed.insert(content, size);
+            if deps.work.start_prefetch(content, size) {
+                bytes = bytes.saturating_add(size);
+                let installed = cx.store().installed(&put.path);
+                let bases = installed
+                    .iter()
+                    .filter_map(|have| content_of(&have.entry))
+                    .collect();
+                jobs.push(FetchJob {
+                    content,
+                    size,
+                    from: from.clone(),
+                    sure: 0,
+                    bases,
+                    similar: None,
+                });
+            }
+        }
+        if !jobs.is_empty() {
+            cx.emit_now(Output::Fetch(jobs));
+        }
+    }
+
+    /// Returns the events that restore the empty directories and close the question. It stays open if a file is left: closing it
+    /// lets the other devices delete their copies.
+    pub(in crate::engine) fn closing_drafts(
+        &mut self,
+        run: &Restoring,
+        deps: &mut MassDeps<'_>,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) -> Vec<Draft> {
+        if run.command.is_none() {
+            return Vec::new();
+        }
+        let answer @ Restore { device, size, .. } = run.answer;
+        self.update_holds(deps, merge, cx);
+        let (losses, store) = (self.target(), cx.store());
+        let left = || {
+            let files = losses.pending_of(device, merge);
+            files.filter(|(log, path, lost)| lost.seq < size && losses.current(*log, path, store).is_some())
+        };
+        if left().any(|(_, path, _)| run.covers(path)) {
+            return Vec::new();
+        }
+        let mut empty_dirs = BTreeMap::new();
+        for (log, tracker) in losses.trackers_of(device, merge) {
+            let changes = tracker.bursts().flat_map(|burst| &burst.changes);
+            let dirs =
+                changes.filter(|(dir, it)| it.before.node.is_dir() && it.seq < size && run.covers(dir));
+            empty_dirs.extend(dirs.filter_map(|(dir, _)| self.directory_put(log, dir, merge, store)));
+        }
+        let dirs = empty_dirs.into_values().map(Item::Put);
+        let is_answered = self.undoing.is_none() && left().next().is_none();
+        let closing = is_answered.then(|| confirmation(device, size));
+        restore_drafts(dirs.chain(closing), answer)
+    }
+
+    /// Returns the Put that restores a deleted directory with its mode.
+    pub(in crate::engine) fn directory_put(
+        &self,
+        log: ShortId,
+        dir: &RelPath,
+        merge: &Merge,
+        store: Store<'_>,
+    ) -> Option<(RelPath, Put)> {
+        let change = self.target().current(log, dir, store);
+        let put = change
+            .filter(|change| change.before.node.is_dir() && !store.is_live(dir))?
+            .inverse(dir, store);
+        merge
+            .restore_obstacle(&put, store)
+            .is_none()
+            .then(|| (dir.clone(), put))
+    }
+}
+
+/// Returns the events that publish items as part of a restore.
+pub(in crate::engine) fn restore_drafts(items: impl Iterator<Item = Item>, answer: Restore) -> Vec<Draft> {
+    Draft::split(items, || {
+        let mut draft = Draft::default();
+        draft.annotate(&answer);
+        draft
+    })
+}
+
+/// Returns the content that must be fetched before a Put is published; `None` if the file is still in place.
+pub(in crate::engine) fn missing_content(
+    deps: &MassDeps<'_>,
+    put: &Put,
+    store: Store<'_>,
+) -> Option<ContentHash> {
+    let path = &put.path;
+    let is_installed = store
+        .installed(path)
+        .is_some_and(|have| have.entry.node == put.entry.node && !have.is_set_aside());
+    let is_changing =
+        deps.unpublished.guard().covers(path) || deps.unpublished.is_waiting(path) || deps.work.is_busy(path);
+    content_of(&put.entry).filter(|_| !is_installed || is_changing)
+}
