@@ -23,6 +23,7 @@ use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::folder::purges::Purges;
 use crate::engine::folder::run_state::Phase;
+use crate::engine::folder::scrub::screen::evidence::Evidence;
 use crate::engine::folder::unpublished::WaitsFor;
 use crate::engine::folder::work::explain::MAX_STUCK;
 use crate::engine::io::{EngineConfig, Input, Recovered, Status};
@@ -93,7 +94,7 @@ impl Parts {
                 self.start(installs, cx);
                 self.replay(cx);
             }
-            Input::LocalChanges(changes) => self.folder.screened_changes(changes, cx),
+            Input::LocalChanges(changes) => self.folder.local_changes(changes, Evidence::NONE, cx),
             // Only the newest requested scan counts: an older one may have missed what the newest is to find.
             Input::ScanFinished(no) if no < self.folder.scan_no => {}
             Input::ScanFinished(_) => {
@@ -276,7 +277,8 @@ impl Parts {
         self.settle_purges(cx);
         let (mass, deps) = self.folder.split_mass();
         mass.finish_refetches(&deps, &self.merge, cx);
-        self.folder.settle_scrubs(cx);
+        let (scrub, deps) = self.folder.split_scrub();
+        scrub.settle(deps, cx);
         self.peers.announce_in_sync(&self.merge, &self.folder, cx);
         self.peers.note_lacking(cx.now, &self.folder);
         self.settle_leaving(cx);

@@ -23,6 +23,7 @@ pub(super) mod publish;
 pub(super) mod purges;
 pub(super) mod reconcile;
 pub(super) mod renames;
+mod repair;
 pub(super) mod run_state;
 mod scans;
 pub(super) mod scrub;

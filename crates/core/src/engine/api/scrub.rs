@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use crate::engine::SyncEngine;
-use crate::engine::folder::scrub::Run;
+use crate::engine::context::Store;
+use crate::engine::folder::scrub::screen::evidence::Evidence;
 use crate::engine::io::{LocalChange, StateView};
 use crate::engine::scrub::{Check, Damage, ScrubError, ScrubId, ScrubJob, ScrubReport, Timestamps};
 use crate::rel_path::RelPath;
@@ -13,8 +14,7 @@ impl SyncEngine {
     /// Enables the detection of damage, and schedules a scrub of the whole folder at an interval. Call it before
     /// [`Input::Start`](crate::engine::Input::Start).
     pub const fn configure_scrub(&mut self, timestamps: Timestamps, interval: Option<Duration>) {
-        self.parts.folder.scrub.timestamps = Some(timestamps);
-        self.parts.folder.scrub.schedule.interval = interval;
+        self.parts.folder.scrub.configure(timestamps, interval);
     }
 
     /// Like [`Self::handle_fs_event`], with evidence of writes that timestamps may hide. `written_at` returns when a file was
@@ -54,9 +54,14 @@ impl SyncEngine {
         view: &dyn StateView,
     ) {
         self.with(now, view, |parts, cx| {
-            parts
-                .folder
-                .screened_with_evidence(changes, written_at, is_linked, cx);
+            parts.folder.local_changes(
+                changes,
+                Evidence {
+                    written_at,
+                    is_linked,
+                },
+                cx,
+            );
         });
     }
 
@@ -67,65 +72,42 @@ impl SyncEngine {
     /// [`ScrubError`]
     pub fn start_scrub(
         &mut self,
-        mut paths: Vec<RelPath>,
+        paths: Vec<RelPath>,
         now: Now,
         view: &dyn StateView,
     ) -> Result<ScrubId, ScrubError> {
         self.parts.folder.state.check_may_scrub()?;
-        if let Some(unknown) = paths
-            .iter()
-            .find(|path| self.store(view).installed(path).is_none())
-        {
-            return Err(ScrubError::Unknown(unknown.clone()));
-        }
-        paths.sort();
-        paths.dedup();
-        let is_nested = |path: &RelPath| path.ancestors().any(|dir| paths.binary_search(&dir).is_ok());
-        let outermost = paths.iter().filter(|path| !is_nested(path));
-        let mut scopes: Vec<_> = outermost.cloned().map(Some).collect();
-        if scopes.is_empty() {
-            scopes.push(None);
-        }
-        let run = Run {
-            scopes,
-            ..Run::default()
+        let store = Store {
+            pending: &self.pending,
+            view,
         };
-        let scrub = &mut self.parts.folder.scrub;
-        scrub.findings.dismiss_shown(|path| run.covers(path));
-        scrub.last_id += 1;
-        let id = ScrubId(scrub.last_id);
-        scrub.runs.insert(id, run);
+        let id = self.parts.folder.scrub.start(paths, store)?;
         self.with(now, view, |_, _| {});
         Ok(id)
     }
 
     /// Abandons a scrub; it has no report.
     pub fn cancel_scrub(&mut self, id: ScrubId) {
-        self.parts.folder.scrub.runs.remove(&id);
+        self.parts.folder.scrub.cancel(id);
     }
 
     /// Returns the next files to hash. Each scrub has one job at a time; members that check for copies cause jobs too.
     pub fn poll_scrub(&mut self) -> Option<ScrubJob> {
-        self.parts.folder.scrub.jobs.pop_front()
+        self.parts.folder.scrub.next_job()
     }
 
     /// Handles the results of a job, in the order of its files.
     pub fn scrubbed(&mut self, job: ScrubJob, checks: Vec<Check>, now: Now, view: &dyn StateView) {
         self.with(now, view, |parts, cx| {
-            if parts.peers.copies_hashed(&job, &checks) {
-                let report = &mut ScrubReport::default();
-                parts
-                    .folder
-                    .act_on_checks(job.files, checks, report, &parts.merge, cx);
-            } else {
-                parts.folder.take_checks(job, checks, &parts.merge, cx);
+            if parts.peers.copies_hashed(&job, &checks) || parts.folder.scrub.end_job(job.id) {
+                parts.folder.scrubbed(job, checks, &parts.merge, cx);
             }
         });
     }
 
     /// Returns the next report of a scrub that has ended, scheduled or not.
     pub fn poll_scrub_report(&mut self) -> Option<(ScrubId, ScrubReport)> {
-        self.parts.folder.scrub.reports.pop_front()
+        self.parts.folder.scrub.next_report()
     }
 
     /// Publishes the suspect bytes at a path as an edit, in place of the version that they differ from.
@@ -155,6 +137,6 @@ impl SyncEngine {
 
     /// Returns the next damage that was found, or whose state has changed; for the log.
     pub fn poll_damage(&mut self) -> Option<Damage> {
-        self.parts.folder.scrub.findings.next_news()
+        self.parts.folder.scrub.next_news()
     }
 }

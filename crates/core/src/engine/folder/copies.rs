@@ -4,7 +4,7 @@ use super::Folder;
 use crate::engine::context::Context;
 use crate::engine::io::{Cause, CopyState, FileAt, InboundId, Output, Vouch};
 use crate::engine::merge::Merge;
-use crate::engine::scrub::{ScrubId, ScrubJob};
+use crate::engine::scrub::ScrubId;
 use crate::rel_path::RelPath;
 use crate::tree::Installed;
 
@@ -39,7 +39,7 @@ impl Folder {
         if is_excluded || self.ignoring.is_ignored(path, want.as_ref(), have.as_ref()) {
             return Err(CopyState::LeftOut);
         }
-        if self.scrub.findings.pending(path).is_some() && self.work.needs(path) {
+        if self.scrub.awaits_repair(path) && self.work.needs(path) {
             return Err(CopyState::Damaged);
         }
         let is_it =
@@ -58,13 +58,7 @@ impl Folder {
     ) -> Option<ScrubId> {
         let row = |file: &FileAt| Some((file.path.clone(), self.own_copy(file, merge, cx).ok()?));
         let files: Vec<_> = files.iter().filter_map(row).collect();
-        if files.is_empty() {
-            return None;
-        }
-        self.scrub.last_id += 1;
-        let id = ScrubId(self.scrub.last_id);
-        self.scrub.jobs.push_back(ScrubJob { id, files });
-        Some(id)
+        (!files.is_empty()).then(|| self.scrub.hash(files))
     }
 
     /// Answers a member that runs an older release, which cannot wait for files to be hashed.

@@ -4,6 +4,7 @@ use super::Folder;
 use super::follow::{FollowDeps, Followers};
 use super::mass::{MassChanges, MassDeps};
 use super::renames::{RenameDeps, Renames};
+use super::scrub::{Scrub, ScrubDeps};
 use super::unpublished::Unpublished;
 use super::unpublished::guard::GuardDeps;
 
@@ -54,5 +55,15 @@ impl Folder {
             work: &mut self.work,
         };
         (&mut self.mass, deps)
+    }
+
+    pub(in crate::engine) const fn split_scrub(&mut self) -> (&mut Scrub, ScrubDeps<'_>) {
+        let deps = ScrubDeps {
+            state: &self.state,
+            unpublished: &self.unpublished,
+            work: &self.work,
+            vanished: &self.vanished,
+        };
+        (&mut self.scrub, deps)
     }
 }

@@ -46,7 +46,7 @@ impl Folder {
             Cause::Leased { retry_in }
         } else if self.leasing.is_barred(path) {
             Cause::NeedsLock
-        } else if self.scrub.findings.pending(path).is_some() && self.work.needs(path) {
+        } else if self.scrub.awaits_repair(path) && self.work.needs(path) {
             let reason = match self.work.failure(path) {
                 Some(RestoreFailure::Disk(why)) => format!("{DAMAGED}: {why}"),
                 _ => format!("{DAMAGED}; a device with an intact copy must be online; see: syncctl scrub"),

@@ -182,6 +182,18 @@ impl Folder {
         }
     }
 
+    /// Records the installed entry of a path, and updates the path's need.
+    pub(in crate::engine) fn replace_row(
+        &mut self,
+        path: &RelPath,
+        row: Option<Installed>,
+        merge: &Merge,
+        cx: &mut Context<'_>,
+    ) {
+        self.record_installed(path, row, cx);
+        self.update_need(path, merge, cx);
+    }
+
     /// Records the installed entry of a path, and updates the counts.
     pub(in crate::engine) fn record_installed(
         &mut self,
@@ -194,7 +206,6 @@ impl Folder {
             self.local_only.remove(path);
             self.ignoring.note_installed(path, row);
             self.ignoring.seen(path);
-            self.scrub.findings.follow(path, row);
         }
         let old = cx.store().installed(path);
         let dir_inode = |row: &Option<Installed>| {
@@ -219,8 +230,8 @@ impl Folder {
         let content = |known: &Option<Installed>| known.as_ref().and_then(|known| known.entry.node.content());
         if content(&old) != content(&installed) {
             self.work.note_replaced(path);
-            self.scrub.findings.installed(path, content(&installed));
         }
+        self.scrub.note_installed(path, old.as_ref(), installed.as_ref());
         cx.pending.set_installed(path, installed);
     }
 

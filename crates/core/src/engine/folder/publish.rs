@@ -15,12 +15,12 @@ pub(in crate::engine) mod overriding;
 mod reject;
 mod release;
 mod reused;
-pub(super) mod screen;
 
 use std::collections::BTreeSet;
 
 use self::moves::moved_from;
 use super::Folder;
+use super::scrub::screen::evidence::Evidence;
 use super::unpublished::WaitsFor;
 use super::unpublished::change::Change;
 use crate::engine::context::Context;
@@ -30,52 +30,57 @@ use crate::engine::merge::draft::Draft;
 use crate::rel_path::RelPath;
 
 impl Folder {
-    /// Handles changes that the scanner found.
-    pub(super) fn local_changes(&mut self, mut changes: Vec<LocalChange>, cx: &mut Context<'_>) {
-        if !self.state.takes_changes() || self.ignoring.defer_scan(&self.state) {
-            // The scan that follows finds them again.
+    /// Takes the scanner's reports through every check, up to the queue from which [`Self::fill_draft`] publishes them.
+    pub(in crate::engine) fn local_changes(
+        &mut self,
+        mut reports: Vec<LocalChange>,
+        evidence: Evidence<'_>,
+        cx: &mut Context<'_>,
+    ) {
+        // Reports that are too early or outdated are dropped. A later scan finds them again.
+        if !self.state.takes_changes() {
             return;
         }
-        self.renames.take_births(&mut changes);
-        changes.retain(|change| !self.ignoring.withholds(change, cx));
-        for change in changes {
-            if self.local_only.note_report(&change) {
+        reports.retain(|report| !self.work.dir_renames.outdates(report));
+
+        // Damaged: bytes that changed with no sign of a write are replaced with the recorded content.
+        let (scrub, deps) = self.split_scrub();
+        scrub.screen(&mut reports, evidence, deps, cx);
+
+        // Ignored: the report of an entry that a rule has kept back is dropped, and so are all until a joiner has the rules.
+        if self.ignoring.defer_scan(&self.state) {
+            return;
+        }
+        self.renames.take_births(&mut reports);
+        reports.retain(|report| !self.ignoring.withholds(report, cx));
+
+        for report in reports {
+            if self.local_only.note_report(&report) {
                 self.work.retry_given_up();
             }
-            let LocalChange {
-                path,
-                seen_at,
-                after,
-                found_by,
-            } = change;
+            let (path, found_by, is_deletion) = (report.path, report.found_by, report.after.is_none());
+            let mut change = Change::seen(report.after, Some(report.seen_at));
             // A joiner's file that waits to be published is still one when it is reported again.
-            let import = self
-                .unpublished
-                .queue()
-                .get(&path)
-                .is_some_and(|waiting| waiting.import);
-            let seen_at = Some(seen_at);
-            let change = Change {
-                after,
-                seen_at,
-                import,
-                claims: false,
-            };
+            change.import = self.unpublished.queue().get(&path).is_some_and(Change::is_import);
+
+            // Held: a directory's date waits for the changes below it, and an unobserved deletion for the end of its scan.
+            let (unpublished, deps) = self.split_unpublished();
             if change.is_date() {
-                self.unpublished
-                    .keep_date(path, change, found_by, &self.work, cx.store());
+                unpublished.keep_date(path, change, found_by, deps.work, cx.store());
                 continue;
             }
-            let is_deletion = change.after.is_none();
-            let (unpublished, deps) = self.split_unpublished();
             let Some(change) = unpublished.guarded(&path, change, found_by, &deps, cx.store()) else {
                 if is_deletion && let Some(row) = cx.store().installed(&path) {
                     self.renames.note_missing(&path, &row, &mut self.unpublished);
                 }
                 continue;
             };
-            self.unpublished.update_below(&path, &change, &mut self.work, cx);
+            unpublished.update_below(&path, &change, deps.work, cx);
+
+            // Moved: a file waits until its old path is reported. `release_renames` then gathers the files of a directory.
             let from = moved_from(&self.state, &self.work, &path, &change, cx.store());
+
+            // Published: any other change is queued for the next event.
             self.unpublished.add(path, change, from, cx.now.boot);
         }
     }

@@ -2,19 +2,22 @@
 
 pub(super) mod findings;
 mod schedule;
+pub(in crate::engine) mod screen;
+pub(super) mod verdict;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use self::findings::Findings;
 use self::schedule::Schedule;
-use super::Folder;
-use super::publish::screen::Suspects;
-use super::run_state::Phase;
+use self::screen::Suspects;
+use super::run_state::{Phase, RunState};
+use super::unpublished::Unpublished;
+use super::vanished::Vanished;
+use super::work::Work;
 use crate::engine::context::{Context, Store};
-use crate::engine::io::{Cause, FoundBy, LocalChange, Output};
-use crate::engine::merge::Merge;
-use crate::engine::scrub::{Check, SCHEDULED, ScrubId, ScrubJob, ScrubReport, Timestamps};
+use crate::engine::io::{Cause, Observed};
+use crate::engine::scrub::{Check, SCHEDULED, ScrubError, ScrubId, ScrubJob, ScrubReport, Timestamps};
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
 use crate::tree::Installed;
@@ -34,13 +37,13 @@ const VERDICT_WAIT: Duration = Duration::from_secs(10);
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Run {
     /// The paths to scrub, none below another; `None` is the whole folder.
-    pub(in crate::engine) scopes: Vec<Option<RelPath>>,
+    scopes: Vec<Option<RelPath>>,
     /// The index of the current scope, and the last path that was taken from it.
-    pub(in crate::engine) position: (usize, Option<RelPath>),
-    pub(in crate::engine) is_reading: bool,
+    position: (usize, Option<RelPath>),
+    is_reading: bool,
     /// Set when all files have been read.
-    pub(in crate::engine) verdicts_by: Option<BootInstant>,
-    pub(in crate::engine) report: ScrubReport,
+    verdicts_by: Option<BootInstant>,
+    report: ScrubReport,
 }
 
 impl Run {
@@ -76,18 +79,36 @@ impl Run {
     }
 }
 
+/// The other parts that scrubbing reads.
+#[derive(Clone, Copy)]
+pub(in crate::engine) struct ScrubDeps<'a> {
+    pub(super) state: &'a RunState,
+    pub(super) unpublished: &'a Unpublished,
+    pub(super) work: &'a Work,
+    pub(super) vanished: &'a Vanished,
+}
+
+/// The next step for a file that a scrub has read.
+pub(super) enum FollowUp {
+    /// Its content differs from its row, and is to be screened like a report of the scanner.
+    Screen(Observed),
+    /// This row is to be recorded. The path then needs the intact version.
+    Repair(Installed),
+    Rescan,
+}
+
 /// Scrubs, and the damage found by any means.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Scrub {
     /// `None` until the shell has described the file system; no report is screened before that.
-    pub(in crate::engine) timestamps: Option<Timestamps>,
-    pub(in crate::engine) suspects: Suspects,
-    pub(in crate::engine) findings: Findings,
-    pub(in crate::engine) schedule: Schedule,
-    pub(in crate::engine) runs: BTreeMap<ScrubId, Run>,
-    pub(in crate::engine) last_id: u64,
-    pub(in crate::engine) jobs: VecDeque<ScrubJob>,
-    pub(in crate::engine) reports: VecDeque<(ScrubId, ScrubReport)>,
+    timestamps: Option<Timestamps>,
+    suspects: Suspects,
+    findings: Findings,
+    schedule: Schedule,
+    runs: BTreeMap<ScrubId, Run>,
+    last_id: u64,
+    jobs: VecDeque<ScrubJob>,
+    reports: VecDeque<(ScrubId, ScrubReport)>,
     wake_at: Option<BootInstant>,
 }
 
@@ -111,146 +132,180 @@ impl Scrub {
         self.schedule.reset();
         self.runs.remove(&SCHEDULED);
     }
-}
 
-impl Folder {
+    pub(in crate::engine) const fn configure(&mut self, timestamps: Timestamps, interval: Option<Duration>) {
+        self.timestamps = Some(timestamps);
+        self.schedule.interval = interval;
+    }
+
+    /// Starts a scrub of these files and directories, or of the whole folder if there are none.
+    pub(in crate::engine) fn start(
+        &mut self,
+        mut paths: Vec<RelPath>,
+        store: Store<'_>,
+    ) -> Result<ScrubId, ScrubError> {
+        if let Some(unknown) = paths.iter().find(|path| store.installed(path).is_none()) {
+            return Err(ScrubError::Unknown(unknown.clone()));
+        }
+        paths.sort();
+        paths.dedup();
+        let is_nested = |path: &RelPath| path.ancestors().any(|dir| paths.binary_search(&dir).is_ok());
+        let outermost = paths.iter().filter(|path| !is_nested(path));
+        let mut scopes: Vec<_> = outermost.cloned().map(Some).collect();
+        if scopes.is_empty() {
+            scopes.push(None);
+        }
+        let run = Run {
+            scopes,
+            ..Run::default()
+        };
+        self.findings.dismiss_shown(|path| run.covers(path));
+        let id = self.next_id();
+        self.runs.insert(id, run);
+        Ok(id)
+    }
+
+    /// Issues a job for files that belong to no scrub.
+    pub(super) fn hash(&mut self, files: Vec<(RelPath, Installed)>) -> ScrubId {
+        let id = self.next_id();
+        self.jobs.push_back(ScrubJob { id, files });
+        id
+    }
+
+    const fn next_id(&mut self) -> ScrubId {
+        self.last_id += 1;
+        ScrubId(self.last_id)
+    }
+
+    pub(in crate::engine) fn cancel(&mut self, id: ScrubId) {
+        self.runs.remove(&id);
+    }
+
+    pub(in crate::engine) fn next_job(&mut self) -> Option<ScrubJob> {
+        self.jobs.pop_front()
+    }
+
+    pub(in crate::engine) fn next_report(&mut self) -> Option<(ScrubId, ScrubReport)> {
+        self.reports.pop_front()
+    }
+
+    /// Records the end of a scrub's job; returns `false` if there is no such scrub any more.
+    pub(in crate::engine) fn end_job(&mut self, id: ScrubId) -> bool {
+        self.runs.get_mut(&id).map(|run| run.is_reading = false).is_some()
+    }
+
+    /// Counts the result for one file of a job.
+    pub(super) fn checked(
+        &mut self,
+        id: ScrubId,
+        (path, row): (&RelPath, &Installed),
+        check: Check,
+        deps: ScrubDeps<'_>,
+        cx: &Context<'_>,
+    ) -> Option<FollowUp> {
+        let is_row = |now: Installed| now.fingerprint == row.fingerprint && now.entry == row.entry;
+        let is_current = cx.store().installed(path).is_some_and(is_row)
+            && !deps.work.is_busy(path)
+            && !deps.unpublished.is_waiting(path);
+        let next = match check {
+            Check::Intact => None,
+            Check::Failed(why) => {
+                let report = &mut self.runs.get_mut(&id)?.report;
+                report.failed += 1;
+                if report.failures.len() < MAX_FAILURES {
+                    report.failures.push((path.clone(), why));
+                }
+                return None;
+            }
+            Check::Differs(after) if is_current => Some(FollowUp::Screen(after)),
+            Check::Unreadable(fingerprint) if is_current => {
+                self.mark_unreadable(path, fingerprint, cx).map(FollowUp::Repair)
+            }
+            Check::Changed | Check::Differs(_) | Check::Unreadable(_) => Some(FollowUp::Rescan),
+        };
+        if let Some(Run { report, .. }) = self.runs.get_mut(&id) {
+            if matches!(next, Some(FollowUp::Rescan)) {
+                report.skipped += 1;
+            } else {
+                report.files += 1;
+                report.bytes += row.entry.node.size();
+            }
+        }
+        next
+    }
+
     /// Starts jobs, and ends the scrubs that are complete. Must run after fetches and installs are scheduled.
-    pub(in crate::engine) fn settle_scrubs(&mut self, cx: &mut Context<'_>) {
-        let may_read = self.state.phase == Phase::Running && !self.state.rests();
-        let scrub = &mut self.scrub;
-        scrub.wake_at = None;
-        if may_read && !scrub.runs.contains_key(&SCHEDULED) {
-            match scrub.schedule.due_in(cx) {
+    pub(in crate::engine) fn settle(&mut self, deps: ScrubDeps<'_>, cx: &mut Context<'_>) {
+        let may_read = deps.state.phase == Phase::Running && !deps.state.rests();
+
+        self.wake_at = None;
+        if may_read && !self.runs.contains_key(&SCHEDULED) {
+            match self.schedule.due_in(cx) {
                 Some(Duration::ZERO) => {
                     let run = Run {
                         scopes: vec![None],
-                        position: (0, scrub.schedule.cursor()),
+                        position: (0, self.schedule.cursor()),
                         ..Run::default()
                     };
-                    scrub.runs.insert(SCHEDULED, run);
+                    self.runs.insert(SCHEDULED, run);
                 }
-                wait => scrub.wake_at = wait.map(|wait| cx.now.boot.after(wait)),
+                wait => self.wake_at = wait.map(|wait| cx.now.boot.after(wait)),
             }
         }
-        for (id, mut run) in std::mem::take(&mut self.scrub.runs) {
+        for (id, mut run) in std::mem::take(&mut self.runs) {
             let is_turn =
-                may_read || (id != SCHEDULED && !matches!(self.state.phase, Phase::Scanning { .. }));
-            if is_turn && !run.is_reading && self.advance(id, &mut run, cx) {
-                self.end_scrub(id, run, cx);
+                may_read || (id != SCHEDULED && !matches!(deps.state.phase, Phase::Scanning { .. }));
+            if is_turn && !run.is_reading && self.advance(id, &mut run, deps, cx) {
+                self.end_scrub(id, run, deps, cx);
             } else {
-                self.scrub.runs.insert(id, run);
+                self.runs.insert(id, run);
             }
         }
-        self.scrub.findings.save(cx);
+        self.findings.save(cx);
     }
 
     /// Issues the next job of a scrub; returns whether the scrub is complete.
-    fn advance(&mut self, id: ScrubId, run: &mut Run, cx: &mut Context<'_>) -> bool {
+    fn advance(&mut self, id: ScrubId, run: &mut Run, deps: ScrubDeps<'_>, cx: &mut Context<'_>) -> bool {
         if id == SCHEDULED {
-            self.scrub.schedule.note_progress(run.position.1.as_ref(), cx);
+            self.schedule.note_progress(run.position.1.as_ref(), cx);
         }
         if let Some(files) = run.next_files(cx.store()) {
             run.is_reading = true;
-            self.scrub.jobs.push_back(ScrubJob { id, files });
+            self.jobs.push_back(ScrubJob { id, files });
             return false;
         }
-        if id == SCHEDULED || self.state.rests() || self.state.phase != Phase::Running {
+        if id == SCHEDULED || deps.state.rests() || deps.state.phase != Phase::Running {
             return true;
         }
         let until = *run.verdicts_by.get_or_insert(cx.now.boot.after(VERDICT_WAIT));
         let paths = || {
-            let all = self.scrub.suspects.keys().chain(self.scrub.findings.paths());
+            let all = self.suspects.keys().chain(self.findings.paths());
             all.filter(|path| run.covers(path))
         };
         let is_repairing = paths().any(|path| {
             matches!(
-                self.work.cause(path, cx.now.boot),
+                deps.work.cause(path, cx.now.boot),
                 Some(Cause::Waiting | Cause::Fetching { .. } | Cause::Queued | Cause::Installing)
             )
         });
-        let is_undecided = cx.now.boot < until && paths().any(|path| self.unpublished.is_waiting(path));
+        let is_undecided = cx.now.boot < until && paths().any(|path| deps.unpublished.is_waiting(path));
         if is_undecided {
-            self.scrub.wake_at = Some(self.scrub.wake_at.map_or(until, |at| at.min(until)));
+            self.wake_at = Some(self.wake_at.map_or(until, |at| at.min(until)));
         }
         !is_repairing && !is_undecided
     }
 
-    fn end_scrub(&mut self, id: ScrubId, mut run: Run, cx: &mut Context<'_>) {
-        let mut damage = self.damage(cx.now, cx.store());
+    fn end_scrub(&mut self, id: ScrubId, mut run: Run, deps: ScrubDeps<'_>, cx: &mut Context<'_>) {
+        let mut damage = self.damage(cx.now, deps, cx.store());
         damage.retain(|damage| run.covers(&damage.path));
         if id == SCHEDULED {
-            self.scrub.schedule.restart(cx);
-            let wait = self.scrub.schedule.due_in(cx);
-            self.scrub.wake_at = wait.map(|wait| cx.now.boot.after(wait));
+            self.schedule.restart(cx);
+            let wait = self.schedule.due_in(cx);
+            self.wake_at = wait.map(|wait| cx.now.boot.after(wait));
         } else {
-            self.scrub.findings.mark_shown(&damage);
+            self.findings.mark_shown(&damage);
         }
         run.report.damage = damage;
-        self.scrub.reports.push_back((id, run.report));
-    }
-
-    pub(in crate::engine) fn take_checks(
-        &mut self,
-        job: ScrubJob,
-        checks: Vec<Check>,
-        merge: &Merge,
-        cx: &mut Context<'_>,
-    ) {
-        let Some(mut run) = self.scrub.runs.remove(&job.id) else {
-            return;
-        };
-        run.is_reading = false;
-        self.act_on_checks(job.files, checks, &mut run.report, merge, cx);
-        self.scrub.runs.insert(job.id, run);
-    }
-
-    /// Counts the results of a job, and has damaged files repaired.
-    pub(in crate::engine) fn act_on_checks(
-        &mut self,
-        files: Vec<(RelPath, Installed)>,
-        checks: Vec<Check>,
-        report: &mut ScrubReport,
-        merge: &Merge,
-        cx: &mut Context<'_>,
-    ) {
-        let (mut changes, mut rescan) = (Vec::new(), Vec::new());
-        for ((path, row), check) in files.into_iter().zip(checks) {
-            let is_row = |now: Installed| now.fingerprint == row.fingerprint && now.entry == row.entry;
-            let is_current = cx.store().installed(&path).is_some_and(is_row)
-                && !self.work.is_busy(&path)
-                && !self.unpublished.is_waiting(&path);
-            match check {
-                Check::Intact => {}
-                Check::Failed(why) => {
-                    report.failed += 1;
-                    if report.failures.len() < MAX_FAILURES {
-                        report.failures.push((path, why));
-                    }
-                    continue;
-                }
-                Check::Differs(after) if is_current => changes.push(LocalChange {
-                    path,
-                    seen_at: cx.now.boot,
-                    after: Some(after),
-                    found_by: FoundBy::Look,
-                }),
-                Check::Unreadable(fingerprint) if is_current => {
-                    self.mark_unreadable(&path, fingerprint, merge, cx);
-                }
-                Check::Changed | Check::Differs(_) | Check::Unreadable(_) => {
-                    report.skipped += 1;
-                    rescan.push(path);
-                    continue;
-                }
-            }
-            report.files += 1;
-            report.bytes += row.entry.node.size();
-        }
-        if !changes.is_empty() {
-            self.screened_changes(changes, cx);
-        }
-        if !rescan.is_empty() {
-            cx.emit(Output::Rescan(rescan));
-        }
+        self.reports.push_back((id, run.report));
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::Folder;
 use super::run_state::Phase;
+use super::scrub::screen::evidence::Evidence;
 use super::unpublished::change::Change;
 use super::work::similar::similar;
 use crate::content::CHUNK_SIZE;
@@ -161,7 +162,7 @@ impl Layers {
                 after,
                 found_by: FoundBy::Watcher,
             };
-            folder.local_changes(vec![change], cx);
+            folder.local_changes(vec![change], Evidence::NONE, cx);
             let change: Change = folder
                 .unpublished
                 .queue()

@@ -113,8 +113,7 @@ impl Joining {
         if installed.is_some() && !self.must_compare {
             folder.recover_made_dirs(&path, merge, cx);
         }
-        folder.record_installed(&path, installed, cx);
-        folder.update_need(&path, merge, cx);
+        folder.replace_row(&path, installed, merge, cx);
     }
 
     /// Before the folder is compared with the group's, drops the installed row of a path if none of its versions counts: this

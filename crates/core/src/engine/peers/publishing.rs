@@ -124,7 +124,7 @@ impl Peers {
         // Only the mode or name of a suspect file is published, and a lease would let its bytes win afterwards.
         let is_automatic = folder.leasing.is_automatic
             && merge.replica.policy(path) == Policy::Auto
-            && !folder.scrub.suspects.contains_key(path);
+            && !folder.scrub.is_suspect(path);
         if other.is_none() && !is_automatic || other.as_ref().is_some_and(|grant| grant.item.durable) {
             return false;
         }

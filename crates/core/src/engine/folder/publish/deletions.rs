@@ -21,8 +21,7 @@ impl Folder {
         if restore {
             for path in held {
                 self.unpublished.forget_missing(&path);
-                self.record_installed(&path, None, cx);
-                self.update_need(&path, merge, cx);
+                self.replace_row(&path, None, merge, cx);
             }
             self.unpublished.release_in_place(cx.now);
         } else {

@@ -96,7 +96,8 @@ impl Folder {
             self.record_unversioned(&path, &after, cx);
             draft.adopted.push(path);
         } else if joining {
-            self.note_lookalike(&path, &after, want.as_ref(), cx.now.wall_ms);
+            self.scrub
+                .note_lookalike(&path, &after, want.as_ref(), cx.now.wall_ms);
             self.unpublished
                 .insert(WaitsFor::JoinChoice, path, Change::import(after));
         } else {

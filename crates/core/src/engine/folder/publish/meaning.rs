@@ -107,7 +107,8 @@ impl Folder {
             draft.adopted.push(path);
             return;
         }
-        if self.withdraw_import(&path, &change, draft, merge, cx) {
+        if let Some(row) = self.scrub.withdraw_import(&path, &change, draft, merge, cx) {
+            self.replace_row(&path, Some(row), merge, cx);
             return;
         }
         if self.reject(&path, &change, have.as_ref(), merge, cx) {

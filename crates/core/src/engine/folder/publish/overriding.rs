@@ -46,12 +46,12 @@ impl Folder {
             || self.unpublished.is_unfinished(path, false)
             || have.as_ref().is_some_and(Installed::is_set_aside);
         let content = have.as_ref().and_then(|have| have.entry.node.content());
-        let finding = self.scrub.findings.get(path);
+
         if !merge.replica.may_write(target) {
             OverrideOutcome::Skipped("this device has no write access to it")
         } else if self.unpublished.awaits_join_choice(path) || self.unpublished.guard().covers(path) {
             OverrideOutcome::Skipped("it awaits confirmation; see syncctl status")
-        } else if finding.is_some_and(|finding| Some(finding.found) == content) {
+        } else if content.is_some_and(|content| self.scrub.has_finding(path, content)) {
             OverrideOutcome::Skipped("it may be damaged; see syncctl scrub")
         } else if is_changing {
             OverrideOutcome::Skipped("a local change is not published yet; try again")

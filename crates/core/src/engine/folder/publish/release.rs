@@ -47,8 +47,7 @@ impl Folder {
         for path in within(self.unpublished.waiting(WaitsFor::Rename), from) {
             if self.unpublished.observed(&path).is_none() {
                 self.unpublished.remove(WaitsFor::Rename, &path);
-                self.record_installed(&path, None, cx);
-                self.update_need(&path, merge, cx);
+                self.replace_row(&path, None, merge, cx);
             }
         }
     }

@@ -401,8 +401,7 @@ impl Folder {
             copy_of: None,
         };
         self.unpublished.forget_date(dir);
-        self.record_installed(dir, Some(installed), cx);
-        self.update_need(dir, merge, cx);
+        self.replace_row(dir, Some(installed), merge, cx);
     }
 
     /// Like `made_dir`, for the unrecorded directories above an install that a crash interrupted. The scan adds their inodes.

@@ -8,9 +8,9 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use super::{Scrub, ScrubDeps};
 use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, bytes_of, infallible};
 use crate::engine::context::{Context, Store};
-use crate::engine::folder::Folder;
 use crate::engine::folder::run_state::Phase;
 use crate::engine::scrub::{Damage, DamageKind, DamageState};
 use crate::ids::ContentHash;
@@ -51,13 +51,13 @@ pub(in crate::engine) enum Stage {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::engine) struct Finding {
-    pub(in crate::engine) kind: DamageKind,
-    pub(in crate::engine) stage: Stage,
-    pub(in crate::engine) expected: ContentHash,
-    pub(in crate::engine) found: ContentHash,
-    pub(in crate::engine) size: u64,
-    pub(in crate::engine::folder) ino: u64,
-    pub(in crate::engine::folder) at_ms: u64,
+    pub(super) kind: DamageKind,
+    pub(super) stage: Stage,
+    pub(super) expected: ContentHash,
+    pub(super) found: ContentHash,
+    pub(super) size: u64,
+    pub(super) ino: u64,
+    pub(super) at_ms: u64,
 }
 
 impl Finding {
@@ -222,27 +222,23 @@ impl Findings {
             self.news.push_back(damage);
         }
     }
-
-    pub(in crate::engine) fn next_news(&mut self) -> Option<Damage> {
-        self.news.pop_front()
-    }
 }
 
-impl Folder {
+impl Scrub {
     /// Returns the damage that users should know of, by path.
-    pub(in crate::engine) fn damage(&self, now: Now, store: Store<'_>) -> Vec<Damage> {
+    pub(in crate::engine) fn damage(&self, now: Now, deps: ScrubDeps<'_>, store: Store<'_>) -> Vec<Damage> {
         let is_open = |(path, finding): &(&RelPath, &Finding)| match finding.stage {
-            Stage::Pending => self.work.needs(path) || self.state.phase != Phase::Running,
+            Stage::Pending => deps.work.needs(path) || deps.state.phase != Phase::Running,
             Stage::Repaired | Stage::Shown => now.wall_ms < finding.at_ms.saturating_add(REPORT_MS),
             Stage::KeptBoth => {
                 let state = store.path_state(path).unwrap_or_default();
                 let found = finding.node(finding.found);
                 let is_conflict = !state.shown.is_empty() && !state.heads_with(Some(&found)).is_empty();
-                is_conflict || self.unpublished.is_waiting(path) || self.unpublished.awaits_join_choice(path)
+                is_conflict || deps.unpublished.is_waiting(path) || deps.unpublished.awaits_join_choice(path)
             }
             Stage::Published => {
                 let is_current = |row: Installed| {
-                    row.entry.node.content() == Some(finding.found) && !self.work.needs(path)
+                    row.entry.node.content() == Some(finding.found) && !deps.work.needs(path)
                 };
                 now.wall_ms < finding.at_ms.saturating_add(REPORT_MS)
                     && store.installed(path).is_some_and(is_current)
@@ -250,14 +246,45 @@ impl Folder {
             Stage::Gone => false,
         };
         let suspects = self
-            .scrub
             .suspects
             .iter()
             .map(|(path, suspect)| (path, &suspect.finding));
-        let open = self.scrub.findings.by_path.iter().filter(is_open);
+        let open = self.findings.by_path.iter().filter(is_open);
         let by_path: BTreeMap<&RelPath, &Finding> = open.chain(suspects).collect();
         let damage = by_path.into_iter().map(|(path, finding)| finding.damage(path));
         damage.collect()
+    }
+
+    /// Returns the next damage that was found, or whose state has changed.
+    pub(in crate::engine) fn next_news(&mut self) -> Option<Damage> {
+        self.findings.news.pop_front()
+    }
+
+    pub(in crate::engine::folder) fn awaits_repair(&self, path: &RelPath) -> bool {
+        self.findings.pending(path).is_some()
+    }
+
+    /// Returns whether a content was found to be suspect at a path.
+    pub(in crate::engine::folder) fn has_finding(&self, path: &RelPath, content: ContentHash) -> bool {
+        self.findings
+            .get(path)
+            .is_some_and(|finding| finding.found == content)
+    }
+
+    /// Notes that the installed row of a path is replaced.
+    pub(in crate::engine::folder) fn note_installed(
+        &mut self,
+        path: &RelPath,
+        old: Option<&Installed>,
+        new: Option<&Installed>,
+    ) {
+        if let Some(row) = new {
+            self.findings.follow(path, row);
+        }
+        let [old, new] = [old, new].map(|row| row?.entry.node.content());
+        if old != new {
+            self.findings.installed(path, new);
+        }
     }
 }
 

@@ -12,16 +12,23 @@ const REPORTED_WITHIN_NS: i64 = 600 * SECOND_NS;
 
 /// The shell's knowledge of files beyond their fingerprints. It is asked only about suspect files.
 #[derive(Clone, Copy)]
-pub(super) struct Evidence<'a> {
+pub(in crate::engine) struct Evidence<'a> {
     /// Returns when a file was last known to be written or created, in nanoseconds since 1970. It gets the file's present path
     /// and its recorded one.
-    pub(super) written_at: &'a dyn Fn(&RelPath, &RelPath) -> Option<i64>,
+    pub(in crate::engine) written_at: &'a dyn Fn(&RelPath, &RelPath) -> Option<i64>,
     /// Returns whether a file has several hard links. Adding one sets the change time.
-    pub(super) is_linked: &'a dyn Fn(&RelPath) -> bool,
+    pub(in crate::engine) is_linked: &'a dyn Fn(&RelPath) -> bool,
+}
+
+impl Evidence<'_> {
+    pub(in crate::engine) const NONE: Self = Self {
+        written_at: &|_, _| None,
+        is_linked: &|_| false,
+    };
 }
 
 /// Returns a fingerprint that never matches the file. A change time of 0 would make the next difference an edit.
-pub(super) const fn unmatched(fingerprint: Fingerprint) -> Fingerprint {
+pub(in crate::engine::folder) const fn unmatched(fingerprint: Fingerprint) -> Fingerprint {
     Fingerprint {
         ctime_ns: fingerprint.ctime_ns.wrapping_sub(1),
         ..fingerprint
