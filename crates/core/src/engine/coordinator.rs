@@ -165,7 +165,8 @@ impl Parts {
         }
         self.peers.work_timeout(cx.now, &mut self.folder);
         self.folder.apply_ignore_rules(&self.merge, cx);
-        self.folder.merging_timeout(&self.merge, cx);
+        let (merging, deps) = self.folder.split_merging();
+        merging.plan_due(deps, &self.merge, cx);
         self.holding.holding_timeout(&self.merge, &self.folder, cx);
     }
 

@@ -7,6 +7,7 @@ mod deps;
 mod dir_inodes;
 pub(super) mod drafts;
 pub(super) mod events;
+mod exclusions;
 mod explain;
 pub(super) mod follow;
 mod ignoring;

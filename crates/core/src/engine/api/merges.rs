@@ -66,7 +66,8 @@ impl SyncEngine {
     ) -> Result<MergeWrite, MergeError> {
         let mut result = Err(MergeError::Busy);
         self.with(now, view, |parts, cx| {
-            result = parts.folder.begin_merge(change, &parts.merge, cx);
+            let (merging, deps) = parts.folder.split_merging();
+            result = merging.begin_merge(change, deps, &parts.merge, cx);
             if result.is_ok() {
                 cx.emit(Output::Reply {
                     id,

@@ -30,7 +30,10 @@ impl SyncEngine {
     /// stay and keep syncing.
     pub fn set_opt_in(&mut self, is_opt_in: bool, now: Now, view: &dyn StateView) {
         self.with(now, view, |parts, cx| {
-            parts.folder.set_opt_in(is_opt_in, &parts.merge, cx);
+            let folder = &mut parts.folder;
+            if folder.selection.set_opt_in(is_opt_in, &mut folder.ignoring, cx) {
+                folder.cancel_excluded(&parts.merge, cx);
+            }
         });
     }
 
@@ -68,7 +71,8 @@ impl SyncEngine {
         }
         self.with(now, view, |parts, cx| {
             dirs.retain(|dir| parts.merge.wants_dir(dir, cx.store()));
-            parts.folder.add_exclusions(&dirs, &parts.merge, cx);
+            parts.folder.selection.add_exclusions(&dirs, cx);
+            parts.folder.cancel_excluded(&parts.merge, cx);
         });
         dirs
     }

@@ -93,13 +93,23 @@ impl Parts {
 
     /// Handles that another device wants to write files on which this one has leases: ends those without waiting changes.
     pub(super) fn recalled(&mut self, resources: &[Resource], cx: &mut Context<'_>) {
-        let unused = self.folder.unused_leases(Some(resources), &self.merge);
+        let unused = self.folder.leasing.unused_leases(
+            Some(resources),
+            &self.folder.state,
+            &self.folder.unpublished,
+            &self.merge,
+        );
         self.release_leases(&unused, cx);
     }
 
     /// Ends all leases without waiting changes.
     pub(super) fn end_all_leases(&mut self, cx: &mut Context<'_>) {
-        let unused = self.folder.unused_leases(None, &self.merge);
+        let unused = self.folder.leasing.unused_leases(
+            None,
+            &self.folder.state,
+            &self.folder.unpublished,
+            &self.merge,
+        );
         self.release_leases(&unused, cx);
     }
 }

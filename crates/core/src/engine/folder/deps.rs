@@ -3,6 +3,7 @@
 use super::Folder;
 use super::follow::{FollowDeps, Followers};
 use super::mass::{MassChanges, MassDeps};
+use super::merges::{MergeDeps, Merging};
 use super::renames::{RenameDeps, Renames};
 use super::scrub::{Scrub, ScrubDeps};
 use super::unpublished::Unpublished;
@@ -65,5 +66,16 @@ impl Folder {
             vanished: &self.vanished,
         };
         (&mut self.scrub, deps)
+    }
+
+    pub(in crate::engine) const fn split_merging(&mut self) -> (&mut Merging, MergeDeps<'_>) {
+        let deps = MergeDeps {
+            state: &self.state,
+            unpublished: &self.unpublished,
+            work: &self.work,
+            ignoring: &self.ignoring,
+            router: self.followers.router(&self.dir_moves),
+        };
+        (&mut self.merging, deps)
     }
 }

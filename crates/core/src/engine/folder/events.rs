@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::Folder;
 use super::follow::came_from;
+use super::reconcile::dir_renames::queue_dir_renames;
 use super::run_state::Phase;
 use crate::access::Writable;
 use crate::engine::context::Context;
@@ -121,7 +122,7 @@ impl Folder {
         merge: &Merge,
         cx: &mut Context<'_>,
     ) {
-        self.queue_dir_renames(event, log, merge, cx);
+        queue_dir_renames(&mut self.work, event, log, merge, cx);
         let dirs = self
             .followers
             .record_moves(event, log, &mut self.dir_moves, &merge.replica, cx);

@@ -8,7 +8,7 @@
 
 pub(in crate::engine) mod carry;
 pub(super) mod deletions;
-mod route;
+pub(super) mod route;
 
 use std::collections::{BTreeMap, BTreeSet};
 

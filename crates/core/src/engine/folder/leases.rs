@@ -7,17 +7,20 @@
 //!
 //! Only the items in the ledger are durable: after a start, the leases of the previous run are ended.
 
-mod awaiting_lock;
+pub(super) mod awaiting_lock;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::Folder;
 use super::locks::Granted;
+use super::run_state::RunState;
+use super::unpublished::Unpublished;
+use super::work::Work;
 use super::work::waiting::missing_copy;
 use crate::engine::context::Store;
 use crate::engine::context::lock_queries::Grant;
 use crate::engine::context::path_map::below;
+use crate::engine::merge::Merge;
 use crate::engine::replica::Replica;
 use crate::ids::{DeviceId, Dot};
 use crate::lock::{AskNo, LockNo, Resource};
@@ -310,47 +313,31 @@ impl Leasing {
             misses.last = now;
         }
     }
-}
 
-impl Folder {
     /// Removes the entries of changes that no longer wait to be published.
-    pub(in crate::engine) fn forget_done(&mut self) {
-        self.leasing
-            .waiting
-            .retain(|path, _| self.unpublished.queue().get(path).is_some());
+    pub(in crate::engine) fn forget_done(&mut self, unpublished: &Unpublished) {
+        self.waiting
+            .retain(|path, _| unpublished.queue().contains_key(path));
     }
 
     /// Marks the requests for which all events that the voters reported are present.
     pub(in crate::engine) fn complete_tries(&mut self, replica: &Replica) {
-        let open = self.leasing.tries.iter().filter(|(_, tried)| !tried.is_complete);
+        let open = self.tries.iter().filter(|(_, tried)| !tried.is_complete);
         let complete = open.filter(|(_, tried)| {
             let granted = tried.granted.as_ref();
             granted.is_some_and(|granted| replica.missing(&granted.has).is_none())
         });
         let complete: Vec<LockNo> = complete.map(|(lock, _)| *lock).collect();
         for lock in complete {
-            if let Some(tried) = self.leasing.tries.get_mut(&lock) {
+            if let Some(tried) = self.tries.get_mut(&lock) {
                 tried.is_complete = true;
             }
         }
     }
 
-    /// Returns whether the installed entry at a path is the current version, and all conflict copies are present.
-    pub(in crate::engine) fn is_on_head(&self, path: &RelPath, store: Store<'_>) -> bool {
-        if missing_copy(&self.work, path, store).is_some() {
-            return false;
-        }
-        let have = store.installed(path);
-        let state = store.path_state(path).unwrap_or_default();
-        match state.winner().filter(|winner| winner.entry.is_some()) {
-            Some(winner) => have.is_some_and(|have| have.dots.contains(&winner.dot)),
-            None => have.is_none(),
-        }
-    }
-
     /// Makes a change wait for another device's lease.
     pub(in crate::engine) fn wait_for(&mut self, path: RelPath, grant: Option<&Grant>, now: Now) {
-        let wait = self.leasing.waiting.entry(path).or_default();
+        let wait = self.waiting.entry(path).or_default();
         let until = *wait.until.get_or_insert(now.boot.after(LAPSE));
         let again = now.boot.after(wait.pause);
         wait.stage = Stage::Taken {
@@ -362,9 +349,47 @@ impl Folder {
     }
 
     /// Returns whether no change waits to be published under a lease.
-    pub(in crate::engine) fn is_unused(&self, place: Dot) -> bool {
-        let held = self.leasing.held.get(&place);
-        let waits = |held: &Held| held.resources.iter().any(|resource| self.waits_in(resource));
+    pub(in crate::engine) fn is_unused(&self, place: Dot, unpublished: &Unpublished) -> bool {
+        let held = self.held.get(&place);
+        let waits = |held: &Held| {
+            held.resources
+                .iter()
+                .any(|resource| self.waits_in(resource, unpublished))
+        };
         held.is_some_and(|held| !waits(held))
+    }
+
+    /// Returns the leases without waiting changes: all of them, or those that overlap one of some resources.
+    pub(in crate::engine) fn unused_leases(
+        &self,
+        among: Option<&[Resource]>,
+        state: &RunState,
+        unpublished: &Unpublished,
+        merge: &Merge,
+    ) -> Vec<Dot> {
+        if state.may_hold(merge).is_err() {
+            return Vec::new();
+        }
+        let overlaps =
+            |own: &Resource| among.is_none_or(|others| others.iter().any(|other| own.overlaps(other)));
+        let held = self.held.iter();
+        let wanted = held.filter(|(_, held)| among.is_none() || held.resources.iter().any(overlaps));
+        wanted
+            .map(|(place, _)| *place)
+            .filter(|place| self.is_unused(*place, unpublished))
+            .collect()
+    }
+}
+
+/// Returns whether the installed entry at a path is the current version, and all conflict copies are present.
+pub(in crate::engine) fn is_on_head(work: &Work, path: &RelPath, store: Store<'_>) -> bool {
+    if missing_copy(work, path, store).is_some() {
+        return false;
+    }
+    let have = store.installed(path);
+    let state = store.path_state(path).unwrap_or_default();
+    match state.winner().filter(|winner| winner.entry.is_some()) {
+        Some(winner) => have.is_some_and(|have| have.dots.contains(&winner.dot)),
+        None => have.is_none(),
     }
 }

@@ -14,8 +14,6 @@ use crate::engine::context::Context;
 use crate::engine::io::Notification;
 use crate::engine::merge::Merge;
 use crate::engine::replica::dir_moves::DirMoves;
-use crate::ids::Dot;
-use crate::lock::Resource;
 use crate::time::BootInstant;
 
 /// The longest time between two looks at the wall clock, which can be set while the folder is paused.
@@ -64,7 +62,7 @@ impl Folder {
             self.state.pause_deadline(),
             self.mass.deadline(),
             self.ignoring.deadline(&self.state),
-            self.merging_deadline(),
+            self.merging.deadline(&self.state),
             self.scrub.deadline(),
             self.leasing.deadline(may_publish.then(|| self.pace.next_at())),
             self.followers.deadline(&self.state, &self.pace),
@@ -98,21 +96,6 @@ impl Folder {
         if self.state.paused {
             self.state.save_pause(cx);
         }
-    }
-
-    /// Returns the leases without waiting changes: all of them, or those that overlap one of some resources.
-    pub(in crate::engine) fn unused_leases(&self, among: Option<&[Resource]>, merge: &Merge) -> Vec<Dot> {
-        if self.state.may_hold(merge).is_err() {
-            return Vec::new();
-        }
-        let overlaps =
-            |own: &Resource| among.is_none_or(|others| others.iter().any(|other| own.overlaps(other)));
-        let held = self.leasing.held.iter();
-        let wanted = held.filter(|(_, held)| among.is_none() || held.resources.iter().any(overlaps));
-        wanted
-            .map(|(place, _)| *place)
-            .filter(|place| self.is_unused(*place))
-            .collect()
     }
 
     /// Deletions that await confirmation do not count: the group loses nothing without them.

@@ -3,13 +3,15 @@
 use std::collections::BTreeMap;
 
 use super::Folder;
+use super::follow::Followers;
+use super::work::Work;
 use super::work::waiting::missing_copy;
 use crate::engine::context::lock_queries::Grant;
 use crate::engine::context::{Context, Store};
 use crate::engine::io::LockReport;
 use crate::engine::merge::Merge;
 use crate::engine::replica::Replica;
-use crate::engine::replica::dir_moves::is_trash;
+use crate::engine::replica::dir_moves::{DirMoves, is_trash};
 use crate::ids::{DeviceId, ShortId};
 use crate::ledger::Policy;
 use crate::lock::{Certificate, Resource};
@@ -121,7 +123,7 @@ impl Folder {
         replica: &Replica,
         store: Store<'_>,
     ) -> Option<Option<DeviceId>> {
-        if self.waits_in(resource) {
+        if self.leasing.waits_in(resource, &self.unpublished) {
             return Some(Some(replica.me));
         }
         if !replica.mode.receives() {
@@ -138,70 +140,70 @@ impl Folder {
         let log = dot.and_then(|dot| replica.logs.get(&dot.device));
         Some(log.map(|log| log.author))
     }
-
-    /// Fetches the files that a lock waits for before all others.
-    pub(in crate::engine) fn prioritize_locked(&mut self, resource: &Resource, store: Store<'_>) {
-        // This runs for every input until the lock is recorded, so a large tree is walked only when it has new needs.
-        if self
-            .work
-            .needed_in(resource)
-            .is_some_and(|first| !self.work.is_urgent(&first))
-        {
-            self.work.prioritize_below(resource.path());
-        }
-        for (copy, _) in &store.path_state(resource.path()).unwrap_or_default().shown {
-            self.work.prioritize(copy);
-        }
-    }
-
-    /// Returns the move of a lock whose file or directory has a new path.
-    pub(in crate::engine) fn lock_move(
-        &self,
-        lock: &LockReport,
-        merge: &Merge,
-        store: Store<'_>,
-    ) -> Option<LockMove> {
-        let [from] = &lock.resources[..] else {
-            return None;
-        };
-        let (path, replica) = (from.path(), &merge.replica);
-        let since = (lock.place, store.read_grant(lock.place)?.hlc);
-        let is_reused = is_in_use(path, store);
-        let to = if is_reused {
-            let to = self.dir_moves.route_after(path, since, replica, store);
-            let to = to.filter(|to| is_in_use(to, store) && !is_trash(to))?;
-            if from.is_subtree() {
-                Resource::subtree(to)
-            } else {
-                Resource::file(to)
-            }
-        } else if from.is_subtree() {
-            let route = self.dir_moves.route(path, Some(since), replica, store);
-            Resource::subtree(
-                route
-                    .filter(|(_, moved)| !moved.is_before(since, replica, store))?
-                    .0,
-            )
-        } else {
-            Resource::file(
-                self.followers
-                    .router(&self.dir_moves)
-                    .renamed_since(path, since, replica, store)?,
-            )
-        };
-        Some(LockMove {
-            from: from.clone(),
-            to: to.ok()?,
-            due: None,
-            attempts: 0,
-            is_acquired: false,
-            is_reused,
-        })
-    }
 }
 
 /// Returns whether a path has an entry. Conflict copies of saves that the lock has fenced do not count.
 pub(in crate::engine) fn is_in_use(path: &RelPath, store: Store<'_>) -> bool {
     let state = store.path_state(path).unwrap_or_default();
     state.winner().is_some_and(|winner| winner.entry.is_some())
+}
+
+/// Fetches the files that a lock waits for before all others.
+pub(in crate::engine) fn prioritize_locked(work: &mut Work, resource: &Resource, store: Store<'_>) {
+    // This runs for every input until the lock is recorded, so a large tree is walked only when it has new needs.
+    if work
+        .needed_in(resource)
+        .is_some_and(|first| !work.is_urgent(&first))
+    {
+        work.prioritize_below(resource.path());
+    }
+    for (copy, _) in &store.path_state(resource.path()).unwrap_or_default().shown {
+        work.prioritize(copy);
+    }
+}
+
+/// Returns the move of a lock whose file or directory has a new path.
+pub(in crate::engine) fn lock_move(
+    followers: &Followers,
+    dir_moves: &DirMoves,
+    lock: &LockReport,
+    merge: &Merge,
+    store: Store<'_>,
+) -> Option<LockMove> {
+    let [from] = &lock.resources[..] else {
+        return None;
+    };
+    let (path, replica) = (from.path(), &merge.replica);
+    let since = (lock.place, store.read_grant(lock.place)?.hlc);
+    let is_reused = is_in_use(path, store);
+    let to = if is_reused {
+        let to = dir_moves.route_after(path, since, replica, store);
+        let to = to.filter(|to| is_in_use(to, store) && !is_trash(to))?;
+        if from.is_subtree() {
+            Resource::subtree(to)
+        } else {
+            Resource::file(to)
+        }
+    } else if from.is_subtree() {
+        let route = dir_moves.route(path, Some(since), replica, store);
+        Resource::subtree(
+            route
+                .filter(|(_, moved)| !moved.is_before(since, replica, store))?
+                .0,
+        )
+    } else {
+        Resource::file(
+            followers
+                .router(dir_moves)
+                .renamed_since(path, since, replica, store)?,
+        )
+    };
+    Some(LockMove {
+        from: from.clone(),
+        to: to.ok()?,
+        due: None,
+        attempts: 0,
+        is_acquired: false,
+        is_reused,
+    })
 }

@@ -9,6 +9,11 @@ mod writing;
 use std::collections::{BTreeMap, VecDeque};
 
 use self::schedule::Candidate;
+use super::follow::route::Router;
+use super::ignoring::Ignoring;
+use super::run_state::RunState;
+use super::unpublished::Unpublished;
+use super::work::Work;
 use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, bytes_of, infallible};
 use crate::engine::context::Context;
 use crate::engine::merging::{MergeChange, MergePlan, MergeRecord, MergeRules};
@@ -43,6 +48,16 @@ pub(in crate::engine) struct Merging {
     pub(in crate::engine) recent: Vec<MergeRecord>,
     pub(in crate::engine) notices: VecDeque<MergeRecord>,
     pub(in crate::engine) is_dirty: bool,
+}
+
+/// The other parts that merging reads.
+#[derive(Clone, Copy)]
+pub(in crate::engine) struct MergeDeps<'a> {
+    pub(super) state: &'a RunState,
+    pub(super) unpublished: &'a Unpublished,
+    pub(super) work: &'a Work,
+    pub(super) ignoring: &'a Ignoring,
+    pub(super) router: Router<'a>,
 }
 
 impl Merging {

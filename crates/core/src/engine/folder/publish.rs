@@ -20,6 +20,7 @@ use std::collections::BTreeSet;
 
 use self::moves::moved_from;
 use super::Folder;
+use super::leases::awaiting_lock::needs_lock_first;
 use super::scrub::screen::evidence::Evidence;
 use super::unpublished::WaitsFor;
 use super::unpublished::change::Change;
@@ -115,7 +116,7 @@ impl Folder {
                     self.work.rescan_after(path);
                 } else if change.is_outdated(&path, &self.work, cx.store()) {
                     outdated.push(path);
-                } else if !change.claims && self.needs_lock_first(&path, &change, merge, cx.store()) {
+                } else if !change.claims && needs_lock_first(&self.work, &path, &change, merge, cx.store()) {
                     self.leasing.bar(&path);
                     blocked.insert(path, change);
                 } else if change.claims {

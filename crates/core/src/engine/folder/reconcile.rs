@@ -1,11 +1,13 @@
 //! Brings the folder to the wanted state: turns the needs in [`Work`](super::work::Work) into installs, and records the results.
 
-mod dir_renames;
+pub(super) mod dir_renames;
 mod fetch;
 mod install;
 mod untracked;
 
+use self::dir_renames::recover_dir_renames;
 use super::Folder;
+use super::unpublished::Unpublished;
 use super::work::explain::{DELETION_HELD, JOIN_HELD};
 use super::work::{INSTALL_GROUP, MAX_QUEUED, Queued};
 use crate::engine::context::{Context, Store};
@@ -25,7 +27,7 @@ impl Folder {
             self.update_need(&path, merge, cx);
             self.look_at_dates_above(&path, merge, cx);
         }
-        self.recover_dir_renames(cx.store());
+        recover_dir_renames(&mut self.work, &self.dir_moves, cx.store());
     }
 
     /// Queues removals, deepest paths first. They overtake puts that wait for their window, except those that want the removed
@@ -72,17 +74,6 @@ impl Folder {
         }
     }
 
-    /// Returns which answer of the user a path waits for.
-    pub(in crate::engine) fn waits_for_answer(&self, path: &RelPath) -> Option<&'static str> {
-        if self.unpublished.awaits_join_choice(path) {
-            Some(JOIN_HELD)
-        } else if self.unpublished.guard().holds(path) {
-            Some(DELETION_HELD)
-        } else {
-            None
-        }
-    }
-
     /// Returns whether installs wait for late changes to be published. Once a move is applied to the disk, nothing shows that
     /// these were made before it.
     pub(in crate::engine) fn waits_for_late_changes(&mut self) -> bool {
@@ -90,5 +81,16 @@ impl Folder {
             self.followers.end_late_changes();
         }
         self.followers.has_late_changes()
+    }
+}
+
+/// Returns which answer of the user a path waits for.
+pub(in crate::engine) fn waits_for_answer(unpublished: &Unpublished, path: &RelPath) -> Option<&'static str> {
+    if unpublished.awaits_join_choice(path) {
+        Some(JOIN_HELD)
+    } else if unpublished.guard().holds(path) {
+        Some(DELETION_HELD)
+    } else {
+        None
     }
 }

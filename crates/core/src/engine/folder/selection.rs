@@ -18,7 +18,7 @@ mod renames;
 use std::collections::{BTreeMap, BTreeSet};
 
 use self::evict::{Eviction, EvictionReport};
-use super::Folder;
+use super::ignoring::Ignoring;
 use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, bytes_of, infallible};
 use crate::engine::context::{Context, Store};
 use crate::engine::io::Recovered;
@@ -265,64 +265,49 @@ impl Selection {
             self.save(cx);
         }
     }
-}
-
-impl Folder {
-    /// Excludes directories and cancels the downloads within them.
-    pub(in crate::engine) fn add_exclusions(
-        &mut self,
-        dirs: &[RelPath],
-        merge: &Merge,
-        cx: &mut Context<'_>,
-    ) {
-        for dir in dirs {
-            self.selection.excluded.insert(dir);
-        }
-        self.selection.save(cx);
-        let needed = self
-            .work
-            .all_needed()
-            .filter(|path| self.selection.excludes(path));
-        for path in needed.collect::<Vec<_>>() {
-            self.update_need(&path, merge, cx);
-        }
-    }
 
     /// Ends exclusions. The walk that follows creates the needs, and starts again after a crash.
-    pub(in crate::engine) fn remove_exclusions(&mut self, dirs: &[RelPath], cx: &mut Context<'_>) {
-        let excluded = &mut self.selection.excluded;
+    pub(in crate::engine) fn remove_exclusions(
+        &mut self,
+        dirs: &[RelPath],
+        ignoring: &mut Ignoring,
+        cx: &mut Context<'_>,
+    ) {
+        let excluded = &mut self.excluded;
         let before = excluded.dirs.len();
         excluded.dirs.retain(|dir| !dirs.contains(dir));
         excluded.renamed.retain(|dir, _| !dirs.contains(dir));
         if excluded.dirs.len() < before {
-            self.selection.save(cx);
-            self.ignoring.restart_walk(cx);
+            self.save(cx);
+            ignoring.restart_walk(cx);
         }
     }
 
-    /// Starts opt-in mode with nothing included, or ends it. No file is removed.
-    pub(in crate::engine) fn set_opt_in(&mut self, is_opt_in: bool, merge: &Merge, cx: &mut Context<'_>) {
-        match (is_opt_in, self.selection.included.is_some()) {
-            (true, false) => {
-                self.selection.included = Some(DirSet::default());
-                self.add_exclusions(&[], merge, cx);
-            }
-            (false, true) => {
-                self.selection.included = None;
-                self.selection.save(cx);
-                self.ignoring.restart_walk(cx);
-            }
-            _ => {}
+    /// Starts opt-in mode with nothing included, or ends it. No file is removed. Returns whether more is excluded now.
+    pub(in crate::engine) fn set_opt_in(
+        &mut self,
+        is_opt_in: bool,
+        ignoring: &mut Ignoring,
+        cx: &mut Context<'_>,
+    ) -> bool {
+        if is_opt_in == self.included.is_some() {
+            return false;
         }
+        self.included = is_opt_in.then(DirSet::default);
+        self.save(cx);
+        if !is_opt_in {
+            ignoring.restart_walk(cx);
+        }
+        is_opt_in
     }
 
     /// Includes directories in opt-in mode. The rest of an excluded directory above them stays excluded.
-    fn add_inclusions(&mut self, dirs: &[RelPath], cx: &mut Context<'_>) {
-        let Selection {
+    pub(super) fn add_inclusions(&mut self, dirs: &[RelPath], ignoring: &mut Ignoring, cx: &mut Context<'_>) {
+        let Self {
             excluded,
             included: Some(included),
             ..
-        } = &mut self.selection
+        } = self
         else {
             return;
         };
@@ -338,26 +323,22 @@ impl Folder {
                 included.insert(dir);
             }
         }
-        self.selection.save(cx);
-        self.ignoring.restart_walk(cx);
+        self.save(cx);
+        ignoring.restart_walk(cx);
     }
 
-    pub(in crate::engine) fn include(
-        &mut self,
-        dirs: &[RelPath],
-        cx: &mut Context<'_>,
-    ) -> Result<(), SelectionError> {
-        if self.selection.eviction.is_some() {
+    pub(in crate::engine) fn check_include(&self, dirs: &[RelPath]) -> Result<(), SelectionError> {
+        if self.eviction.is_some() {
             return Err(SelectionError::Busy);
         }
-        let selection = &self.selection;
-        if (selection.included.as_ref()).is_some_and(|set| set.dirs.len() + dirs.len() > MAX_EXCLUDED) {
+
+        if (self.included.as_ref()).is_some_and(|set| set.dirs.len() + dirs.len() > MAX_EXCLUDED) {
             return Err(SelectionError::TooMany);
         }
         for dir in dirs {
-            let is_excluded = |above: &RelPath| selection.excluded.dirs.contains(above);
+            let is_excluded = |above: &RelPath| self.excluded.dirs.contains(above);
             let outermost = dir.ancestors().filter(is_excluded).last();
-            if outermost.is_some_and(|above| selection.only_overrides(&above)) {
+            if outermost.is_some_and(|above| self.only_overrides(&above)) {
                 continue;
             }
             if let Some(above) = dir
@@ -370,28 +351,14 @@ impl Folder {
                 });
             }
         }
-        for dir in dirs {
-            if self.selection.excludes(dir) {
-                self.drop_unconfirmed_rows(dir, cx);
-            }
-        }
-        self.remove_exclusions(dirs, cx);
-        self.add_inclusions(dirs, cx);
         Ok(())
     }
 
-    /// Drops the rows that earlier releases kept for evicted files. A new file at such a path would count as an edit of a
-    /// version that its user could not see. Ignored files keep theirs, or their outdated contents would count as new.
-    fn drop_unconfirmed_rows(&mut self, dir: &RelPath, cx: &mut Context<'_>) {
-        let mut after = None;
-        while let Some(path) = cx.view.next_installed_below(Some(dir), after.as_ref()) {
-            if cx.store().installed(&path).is_some_and(|have| {
-                have.is_set_aside() && !self.ignoring.is_ignored(&path, None, Some(&have))
-            }) {
-                self.record_installed(&path, None, cx);
-            }
-            after = Some(path);
+    pub(in crate::engine) fn add_exclusions(&mut self, dirs: &[RelPath], cx: &mut Context<'_>) {
+        for dir in dirs {
+            self.excluded.insert(dir);
         }
+        self.save(cx);
     }
 }
 

@@ -3,6 +3,7 @@
 use super::Peers;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
+use crate::engine::folder::reconcile::waits_for_answer;
 use crate::engine::folder::run_state::Phase;
 use crate::engine::folder::work::ready::Class;
 use crate::engine::folder::work::similar::similar;
@@ -88,7 +89,7 @@ impl Peers {
         if folder.awaits_rename(&path) || folder.ignoring.holds(&path) {
             return folder.work.set_stage(&path, Stage::Parked);
         }
-        if let Some(reason) = folder.waits_for_answer(&path) {
+        if let Some(reason) = waits_for_answer(&folder.unpublished, &path) {
             return folder.work.wait_for_answer(path, reason);
         }
         let Some(want) = merge.want(&path, cx.store()) else {

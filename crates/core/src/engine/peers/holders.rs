@@ -202,11 +202,17 @@ impl Peers {
                     (Scope::Removal(files), CopyDepth::Bytes)
                 };
                 self.start_check(id, scope, depth, merge, folder, cx);
-            } else if !is_refused && folder.evict_batch(&mut eviction, cx) {
+            } else if !is_refused
+                && folder
+                    .selection
+                    .evict_batch(&mut eviction, &folder.unpublished, &mut folder.work, cx)
+            {
                 folder.selection.eviction = Some(eviction);
             } else {
                 if is_refused {
-                    folder.remove_exclusions(&eviction.added, cx);
+                    folder
+                        .selection
+                        .remove_exclusions(&eviction.added, &mut folder.ignoring, cx);
                 }
                 cx.reply(id, Ok(Reply::Done));
             }

@@ -6,7 +6,7 @@ use super::{Asked, Peers};
 use crate::engine::context::lock_queries::Grant;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
-use crate::engine::folder::leases::Stage;
+use crate::engine::folder::leases::{Stage, is_on_head};
 use crate::engine::folder::locks::Granted;
 use crate::engine::folder::unpublished::change::{Change, entry_over};
 use crate::engine::io::Request;
@@ -78,7 +78,7 @@ impl Peers {
         let has_voters = self.reachable_voters(now, merge, folder).is_some();
         let mut ends = BTreeMap::new();
         for (path, is_unanswered) in taken {
-            let is_stale = !folder.is_on_head(&path, store);
+            let is_stale = !is_on_head(&folder.work, &path, store);
             // If enough voters can be reached, their answer decides whether the other device's lease has ended.
             let is_over = folder.leasing.is_wait_over(&path, now.boot) && (is_unanswered || !has_voters);
             if !is_over && !is_stale && folder.state.takes_leases(merge) {
@@ -140,7 +140,7 @@ impl Peers {
                 .map_or(after.entry.clone(), |have| entry_over(have, after))
         });
         let is_same = have.as_ref().map(|have| &have.entry) == found.as_ref();
-        if is_copy || is_same || !folder.is_on_head(path, store) {
+        if is_copy || is_same || !is_on_head(&folder.work, path, store) {
             return false;
         }
         let Some((after, found)) = after.zip(found) else {
@@ -165,7 +165,7 @@ impl Peers {
         for path in paths {
             let grant = merge.open_lock_of_other(&path, cx.store());
             if let Some(grant) = grant.filter(|grant| !grant.item.durable) {
-                folder.wait_for(path, Some(&grant), cx.now);
+                folder.leasing.wait_for(path, Some(&grant), cx.now);
                 asked.insert(grant.place, grant);
             }
         }
@@ -211,7 +211,7 @@ impl Peers {
                 until: tried.until,
             });
         }
-        folder.complete_tries(&merge.replica);
+        folder.leasing.complete_tries(&merge.replica);
     }
 
     /// Handles that the voters refused a lease.
@@ -249,7 +249,7 @@ impl Peers {
                 }
                 grant => {
                     taken.insert(path.clone());
-                    folder.wait_for(path, grant.as_ref(), cx.now);
+                    folder.leasing.wait_for(path, grant.as_ref(), cx.now);
                 }
             }
         }

@@ -4,10 +4,11 @@
 //! If they were published at once they would become conflict copies, and the replaced bytes might exist nowhere any more. So
 //! only changes that cannot lose anything are published at once: where another device has the newest version, or a lock.
 
-use super::{Leasing, Stage};
+use super::{Leasing, Stage, is_on_head};
 use crate::engine::context::Store;
-use crate::engine::folder::Folder;
+use crate::engine::folder::unpublished::Unpublished;
 use crate::engine::folder::unpublished::change::Change;
+use crate::engine::folder::work::Work;
 use crate::engine::merge::Merge;
 use crate::ledger::Policy;
 use crate::lock::Resource;
@@ -36,38 +37,36 @@ impl Leasing {
     pub(in crate::engine) fn unbar_all(&mut self) {
         self.waiting.retain(|_, wait| wait.stage != Stage::Barred);
     }
+
+    /// Returns whether a change at a path that a resource covers is about to be published.
+    pub(in crate::engine) fn waits_in(&self, resource: &Resource, unpublished: &Unpublished) -> bool {
+        let needs_it = |path: &RelPath| self.is_barred(path);
+        unpublished.waits_in(resource, needs_it)
+    }
 }
 
-impl Folder {
-    /// Returns whether a change at a path that a resource covers is about to be published.
-    pub(in crate::engine) fn waits_in(&self, resource: &Resource) -> bool {
-        let needs_it = |path: &RelPath| self.leasing.is_barred(path);
-        self.unpublished.waits_in(resource, needs_it)
+/// Returns whether a change must wait until this device has locked its file.
+pub(in crate::engine::folder) fn needs_lock_first(
+    work: &Work,
+    path: &RelPath,
+    change: &Change,
+    merge: &Merge,
+    store: Store<'_>,
+) -> bool {
+    if path.is_own() || change.is_import() || merge.replica.policy(path) != Policy::Required {
+        return false;
     }
-
-    /// Returns whether a change must wait until this device has locked its file.
-    pub(in crate::engine::folder) fn needs_lock_first(
-        &self,
-        path: &RelPath,
-        change: &Change,
-        merge: &Merge,
-        store: Store<'_>,
-    ) -> bool {
-        if path.is_own() || change.is_import() || merge.replica.policy(path) != Policy::Required {
-            return false;
-        }
-        let Some(have) = store.installed(path) else {
-            return false;
-        };
-        let state = store.path_state(path).unwrap_or_default();
-        let after = change.after().map(|after| &after.entry.node);
-        have.copy_of.is_none()
+    let Some(have) = store.installed(path) else {
+        return false;
+    };
+    let state = store.path_state(path).unwrap_or_default();
+    let after = change.after().map(|after| &after.entry.node);
+    have.copy_of.is_none()
 // A file that went missing while it was ignored is not published as a deletion.
 && (after.is_some() || !have.is_set_aside())
             && after != Some(&have.entry.node)
             && merge.lacks_lock(path, &state)
             && merge.open_lock_of_other(path, store).is_none()
-            && self.is_on_head(path, store)
+            && is_on_head(work, path, store)
             && merge.replica.may_write(path)
-    }
 }

@@ -6,10 +6,10 @@
 
 use std::time::Duration;
 
-use super::Merging;
+use super::writing::check_automatic;
+use super::{MergeDeps, Merging};
 use crate::engine::context::Context;
-use crate::engine::folder::Folder;
-use crate::engine::folder::run_state::Phase;
+use crate::engine::folder::run_state::{Phase, RunState};
 use crate::engine::merge::Merge;
 use crate::engine::merging::{MergeError, MergePlan, is_empty_file};
 use crate::engine::replica::versions::conflicting;
@@ -72,50 +72,45 @@ impl Merging {
         let free = candidates.filter(|(_, candidate)| candidate.lane.is_none_or(|lane| !self.running[lane]));
         free.map(|(path, candidate)| (candidate.due, path)).min()
     }
-}
 
-impl Folder {
-    fn next_merge(&self) -> Option<(BootInstant, &RelPath)> {
-        self.merging
-            .next()
-            .filter(|_| self.state.phase == Phase::Running && !self.state.rests())
+    fn next_merge(&self, state: &RunState) -> Option<(BootInstant, &RelPath)> {
+        self.next()
+            .filter(|_| state.phase == Phase::Running && !state.rests())
     }
 
-    pub(in crate::engine) fn merging_deadline(&self) -> Option<(BootInstant, &'static str)> {
-        self.next_merge().map(|(due, _)| (due, "merge a conflict"))
+    pub(in crate::engine) fn deadline(&self, state: &RunState) -> Option<(BootInstant, &'static str)> {
+        self.next_merge(state).map(|(due, _)| (due, "merge a conflict"))
     }
 
     /// Plans the merges that are due.
-    pub(in crate::engine) fn merging_timeout(&mut self, merge: &Merge, cx: &Context<'_>) {
-        self.merging.cooldown.retain(|_, until| *until > cx.now.boot);
-        while let Some((_, path)) = self.next_merge().filter(|(due, _)| *due <= cx.now.boot) {
+    pub(in crate::engine) fn plan_due(&mut self, deps: MergeDeps<'_>, merge: &Merge, cx: &Context<'_>) {
+        self.cooldown.retain(|_, until| *until > cx.now.boot);
+        while let Some((_, path)) = self.next_merge(deps.state).filter(|(due, _)| *due <= cx.now.boot) {
             let path = path.clone();
-            match self.try_merge(&path, merge, cx) {
+            match self.try_merge(&path, deps, merge, cx) {
                 Ok(()) | Err(MergeError::Busy | MergeError::Locked) => {}
-                Err(_) => self.merging.drop_candidate(&path),
+                Err(_) => self.drop_candidate(&path),
             }
         }
     }
 
     /// Assigns a new candidate its turn, or plans the merge of one whose turn has come.
-    fn try_merge(&mut self, path: &RelPath, merge: &Merge, cx: &Context<'_>) -> Result<(), MergeError> {
-        let method = self
-            .merging
-            .rules
-            .method(path)
-            .ok_or(MergeError::UnsupportedKind)?;
+    fn try_merge(
+        &mut self,
+        path: &RelPath,
+        deps: MergeDeps<'_>,
+        merge: &Merge,
+        cx: &Context<'_>,
+    ) -> Result<(), MergeError> {
+        let method = self.rules.method(path).ok_or(MergeError::UnsupportedKind)?;
         let lane = usize::from(method.program().is_some());
         let state = cx.store().path_state(path).ok_or(MergeError::NoConflict)?;
-        if !self.merging.rules.needs_ancestor(path) && !conflicting(&state).into_iter().any(is_empty_file) {
+        if !self.rules.needs_ancestor(path) && !conflicting(&state).into_iter().any(is_empty_file) {
             return Err(MergeError::UnsupportedKind);
         }
-        let candidate = self
-            .merging
-            .candidates
-            .get_mut(path)
-            .ok_or(MergeError::NoConflict)?;
+        let candidate = self.candidates.get_mut(path).ok_or(MergeError::NoConflict)?;
         if candidate.lane.replace(lane).is_none() {
-            let start = self.merging.cooldown.get(path).unwrap_or(&cx.now.boot);
+            let start = self.cooldown.get(path).unwrap_or(&cx.now.boot);
             candidate.due = start.after(FIRST_TURN + TURN[lane] * merge.replica.merge_turn(&state));
             return Ok(());
         }
@@ -125,15 +120,14 @@ impl Folder {
             return Err(MergeError::Unavailable);
         }
         let parents: Vec<Dot> = conflicting(&state).iter().map(|version| version.dot).collect();
-        self.check_mergeable(path, &parents, merge, cx)?;
-        self.check_automatic(path, &state, merge, cx)?;
-        let plan = MergePlan::new(cx.view, path, &self.merging.rules)?;
-        self.merging
-            .candidates
+        self.check_mergeable(path, &parents, deps, merge, cx)?;
+        check_automatic(path, &state, deps, merge, cx)?;
+        let plan = MergePlan::new(cx.view, path, &self.rules)?;
+        self.candidates
             .entry(path.clone())
             .and_modify(|candidate| candidate.attempts += 1);
-        self.merging.running[usize::from(plan.program().is_some())] = true;
-        self.merging.plans.push_back(plan);
+        self.running[usize::from(plan.program().is_some())] = true;
+        self.plans.push_back(plan);
         Ok(())
     }
 }

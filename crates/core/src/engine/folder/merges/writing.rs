@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use super::Merging;
+use super::{MergeDeps, Merging};
 use crate::engine::context::Context;
-use crate::engine::folder::Folder;
 use crate::engine::folder::births::now_ns;
 use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{InstallAction, InstallJob};
@@ -43,15 +42,14 @@ impl Merging {
         note.parents.truncate(1);
         Some((note, None))
     }
-}
 
-impl Folder {
     /// Checks that this device may replace these versions, the first of which is the file, and that all are installed and
     /// unchanged. Returns their names and installed entries.
     pub(super) fn check_mergeable(
         &self,
         path: &RelPath,
         parents: &[Dot],
+        deps: MergeDeps<'_>,
         merge: &Merge,
         cx: &Context<'_>,
     ) -> Result<Vec<(RelPath, Installed)>, MergeError> {
@@ -61,7 +59,7 @@ impl Folder {
             .winner()
             .filter(|file| file.entry.is_some() && !parents.is_empty());
         let file = file.ok_or(MergeError::NoConflict)?;
-        if !merge.replica.may_write(path) || self.ignoring.is_ignored(path, None, None) {
+        if !merge.replica.may_write(path) || deps.ignoring.is_ignored(path, None, None) {
             return Err(MergeError::NotAllowed);
         }
         if merge
@@ -70,16 +68,16 @@ impl Folder {
         {
             return Err(MergeError::Locked);
         }
-        let is_writing = (self.merging.pending.get(path)).is_some_and(|(change, until)| {
+        let is_writing = (self.pending.get(path)).is_some_and(|(change, until)| {
             cx.now.boot < *until && change.note.parents.first() == Some(&file.dot)
         });
-        if self.state.phase != Phase::Running || is_writing || parents.first() != Some(&file.dot) {
+        if deps.state.phase != Phase::Running || is_writing || parents.first() != Some(&file.dot) {
             return Err(MergeError::Busy);
         }
         let installed = |parent: &Dot| {
             let copy = state.shown.iter().find(|(_, dot)| dot == parent);
             let name = copy.map_or(path, |(name, _)| name);
-            let is_settled = !self.work.needs(name) && !self.unpublished.is_waiting(name);
+            let is_settled = !deps.work.needs(name) && !deps.unpublished.is_waiting(name);
             let have = store
                 .installed(name)
                 .filter(|have| is_settled && have.dots.contains(parent));
@@ -88,77 +86,33 @@ impl Folder {
         parents.iter().map(installed).collect()
     }
 
-    /// Checks the conditions that apply only to merges that no user asked for.
-    pub(super) fn check_automatic(
-        &self,
-        path: &RelPath,
-        state: &PathState,
-        merge: &Merge,
-        cx: &Context<'_>,
-    ) -> Result<(), MergeError> {
-        // Plans are made from the durable state.
-        if self.state.rests() || cx.view.path_state(path).as_ref() != Some(state) {
-            return Err(MergeError::Busy);
-        }
-        if self
-            .followers
-            .router(&self.dir_moves)
-            .awaits_carry(path, state, &merge.replica, cx.store())
-        {
-            return Err(MergeError::Busy);
-        }
-        // A write that ignored a user's lock never becomes the file by itself.
-        let ignored_lock = !state.fenced.is_empty()
-            && (cx.view.was_locked_by_hand(path) || !merge.locks.above(path).is_empty());
-        if ignored_lock || !merge.replica.mode.receives() || merge.replica.policy(path) == Policy::Required {
-            return Err(MergeError::NotAllowed);
-        }
-        // A user who saw the conflict and restored an earlier content does not want the other side's changes instead.
-        let has_seen = |version: &Version, other: &Version| {
-            let (before, after) = ((other.dot, other.hlc), (version.dot, version.hlc));
-            other.dot != version.dot && merge.replica.is_before(before, after, cx.store())
-        };
-        if state.standing().any(|version| {
-            state.standing().any(|other| has_seen(version, other)) && cx.store().is_revert(path, version)
-        }) {
-            return Err(MergeError::NoAncestor);
-        }
-        // The lease that fenced one merge would fence the next, too.
-        let has_fenced_merge = state
-            .fenced
-            .iter()
-            .any(|version| cx.store().is_merge(version.dot));
-        if has_fenced_merge && merge.open_lock_of_other(path, cx.store()).is_some() {
-            return Err(MergeError::Locked);
-        }
-        Ok(())
-    }
-
     pub(in crate::engine) fn begin_merge(
         &mut self,
         change: MergeChange,
+        deps: MergeDeps<'_>,
         merge: &Merge,
         cx: &Context<'_>,
     ) -> Result<MergeWrite, MergeError> {
         let path = change.path().clone();
         let mut installed = self
-            .check_mergeable(&path, &change.note.parents, merge, cx)?
+            .check_mergeable(&path, &change.note.parents, deps, merge, cx)?
             .into_iter();
         let (_, file) = installed.next().ok_or(MergeError::NoConflict)?;
         if matches!(change.note.kind, MergeKind::Lines | MergeKind::Program) {
-            self.check_automatic(
+            check_automatic(
                 &path,
                 &cx.store().path_state(&path).unwrap_or_default(),
+                deps,
                 merge,
                 cx,
             )?;
         }
-        self.merging.pending.retain(|path, (change, _)| {
+        self.pending.retain(|path, (change, _)| {
             let have = cx.store().installed(path);
             have.zip(change.note.parents.first())
                 .is_some_and(|(have, file)| have.dots.contains(file))
         });
-        if self.merging.pending.len() >= MAX_PENDING {
+        if self.pending.len() >= MAX_PENDING {
             return Err(MergeError::Busy);
         }
         let entry = Entry {
@@ -166,10 +120,9 @@ impl Folder {
             mode: change.mode,
             mtime_ns: now_ns(cx.now),
         };
-        self.merging
-            .pending
+        self.pending
             .insert(path.clone(), (change, cx.now.boot.after(WRITE_TIME)));
-        self.merging.is_dirty = true;
+        self.is_dirty = true;
         Ok(MergeWrite {
             copies: installed.map(|(name, copy)| (name, copy.fingerprint)).collect(),
             job: InstallJob {
@@ -179,4 +132,46 @@ impl Folder {
             },
         })
     }
+}
+
+/// Checks the conditions that apply only to merges that no user asked for.
+pub(super) fn check_automatic(
+    path: &RelPath,
+    state: &PathState,
+    deps: MergeDeps<'_>,
+    merge: &Merge,
+    cx: &Context<'_>,
+) -> Result<(), MergeError> {
+    // Plans are made from the durable state.
+    if deps.state.rests() || cx.view.path_state(path).as_ref() != Some(state) {
+        return Err(MergeError::Busy);
+    }
+    if deps.router.awaits_carry(path, state, &merge.replica, cx.store()) {
+        return Err(MergeError::Busy);
+    }
+    // A write that ignored a user's lock never becomes the file by itself.
+    let ignored_lock =
+        !state.fenced.is_empty() && (cx.view.was_locked_by_hand(path) || !merge.locks.above(path).is_empty());
+    if ignored_lock || !merge.replica.mode.receives() || merge.replica.policy(path) == Policy::Required {
+        return Err(MergeError::NotAllowed);
+    }
+    // A user who saw the conflict and restored an earlier content does not want the other side's changes instead.
+    let has_seen = |version: &Version, other: &Version| {
+        let (before, after) = ((other.dot, other.hlc), (version.dot, version.hlc));
+        other.dot != version.dot && merge.replica.is_before(before, after, cx.store())
+    };
+    if state.standing().any(|version| {
+        state.standing().any(|other| has_seen(version, other)) && cx.store().is_revert(path, version)
+    }) {
+        return Err(MergeError::NoAncestor);
+    }
+    // The lease that fenced one merge would fence the next, too.
+    let has_fenced_merge = state
+        .fenced
+        .iter()
+        .any(|version| cx.store().is_merge(version.dot));
+    if has_fenced_merge && merge.open_lock_of_other(path, cx.store()).is_some() {
+        return Err(MergeError::Locked);
+    }
+    Ok(())
 }

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
 use crate::engine::folder::run_state::Phase;
+use crate::engine::folder::work::Work;
 use crate::engine::io::CommandError;
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;
@@ -82,19 +83,6 @@ impl Folder {
             .collect()
     }
 
-    /// Returns the versions that an override of a path replaces: all but the conflict copies that are in this folder.
-    fn override_base(&self, path: &RelPath, store: Store<'_>) -> Vec<Dot> {
-        let state = store.path_state(path).unwrap_or_default();
-        let copies = state.shown.iter().filter(|(name, _)| !self.work.needs(name));
-        let installed = copies.filter_map(|(name, _)| store.installed(name));
-        let kept: Vec<Dot> = installed.flat_map(|copy| copy.dots).collect();
-        let mut base: Vec<Dot> = state.standing().map(|version| version.dot).collect();
-        base.retain(|dot| !kept.contains(dot));
-        base.sort();
-        base.truncate(usize::try_from(MAX_DOTS).unwrap_or(usize::MAX));
-        base
-    }
-
     /// Adds the item to a draft that gives the group this device's entry at a path, or its absence.
     pub(in crate::engine) fn override_path(
         &mut self,
@@ -107,7 +95,7 @@ impl Folder {
         let copy = merge
             .want(&path, cx.store())
             .and_then(|want| Some((want.copy_of?, want.dots)));
-        let base = self.override_base(&path, cx.store());
+        let base = override_base(&self.work, &path, cx.store());
         match (have, copy) {
             (Some(have), _) => {
                 let entry = merge.published_entry(&path, Some(&have), &have.entry, cx.store());
@@ -160,4 +148,17 @@ impl Folder {
         }
         Ok(())
     }
+}
+
+/// Returns the versions that an override of a path replaces: all but the conflict copies that are in this folder.
+fn override_base(work: &Work, path: &RelPath, store: Store<'_>) -> Vec<Dot> {
+    let state = store.path_state(path).unwrap_or_default();
+    let copies = state.shown.iter().filter(|(name, _)| !work.needs(name));
+    let installed = copies.filter_map(|(name, _)| store.installed(name));
+    let kept: Vec<Dot> = installed.flat_map(|copy| copy.dots).collect();
+    let mut base: Vec<Dot> = state.standing().map(|version| version.dot).collect();
+    base.retain(|dot| !kept.contains(dot));
+    base.sort();
+    base.truncate(usize::try_from(MAX_DOTS).unwrap_or(usize::MAX));
+    base
 }

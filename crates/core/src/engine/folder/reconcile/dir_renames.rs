@@ -11,12 +11,12 @@ use std::time::Duration;
 use crate::engine::context::path_map::any_below;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
-use crate::engine::folder::work::INSTALL_GROUP;
 use crate::engine::folder::work::dir_renames::{awaits_parent, covers, rename_job};
+use crate::engine::folder::work::{INSTALL_GROUP, Work};
 use crate::engine::io::{InstallOutcome, InstallResult, Output};
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::was_full;
-use crate::engine::replica::dir_moves::Recorded;
+use crate::engine::replica::dir_moves::{DirMoves, Recorded};
 use crate::ledger::{DirMove, LogState, VerifiedEvent};
 use crate::rel_path::RelPath;
 use crate::tree::Entry;
@@ -28,38 +28,6 @@ impl Folder {
     /// Returns whether installs at a path wait for a rename, of this device or another.
     pub(in crate::engine) fn awaits_rename(&self, path: &RelPath) -> bool {
         self.renames.covers(path) || self.work.dir_renames.covers(path)
-    }
-
-    /// Queues the directory moves of an applied event.
-    pub(in crate::engine::folder) fn queue_dir_renames(
-        &mut self,
-        event: &VerifiedEvent,
-        log: &LogState,
-        merge: &Merge,
-        cx: &Context<'_>,
-    ) {
-        if event.header.author == merge.replica.me || !merge.replica.mode.receives() {
-            return;
-        }
-        let is_full = was_full(event);
-        for moved in merge.replica.authorized_moves(event, log) {
-            let goes_on = is_full && merge.want(&moved.from, cx.store()).is_some();
-            let until = goes_on.then(|| cx.now.boot.after(NEXT_EVENT));
-            self.work.dir_renames.add(moved, until, cx.store());
-        }
-    }
-
-    /// Queues the moves that the last run has not applied.
-    pub(super) fn recover_dir_renames(&mut self, store: Store<'_>) {
-        let newest: BTreeMap<_, _> = self.dir_moves.all().map(|moved| (&moved.from, moved)).collect();
-        let mut moves: Vec<&Recorded> = newest.into_values().collect();
-        moves.sort_by_key(|moved| moved.at.1);
-        for Recorded { from, to, .. } in moves {
-            if self.work.removes(from) || self.work.dir_renames.covers(from) {
-                let (from, to) = (from.clone(), to.clone());
-                self.work.dir_renames.add(DirMove { from, to }, None, store);
-            }
-        }
     }
 
     /// Starts the renames that are possible. If there are none, leaves the complete moves to ordinary installs.
@@ -161,6 +129,38 @@ impl Folder {
         }
         for path in changed.iter().rev() {
             self.update_need(path, merge, cx);
+        }
+    }
+}
+
+/// Queues the directory moves of an applied event.
+pub(in crate::engine::folder) fn queue_dir_renames(
+    work: &mut Work,
+    event: &VerifiedEvent,
+    log: &LogState,
+    merge: &Merge,
+    cx: &Context<'_>,
+) {
+    if event.header.author == merge.replica.me || !merge.replica.mode.receives() {
+        return;
+    }
+    let is_full = was_full(event);
+    for moved in merge.replica.authorized_moves(event, log) {
+        let goes_on = is_full && merge.want(&moved.from, cx.store()).is_some();
+        let until = goes_on.then(|| cx.now.boot.after(NEXT_EVENT));
+        work.dir_renames.add(moved, until, cx.store());
+    }
+}
+
+/// Queues the moves that the last run has not applied.
+pub(super) fn recover_dir_renames(work: &mut Work, dir_moves: &DirMoves, store: Store<'_>) {
+    let newest: BTreeMap<_, _> = dir_moves.all().map(|moved| (&moved.from, moved)).collect();
+    let mut moves: Vec<&Recorded> = newest.into_values().collect();
+    moves.sort_by_key(|moved| moved.at.1);
+    for Recorded { from, to, .. } in moves {
+        if work.removes(from) || work.dir_renames.covers(from) {
+            let (from, to) = (from.clone(), to.clone());
+            work.dir_renames.add(DirMove { from, to }, None, store);
         }
     }
 }

@@ -12,16 +12,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{MAX_EXCLUDED, Selection, SelectionError};
 use crate::engine::context::Context;
-use crate::engine::folder::Folder;
-use crate::engine::folder::run_state::Phase;
-use crate::engine::io::{Cause, CommandError, CommandId, CopyState, FileAt, Output};
+use crate::engine::folder::unpublished::Unpublished;
+use crate::engine::folder::work::Work;
+use crate::engine::io::{CommandError, CommandId, CopyState, FileAt, Output};
 use crate::engine::merge::Merge;
 use crate::rel_path::RelPath;
 use crate::tree::{Fingerprint, Node};
 
 /// The number of files that are checked together, and of entries that one group of installs removes.
 const BATCH: usize = 256;
-const OUTDATED: &str = "it is not up to date yet";
 
 /// Directories to exclude, with facts about the disk that the scanner has not reported.
 #[derive(Debug, Clone, Default)]
@@ -77,6 +76,39 @@ impl Eviction {
         }
         self.unchecked.pop_first()
     }
+
+    /// Checks the next installed entries. Returns the files, with their sizes, that members must have; none after the last.
+    /// Also returns the entries that are not up to date.
+    pub(in crate::engine) fn check_next(
+        &mut self,
+        is_in_sync: impl Fn(&RelPath) -> bool,
+        cx: &Context<'_>,
+    ) -> (Vec<(FileAt, u64)>, Vec<RelPath>) {
+        let (mut files, mut outdated) = (Vec::new(), Vec::new());
+        while files.len() < BATCH
+            && let Some(path) = self.next_path(cx)
+        {
+            let Some(have) = cx.store().installed(&path) else {
+                continue;
+            };
+            let scanned = (!have.is_set_aside()).then_some(have.fingerprint);
+            let Some(fingerprint) = scanned.or(self.verified.remove(&path)) else {
+                continue;
+            };
+            let node = have.entry.node;
+            if !node.is_dir() && !is_in_sync(&path) {
+                outdated.push(path);
+                continue;
+            }
+            // Directories and links need no holder: the ledger has all of them.
+            if let Some(content) = node.content() {
+                let path = path.clone();
+                files.push((FileAt { path, content }, node.size()));
+            }
+            self.removable.insert(path, (node, fingerprint));
+        }
+        (files, outdated)
+    }
 }
 
 impl Selection {
@@ -102,13 +134,13 @@ impl Selection {
             });
         }
     }
-}
 
-impl Folder {
-    pub(in crate::engine) fn exclude(
+    /// Excludes directories. `unpublished` are the files within them that have unpublished changes.
+    pub(in crate::engine::folder) fn begin_eviction(
         &mut self,
         id: CommandId,
         request: ExcludeRequest,
+        unpublished: Vec<RelPath>,
         merge: &Merge,
         cx: &mut Context<'_>,
     ) -> Result<(), SelectionError> {
@@ -117,34 +149,28 @@ impl Folder {
             changed,
             verified,
         } = request;
-        if self.state.phase != Phase::Running {
-            return Err(SelectionError::NotReady);
-        }
-        if self.selection.eviction.is_some() {
+
+        if self.eviction.is_some() {
             return Err(SelectionError::Busy);
         }
         if let Some(dir) = dirs.iter().find(|dir| !merge.wants_dir(dir, cx.store())) {
             return Err(SelectionError::NoDirectory(dir.clone()));
         }
-        let added = dirs
-            .iter()
-            .filter(|dir| !self.selection.excluded.dirs.contains(dir));
+        let added = dirs.iter().filter(|dir| !self.excluded.dirs.contains(dir));
         let added: Vec<RelPath> = added.cloned().collect();
-        if self.selection.excluded.dirs.len() + added.len() > MAX_EXCLUDED {
+        if self.excluded.dirs.len() + added.len() > MAX_EXCLUDED {
             return Err(SelectionError::TooMany);
         }
-        let unpublished = self
-            .unpublished_files()
-            .filter(|path| dirs.iter().any(|dir| path.is_below(dir)));
-        self.selection.report = EvictionReport {
+
+        self.report = EvictionReport {
             removed: Vec::new(),
             obstacles: unpublished
-                .cloned()
+                .into_iter()
                 .chain(changed)
                 .map(|path| (path, CopyState::Unpublished.reason()))
                 .collect(),
         };
-        self.selection.eviction = Some(Eviction {
+        self.eviction = Some(Eviction {
             id,
             added,
             verified,
@@ -155,48 +181,21 @@ impl Folder {
             removable: BTreeMap::new(),
             removing: Vec::new(),
         });
-        self.add_exclusions(&dirs, merge, cx);
+        self.add_exclusions(&dirs, cx);
         Ok(())
     }
 
-    /// Checks the next installed entries. Returns the files, with their sizes, that members must have; none after the last.
-    pub(in crate::engine) fn check_evictable(
+    /// Records the last group of removals and starts the next, deepest paths first; returns `false` if nothing is left.
+    pub(in crate::engine) fn evict_batch(
         &mut self,
         eviction: &mut Eviction,
-        merge: &Merge,
-        cx: &Context<'_>,
-    ) -> Vec<(FileAt, u64)> {
-        let mut files = Vec::new();
-        while files.len() < BATCH
-            && let Some(path) = eviction.next_path(cx)
-        {
-            let Some(have) = cx.store().installed(&path) else {
-                continue;
-            };
-            let scanned = (!have.is_set_aside()).then_some(have.fingerprint);
-            let Some(fingerprint) = scanned.or(eviction.verified.remove(&path)) else {
-                continue;
-            };
-            let node = have.entry.node;
-            if !node.is_dir() && self.cause_of(&path, cx.now, merge, cx.store()) != Cause::InSync {
-                self.selection.report.obstacles.entry(path).or_insert(OUTDATED);
-                continue;
-            }
-            // Directories and links need no holder: the ledger has all of them.
-            if let Some(content) = node.content() {
-                let path = path.clone();
-                files.push((FileAt { path, content }, node.size()));
-            }
-            eviction.removable.insert(path, (node, fingerprint));
-        }
-        files
-    }
-
-    /// Records the last group of removals and starts the next, deepest paths first; returns `false` if nothing is left.
-    pub(in crate::engine) fn evict_batch(&mut self, eviction: &mut Eviction, cx: &mut Context<'_>) -> bool {
+        unpublished: &Unpublished,
+        work: &mut Work,
+        cx: &mut Context<'_>,
+    ) -> bool {
         let ended = eviction.removing.drain(..);
         let removed = ended.filter(|(path, node, _)| !node.is_dir() && cx.store().installed(path).is_none());
-        self.selection.report.removed.extend(removed);
+        self.report.removed.extend(removed);
         while eviction.removing.len() < BATCH
             && let Some((path, (node, fingerprint))) = eviction.removable.pop_last()
         {
@@ -204,11 +203,7 @@ impl Folder {
                 .store()
                 .installed(&path)
                 .is_some_and(|have| have.entry.node == node);
-            if is_same
-                && self.selection.excludes(&path)
-                && !self.work.needs(&path)
-                && !self.unpublished.is_waiting(&path)
-            {
+            if is_same && self.excludes(&path) && !work.needs(&path) && !unpublished.is_waiting(&path) {
                 eviction.removing.push((path, node, fingerprint));
             }
         }
@@ -216,7 +211,7 @@ impl Folder {
             .removing
             .iter()
             .map(|(path, _, fingerprint)| (path.clone(), *fingerprint));
-        self.work.start_removals(entries, cx);
+        work.start_removals(entries, cx);
         !eviction.removing.is_empty()
     }
 }

@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 
 use super::{DirSet, MAX_EXCLUDED, Selection};
 use crate::engine::context::{Context, Store};
-use crate::engine::folder::Folder;
 use crate::engine::merge::Merge;
 use crate::fold::Version;
 use crate::ids::ShortId;
@@ -21,30 +20,35 @@ const MAX_RENAMED: usize = 256;
 /// How many events after the moves of its files the deletion of a directory still counts as part of one rename.
 const DELETED_WITHIN: u64 = 4;
 
-impl Folder {
-    /// Makes the selection and anchored ignore patterns follow the renames of an event whose items have just been applied.
-    pub(in crate::engine) fn follow_renames(
+/// Which sets have gained a name through a rename.
+pub(in crate::engine::folder) struct NewNames {
+    pub(in crate::engine::folder) is_excluded: bool,
+    pub(in crate::engine::folder) is_included: bool,
+}
+
+impl Selection {
+    /// Adds the new names from an event whose items have just been applied; `moves` are its authorized moves. Returns `None` if
+    /// the event cannot matter. Otherwise [`Self::retire_names`] must follow.
+    pub(in crate::engine::folder) fn follow(
         &mut self,
         event: &VerifiedEvent,
         log: &LogState,
+        mut moves: Vec<DirMove>,
         merge: &Merge,
         cx: &mut Context<'_>,
-    ) {
-        let mut moves = merge.replica.authorized_moves(event, log);
-        self.ignoring.follow_event(event, log.name, &moves, cx);
-        if moves.is_empty() && self.selection.is_empty() {
-            return;
+    ) -> Option<NewNames> {
+        if moves.is_empty() && self.is_empty() {
+            return None;
         }
-        let Some(group) = &merge.replica.group else { return };
+        let group = merge.replica.group.as_ref()?;
         let writable = group.writable_at(&event.header.author, log.name, event.header.seq);
         let files = event.body.items.iter().filter_map(|item| match item {
             Item::Put(put) if writable.covers(&put.path) => Some((put.moved_from.as_ref()?, &put.path)),
             _ => None,
         });
         let files: Vec<_> = files.collect();
-        self.selection.admit_present(&files, cx.store());
-        self.selection
-            .drop_repeated(&mut moves, log.name, event.header.seq);
+        self.admit_present(&files, cx.store());
+        self.drop_repeated(&mut moves, log.name, event.header.seq);
         let (renames, store) = (
             Renames {
                 event,
@@ -54,30 +58,40 @@ impl Folder {
             },
             cx.store(),
         );
-        let Selection {
+        let Self {
             excluded, included, ..
-        } = &mut self.selection;
+        } = self;
         let is_excluded = excluded.follow(&renames, |to| !store.has_content_below(to), store);
         let is_included =
             (included.as_mut()).is_some_and(|set| set.follow(&renames, |to| is_new(to, store), store));
         if is_excluded || is_included {
-            self.add_exclusions(&[], merge, cx);
+            self.save(cx);
         }
-        let Selection {
+        Some(NewNames {
+            is_excluded,
+            is_included,
+        })
+    }
+
+    /// Drops the old names that are empty or reused after event `seq` of a log; returns whether any is reused.
+    pub(in crate::engine::folder) fn retire_names(
+        &mut self,
+        log: &LogState,
+        seq: u64,
+        cx: &mut Context<'_>,
+    ) -> bool {
+        let Self {
             excluded, included, ..
-        } = &mut self.selection;
+        } = self;
         let (mut is_retired, mut is_reused) = (false, false);
         for set in std::iter::once(excluded).chain(included) {
             is_retired |= set.retire_old_names(cx.store());
-            is_reused |= set.retire_reused_names(log, event.header.seq, cx.store());
+            is_reused |= set.retire_reused_names(log, seq, cx.store());
         }
         if is_retired || is_reused {
-            self.selection.save(cx);
+            self.save(cx);
         }
-        // Earlier events may have put files under a newly included name.
-        if is_reused || is_included {
-            self.ignoring.restart_walk(cx);
-        }
+        is_reused
     }
 }
 

@@ -6,10 +6,11 @@
 
 use std::time::Duration;
 
+use super::{Holding, Wish};
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
+use crate::engine::folder::locks::prioritize_locked;
 use crate::engine::io::{CommandId, LockReport, Request};
-use crate::engine::locks::holding::{Holding, Wish};
 use crate::engine::merge::Merge;
 use crate::engine::peers::{Asked, Peers};
 use crate::ids::Dot;
@@ -167,7 +168,7 @@ impl Holding {
     ) -> Option<Item> {
         let wish = self.wishes.get(&lock)?;
         let granted = wish.granted.as_ref()?;
-        folder.prioritize_locked(&wish.resource, cx.store());
+        prioritize_locked(&mut folder.work, &wish.resource, cx.store());
         let behind = match merge.replica.missing(&granted.has) {
             Some(log) => Some(merge.replica.group.as_ref().and_then(|group| group.device(log))),
             None => folder.missing_author(&wish.resource, &merge.replica, cx.store()),

@@ -41,8 +41,8 @@ impl Holding {
         peers: &mut Peers,
         cx: &mut Context<'_>,
     ) {
-        folder.forget_done();
-        folder.complete_tries(&merge.replica);
+        folder.leasing.forget_done(&folder.unpublished);
+        folder.leasing.complete_tries(&merge.replica);
         let takes = folder.state.takes_leases(merge);
         let tries = folder.leasing.tries.iter();
         let is_over = |tried: &Try| {
@@ -144,7 +144,7 @@ impl Holding {
         peers: &mut Peers,
         cx: &mut Context<'_>,
     ) -> Vec<Item> {
-        folder.forget_done();
+        folder.leasing.forget_done(&folder.unpublished);
         let lapsed = peers.end_waits(cx.now, merge, folder, cx.store());
         if folder.state.takes_leases(merge) {
             let changes = folder.unpublished.queue().iter().take(MAX_ITEMS);

@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::{Holding, Wish};
 use crate::engine::context::{Context, NO_COMMAND};
 use crate::engine::folder::Folder;
-use crate::engine::folder::locks::{LockMove, is_in_use};
+use crate::engine::folder::locks::{LockMove, is_in_use, lock_move};
 use crate::engine::folder::run_state::Phase;
 use crate::engine::io::LockReport;
 use crate::engine::merge::Merge;
@@ -67,7 +67,7 @@ impl Holding {
         folder: &Folder,
         cx: &Context<'_>,
     ) -> Option<LockMove> {
-        let mut found = folder.lock_move(lock, merge, cx.store());
+        let mut found = lock_move(&folder.followers, &folder.dir_moves, lock, merge, cx.store());
         if let Some(found) = found.as_mut().filter(|found| found.is_reused) {
             // The renames of a swap may take several events.
             found.due = Some(cx.now.boot.after(OVERLAP));

@@ -123,7 +123,7 @@ impl Holding {
             if !may {
                 // The voters drop the lease when it is not renewed; its end is recorded in the ledger once that is possible.
                 self.drop_lease(place, folder);
-            } else if folder.is_unused(place) {
+            } else if folder.leasing.is_unused(place, &folder.unpublished) {
                 over.push(place);
             } else if let Some(held) = folder.leasing.held.get_mut(&place) {
                 held.used_at = cx.now.boot;
