@@ -165,3 +165,31 @@ impl Merging {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn encoding_is_stable() {
+        let note = b"\x41b\x03\x81\x83\x48LLLLLLLL\x02\x00\x81\x48LLLLLLLL";
+        let bytes = [
+            &b"\x84\x01\x81\x41a\x81\x87"[..],
+            note,
+            b"\x58\x20",
+            &[1; 32],
+            b"\x05\x06\x81\x86",
+            note,
+            b"\x83\x48LLLLLLLL\x03\x00\x07",
+        ]
+        .concat();
+        let merges = Merging::from_bytes(&bytes).unwrap();
+        let (change, _) = &merges.pending[&RelPath::parse("b").unwrap()];
+        assert_eq!(
+            (change.node.size(), change.mode, merges.recent[0].time_ms),
+            (5, 6, 7)
+        );
+        assert_eq!(merges.to_bytes(), bytes);
+        assert!((0..bytes.len()).all(|len| Merging::from_bytes(&bytes[..len]).is_err()));
+    }
+}

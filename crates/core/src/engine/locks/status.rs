@@ -87,7 +87,11 @@ impl Breaks {
     }
 
     fn save(&self, cx: &mut Context<'_>) {
-        let bytes = encoding::to_vec(|e| {
+        cx.pending.set_setting(BROKEN, Some(self.encode()));
+    }
+
+    fn encode(&self) -> Vec<u8> {
+        encoding::to_vec(|e| {
             infallible(e.array(2));
             infallible(e.u64(VERSION));
             infallible(e.array(self.0.len() as u64));
@@ -98,8 +102,7 @@ impl Breaks {
                 infallible(e.str(&broken.reason));
                 infallible(e.u64(broken.learned_ms));
             }
-        });
-        cx.pending.set_setting(BROKEN, Some(bytes));
+        })
     }
 
     fn decode(bytes: &[u8]) -> Result<Self, ShapeError> {
@@ -158,5 +161,19 @@ impl Breaks {
         if self.0.len() < before {
             self.save(cx);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn encoding_is_stable() {
+        let bytes = [&b"\x82\x01\x81\x84\x41a\x58\x20"[..], &[1; 32], b"\x63why\x07"].concat();
+        let breaks = Breaks::decode(&bytes).unwrap();
+        assert_eq!((breaks.0[0].reason.as_str(), breaks.0[0].learned_ms), ("why", 7));
+        assert_eq!(breaks.encode(), bytes);
+        assert!((0..bytes.len()).all(|len| Breaks::decode(&bytes[..len]).is_err()));
     }
 }

@@ -85,3 +85,35 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Vec<Order>, ShapeError> {
     });
     orders.collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn encoding_is_stable() {
+        let bytes = [
+            &b"\x82\x01\x81\x8b\x58\x20"[..],
+            &[1; 32],
+            b"\x58\x20",
+            &[2; 32],
+            b"\x48LLLLLLLL\x03\x05\x41a\x81\x58\x20",
+            &[3; 32],
+            b"\x04\x06\x07\x81\x58\x20",
+            &[4; 32],
+        ]
+        .concat();
+        let orders = decode(&bytes).unwrap();
+        let order = &orders[0];
+        assert_eq!(
+            (order.author, order.stage),
+            (DeviceId::new([2; 32]), PurgeStage::Erased)
+        );
+        assert_eq!(
+            (order.seq, order.hlc.bits(), order.erased_at_ms, order.files),
+            (3, 5, 6, 7)
+        );
+        assert_eq!(encode(&orders), bytes);
+        assert!((0..bytes.len()).all(|len| decode(&bytes[..len]).is_err()));
+    }
+}

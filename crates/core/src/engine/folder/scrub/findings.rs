@@ -329,3 +329,36 @@ fn decode(bytes: &[u8]) -> Result<BTreeMap<RelPath, Finding>, ShapeError> {
     });
     findings.collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn encoding_is_stable() {
+        let bytes = [
+            &b"\x82\x02\x81\x88\x41a\x01\x03\x58\x20"[..],
+            &[1; 32],
+            b"\x58\x20",
+            &[2; 32],
+            b"\x05\x06\x07",
+        ]
+        .concat();
+        let finding = Finding {
+            kind: DamageKind::Unreadable,
+            stage: Stage::KeptBoth,
+            expected: ContentHash::new([1; 32]),
+            found: ContentHash::new([2; 32]),
+            size: 5,
+            ino: 6,
+            at_ms: 7,
+        };
+        let findings = BTreeMap::from([(RelPath::parse("a").unwrap(), finding)]);
+        assert_eq!(encode(&findings), bytes);
+        for (version, is_known) in [(1, true), (2, true), (3, false)] {
+            let stored = [&[0x82, version], &bytes[2..]].concat();
+            assert_eq!(decode(&stored).ok().as_ref(), is_known.then_some(&findings));
+        }
+        assert!((0..bytes.len()).all(|len| decode(&bytes[..len]).is_err()));
+    }
+}

@@ -68,7 +68,11 @@ impl Schedule {
 
     fn save(&mut self, cx: &mut Context<'_>) {
         self.saved_at = Some(cx.now.boot);
-        let bytes = encoding::to_vec(|e| {
+        cx.pending.set_setting(SETTING, Some(self.encode()));
+    }
+
+    fn encode(&self) -> Vec<u8> {
+        encoding::to_vec(|e| {
             infallible(e.array(3));
             infallible(e.u64(VERSION));
             infallible(e.u64(self.since_ms.unwrap_or_default()));
@@ -76,8 +80,7 @@ impl Schedule {
                 Some(path) => infallible(e.bytes(path.as_bytes())),
                 None => infallible(e.null()),
             }
-        });
-        cx.pending.set_setting(SETTING, Some(bytes));
+        })
     }
 }
 
@@ -92,4 +95,23 @@ fn decode(bytes: &[u8]) -> Result<Schedule, ShapeError> {
         cursor: optional(d, |d| RelPath::parse(d.bytes()?).map_err(|_| ShapeError::new()))?,
         ..Schedule::default()
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn encoding_is_stable() {
+        let bytes = b"\x83\x01\x07\x41a";
+        let mut schedule = decode(bytes).unwrap();
+        assert_eq!(
+            (schedule.since_ms, schedule.cursor()),
+            (Some(7), RelPath::parse("a").ok())
+        );
+        assert_eq!(schedule.encode(), bytes);
+        schedule.cursor = None;
+        assert_eq!(schedule.encode(), b"\x83\x01\x07\xf6");
+        assert!((0..bytes.len()).all(|len| decode(&bytes[..len]).is_err()));
+    }
 }

@@ -127,3 +127,31 @@ impl Presence {
         Ok(presence)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn encoding_is_stable() {
+        let bytes = [
+            &b"\x85\x01\x02\x03\x04\x81\x83\x58\x20"[..],
+            &[1; 32],
+            b"\x05\x06",
+        ]
+        .concat();
+        let presence = Presence::decode(&bytes).unwrap();
+        let member = &presence.members[&DeviceId::new([1; 32])];
+        assert_eq!(
+            [
+                presence.observed,
+                presence.epoch_age,
+                member.online,
+                member.absent
+            ],
+            [2, 4, 5, 6].map(Duration::from_millis)
+        );
+        assert_eq!(presence.encode(), bytes);
+        assert!((0..bytes.len()).all(|len| Presence::decode(&bytes[..len]).is_err()));
+    }
+}
