@@ -22,6 +22,7 @@
 //! A crash loses everything that no [`Input::Persisted`] covers; no output that depends on it has left the engine.
 
 mod api;
+mod codec;
 mod context;
 mod coordinator;
 mod folder;

@@ -1,15 +1,14 @@
 //! Rebuilds a damaged database, and tracks the size of this device's log outside the store.
 
-use crate::encoding;
-use crate::engine::SyncEngine;
 use crate::engine::context::Context;
 use crate::engine::coordinator::Parts;
 use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{Batch, BatchNo, EngineConfig, Input, Output, Recovered, StateView};
 use crate::engine::replica::rebuild::REBUILD;
-use crate::engine::replica::rebuild::backup::{Backup, write_sizes};
+use crate::engine::replica::rebuild::backup::Backup;
 use crate::engine::replica::rollback::{OwnLogName, OwnLogSize};
 use crate::engine::replica::{COMPARE, COMPARE_NOW};
+use crate::engine::{SyncEngine, codec};
 use crate::ledger::SignedEvent;
 use crate::time::Now;
 
@@ -30,7 +29,7 @@ impl Rebuilder {
             sizes,
             mut settings,
         } = backup;
-        settings.insert(REBUILD, encoding::to_vec(|e| write_sizes(e, &sizes)));
+        settings.insert(REBUILD, codec::encode(&sizes));
         let recovered = Recovered {
             settings: settings
                 .iter()

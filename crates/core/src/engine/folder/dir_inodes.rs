@@ -4,13 +4,14 @@
 use std::collections::BTreeMap;
 
 use super::Folder;
-use crate::encoding::{Decoder, ShapeError, array_len, array_of};
+use crate::encoding::ShapeError;
+use crate::engine::codec::{self, Format};
 use crate::engine::context::Context;
-use crate::ledger::read_path;
 use crate::rel_path::RelPath;
 
 const REMADE_DIRS: &str = "remade_dirs";
-const FORMAT: u64 = 1;
+
+type Stored = (Format<1>, BTreeMap<u64, RelPath>);
 
 impl Folder {
     /// Puts the former inodes back into the rows, by which the first scan recognizes the renames.
@@ -29,17 +30,7 @@ impl Folder {
 }
 
 fn decode(bytes: &[u8]) -> Result<BTreeMap<u64, RelPath>, ShapeError> {
-    let d = &mut Decoder::new(bytes);
-    array_of(d, 2)?;
-    if d.u64()? != FORMAT {
-        return Err(ShapeError::new());
-    }
-    let mut dirs = BTreeMap::new();
-    for _ in 0..array_len(d)? {
-        array_of(d, 2)?;
-        dirs.insert(d.u64()?, read_path(d)?);
-    }
-    Ok(dirs)
+    Ok(codec::decode::<Stored>(bytes)?.1)
 }
 
 #[cfg(test)]

@@ -14,18 +14,20 @@ use super::ignoring::Ignoring;
 use super::run_state::RunState;
 use super::unpublished::Unpublished;
 use super::work::Work;
-use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, bytes_of, infallible};
+use crate::encoding::ShapeError;
+use crate::engine::codec;
+use crate::engine::codec::Format;
 use crate::engine::context::Context;
 use crate::engine::merging::{MergeChange, MergePlan, MergeRecord, MergeRules};
-use crate::ids::{ContentHash, ShortId};
+use crate::ids::{ContentHash, Dot, ShortId};
+use crate::ledger::VerifiedEvent;
 use crate::ledger::annotation::merge_note::{MergeKind, MergeNote};
-use crate::ledger::{Annotation, VerifiedEvent, read_dot, read_path, write_dot};
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
 use crate::tree::Node;
 
 const SETTING: &str = "merging";
-const FORMAT: u64 = 1;
+
 /// The maximum number of recent merges. Older ones remain in the ledger.
 const MAX_RECENT: usize = 32;
 /// The maximum number of notices that wait for the caller.
@@ -60,6 +62,15 @@ pub(in crate::engine) struct MergeDeps<'a> {
     pub(super) router: Router<'a>,
 }
 
+type Stored = (
+    Format<1>,
+    Vec<RelPath>,
+    Vec<(MergeNote, ContentHash, u64, u32)>,
+    Vec<MergeRecord>,
+);
+
+codec::fields! { MergeRecord { note: MergeNote, dot: Dot, time_ms: u64; is_undone } }
+
 impl Merging {
     /// Loads the stored state. Without a readable one, existing conflicts are left to the user.
     pub(in crate::engine) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Self {
@@ -77,70 +88,28 @@ impl Merging {
     }
 
     fn to_bytes(&self) -> Vec<u8> {
-        encoding::to_vec(|e| {
-            infallible(e.array(4));
-            infallible(e.u64(FORMAT));
-            infallible(e.array(self.candidates.len() as u64));
-            for path in self.candidates.keys() {
-                infallible(e.bytes(path.as_bytes()));
-            }
-            let pending = self.pending.values();
-            let pending: Vec<_> = pending
-                .filter_map(|(change, _)| Some((change, change.node.content()?)))
-                .collect();
-            infallible(e.array(pending.len() as u64));
-            for (change, content) in pending {
-                infallible(e.array(MergeNote::FIELDS + 3));
-                change.note.write(e);
-                infallible(e.bytes(content.as_bytes()));
-                infallible(e.u64(change.node.size()));
-                infallible(e.u32(change.mode));
-            }
-            infallible(e.array(self.recent.len() as u64));
-            for record in &self.recent {
-                infallible(e.array(MergeNote::FIELDS + 2));
-                record.note.write(e);
-                write_dot(e, &record.dot);
-                infallible(e.u64(record.time_ms));
-            }
-        })
+        let candidates = self.candidates.keys().cloned().collect();
+        let pending = self.pending.values().filter_map(|(change, _)| {
+            let MergeChange { note, node, mode } = change;
+            Some((note.clone(), node.content()?, node.size(), *mode))
+        });
+        codec::encode::<Stored>(&(Format, candidates, pending.collect(), self.recent.clone()))
     }
 
     fn from_bytes(bytes: &[u8]) -> Result<Self, ShapeError> {
-        let d = &mut Decoder::new(bytes);
-        array_of(d, 4)?;
-        if d.u64()? != FORMAT {
-            return Err(ShapeError::new());
-        }
-        let mut state = Self::default();
-        for _ in 0..array_len(d)? {
-            state.candidates.insert(read_path(d)?, Candidate::default());
-        }
-        for _ in 0..array_len(d)? {
-            array_of(d, MergeNote::FIELDS + 3)?;
-            let change = MergeChange {
-                note: MergeNote::read(d)?,
-                node: Node::File {
-                    content: ContentHash::new(bytes_of(d)?),
-                    size: d.u64()?,
-                },
-                mode: d.u32()?,
-            };
-            state
-                .pending
-                .insert(change.path().clone(), (change, BootInstant::default()));
-        }
-        for _ in 0..array_len(d)? {
-            array_of(d, MergeNote::FIELDS + 2)?;
-            let (note, dot, time_ms) = (MergeNote::read(d)?, read_dot(d)?, d.u64()?);
-            state.recent.push(MergeRecord {
-                dot,
-                time_ms,
-                note,
-                is_undone: false,
-            });
-        }
-        Ok(state)
+        let (_, candidates, pending, recent) = codec::decode::<Stored>(bytes)?;
+        let candidates = candidates.into_iter().map(|path| (path, Candidate::default()));
+        let pending = pending.into_iter().map(|(note, content, size, mode)| {
+            let node = Node::File { content, size };
+            let change = MergeChange { note, node, mode };
+            (change.path().clone(), (change, BootInstant::default()))
+        });
+        Ok(Self {
+            candidates: candidates.collect(),
+            pending: pending.collect(),
+            recent,
+            ..Self::default()
+        })
     }
 
     /// Records the merges in an event that was just applied.

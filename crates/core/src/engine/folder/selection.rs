@@ -19,21 +19,22 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use self::evict::{Eviction, EvictionReport};
 use super::ignoring::Ignoring;
-use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, bytes_of, infallible};
+use crate::encoding::ShapeError;
+use crate::engine::codec;
+use crate::engine::codec::Format;
 use crate::engine::context::{Context, Store};
 use crate::engine::io::Recovered;
 use crate::engine::merge::Merge;
 use crate::engine::replica::versions::Want;
 use crate::ids::ShortId;
 use crate::ignore::GROUP_FILE;
-use crate::ledger::{DirMove, read_path};
+use crate::ledger::DirMove;
 use crate::rel_path::RelPath;
 use crate::tree::Installed;
 
 /// Setting: the excluded directories.
 const SELECTION: &str = "selection";
-const FORMAT: u64 = 1;
-const OPT_IN_FORMAT: u64 = 2;
+
 /// The maximum number of excluded directories, and of included ones; they are stored as one value.
 const MAX_EXCLUDED: usize = 4096;
 
@@ -73,18 +74,35 @@ pub(in crate::engine) struct DirSet {
     suspected: BTreeMap<RelPath, (RelPath, (ShortId, u64))>,
 }
 
+type Stored = (Format<1>, StoredDirs);
+
+type StoredOptIn = (Format<2>, StoredDirs, StoredDirs);
+
+struct StoredDirs {
+    dirs: BTreeSet<RelPath>,
+    renamed: Vec<(RelPath, ShortId, u64)>,
+}
+
+codec::fields! { StoredDirs { dirs: BTreeSet<RelPath>, renamed: Vec<(RelPath, ShortId, u64)> } }
+
 impl DirSet {
-    fn decode(d: &mut Decoder<'_>) -> Result<Self, ShapeError> {
-        let mut set = Self::default();
-        for _ in 0..array_len(d)? {
-            set.dirs.insert(read_path(d)?);
+    fn from_stored(StoredDirs { dirs, renamed }: StoredDirs) -> Self {
+        let renamed = renamed.into_iter().map(|(dir, log, seq)| (dir, (log, seq)));
+        Self {
+            dirs,
+            renamed: renamed.collect(),
+            ..Self::default()
         }
-        for _ in 0..array_len(d)? {
-            array_of(d, 3)?;
-            set.renamed
-                .insert(read_path(d)?, (ShortId::new(bytes_of(d)?), d.u64()?));
+    }
+
+    fn to_stored(&self) -> StoredDirs {
+        let renamed = self.renamed.iter();
+        StoredDirs {
+            dirs: self.dirs.clone(),
+            renamed: renamed
+                .map(|(dir, (log, seq))| (dir.clone(), *log, *seq))
+                .collect(),
         }
-        Ok(set)
     }
 
     fn insert(&mut self, dir: &RelPath) {
@@ -140,42 +158,24 @@ impl Selection {
     }
 
     fn decode(bytes: &[u8]) -> Result<Self, ShapeError> {
-        let d = &mut Decoder::new(bytes);
-        let is_opt_in = match (array_len(d)?, d.u64()?) {
-            (3, FORMAT) => false,
-            (5, OPT_IN_FORMAT) => true,
-            _ => return Err(ShapeError::new()),
+        let (excluded, included) = match codec::decode::<StoredOptIn>(bytes) {
+            Ok((_, excluded, included)) => (excluded, Some(included)),
+            Err(_) => (codec::decode::<Stored>(bytes)?.1, None),
         };
         Ok(Self {
-            excluded: DirSet::decode(d)?,
-            included: is_opt_in.then(|| DirSet::decode(d)).transpose()?,
+            excluded: DirSet::from_stored(excluded),
+            included: included.map(DirSet::from_stored),
             is_stored: true,
             ..Self::default()
         })
     }
 
     fn encode(&self) -> Vec<u8> {
-        let (len, format) = match self.included {
-            None => (3, FORMAT),
-            Some(_) => (5, OPT_IN_FORMAT),
-        };
-        encoding::to_vec(|e| {
-            infallible(e.array(len));
-            infallible(e.u64(format));
-            for set in std::iter::once(&self.excluded).chain(&self.included) {
-                infallible(e.array(set.dirs.len() as u64));
-                for dir in &set.dirs {
-                    infallible(e.bytes(dir.as_bytes()));
-                }
-                infallible(e.array(set.renamed.len() as u64));
-                for (dir, (log, seq)) in &set.renamed {
-                    infallible(e.array(3));
-                    infallible(e.bytes(dir.as_bytes()));
-                    infallible(e.bytes(log.as_bytes()));
-                    infallible(e.u64(*seq));
-                }
-            }
-        })
+        let excluded = self.excluded.to_stored();
+        match &self.included {
+            None => codec::encode::<Stored>(&(Format, excluded)),
+            Some(included) => codec::encode::<StoredOptIn>(&(Format, excluded, included.to_stored())),
+        }
     }
 
     fn save(&mut self, cx: &mut Context<'_>) {

@@ -15,7 +15,8 @@ use std::time::Duration;
 
 use self::automatic::Automatic;
 use crate::access::Role;
-use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, bytes_of, infallible};
+use crate::encoding::ShapeError;
+use crate::engine::codec;
 use crate::engine::context::{Context, NO_COMMAND};
 use crate::engine::folder::Folder;
 use crate::engine::io::{CommandError, CommandId, VotersError};
@@ -90,6 +91,8 @@ pub(in crate::engine) struct Try {
     pub(in crate::engine) until: BootInstant,
 }
 
+type Stored = Vec<([u8; 32], u64, Vec<DeviceId>)>;
+
 impl Choosing {
     /// Restores the abandoned sets from the store.
     pub(in crate::engine) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Self {
@@ -118,42 +121,24 @@ impl Choosing {
 
     pub(in crate::engine) fn to_bytes(&self) -> Option<Vec<u8>> {
         let sealing = self.trying.iter().filter(|trying| trying.is_sealing);
-        let sealing = sealing.map(|trying| {
-            let before: Vec<&DeviceId> = trying.before.iter().collect();
-            (&trying.set, trying.next.epoch - 1, before)
-        });
+        let sealing = sealing.map(|trying| (trying.set, trying.next.epoch - 1, trying.before.clone()));
         let off = self.off.iter();
-        let off = off.map(|(set, off)| (set, off.epoch, off.sealed.keys().collect()));
-        let all: Vec<(&[u8; 32], u64, Vec<&DeviceId>)> = off.chain(sealing).collect();
-        let write = |e: &mut encoding::Encoder<'_>| {
-            infallible(e.array(all.len() as u64));
-            for (set, epoch, voters) in &all {
-                infallible(e.array(3));
-                infallible(e.bytes(*set));
-                infallible(e.u64(*epoch));
-                infallible(e.array(voters.len() as u64));
-                for voter in voters {
-                    infallible(e.bytes(voter.as_bytes()));
-                }
-            }
-        };
-        (!all.is_empty()).then(|| encoding::to_vec(write))
+        let off = off.map(|(set, off)| (*set, off.epoch, off.sealed.keys().copied().collect()));
+        let all: Stored = off.chain(sealing).collect();
+        (!all.is_empty()).then(|| codec::encode(&all))
     }
 }
 
 fn read_off(bytes: &[u8]) -> Result<BTreeMap<[u8; 32], CalledOff>, ShapeError> {
-    let d = &mut Decoder::new(bytes);
-    let mut off = BTreeMap::new();
-    for _ in 0..array_len(d)? {
-        array_of(d, 3)?;
-        let (set, epoch) = (bytes_of(d)?, d.u64()?);
-        let mut sealed = BTreeMap::new();
-        for _ in 0..array_len(d)? {
-            sealed.insert(DeviceId::new(bytes_of(d)?), BootInstant::default());
-        }
-        off.insert(set, CalledOff { epoch, sealed });
-    }
-    Ok(off)
+    let sets = codec::decode::<Stored>(bytes)?.into_iter();
+    let off = sets.map(|(set, epoch, voters)| {
+        let sealed = voters
+            .into_iter()
+            .map(|voter| (voter, BootInstant::default()))
+            .collect();
+        (set, CalledOff { epoch, sealed })
+    });
+    Ok(off.collect())
 }
 
 impl Choosing {

@@ -8,7 +8,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, bytes_of, infallible};
+use crate::encoding::ShapeError;
+use crate::engine::codec;
+use crate::engine::codec::Format;
 use crate::engine::context::Context;
 use crate::engine::context::lock_queries::Grant;
 use crate::engine::folder::Folder;
@@ -20,7 +22,7 @@ use crate::lock::Resource;
 
 /// Setting: the broken locks.
 const BROKEN: &str = "broken_locks";
-const VERSION: u64 = 1;
+
 /// The maximum number of broken locks that are reported; more would bury the rest of the status.
 const MAX_BROKEN: usize = 10;
 
@@ -66,7 +68,7 @@ pub struct BrokenLock {
     pub reason: String,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(in crate::engine) struct Break {
     pub(in crate::engine) resource: Resource,
     pub(in crate::engine) by: DeviceId,
@@ -77,6 +79,10 @@ pub(in crate::engine) struct Break {
 /// The latest breaks of this device's locks.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Breaks(pub(in crate::engine) Vec<Break>);
+
+type Stored = (Format<1>, Vec<Break>);
+
+codec::fields! { Break { resource: Resource, by: DeviceId, reason: String, learned_ms: u64 } }
 
 impl Breaks {
     pub(in crate::engine) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Self {
@@ -91,36 +97,11 @@ impl Breaks {
     }
 
     fn encode(&self) -> Vec<u8> {
-        encoding::to_vec(|e| {
-            infallible(e.array(2));
-            infallible(e.u64(VERSION));
-            infallible(e.array(self.0.len() as u64));
-            for broken in &self.0 {
-                infallible(e.array(4));
-                infallible(e.bytes(&broken.resource.to_bytes()));
-                infallible(e.bytes(broken.by.as_bytes()));
-                infallible(e.str(&broken.reason));
-                infallible(e.u64(broken.learned_ms));
-            }
-        })
+        codec::encode::<Stored>(&(Format, self.0.clone()))
     }
 
     fn decode(bytes: &[u8]) -> Result<Self, ShapeError> {
-        let d = &mut Decoder::new(bytes);
-        array_of(d, 2)?;
-        if d.u64()? != VERSION {
-            return Err(ShapeError::new());
-        }
-        let breaks = (0..array_len(d)?).map(|_| {
-            array_of(d, 4)?;
-            Ok(Break {
-                resource: Resource::parse(d.bytes()?).map_err(|_| ShapeError::new())?,
-                by: DeviceId::new(bytes_of(d)?),
-                reason: d.str()?.to_owned(),
-                learned_ms: d.u64()?,
-            })
-        });
-        breaks.collect::<Result<_, _>>().map(Self)
+        Ok(Self(codec::decode::<Stored>(bytes)?.1))
     }
 
     /// Records a valid end of a lock if it breaks an explicit lock that this device holds. Call it before the lock is removed.

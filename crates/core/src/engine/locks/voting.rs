@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use self::recovery::Recovery;
 use crate::access::Role;
-use crate::encoding::{self, Decoder, infallible};
+use crate::engine::codec;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
 use crate::engine::io::Recovered;
@@ -81,9 +81,7 @@ impl Voting {
             voter: None,
             recovery: None,
             is_new: in_group && bytes.is_none(),
-            votes: votes
-                .and_then(|votes| Decoder::new(votes).u64().ok())
-                .unwrap_or(0),
+            votes: votes.and_then(|votes| codec::decode(votes).ok()).unwrap_or(0),
         }
     }
 
@@ -136,7 +134,7 @@ impl Voting {
     /// Stores the voter's state.
     fn save_voter(&mut self, state: &VoterState, cx: &mut Context<'_>) {
         self.votes += 1;
-        let votes = encoding::to_vec(|e| infallible(e.u64(self.votes)));
+        let votes = codec::encode(&self.votes);
         cx.pending.set_setting(VOTER, Some(state.to_bytes()));
         cx.pending.set_setting(VOTES, Some(votes));
     }

@@ -2,9 +2,11 @@
 //! to be admitted again.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use super::Joining;
-use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, bytes_of, infallible};
+use crate::encoding::{self, ShapeError};
+use crate::engine::codec;
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::folder::run_state::Phase;
@@ -18,6 +20,10 @@ use crate::ledger::SignedEvent;
 pub(in crate::engine) const REMOVED: &str = "removed";
 /// The maximum number of events in the setting: more than fit into the message that transfers them.
 const MAX_SHOWN: u64 = MAX_PRESENT_BYTES as u64;
+
+type Stored = Vec<SignedEvent>;
+
+codec::fields! { SignedEvent { header: Arc<[u8]>, signature: [u8; 64], body: Arc<[u8]> } }
 
 impl Joining {
     /// Returns whether this device is no longer a member, as far as it knows.
@@ -55,33 +61,16 @@ pub(super) fn shown_before(settings: &BTreeMap<String, Vec<u8>>) -> Option<Vec<S
 }
 
 pub(in crate::engine) fn write(events: &[SignedEvent]) -> Vec<u8> {
-    encoding::to_vec(|e| {
-        infallible(e.array(events.len() as u64));
-        for event in events {
-            infallible(e.array(3));
-            infallible(e.bytes(&event.header));
-            infallible(e.bytes(&event.signature));
-            infallible(e.bytes(&event.body));
-        }
-    })
+    codec::encode::<Stored>(&events.to_vec())
 }
 
 fn read(bytes: &[u8]) -> Result<Vec<SignedEvent>, ShapeError> {
     encoding::check(bytes).map_err(|_| ShapeError::new())?;
-    let mut d = Decoder::new(bytes);
-    let len = array_len(&mut d)?;
-    if len > MAX_SHOWN {
+    let events = codec::decode::<Stored>(bytes)?;
+    if events.len() as u64 > MAX_SHOWN {
         return Err(ShapeError::new());
     }
-    let event = |d: &mut Decoder<'_>| {
-        array_of(d, 3)?;
-        Ok(SignedEvent {
-            header: d.bytes()?.into(),
-            signature: bytes_of(d)?,
-            body: d.bytes()?.into(),
-        })
-    };
-    (0..len).map(|_| event(&mut d)).collect()
+    Ok(events)
 }
 
 #[cfg(test)]

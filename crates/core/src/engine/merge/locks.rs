@@ -12,14 +12,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Merge;
-use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, bytes_of, infallible};
+use crate::encoding::ShapeError;
+use crate::engine::codec;
 use crate::engine::context::lock_queries::Grant;
 use crate::engine::context::{Context, Store};
 use crate::engine::io::Recovered;
 use crate::engine::replica::locks::{Before, Fact};
 use crate::fold::{Fence, Fences, Standing};
 use crate::ids::{DeviceId, Dot, ShortId};
-use crate::ledger::{LockGrant, LogState, read_dot, write_dot};
+use crate::ledger::{LockGrant, LogState};
 use crate::lock::{Claim, Resource, Token};
 use crate::rel_path::RelPath;
 
@@ -47,6 +48,10 @@ pub(in crate::engine) struct Locks {
     /// The greatest token of any valid lock.
     pub(in crate::engine) top: Token,
 }
+
+type Stored = (Token, BTreeSet<Dot>, Vec<(RelPath, Vec<Fence>)>, BTreeSet<Dot>);
+
+codec::fields! { Fence { grant: Dot, token: Token, holder: DeviceId, ends: Vec<Dot> } }
 
 impl Locks {
     /// Restores the locks from the stored state.
@@ -87,58 +92,27 @@ impl Locks {
     }
 
     fn to_bytes(&self) -> Vec<u8> {
-        encoding::to_vec(|e| {
-            infallible(e.array(5));
-            infallible(e.u64(self.top.epoch));
-            infallible(e.u64(self.top.n));
-            infallible(e.array(self.held.len() as u64));
-            self.held.iter().for_each(|dot| write_dot(e, dot));
-            infallible(e.array(self.trees.len() as u64));
-            for (path, fences) in &self.trees {
-                infallible(e.array(2));
-                infallible(e.bytes(path.as_bytes()));
-                infallible(e.array(fences.as_slice().len() as u64));
-                for fence in fences.as_slice() {
-                    infallible(e.array(5));
-                    write_dot(e, &fence.grant);
-                    infallible(e.u64(fence.token.epoch));
-                    infallible(e.u64(fence.token.n));
-                    infallible(e.bytes(fence.holder.as_bytes()));
-                    infallible(e.array(fence.ends.len() as u64));
-                    fence.ends.iter().for_each(|end| write_dot(e, end));
-                }
-            }
-            infallible(e.array(self.read_only.len() as u64));
-            self.read_only.iter().for_each(|dot| write_dot(e, dot));
-        })
+        let trees = self.trees.iter();
+        let trees = trees.map(|(path, fences)| (path.clone(), fences.as_slice().to_vec()));
+        codec::encode::<Stored>(&(
+            self.top,
+            self.held.clone(),
+            trees.collect(),
+            self.read_only.clone(),
+        ))
     }
 
     fn from_bytes(bytes: &[u8]) -> Result<Self, ShapeError> {
-        let d = &mut Decoder::new(bytes);
-        let parts = array_len(d)?;
-        if !matches!(parts, 4 | 5) {
-            return Err(ShapeError::new());
-        }
-        let top = Token {
-            epoch: d.u64()?,
-            n: d.u64()?,
-        };
-        let held = read_list(d, read_dot)?;
-        let trees = read_list(d, |d| {
-            array_of(d, 2)?;
-            let path = RelPath::parse(d.bytes()?).map_err(|_| ShapeError::new())?;
-            let fences = Fences::from_vec(read_list(d, read_fence)?);
-            Ok((path, fences.ok_or(ShapeError::new())?))
-        })?;
-        let read_only = if parts == 5 {
-            read_list(d, read_dot)?
-        } else {
-            Vec::new()
-        };
+        let without_read_only =
+            |_| codec::decode(bytes).map(|(top, held, trees)| (top, held, trees, BTreeSet::new()));
+        let (top, held, trees, read_only) = codec::decode::<Stored>(bytes).or_else(without_read_only)?;
+        let trees = trees
+            .into_iter()
+            .map(|(path, fences)| Some((path, Fences::from_vec(fences)?)));
         Ok(Self {
-            held: held.into_iter().collect(),
-            read_only: read_only.into_iter().collect(),
-            trees: trees.into_iter().collect(),
+            held,
+            read_only,
+            trees: trees.collect::<Option<_>>().ok_or_else(ShapeError::new)?,
             any: true,
             top,
         })
@@ -243,27 +217,6 @@ impl Merge {
         facts.dedup_by_key(|fact| fact.grant.place);
         facts
     }
-}
-
-fn read_fence(d: &mut Decoder<'_>) -> Result<Fence, ShapeError> {
-    array_of(d, 5)?;
-    Ok(Fence {
-        grant: read_dot(d)?,
-        token: Token {
-            epoch: d.u64()?,
-            n: d.u64()?,
-        },
-        holder: DeviceId::new(bytes_of(d)?),
-        ends: read_list(d, read_dot)?,
-    })
-}
-
-fn read_list<T>(
-    d: &mut Decoder<'_>,
-    mut read: impl FnMut(&mut Decoder<'_>) -> Result<T, ShapeError>,
-) -> Result<Vec<T>, ShapeError> {
-    let len = array_len(d)?;
-    (0..len).map(|_| read(d)).collect()
 }
 
 #[cfg(test)]

@@ -11,19 +11,21 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use self::late::Lateness;
 use super::Replica;
-use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, infallible};
+use crate::encoding::ShapeError;
+use crate::engine::codec;
+use crate::engine::codec::Format;
 use crate::engine::context::{Context, Store};
 use crate::engine::io::StateView;
 use crate::fold::Version;
 use crate::ids::Dot;
-use crate::ledger::{DirMove, Item, LogState, VerifiedEvent, read_dot, read_path, write_dot};
+use crate::ledger::{DirMove, Item, LogState, VerifiedEvent};
 use crate::rel_path::RelPath;
 use crate::time::Hlc;
 
 /// Setting: the most recent moves. CBOR: `[2, [[from bstr, to bstr, dot, hlc uint, vacated bool, [uninstalled dot …]] …]]`.
 /// Format 1 lacks the last field.
 const DIR_MOVES: &str = "dir_moves";
-const FORMAT: u64 = 2;
+
 /// The number of moves that are kept. A file written concurrently with an older move stays at its old path.
 const MAX_MOVES: usize = 4_096;
 
@@ -48,6 +50,10 @@ pub(in crate::engine) struct Recorded {
 /// The recorded moves, by old path.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(in crate::engine) struct DirMoves(BTreeMap<RelPath, Vec<Recorded>>);
+
+type Stored = (Format<2>, Vec<(RelPath, RelPath, Dot, Hlc, bool, BTreeSet<Dot>)>);
+
+type StoredV1 = (Format<1>, Vec<(RelPath, RelPath, Dot, Hlc, bool)>);
 
 impl DirMoves {
     pub(in crate::engine) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Self {
@@ -297,45 +303,25 @@ impl DirMoves {
     }
 
     fn to_bytes(&self) -> Vec<u8> {
-        encoding::to_vec(|e| {
-            infallible(e.array(2));
-            infallible(e.u64(FORMAT));
-            infallible(e.array(self.0.values().flatten().count() as u64));
-            for moved in self.0.values().flatten() {
-                infallible(e.array(6));
-                infallible(e.bytes(moved.from.as_bytes()));
-                infallible(e.bytes(moved.to.as_bytes()));
-                write_dot(e, &moved.at.0);
-                infallible(e.u64(moved.at.1.bits()));
-                infallible(e.bool(moved.vacated));
-                infallible(e.array(moved.uninstalled.len() as u64));
-                for dot in &moved.uninstalled {
-                    write_dot(e, dot);
-                }
-            }
-        })
+        let rows = self.0.values().flatten().cloned();
+        let rows = rows.map(|it| (it.from, it.to, it.at.0, it.at.1, it.vacated, it.uninstalled));
+        codec::encode::<Stored>(&(Format, rows.collect()))
     }
 
     fn from_bytes(bytes: &[u8]) -> Result<Self, ShapeError> {
-        let d = &mut Decoder::new(bytes);
-        array_of(d, 2)?;
-        let has_uninstalled = match d.u64()? {
-            1 => false,
-            FORMAT => true,
-            _ => return Err(ShapeError::new()),
+        let migrate = |(from, to, dot, hlc, vacated)| (from, to, dot, hlc, vacated, BTreeSet::new());
+        let rows = match codec::decode::<StoredV1>(bytes) {
+            Ok((_, rows)) => rows.into_iter().map(migrate).collect(),
+            Err(_) => codec::decode::<Stored>(bytes)?.1,
         };
         let mut moves = Self::default();
-        for _ in 0..array_len(d)? {
-            array_of(d, if has_uninstalled { 6 } else { 5 })?;
+        for (from, to, dot, hlc, vacated, uninstalled) in rows {
             moves.insert(Recorded {
-                from: read_path(d)?,
-                to: read_path(d)?,
-                at: (read_dot(d)?, Hlc::from_bits(d.u64()?)),
-                vacated: d.bool()?,
-                uninstalled: {
-                    let count = if has_uninstalled { array_len(d)? } else { 0 };
-                    (0..count).map(|_| read_dot(d)).collect::<Result<_, _>>()?
-                },
+                from,
+                to,
+                at: (dot, hlc),
+                vacated,
+                uninstalled,
                 lateness: Lateness::default(),
             });
         }

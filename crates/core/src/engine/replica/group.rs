@@ -4,11 +4,11 @@
 //! one arrives or when a device has seen an item that concerns it; both are rare. The store has a copy, so that the events
 //! need not be read again at a start.
 
-mod codec;
 pub(in crate::engine) mod departures;
 mod persons;
 pub(super) mod policies;
 pub(in crate::engine) mod role_changes;
+mod stored;
 mod unauthorized;
 pub(in crate::engine) mod voters;
 

@@ -8,10 +8,9 @@ pub(in crate::engine) mod backup;
 
 use std::collections::BTreeMap;
 
-use self::backup::read_sizes;
 use super::group::Group;
 use super::{GROUP, Replica};
-use crate::encoding::Decoder;
+use crate::engine::codec;
 use crate::engine::context::pending::Pending;
 use crate::ids::ShortId;
 use crate::ledger::Header;
@@ -76,5 +75,5 @@ impl Replica {
 /// Returns the former log sizes if a rebuild is in progress.
 pub(in crate::engine) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Option<LogSizes> {
     let bytes = settings.get(REBUILD)?;
-    Some(read_sizes(&mut Decoder::new(bytes)).unwrap_or_default())
+    Some(codec::decode(bytes).unwrap_or_default())
 }

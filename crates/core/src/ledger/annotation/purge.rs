@@ -54,15 +54,12 @@ impl Annotation for PurgeDone {
 /// The maximum length of a list of ids; the lists are kept in memory.
 pub(crate) const MAX_IDS: usize = 1024;
 
-pub(crate) fn write_ids<'a>(e: &mut Encoder<'_>, ids: impl ExactSizeIterator<Item = &'a [u8; 32]>) {
+fn write_ids<'a>(e: &mut Encoder<'_>, ids: impl ExactSizeIterator<Item = &'a [u8; 32]>) {
     infallible(e.array(ids.len().min(MAX_IDS) as u64));
     ids.take(MAX_IDS).for_each(|id| infallible(e.bytes(id)));
 }
 
-pub(crate) fn read_ids<T: Ord>(
-    d: &mut Decoder<'_>,
-    new: fn([u8; 32]) -> T,
-) -> Result<BTreeSet<T>, ShapeError> {
+fn read_ids<T: Ord>(d: &mut Decoder<'_>, new: fn([u8; 32]) -> T) -> Result<BTreeSet<T>, ShapeError> {
     let len = array_len(d)?;
     if len > MAX_IDS as u64 {
         return Err(ShapeError::new());

@@ -8,7 +8,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use super::{Ignoring, inferred};
-use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, infallible};
+use crate::encoding::ShapeError;
+use crate::engine::codec;
+use crate::engine::codec::Format;
 use crate::engine::context::Context;
 use crate::ids::ShortId;
 use crate::ignore::{IgnoreRules, MovedPattern};
@@ -17,7 +19,7 @@ use crate::rel_path::RelPath;
 
 /// Setting: the patterns that followed a rename. CBOR: `[1, [[origin tstr, text tstr], …]]`.
 const MOVED_PATTERNS: &str = "moved_patterns";
-const FORMAT: u64 = 1;
+
 /// The maximum number of moved patterns, and of renames that wait for the group's rules. The oldest give way.
 const MAX_MOVED: usize = 1000;
 
@@ -28,6 +30,10 @@ pub(in crate::engine) struct Anchors {
     /// Renames that arrived before the content of the group's rules.
     pub(super) early: VecDeque<(RelPath, RelPath)>,
 }
+
+type Stored = (Format<1>, Vec<MovedPattern>);
+
+codec::fields! { MovedPattern { origin: String, text: String } }
 
 impl Anchors {
     pub(super) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Self {
@@ -125,29 +131,11 @@ impl Ignoring {
 }
 
 fn encode(moved: &[MovedPattern]) -> Vec<u8> {
-    encoding::to_vec(|e| {
-        infallible(e.array(2));
-        infallible(e.u64(FORMAT));
-        infallible(e.array(moved.len() as u64));
-        for pattern in moved {
-            infallible(e.array(2));
-            infallible(e.str(&pattern.origin));
-            infallible(e.str(&pattern.text));
-        }
-    })
+    codec::encode::<Stored>(&(Format, moved.to_vec()))
 }
 
 fn decode(bytes: &[u8]) -> Result<Vec<MovedPattern>, ShapeError> {
-    let d = &mut Decoder::new(bytes);
-    array_of(d, 2)?;
-    if d.u64()? != FORMAT {
-        return Err(ShapeError::new());
-    }
-    let patterns = (0..array_len(d)?).map(|_| {
-        array_of(d, 2)?;
-        Ok(MovedPattern::new(d.str()?.to_owned(), d.str()?.to_owned()))
-    });
-    patterns.collect()
+    Ok(codec::decode::<Stored>(bytes)?.1)
 }
 
 #[cfg(test)]

@@ -19,14 +19,14 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use super::table::Table;
-use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, infallible};
+use crate::encoding::ShapeError;
+use crate::engine::codec;
+use crate::engine::codec::Format;
 use crate::engine::context::Context;
 use crate::ignore::{OwnVerdict, Sighting};
-use crate::ledger::read_path;
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
 
-const FORMAT: u64 = 2;
 static SETTINGS: LazyLock<Vec<String>> = LazyLock::new(|| {
     let others = (1..=u8::MAX).map(|page| format!("kept_back_{page}"));
     ["kept_back".to_owned()].into_iter().chain(others).collect()
@@ -34,21 +34,12 @@ static SETTINGS: LazyLock<Vec<String>> = LazyLock::new(|| {
 /// Ignored files can change all the time. After a burst of saves, the record is saved only once per interval.
 const SAVE_BURST: u32 = 10;
 const SAVE_INTERVAL: Duration = Duration::from_secs(30);
-/// The stored values, by number.
+/// The verdicts by their stored numbers.
 const VERDICTS: [Option<OwnVerdict>; 4] = [
     None,
     Some(OwnVerdict::Ignored),
     Some(OwnVerdict::Unmatched),
     Some(OwnVerdict::Allowed),
-];
-const KINDS: [Kind; 7] = [
-    Kind::Renamed,
-    Kind::Matched,
-    Kind::Anchor,
-    Kind::Contents,
-    Kind::Absent,
-    Kind::Hidden,
-    Kind::Former,
 ];
 
 #[derive(Debug, Default)]
@@ -111,6 +102,34 @@ pub(super) struct Identity {
     existed_ns: i64,
     /// Two of [`Sighting::names`]; 0 if there are none.
     names: u64,
+}
+
+type Stored = (Format<2>, u64, bool, Vec<PathRow<Kind>>, Vec<(u64, Identity)>);
+
+type StoredV1 = (Format<1>, u64, bool, Vec<PathRow<u64>>, Vec<(u64, Identity)>);
+type PathRow<Last> = (RelPath, bool, bool, u32, Last);
+
+codec::numbered! {
+    Kind {
+        Renamed = 0,
+        Matched = 1,
+        Anchor = 2,
+        Contents = 3,
+        Absent = 4,
+        Hidden = 5,
+        Former = 6
+    }
+}
+codec::fields! {
+    Identity {
+        path: RelPath,
+        is_dir: bool,
+        kind: Kind,
+        size: u64,
+        mtime_ns: i64,
+        existed_ns: i64,
+        names: u64
+    }
 }
 
 /// Compares only what identifies the inode, so that writes to it do not change the record.
@@ -237,79 +256,44 @@ impl Record {
     }
 
     fn encode_page(&self, paths: &[(&RelPath, &Kept)], inodes: &[(u64, &Identity)]) -> Vec<u8> {
-        let mut bytes = encoding::to_vec(|e| {
-            infallible(e.array(5));
-            infallible(e.u64(FORMAT));
-            infallible(e.u64(0));
-            infallible(e.bool(self.is_incomplete));
-            infallible(e.array(paths.len() as u64));
-            for (path, kept) in paths {
-                infallible(e.array(5));
-                infallible(e.bytes(path.as_bytes()));
-                infallible(e.bool(kept.is_dir));
-                infallible(e.bool(self.withheld.contains(*path)));
-                infallible(e.u64(number(&VERDICTS, &kept.verdict)));
-                infallible(e.u64(number(&KINDS, &kept.kind)));
-            }
-            infallible(e.array(inodes.len() as u64));
-            for (ino, identity) in inodes {
-                infallible(e.array(8));
-                infallible(e.u64(*ino));
-                infallible(e.bytes(identity.path.as_bytes()));
-                infallible(e.bool(identity.is_dir));
-                infallible(e.u64(number(&KINDS, &identity.kind)));
-                infallible(e.u64(identity.size));
-                infallible(e.i64(identity.mtime_ns));
-                infallible(e.i64(identity.existed_ns));
-                infallible(e.u64(identity.names));
-            }
+        let paths = paths.iter().map(|&(path, kept)| {
+            let verdict = VERDICTS
+                .iter()
+                .take_while(|other| **other != kept.verdict)
+                .count();
+            (
+                path.clone(),
+                kept.is_dir,
+                self.withheld.contains(path),
+                verdict as u32,
+                kept.kind,
+            )
         });
-        let checksum = blake3::hash(&bytes);
-        bytes.extend(checksum.as_bytes());
-        bytes
+        let inodes = inodes.iter().map(|&(ino, identity)| (ino, identity.clone()));
+        codec::encode_checked::<Stored>(&(Format, 0, self.is_incomplete, paths.collect(), inodes.collect()))
     }
 
     fn read(&mut self, page: &[u8]) -> Result<(), ShapeError> {
-        let (body, checksum) = page.split_last_chunk::<32>().ok_or_else(ShapeError::new)?;
-        let d = &mut Decoder::new(body);
-        array_of(d, 5)?;
-        let (format, _unused) = (d.u64()?, d.u64()?);
-        if blake3::hash(body).as_bytes() != checksum || !(1..=FORMAT).contains(&format) {
-            return Err(ShapeError::new());
+        let Ok((_, _, is_incomplete, paths, inodes)) = codec::decode_checked::<Stored>(page) else {
+            return self.read_version_1(page);
+        };
+        self.is_incomplete |= is_incomplete;
+        paths.into_iter().try_for_each(|row| self.add_path(row))?;
+        for (ino, identity) in inodes {
+            self.inodes.add(ino, identity);
         }
-        self.is_incomplete |= d.bool()?;
-        for _ in 0..array_len(d)? {
-            array_of(d, 5)?;
-            let (path, is_dir) = (read_path(d)?, d.bool()?);
-            self.withheld.extend(d.bool()?.then(|| path.clone()));
-            let verdict = numbered(&VERDICTS, d)?;
-            let kind = match format {
-                1 => d.u64().map(|_| Kind::Matched)?,
-                _ => numbered(&KINDS, d)?,
-            };
-            self.hidden.extend((kind == Kind::Hidden).then(|| path.clone()));
-            self.paths.add(
-                path,
-                Kept {
-                    is_dir,
-                    kind,
-                    verdict,
-                },
-            );
+        Ok(())
+    }
+
+    fn read_version_1(&mut self, page: &[u8]) -> Result<(), ShapeError> {
+        let (_, _, is_incomplete, paths, inodes) = codec::decode_checked::<StoredV1>(page)?;
+        self.is_incomplete |= is_incomplete;
+        for (path, is_dir, is_withheld, verdict, _scans) in paths {
+            self.add_path((path, is_dir, is_withheld, verdict, Kind::Matched))?;
         }
-        for _ in 0..array_len(d)? {
-            array_of(d, 8)?;
-            let ino = d.u64()?;
-            let mut identity = Identity {
-                path: read_path(d)?,
-                is_dir: d.bool()?,
-                kind: numbered(&KINDS, d)?,
-                size: d.u64()?,
-                mtime_ns: d.i64()?,
-                existed_ns: d.i64()?,
-                names: d.u64().map(|names| if format == 1 { 0 } else { names })?,
-            };
-            if format == 1 && identity.kind != Kind::Anchor {
+        for (ino, mut identity) in inodes {
+            identity.names = 0;
+            if identity.kind != Kind::Anchor {
                 if self.paths.get(&identity.path).is_none() {
                     continue;
                 }
@@ -319,15 +303,24 @@ impl Record {
         }
         Ok(())
     }
-}
 
-fn number<T: PartialEq>(values: &[T], value: &T) -> u64 {
-    values.iter().take_while(|other| *other != value).count() as u64
-}
-
-fn numbered<T: Copy>(values: &[T], d: &mut Decoder<'_>) -> Result<T, ShapeError> {
-    let value = values.get(usize::from(d.u8()?));
-    value.copied().ok_or_else(ShapeError::new)
+    fn add_path(
+        &mut self,
+        (path, is_dir, is_withheld, verdict, kind): PathRow<Kind>,
+    ) -> Result<(), ShapeError> {
+        self.withheld.extend(is_withheld.then(|| path.clone()));
+        let verdict = *VERDICTS.get(verdict as usize).ok_or_else(ShapeError::new)?;
+        self.hidden.extend((kind == Kind::Hidden).then(|| path.clone()));
+        self.paths.add(
+            path,
+            Kept {
+                is_dir,
+                kind,
+                verdict,
+            },
+        );
+        Ok(())
+    }
 }
 
 #[cfg(test)]

@@ -7,25 +7,16 @@
 
 use std::collections::BTreeSet;
 
-use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, bytes_of, infallible};
+use crate::encoding::ShapeError;
+use crate::engine::codec;
+use crate::engine::codec::Format;
 use crate::engine::purging::PurgeStage;
 use crate::ids::{DeviceId, EventId, ShortId};
-use crate::ledger::Annotation as _;
-use crate::ledger::annotation::purge::{Purge, read_ids, write_ids};
+use crate::ledger::annotation::purge::{MAX_IDS, Purge};
 use crate::time::Hlc;
 
-const VERSION: u64 = 1;
-/// The stages by their stored numbers.
-const STAGES: [PurgeStage; 5] = [
-    PurgeStage::Pending,
-    PurgeStage::Held,
-    PurgeStage::Approved,
-    PurgeStage::Rejected,
-    PurgeStage::Erased,
-];
-
 /// A purge and its progress.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(in crate::engine) struct Order {
     pub(in crate::engine) id: EventId,
     pub(in crate::engine) author: DeviceId,
@@ -41,49 +32,35 @@ pub(in crate::engine) struct Order {
     pub(in crate::engine) confirmed: BTreeSet<DeviceId>,
 }
 
+type Stored = (Format<1>, Vec<Order>);
+
+codec::numbered! { PurgeStage { Pending = 0, Held = 1, Approved = 2, Rejected = 3, Erased = 4 } }
+codec::fields! {
+    Order {
+        id: EventId,
+        author: DeviceId,
+        log: ShortId,
+        seq: u64,
+        hlc: Hlc,
+        purge: Purge,
+        stage: PurgeStage,
+        erased_at_ms: u64,
+        files: u64,
+        confirmed: BTreeSet<DeviceId>
+    }
+}
+
 pub(in crate::engine) fn encode(orders: &[Order]) -> Vec<u8> {
-    encoding::to_vec(|e| {
-        infallible(e.array(2));
-        infallible(e.u64(VERSION));
-        infallible(e.array(orders.len() as u64));
-        for order in orders {
-            infallible(e.array(11));
-            infallible(e.bytes(order.id.as_bytes()));
-            infallible(e.bytes(order.author.as_bytes()));
-            infallible(e.bytes(order.log.as_bytes()));
-            infallible(e.u64(order.seq));
-            infallible(e.u64(order.hlc.bits()));
-            order.purge.write(e);
-            infallible(e.u8(order.stage as u8));
-            infallible(e.u64(order.erased_at_ms));
-            infallible(e.u64(order.files));
-            write_ids(e, order.confirmed.iter().map(DeviceId::as_bytes));
-        }
-    })
+    // Earlier releases refuse longer lists.
+    let bounded = orders.iter().map(|order| Order {
+        confirmed: order.confirmed.iter().take(MAX_IDS).copied().collect(),
+        ..order.clone()
+    });
+    codec::encode::<Stored>(&(Format, bounded.collect()))
 }
 
 pub(super) fn decode(bytes: &[u8]) -> Result<Vec<Order>, ShapeError> {
-    let d = &mut Decoder::new(bytes);
-    array_of(d, 2)?;
-    if d.u64()? != VERSION {
-        return Err(ShapeError::new());
-    }
-    let orders = (0..array_len(d)?).map(|_| {
-        array_of(d, 11)?;
-        Ok(Order {
-            id: EventId::new(bytes_of(d)?),
-            author: DeviceId::new(bytes_of(d)?),
-            log: ShortId::new(bytes_of(d)?),
-            seq: d.u64()?,
-            hlc: Hlc::from_bits(d.u64()?),
-            purge: Purge::read(d)?,
-            stage: *STAGES.get(usize::from(d.u8()?)).ok_or_else(ShapeError::new)?,
-            erased_at_ms: d.u64()?,
-            files: d.u64()?,
-            confirmed: read_ids(d, DeviceId::new)?,
-        })
-    });
-    orders.collect()
+    Ok(codec::decode::<Stored>(bytes)?.1)
 }
 
 #[cfg(test)]

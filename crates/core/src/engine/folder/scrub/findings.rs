@@ -9,7 +9,9 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::{Scrub, ScrubDeps};
-use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, bytes_of, infallible};
+use crate::encoding::ShapeError;
+use crate::engine::codec;
+use crate::engine::codec::Format;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::run_state::Phase;
 use crate::engine::scrub::{Damage, DamageKind, DamageState};
@@ -19,21 +21,11 @@ use crate::time::Now;
 use crate::tree::{Installed, Node};
 
 const SETTING: &str = "damage";
-const VERSION: u64 = 2;
+
 /// The most findings; the list is stored whole. Further damaged files are neither published nor repaired until there is room.
 const MAX_FINDINGS: usize = 4_096;
 /// How long a repair is reported: as long as old versions are kept by default.
 const REPORT_MS: u64 = 30 * 24 * 3_600_000;
-/// The kinds and stages by their stored numbers.
-const KINDS: [DamageKind; 3] = [DamageKind::Corrupt, DamageKind::Unreadable, DamageKind::Uncertain];
-const STAGES: [Stage; 6] = [
-    Stage::Pending,
-    Stage::Repaired,
-    Stage::Shown,
-    Stage::KeptBoth,
-    Stage::Gone,
-    Stage::Published,
-];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::engine) enum Stage {
@@ -58,6 +50,22 @@ pub(in crate::engine) struct Finding {
     pub(super) size: u64,
     pub(super) ino: u64,
     pub(super) at_ms: u64,
+}
+
+type Stored = (Format<2, 1>, BTreeMap<RelPath, Finding>);
+
+codec::numbered! { DamageKind { Corrupt = 0, Unreadable = 1, Uncertain = 2 } }
+codec::numbered! { Stage { Pending = 0, Repaired = 1, Shown = 2, KeptBoth = 3, Gone = 4, Published = 5 } }
+codec::fields! {
+    Finding {
+        kind: DamageKind,
+        stage: Stage,
+        expected: ContentHash,
+        found: ContentHash,
+        size: u64,
+        ino: u64,
+        at_ms: u64
+    }
 }
 
 impl Finding {
@@ -289,45 +297,11 @@ impl Scrub {
 }
 
 fn encode(findings: &BTreeMap<RelPath, Finding>) -> Vec<u8> {
-    encoding::to_vec(|e| {
-        infallible(e.array(2));
-        infallible(e.u64(VERSION));
-        infallible(e.array(findings.len() as u64));
-        for (path, finding) in findings {
-            infallible(e.array(8));
-            infallible(e.bytes(path.as_bytes()));
-            infallible(e.u8(finding.kind as u8));
-            infallible(e.u8(finding.stage as u8));
-            infallible(e.bytes(finding.expected.as_bytes()));
-            infallible(e.bytes(finding.found.as_bytes()));
-            infallible(e.u64(finding.size));
-            infallible(e.u64(finding.ino));
-            infallible(e.u64(finding.at_ms));
-        }
-    })
+    codec::encode::<Stored>(&(Format, findings.clone()))
 }
 
 fn decode(bytes: &[u8]) -> Result<BTreeMap<RelPath, Finding>, ShapeError> {
-    let d = &mut Decoder::new(bytes);
-    array_of(d, 2)?;
-    if !(1..=VERSION).contains(&d.u64()?) {
-        return Err(ShapeError::new());
-    }
-    let findings = (0..array_len(d)?).map(|_| {
-        array_of(d, 8)?;
-        let path = RelPath::parse(d.bytes()?).map_err(|_| ShapeError::new())?;
-        let finding = Finding {
-            kind: *KINDS.get(usize::from(d.u8()?)).ok_or_else(ShapeError::new)?,
-            stage: *STAGES.get(usize::from(d.u8()?)).ok_or_else(ShapeError::new)?,
-            expected: ContentHash::new(bytes_of(d)?),
-            found: ContentHash::new(bytes_of(d)?),
-            size: d.u64()?,
-            ino: d.u64()?,
-            at_ms: d.u64()?,
-        };
-        Ok((path, finding))
-    });
-    findings.collect()
+    Ok(codec::decode::<Stored>(bytes)?.1)
 }
 
 #[cfg(test)]

@@ -8,13 +8,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::SAVE_EVERY;
-use crate::encoding::{self, Decoder, ShapeError, array_of, infallible, optional};
+use crate::encoding::ShapeError;
+use crate::engine::codec;
+use crate::engine::codec::Format;
 use crate::engine::context::Context;
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
 
 const SETTING: &str = "scrub";
-const VERSION: u64 = 1;
 
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Schedule {
@@ -25,6 +26,8 @@ pub(in crate::engine) struct Schedule {
     cursor: Option<RelPath>,
     saved_at: Option<BootInstant>,
 }
+
+type Stored = (Format<1>, u64, Option<RelPath>);
 
 impl Schedule {
     pub(super) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Self {
@@ -72,27 +75,15 @@ impl Schedule {
     }
 
     fn encode(&self) -> Vec<u8> {
-        encoding::to_vec(|e| {
-            infallible(e.array(3));
-            infallible(e.u64(VERSION));
-            infallible(e.u64(self.since_ms.unwrap_or_default()));
-            match &self.cursor {
-                Some(path) => infallible(e.bytes(path.as_bytes())),
-                None => infallible(e.null()),
-            }
-        })
+        codec::encode::<Stored>(&(Format, self.since_ms.unwrap_or_default(), self.cursor()))
     }
 }
 
 fn decode(bytes: &[u8]) -> Result<Schedule, ShapeError> {
-    let d = &mut Decoder::new(bytes);
-    array_of(d, 3)?;
-    if d.u64()? != VERSION {
-        return Err(ShapeError::new());
-    }
+    let (_, since_ms, cursor) = codec::decode::<Stored>(bytes)?;
     Ok(Schedule {
-        since_ms: Some(d.u64()?),
-        cursor: optional(d, |d| RelPath::parse(d.bytes()?).map_err(|_| ShapeError::new()))?,
+        since_ms: Some(since_ms),
+        cursor,
         ..Schedule::default()
     })
 }

@@ -10,13 +10,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::encoding::{self, Decoder, ShapeError, array_len, array_of, bytes_of, infallible};
+use crate::encoding::ShapeError;
+use crate::engine::codec;
+use crate::engine::codec::Format;
 use crate::engine::context::Context;
 use crate::ids::DeviceId;
 
 /// Setting: the record.
 const PRESENCE: &str = "presence";
-const VERSION: u64 = 1;
+
 /// When this much time has been observed, all totals are halved, so that old habits fade.
 const WINDOW: Duration = Duration::from_hours(14 * 24);
 
@@ -27,7 +29,7 @@ pub(super) struct Times {
     pub(super) absent: Duration,
 }
 
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(in crate::engine) struct Presence {
     pub(super) observed: Duration,
     epoch: u64,
@@ -35,6 +37,19 @@ pub(in crate::engine) struct Presence {
     pub(super) epoch_age: Duration,
     members: BTreeMap<DeviceId, Times>,
     unsaved: Duration,
+}
+
+type Stored = (Format<1>, Presence);
+
+codec::fields! { Times { online: Duration, absent: Duration } }
+codec::fields! {
+    Presence {
+        observed: Duration,
+        epoch: u64,
+        epoch_age: Duration,
+        members: BTreeMap<DeviceId, Times>;
+        unsaved
+    }
 }
 
 impl Presence {
@@ -87,44 +102,11 @@ impl Presence {
     }
 
     fn encode(&self) -> Vec<u8> {
-        let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-        encoding::to_vec(|e| {
-            infallible(e.array(5));
-            for number in [VERSION, ms(self.observed), self.epoch, ms(self.epoch_age)] {
-                infallible(e.u64(number));
-            }
-            infallible(e.array(self.members.len() as u64));
-            for (device, times) in &self.members {
-                infallible(e.array(3));
-                infallible(e.bytes(device.as_bytes()));
-                infallible(e.u64(ms(times.online)));
-                infallible(e.u64(ms(times.absent)));
-            }
-        })
+        codec::encode::<Stored>(&(Format, self.clone()))
     }
 
     fn decode(bytes: &[u8]) -> Result<Self, ShapeError> {
-        let d = &mut Decoder::new(bytes);
-        array_of(d, 5)?;
-        if d.u64()? != VERSION {
-            return Err(ShapeError::new());
-        }
-        let mut presence = Self {
-            observed: Duration::from_millis(d.u64()?),
-            epoch: d.u64()?,
-            epoch_age: Duration::from_millis(d.u64()?),
-            ..Self::default()
-        };
-        for _ in 0..array_len(d)? {
-            array_of(d, 3)?;
-            let device = DeviceId::new(bytes_of(d)?);
-            let times = Times {
-                online: Duration::from_millis(d.u64()?),
-                absent: Duration::from_millis(d.u64()?),
-            };
-            presence.members.insert(device, times);
-        }
-        Ok(presence)
+        Ok(codec::decode::<Stored>(bytes)?.1)
     }
 }
 

@@ -4,20 +4,24 @@
 //! BLAKE3 hash.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use super::{LogSizes, recover};
-use crate::encoding::{self, Decoder, Encoder, ShapeError, array_len, array_of, bytes_of, infallible};
+use crate::encoding::ShapeError;
+use crate::engine::codec;
+use crate::engine::codec::Format;
 use crate::engine::io::Write;
 use crate::engine::replica::GROUP;
 use crate::engine::replica::group::Group;
 use crate::ids::{GroupId, ShortId};
 use crate::ledger::LogState;
 
-const FORMAT: u64 = 1;
 /// The user's choices on this device, which apply in any group.
 const LOCAL_SETTINGS: &[&str] = &["left", "moved_patterns", "name", "paused", "selection"];
 /// Settings that belong to the group but do not follow from its ledger.
 const GROUP_SETTINGS: &[&str] = &["choosing", "dial", "former", "purges", "recovery", "removed"];
+
+type Stored = (Format<1>, GroupId, LogSizes, Vec<(String, Arc<[u8]>)>);
 
 /// Returns a setting's name if backups include it.
 fn included(name: &str) -> Option<&'static str> {
@@ -116,21 +120,9 @@ impl Backup {
     /// Encodes the backup with a checksum.
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
-        let mut bytes = encoding::to_vec(|e| {
-            infallible(e.array(4));
-            infallible(e.u64(FORMAT));
-            infallible(e.bytes(self.group.as_bytes()));
-            write_sizes(e, &self.sizes);
-            infallible(e.array(self.settings.len() as u64));
-            for (name, value) in &self.settings {
-                infallible(e.array(2));
-                infallible(e.str(name));
-                infallible(e.bytes(value));
-            }
-        });
-        let checksum = blake3::hash(&bytes);
-        bytes.extend(checksum.as_bytes());
-        bytes
+        let settings = self.settings.iter();
+        let settings = settings.map(|(name, value)| ((*name).to_owned(), value.as_slice().into()));
+        codec::encode_checked::<Stored>(&(Format, self.group, self.sizes.clone(), settings.collect()))
     }
 
     /// Decodes the result of [`Self::to_bytes`].
@@ -138,40 +130,16 @@ impl Backup {
     /// # Errors
     /// [`ShapeError`] if the bytes are damaged or have another format.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, ShapeError> {
-        let (body, checksum) = bytes.split_last_chunk::<32>().ok_or_else(ShapeError::new)?;
-        let d = &mut Decoder::new(body);
-        array_of(d, 4)?;
-        if blake3::hash(body).as_bytes() != checksum || d.u64()? != FORMAT {
-            return Err(ShapeError::new());
-        }
-        let mut backup = Self::empty(GroupId::new(bytes_of(d)?));
-        backup.sizes = read_sizes(d)?;
-        for _ in 0..array_len(d)? {
-            array_of(d, 2)?;
-            if let (Some(name), value) = (included(d.str()?), d.bytes()?) {
-                backup.settings.insert(name, value.to_vec());
-            }
-        }
-        Ok(backup)
+        let (_, group, sizes, settings) = codec::decode_checked::<Stored>(bytes)?;
+        let settings = settings
+            .iter()
+            .filter_map(|(name, value)| Some((included(name)?, value.to_vec())));
+        Ok(Self {
+            group,
+            sizes,
+            settings: settings.collect(),
+        })
     }
-}
-
-pub(in crate::engine) fn write_sizes(e: &mut Encoder<'_>, sizes: &LogSizes) {
-    infallible(e.array(sizes.len() as u64));
-    for (author, size) in sizes {
-        infallible(e.array(2));
-        infallible(e.bytes(author.as_bytes()));
-        infallible(e.u64(*size));
-    }
-}
-
-pub(super) fn read_sizes(d: &mut Decoder<'_>) -> Result<LogSizes, ShapeError> {
-    let mut sizes = LogSizes::new();
-    for _ in 0..array_len(d)? {
-        array_of(d, 2)?;
-        sizes.insert(ShortId::new(bytes_of(d)?), d.u64()?);
-    }
-    Ok(sizes)
 }
 
 #[cfg(test)]

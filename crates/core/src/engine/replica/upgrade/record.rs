@@ -7,13 +7,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::encoding::{self, Decoder, Encoder, ShapeError, array_len, array_of, bytes_of, infallible};
+use crate::encoding::ShapeError;
+use crate::engine::codec;
+use crate::engine::codec::Format;
 use crate::ids::{DeviceId, ShortId};
-use crate::ledger::Annotation;
 use crate::ledger::annotation::Capabilities;
 use crate::time::Hlc;
-
-const VERSION: u64 = 1;
 
 /// The record. It is saved in the same batch as every event that has an annotation or is critical, so any such event beyond
 /// `sizes` was stored by a release that keeps no record.
@@ -29,60 +28,39 @@ pub(in crate::engine) struct Record {
     pub(super) advertised: BTreeMap<DeviceId, (Hlc, Capabilities)>,
 }
 
+type Stored = (
+    Format<1>,
+    Capabilities,
+    BTreeMap<ShortId, u64>,
+    BTreeSet<(ShortId, u64)>,
+    Vec<(DeviceId, Hlc, Capabilities)>,
+);
+
 impl Record {
     pub(super) fn to_bytes(&self) -> Vec<u8> {
-        encoding::to_vec(|e| {
-            infallible(e.array(5));
-            infallible(e.u64(VERSION));
-            self.reader.write(e);
-            write_positions(e, self.sizes.iter().map(|(log, size)| (*log, *size)));
-            write_positions(e, self.skipped.iter().copied());
-            infallible(e.array(self.advertised.len() as u64));
-            for (device, (hlc, capabilities)) in &self.advertised {
-                infallible(e.array(3));
-                infallible(e.bytes(device.as_bytes()));
-                infallible(e.u64(hlc.bits()));
-                capabilities.write(e);
-            }
-        })
+        let advertised = self.advertised.iter();
+        let advertised = advertised.map(|(device, (hlc, tags))| (*device, *hlc, tags.clone()));
+        codec::encode::<Stored>(&(
+            Format,
+            self.reader.clone(),
+            self.sizes.clone(),
+            self.skipped.clone(),
+            advertised.collect(),
+        ))
     }
 
     pub(super) fn from_bytes(bytes: &[u8]) -> Result<Self, ShapeError> {
-        let d = &mut Decoder::new(bytes);
-        array_of(d, 5)?;
-        if d.u64()? != VERSION {
-            return Err(ShapeError::new());
-        }
-        let mut record = Self {
-            reader: Capabilities::read(d)?,
-            sizes: read_positions(d)?,
-            skipped: read_positions(d)?,
-            advertised: BTreeMap::new(),
-        };
-        for _ in 0..array_len(d)? {
-            array_of(d, 3)?;
-            let (device, hlc) = (DeviceId::new(bytes_of(d)?), Hlc::from_bits(d.u64()?));
-            record.advertised.insert(device, (hlc, Capabilities::read(d)?));
-        }
-        Ok(record)
+        let (_, reader, sizes, skipped, advertised) = codec::decode::<Stored>(bytes)?;
+        let advertised = advertised
+            .into_iter()
+            .map(|(device, hlc, tags)| (device, (hlc, tags)));
+        Ok(Self {
+            reader,
+            sizes,
+            skipped,
+            advertised: advertised.collect(),
+        })
     }
-}
-
-fn write_positions(e: &mut Encoder<'_>, positions: impl ExactSizeIterator<Item = (ShortId, u64)>) {
-    infallible(e.array(positions.len() as u64));
-    for (log, number) in positions {
-        infallible(e.array(2));
-        infallible(e.bytes(log.as_bytes()));
-        infallible(e.u64(number));
-    }
-}
-
-fn read_positions<C: FromIterator<(ShortId, u64)>>(d: &mut Decoder<'_>) -> Result<C, ShapeError> {
-    let positions = (0..array_len(d)?).map(|_| {
-        array_of(d, 2)?;
-        Ok((ShortId::new(bytes_of(d)?), d.u64()?))
-    });
-    positions.collect()
 }
 
 #[cfg(test)]
