@@ -1,5 +1,8 @@
 //! Entries of the folder: according to the ledger ([`Entry`]) and on this device's disk ([`Fingerprint`], [`Installed`]).
 
+pub(crate) mod stat;
+
+use self::stat::Stat;
 use crate::ids::{ContentHash, Dot};
 use crate::rel_path::RelPath;
 
@@ -96,29 +99,32 @@ impl Installed {
     /// Returns whether this is the entry from before the path was ignored, which has not been examined since.
     #[must_use]
     pub const fn is_set_aside(&self) -> bool {
-        // The mode of an examined entry always contains a file type.
-        self.fingerprint.mode == 0
+        self.fingerprint.stat().mode.is_none()
     }
 
     /// Returns the row for an ignored path. A file keeps its size and times, to tell damage from an edit later. Its inode is
     /// inverted, so that it matches no file in the detection of moves.
     pub(crate) fn set_aside(self) -> Self {
-        let fingerprint = match self.entry.node {
-            Node::File { .. } => Fingerprint {
-                ino: !self.fingerprint.ino,
-                mode: 0,
-                ..self.fingerprint
+        let stat = match self.entry.node {
+            Node::File { .. } => Stat {
+                ino: Some(!self.fingerprint.ino),
+                mode: None,
+                ..self.fingerprint.stat()
             },
-            Node::Dir | Node::Link { .. } => Fingerprint::default(),
+            Node::Dir | Node::Link { .. } => Stat::default(),
         };
-        Self { fingerprint, ..self }
+        Self {
+            fingerprint: stat.into(),
+            ..self
+        }
     }
 
     /// Returns whether this row was set aside, and a file may be the one that it describes. Earlier releases kept no inode, and
     /// a remount may change it.
     pub(crate) fn was_set_aside_for(&self, file: &Fingerprint) -> bool {
         let was = &self.fingerprint;
-        self.is_set_aside() && ([0, !file.ino].contains(&was.ino) || was.ctime_ns == file.ctime_ns)
+        self.is_set_aside()
+            && (was.stat().ino.is_none_or(|ino| ino == !file.ino) || was.ctime_ns == file.ctime_ns)
     }
 
     /// Returns the inode by which a store indexes this row: that of a non-empty file that is not ignored.

@@ -65,8 +65,9 @@ impl Births {
             self.reported.clear();
         }
         for after in changes.iter_mut().flat_map(|change| &mut change.after) {
-            if after.entry.node.is_dir() && after.fingerprint.ctime_ns != 0 {
-                let born = std::mem::take(&mut after.fingerprint.ctime_ns);
+            if after.entry.node.is_dir()
+                && let Some(born) = after.fingerprint.take_ctime()
+            {
                 self.reported.insert(after.fingerprint.ino, born);
             }
         }
@@ -107,8 +108,8 @@ pub(super) fn last_change_ns(dir: &RelPath, store: Store<'_>) -> Option<i64> {
     let paths = store.saved_below(dir).take(SAMPLE);
     let paths = paths.chain(store.installed_below(Some(dir)));
     let children = paths.filter(|path| path.parent().as_ref() == Some(dir));
-    let times = children.filter_map(|path| Some(store.installed(&path)?.fingerprint.ctime_ns));
-    times.max().filter(|time| *time != 0)
+    let times = children.filter_map(|path| store.installed(&path)?.fingerprint.stat().ctime_ns);
+    times.max()
 }
 
 /// Returns the present in nanoseconds since 1970.

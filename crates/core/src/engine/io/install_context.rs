@@ -33,4 +33,7 @@ impl InstallContext {
     /// The reason why a job waits until a change of its directory is published.
     pub const DIR_CHANGED: &str =
         "its directory was renamed or deleted on this device, and that is not synced yet";
+
+    /// The value in [`Self::dirs`] that matches every directory.
+    pub(in crate::engine) const ANY_INODE: u64 = 0;
 }

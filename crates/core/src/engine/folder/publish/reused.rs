@@ -41,7 +41,12 @@ pub(super) fn publish_reused_dirs(
             is_implied
                 && after.entry.node.is_dir()
                 && row.is_none_or(|row| {
-                    row.is_set_aside() || ![0, after.fingerprint.ino].contains(&row.fingerprint.ino)
+                    row.is_set_aside()
+                        || row
+                            .fingerprint
+                            .stat()
+                            .ino
+                            .is_some_and(|ino| ino != after.fingerprint.ino)
                 })
         } else {
             !deps.unpublished.is_waiting(&dir)

@@ -17,6 +17,7 @@ use crate::engine::replica::versions::{Want, author_of};
 use crate::file_set::IN_USE;
 use crate::ids::ContentHash;
 use crate::rel_path::RelPath;
+use crate::tree::stat::Stat;
 use crate::tree::{Fingerprint, Installed};
 
 /// The reason why a directory cannot be removed that contains files which this device may not publish.
@@ -75,7 +76,7 @@ impl Folder {
                 let ino = if receiving.contains(&dir) || self.unpublished.is_waiting(&dir) {
                     row.fingerprint.ino
                 } else {
-                    0
+                    InstallContext::ANY_INODE
                 };
                 (!dir.is_own()).then_some((dir, ino))
             });
@@ -412,10 +413,10 @@ impl Folder {
         cx: &mut Context<'_>,
     ) {
         const S_IFDIR: u32 = 0o040_000;
-        let fingerprint = Fingerprint {
-            mode: S_IFDIR | IMPLIED_DIR.mode,
-            ..Fingerprint::default()
-        };
+        let fingerprint = Fingerprint::from(Stat {
+            mode: Some(S_IFDIR | IMPLIED_DIR.mode),
+            ..Stat::default()
+        });
         for dir in path.ancestors().filter(|dir| !dir.is_own()) {
             if cx.store().installed(&dir).is_none() {
                 self.made_dir(&dir, fingerprint, merge, cx);

@@ -5,14 +5,15 @@ use crate::engine::folder::Folder;
 use crate::engine::io::{InstallAction, InstallJob, Observed};
 use crate::engine::merge::{IMPLIED_DIR, Merge};
 use crate::rel_path::RelPath;
-use crate::tree::{Fingerprint, Installed};
+use crate::tree::Installed;
+use crate::tree::stat::Stat;
 
 impl InstallJob {
     /// Creates a job that renames an untracked entry of any kind. It has the form of a directory's move without a fingerprint.
     fn move_untracked(from: RelPath, to: RelPath) -> Self {
         let action = InstallAction::Move {
             from,
-            from_expect: Fingerprint::default(),
+            from_expect: Stat::default().into(),
             entry: IMPLIED_DIR,
         };
         Self {
@@ -30,7 +31,7 @@ impl InstallJob {
                 from,
                 from_expect,
                 entry,
-            } if entry.node.is_dir() && from_expect.mode == 0 => Some(from),
+            } if entry.node.is_dir() && from_expect.stat().mode.is_none() => Some(from),
             _ => None,
         }
     }
@@ -52,10 +53,11 @@ impl Folder {
                     &new,
                     Some(Installed {
                         // The move may have set the change time, so a later one is no sign of a write.
-                        fingerprint: Fingerprint {
-                            ctime_ns: 0,
-                            ..row.fingerprint
-                        },
+                        fingerprint: Stat {
+                            ctime_ns: None,
+                            ..row.fingerprint.stat()
+                        }
+                        .into(),
                         dots: Vec::new(),
                         copy_of: None,
                         ..row
@@ -71,7 +73,7 @@ impl Folder {
     pub(super) fn move_untracked(&mut self, entries: &[RelPath], merge: &Merge, store: Store<'_>) {
         let as_dir = Observed {
             entry: IMPLIED_DIR,
-            fingerprint: Fingerprint::default(),
+            fingerprint: Stat::default().into(),
             manifest: None,
         };
         for from in entries {

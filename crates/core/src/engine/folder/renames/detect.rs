@@ -391,7 +391,7 @@ fn current(unpublished: &Unpublished, path: &RelPath, store: Store<'_>) -> Optio
 /// Returns the inode of the directory that is at a path now.
 pub(super) fn dir_inode(unpublished: &Unpublished, path: &RelPath, store: Store<'_>) -> Option<u64> {
     let (fingerprint, node) = current(unpublished, path, store)?;
-    (node.is_dir() && fingerprint.ino != 0).then_some(fingerprint.ino)
+    fingerprint.stat().ino.filter(|_| node.is_dir())
 }
 
 /// Returns whether a directory was reported at a path where another one is recorded.

@@ -185,7 +185,7 @@ impl Scrub {
             row.dots.dedup();
         }
         // The scanner now finds an ordinary edit, even after a crash.
-        row.fingerprint.ctime_ns = 0;
+        row.fingerprint.take_ctime();
         self.findings.remove(path);
         Ok(row)
     }

@@ -27,7 +27,7 @@ impl Evidence<'_> {
     };
 }
 
-/// Returns a fingerprint that never matches the file. A change time of 0 would make the next difference an edit.
+/// Returns a fingerprint that never matches the file. An unknown change time would make the next difference an edit.
 pub(in crate::engine::folder) const fn unmatched(fingerprint: Fingerprint) -> Fingerprint {
     Fingerprint {
         ctime_ns: fingerprint.ctime_ns.wrapping_sub(1),
@@ -42,8 +42,7 @@ pub(super) fn classify(
     now_ns: i64,
     written_at: impl FnOnce() -> Option<i64>,
 ) -> Option<DamageKind> {
-    // A change time of 0 stands for a file that was read right after a write, or for a database with its log.
-    let is_recent = before.ctime_ns == 0 || after.ctime_ns == 0;
+    let is_recent = before.stat().ctime_ns.is_none() || after.stat().ctime_ns.is_none();
     if is_recent || (before.ino, before.size, before.mtime_ns) != (after.ino, after.size, after.mtime_ns) {
         return None;
     }

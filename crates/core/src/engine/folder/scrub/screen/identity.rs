@@ -7,6 +7,7 @@ use crate::engine::context::Store;
 use crate::engine::folder::vanished::Vanished;
 use crate::engine::io::Observed;
 use crate::rel_path::RelPath;
+use crate::tree::stat::Stat;
 use crate::tree::{Fingerprint, Installed};
 
 /// Returns the path and row under which a file was last recorded. `have` is the row at its present path.
@@ -37,12 +38,12 @@ pub(super) fn recorded_file(
 /// move it has no change time either, and earlier releases kept none of its fingerprint.
 pub(super) fn former_fingerprint(row: &Installed, now: Fingerprint) -> Fingerprint {
     let mut was = row.fingerprint;
-    if was == Fingerprint::default() {
+    if was.stat() == Stat::default() {
         (was.size, was.mtime_ns) = (row.entry.node.size(), row.entry.mtime_ns);
     }
     if row.is_set_aside() {
         (was.ino, was.mode) = (now.ino, now.mode);
-        if was.ctime_ns == 0 {
+        if was.stat().ctime_ns.is_none() {
             was.ctime_ns = unmatched(now).ctime_ns;
         }
     }
