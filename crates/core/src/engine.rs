@@ -36,6 +36,7 @@ mod peers;
 pub mod purging;
 mod replica;
 pub mod scrub;
+mod timers;
 
 use std::collections::BTreeSet;
 

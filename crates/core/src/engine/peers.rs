@@ -25,7 +25,7 @@ use self::holders::{Answers, Checks};
 use self::lacking::LackReports;
 use self::limits::Limits;
 use self::members::ChoiceNo;
-use self::pace::{GOSSIP_GRACE, PageSize};
+use self::pace::PageSize;
 use self::summaries::{Confirmations, Summaries};
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
@@ -35,6 +35,7 @@ use crate::engine::io::{
     Response,
 };
 use crate::engine::merge::Merge;
+use crate::engine::timers;
 use crate::ids::DeviceId;
 use crate::ledger::LogState;
 use crate::lock::{AskNo, Voted};
@@ -269,7 +270,7 @@ impl Peers {
         }
         let known = merge.replica.logs.get(&author.short()).map_or(0, LogState::size);
         if *seq >= known {
-            self.ask_at(&from, cx.now.boot.after(GOSSIP_GRACE));
+            self.ask_at(&from, cx.now.boot.after(timers::GOSSIP_GRACE));
         }
     }
 

@@ -1,18 +1,13 @@
 //! The steps of a content merge (see [`merging`](crate::engine::merging)).
 
-use std::time::Duration;
-
-use crate::engine::SyncEngine;
 use crate::engine::context::event_queries::note_in;
 use crate::engine::io::{CommandId, Output, Reply, StateView};
 use crate::engine::merging::record::read_event;
 use crate::engine::merging::{MergeChange, MergeError, MergePlan, MergeRecord, MergeRules, MergeWrite};
+use crate::engine::{SyncEngine, timers};
 use crate::ids::Dot;
 use crate::rel_path::RelPath;
 use crate::time::Now;
-
-/// The minimum time between two merges of one file by this device. Programs that write it on two devices would never stop.
-const COOLDOWN: Duration = Duration::from_secs(20);
 
 impl SyncEngine {
     /// Enables automatic merges. Call it before the first input, and then drain [`poll_merge`](Self::poll_merge) along with
@@ -43,7 +38,9 @@ impl SyncEngine {
                 .is_some_and(|candidate| candidate.attempts == 0);
             match result {
                 Ok(()) => {
-                    merging.cooldown.insert(path.clone(), now.boot.after(COOLDOWN));
+                    merging
+                        .cooldown
+                        .insert(path.clone(), now.boot.after(timers::MERGE_COOLDOWN));
                 }
                 Err(MergeError::Busy | MergeError::Locked | MergeError::Unavailable) => {}
                 Err(_) if has_new_copy => {}

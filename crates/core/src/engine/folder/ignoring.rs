@@ -22,7 +22,6 @@ mod withholding;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
 use self::anchors::Anchors;
 use self::consent::Consent;
@@ -33,6 +32,7 @@ use super::work::Work;
 use crate::engine::context::{Context, Store};
 use crate::engine::io::Observed;
 use crate::engine::replica::versions::Want;
+use crate::engine::timers;
 use crate::ignore::{IgnoreNothing, IgnoreRules};
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
@@ -42,8 +42,6 @@ use crate::tree::{Installed, Node};
 const IGNORED_BY: &str = "ignored_by";
 /// The number of paths that are updated at once.
 const BATCH: usize = 512;
-/// The pause between two batches, so that other work gets its turn.
-const PAUSE: Duration = Duration::from_millis(5);
 
 /// The set of paths that is being updated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -205,7 +203,7 @@ impl Ignoring {
     pub(super) fn next_batch(&mut self, cx: &mut Context<'_>) -> Option<Vec<RelPath>> {
         let walk = self.walk.as_mut().filter(|walk| walk.at <= cx.now.boot)?;
         let (paths, is_last) = walk.advance(cx.store());
-        walk.at = cx.now.boot.after(PAUSE);
+        walk.at = cx.now.boot.after(timers::IGNORE_BATCH_INTERVAL);
         if is_last {
             self.walk = None;
             self.applied = self.rules.id();

@@ -1,7 +1,7 @@
 //! Automatic locks, which are taken for a save without a request by the user (docs/internals/locks.md).
 //!
 //! Before a change of an existing file is published, it waits for a lock on the file: a **lease**. It waits a
-//! fraction of a second for the voters (`MAX_WAIT`), and longer only if another device has a lease: then that
+//! fraction of a second for the voters ([`timers::LEASE_VOTE_MAX`]), and longer only if another device has a lease: then that
 //! device is asked to end it, and its changes come first. Without a lock the change is published anyway. A lease is
 //! recorded in the same event as its save. It is held while saves continue, and ends soon after the last one.
 //!
@@ -22,26 +22,19 @@ use crate::engine::context::lock_queries::Grant;
 use crate::engine::context::path_map::below;
 use crate::engine::merge::Merge;
 use crate::engine::replica::Replica;
+use crate::engine::timers;
 use crate::ids::{DeviceId, Dot};
 use crate::lock::{AskNo, LockNo, Resource};
 use crate::rel_path::RelPath;
 use crate::time::{BootInstant, Now};
 
-/// The number of late answers in a row after which saves do not wait for a voter any more, and for how long they do not.
+/// The number of late answers in a row after which saves do not wait for a voter any more.
 const MAX_MISSES: u32 = 2;
-const MISSED: Duration = Duration::from_mins(1);
-/// How long a save waits for another device's lease, which ends within 60 s unless it is renewed; clocks may differ in speed
-/// by five per cent.
-const LAPSE: Duration = Duration::from_secs(63);
+
 /// The reason reported for a change that waits for another device's lease.
 const TAKEN: &str = "another device is editing this file; your change will sync within a minute";
 /// The reason reported for a change that requires a lock.
 const BARRED: &str = "it was changed without the required lock; to sync the change, run: syncctl lock PATH";
-/// The time before another device's lease is requested again; doubled each time, up to `MAX_PAUSE`.
-const PAUSE: Duration = Duration::from_millis(250);
-const MAX_PAUSE: Duration = Duration::from_secs(5);
-/// How long a lease is held after the last save.
-const HOLD_TIME: Duration = Duration::from_secs(30);
 
 /// This device's leases, and the changes that wait for locks.
 #[derive(Debug)]
@@ -111,7 +104,7 @@ pub(in crate::engine) struct Held {
 impl Held {
     /// Returns when it ends unless it is used before.
     pub(in crate::engine) fn idle_at(&self) -> BootInstant {
-        self.used_at.after(HOLD_TIME)
+        self.used_at.after(timers::LEASE_IDLE)
     }
 }
 
@@ -120,7 +113,7 @@ impl Default for Wait {
         Self {
             stage: Stage::Free,
             until: None,
-            pause: PAUSE,
+            pause: timers::LEASE_RETRY_MIN,
             is_unanswered: false,
         }
     }
@@ -185,7 +178,7 @@ impl Leasing {
     pub(super) fn waits_for_other(&self, path: &RelPath, now: BootInstant) -> Option<Duration> {
         let wait = self.waiting.get(path)?;
         let is_taken = matches!(wait.stage, Stage::Taken { .. });
-        is_taken.then(|| wait.until.map_or(LAPSE, |until| until.since(now)))
+        is_taken.then(|| wait.until.map_or(timers::LEASE_LAPSE, |until| until.since(now)))
     }
 
     /// Returns the changes that wait for another device's lease or for a lock by the user, with the reason to report.
@@ -244,7 +237,9 @@ impl Leasing {
 
     /// Returns whether saves wait for a connected voter, because it usually answers in time.
     pub(in crate::engine) fn is_prompt(&self, voter: &DeviceId, now: BootInstant) -> bool {
-        let missed = |misses: &Misses| misses.count >= MAX_MISSES && now < misses.last.after(MISSED);
+        let missed = |misses: &Misses| {
+            misses.count >= MAX_MISSES && now < misses.last.after(timers::SLOW_VOTER_BACKOFF)
+        };
         !self.misses.get(voter).is_some_and(missed)
     }
 
@@ -338,13 +333,13 @@ impl Leasing {
     /// Makes a change wait for another device's lease.
     pub(in crate::engine) fn wait_for(&mut self, path: RelPath, grant: Option<&Grant>, now: Now) {
         let wait = self.waiting.entry(path).or_default();
-        let until = *wait.until.get_or_insert(now.boot.after(LAPSE));
+        let until = *wait.until.get_or_insert(now.boot.after(timers::LEASE_LAPSE));
         let again = now.boot.after(wait.pause);
         wait.stage = Stage::Taken {
             shown: grant.map(|grant| grant.place),
             again: if now.boot < until { again.min(until) } else { again },
         };
-        wait.pause = (wait.pause * 2).min(MAX_PAUSE);
+        wait.pause = (wait.pause * 2).min(timers::LEASE_RETRY_MAX);
         wait.is_unanswered = false;
     }
 

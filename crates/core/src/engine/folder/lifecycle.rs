@@ -14,10 +14,8 @@ use crate::engine::context::Context;
 use crate::engine::io::Notification;
 use crate::engine::merge::Merge;
 use crate::engine::replica::dir_moves::DirMoves;
+use crate::engine::timers;
 use crate::time::BootInstant;
-
-/// The longest time between two looks at the wall clock, which can be set while the folder is paused.
-const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 impl Folder {
     /// Pauses indefinitely, or resumes; returns whether the folder has resumed.
@@ -47,7 +45,10 @@ impl Folder {
         match end.wall_ms.saturating_sub(cx.now.wall_ms) {
             0 => self.set_paused(false, cx),
             left => {
-                end.check_at = cx.now.boot.after(Duration::from_millis(left).min(CHECK_INTERVAL));
+                end.check_at = cx
+                    .now
+                    .boot
+                    .after(Duration::from_millis(left).min(timers::PAUSE_CLOCK_CHECK));
                 false
             }
         }

@@ -36,6 +36,7 @@ use crate::engine::io::{CommandError, CommandId, DELETE_GUARD, RestoreReport};
 use crate::engine::merge::Merge;
 use crate::engine::replica::Replica;
 use crate::engine::replica::dir_moves::DirMoves;
+use crate::engine::timers;
 use crate::ids::{DeviceId, ShortId};
 use crate::ledger::{Item, VerifiedEvent};
 use crate::rel_path::RelPath;
@@ -43,9 +44,6 @@ use crate::time::BootInstant;
 
 /// The settings with the bounds of the bursts, with the listings, and with the holds of release a19c34f.
 const STORED: [&str; 3] = ["mass_bursts", "mass_listings", "mass_changes"];
-
-/// The delay of a deferred evaluation for each change in its burst: several times the cost of evaluating it.
-const DELAY_PER_CHANGE: Duration = Duration::from_micros(100);
 
 /// The inputs of a burst.
 #[derive(Clone, Copy)]
@@ -264,7 +262,7 @@ impl MassChanges {
             }
             if deferred as usize > env.limit || self.grew_at == Some(now.boot) {
                 self.evaluate_at
-                    .get_or_insert(now.boot.after(DELAY_PER_CHANGE * deferred));
+                    .get_or_insert(now.boot.after(timers::MASS_DELAY_PER_CHANGE * deferred));
             }
         }
         let paths = || event.body.items.iter().filter_map(Item::path);

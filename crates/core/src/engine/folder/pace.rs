@@ -1,13 +1,9 @@
 //! Limits the rate of this device's events.
 
-use std::time::Duration;
-
 use crate::engine::context::Context;
 use crate::engine::io::BatchNo;
+use crate::engine::timers;
 use crate::time::BootInstant;
-
-/// The minimum time between two events of this device: at most 20 per second.
-const PUBLISH_INTERVAL: Duration = Duration::from_millis(50);
 
 /// When this device may publish its next event.
 #[derive(Debug, Default)]
@@ -28,7 +24,7 @@ impl Pace {
 
     pub(in crate::engine) fn next_at(&self) -> BootInstant {
         self.published_at
-            .map_or(BootInstant::default(), |at| at.after(PUBLISH_INTERVAL))
+            .map_or(BootInstant::default(), |at| at.after(timers::PUBLISH_INTERVAL))
             .max(self.delayed_until)
     }
 

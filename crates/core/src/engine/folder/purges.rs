@@ -14,6 +14,7 @@ use crate::engine::io::CommandError;
 use crate::engine::lineage::former_versions;
 use crate::engine::merge::Merge;
 use crate::engine::purging::{MAX_FILES, PurgeJob, PurgePreview, PurgeStage};
+use crate::engine::timers;
 use crate::fold::Version;
 use crate::ids::{ContentHash, ShortId};
 use crate::ledger::annotation::purge::{MAX_IDS, Purge, PurgeDone};
@@ -22,9 +23,7 @@ use crate::rel_path::RelPath;
 use crate::time::{BootInstant, Hlc, Now};
 
 const WINDOW_MS: u64 = 7 * 24 * 3_600_000;
-/// The delay before a purge that had to wait is checked again; it doubles up to [`MAX_RETRY`].
-const MIN_RETRY: Duration = Duration::from_millis(500);
-const MAX_RETRY: Duration = Duration::from_secs(60);
+
 pub(in crate::engine) const SETTING: &str = "purges";
 
 /// The known purges, oldest first.
@@ -59,7 +58,7 @@ impl Purges {
     }
 
     pub(in crate::engine) fn retry_later(&mut self, now: Now) {
-        self.retry_delay = (self.retry_delay * 2).clamp(MIN_RETRY, MAX_RETRY);
+        self.retry_delay = (self.retry_delay * 2).clamp(timers::PURGE_RETRY_MIN, timers::PURGE_RETRY_MAX);
         self.retry_at = Some(now.boot.after(self.retry_delay));
     }
 

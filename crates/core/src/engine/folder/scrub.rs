@@ -18,6 +18,7 @@ use super::work::Work;
 use crate::engine::context::{Context, Store};
 use crate::engine::io::{Cause, Observed};
 use crate::engine::scrub::{Check, SCHEDULED, ScrubError, ScrubId, ScrubJob, ScrubReport, Timestamps};
+use crate::engine::timers;
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
 use crate::tree::Installed;
@@ -28,10 +29,6 @@ const JOB_PATHS: usize = 512;
 const JOB_BYTES: u64 = 256 << 20;
 /// The most failures that a report names.
 const MAX_FAILURES: usize = 100;
-/// How often the position of a scheduled scrub is stored.
-const SAVE_EVERY: Duration = Duration::from_secs(60);
-/// How long a report waits for the verdicts on its files; a lock can delay them indefinitely.
-const VERDICT_WAIT: Duration = Duration::from_secs(10);
 
 /// A scrub in progress.
 #[derive(Debug, Default)]
@@ -277,7 +274,9 @@ impl Scrub {
         if id == SCHEDULED || deps.state.rests() || deps.state.phase != Phase::Running {
             return true;
         }
-        let until = *run.verdicts_by.get_or_insert(cx.now.boot.after(VERDICT_WAIT));
+        let until = *run
+            .verdicts_by
+            .get_or_insert(cx.now.boot.after(timers::SCRUB_VERDICT_WAIT));
         let paths = || {
             let all = self.suspects.keys().chain(self.findings.paths());
             all.filter(|path| run.covers(path))

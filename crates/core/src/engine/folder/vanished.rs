@@ -2,15 +2,13 @@
 //! the two ends of a rename separately.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use crate::engine::io::Observed;
+use crate::engine::timers;
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
 use crate::tree::{Installed, Node};
 
-/// Roughly how long a vanished entry may take to appear at another path.
-const KEEP: Duration = Duration::from_secs(30);
 /// The maximum number of entries.
 const MAX_VANISHED: usize = 4_096;
 
@@ -74,7 +72,7 @@ impl Vanished {
 
     /// Drops the entries that have not appeared elsewhere in time; to be called before each event.
     pub(in crate::engine) fn expire(&mut self, now: BootInstant) {
-        if self.entries.is_empty() || *self.expires.get_or_insert(now.after(KEEP)) <= now {
+        if self.entries.is_empty() || *self.expires.get_or_insert(now.after(timers::VANISHED_EXPIRY)) <= now {
             *self = Self::default();
         }
     }

@@ -38,6 +38,7 @@ use crate::engine::context::path_map::any_below;
 use crate::engine::context::times::Times;
 use crate::engine::io::{InstallContext, InstallJob};
 use crate::engine::replica::versions::Want;
+use crate::engine::timers;
 use crate::file_set::IN_USE;
 use crate::ids::ContentHash;
 use crate::rel_path::RelPath;
@@ -48,12 +49,7 @@ pub(super) const INSTALL_GROUP: usize = 512;
 /// The number of paths that wait for an install group from which on nothing more is fetched; bounds the contents in the temporary
 /// directory.
 pub(in crate::engine) const MAX_QUEUED: usize = 2 * INSTALL_GROUP;
-/// The first delay before a failed path is retried; doubles up to [`RETRY_MAX`].
-const RETRY_MIN: Duration = Duration::from_millis(200);
-/// The longest delay before a failed path is retried.
-const RETRY_MAX: Duration = Duration::from_secs(60);
-/// The longest delay before a small file that a program has open is retried.
-const IN_USE_RETRY: Duration = Duration::from_secs(3);
+
 /// Each retry verifies the fetched content, so that delay grows by a second for this many bytes.
 const IN_USE_BYTES: u64 = 4 << 20;
 /// The number of installs whose end is remembered individually: those of the last groups. Reports older than these are checked
@@ -379,10 +375,10 @@ impl Work {
             return;
         };
         state.stage = Stage::Parked;
-        let wait = RETRY_MIN
+        let wait = timers::INSTALL_RETRY_MIN
             .saturating_mul(1 << state.attempts.min(10))
-            .min(RETRY_MAX);
-        let in_use = IN_USE_RETRY + Duration::from_secs(bytes_of(state.need) / IN_USE_BYTES);
+            .min(timers::INSTALL_RETRY_MAX);
+        let in_use = timers::IN_USE_RETRY + Duration::from_secs(bytes_of(state.need) / IN_USE_BYTES);
         let wait = if reason.as_deref() == Some(IN_USE) {
             wait.min(in_use)
         } else {

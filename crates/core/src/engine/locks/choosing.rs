@@ -11,12 +11,10 @@ mod presence;
 pub(in crate::engine) mod steps;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use self::automatic::Automatic;
 use crate::access::Role;
 use crate::encoding::ShapeError;
-use crate::engine::codec;
 use crate::engine::context::{Context, NO_COMMAND};
 use crate::engine::folder::Folder;
 use crate::engine::io::{CommandError, CommandId, VotersError};
@@ -24,6 +22,7 @@ use crate::engine::merge::Merge;
 use crate::engine::peers::Peers;
 use crate::engine::peers::members::ChoiceNo;
 use crate::engine::replica::group::voters::AUTOMATIC;
+use crate::engine::{codec, timers};
 use crate::ids::{DeviceId, ShortId};
 use crate::lock::reconfiguration::{Next, Seal};
 use crate::lock::{Answer, LockError, Nonce, quorum};
@@ -32,8 +31,6 @@ use crate::time::BootInstant;
 /// Setting: the abandoned sets of voters, with their epochs and the voters that may be sealed for them:
 /// `[[set bstr32, epoch uint, [voter bstr32…]]…]`.
 const CHOOSING: &str = "choosing";
-/// How long to wait for the new voters, and then for the previous ones.
-const PATIENCE: Duration = Duration::from_secs(10);
 
 /// An abandoned set: the voters that may be sealed for it, and when to notify each.
 #[derive(Debug)]
@@ -154,7 +151,7 @@ impl Choosing {
     pub(in crate::engine) fn begin_sealing(&mut self, cx: &mut Context<'_>) {
         if let Some(trying) = &mut self.trying {
             trying.is_sealing = true;
-            trying.until = cx.now.boot.after(PATIENCE);
+            trying.until = cx.now.boot.after(timers::VOTER_CHANGE_TIMEOUT);
             trying.refusals.clear();
             trying.due = trying.before.iter().map(|voter| (*voter, cx.now.boot)).collect();
         }
@@ -255,7 +252,7 @@ impl Choosing {
             seals: BTreeMap::new(),
             has: BTreeMap::new(),
             refusals: BTreeMap::new(),
-            until: cx.now.boot.after(PATIENCE),
+            until: cx.now.boot.after(timers::VOTER_CHANGE_TIMEOUT),
         });
         Ok(())
     }

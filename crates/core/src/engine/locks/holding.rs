@@ -23,17 +23,11 @@ use crate::engine::folder::locks::{Granted, LockMove};
 use crate::engine::io::{CommandError, CommandId, LockReply, LockReport, LookNo};
 use crate::engine::merge::Merge;
 use crate::engine::peers::Peers;
+use crate::engine::timers;
 use crate::ids::{DeviceId, Dot, ShortId};
 use crate::lock::{AskNo, Certificate, LockError, LockManager, LockNo, Resource, Voted};
 use crate::rel_path::RelPath;
 use crate::time::{BootInstant, Now};
-
-/// How long to wait for missing events and content after the voters granted a lock.
-const READ_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long to wait for the event of a conflicting lock that a voter reported.
-const HEAR_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long to wait for pending changes to be published before their lock is released.
-pub(in crate::engine) const PUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// This device's part as a holder of locks.
 #[derive(Debug)]
@@ -326,7 +320,7 @@ impl Holding {
         peers: &mut Peers,
         cx: &mut Context<'_>,
     ) {
-        let until = cx.now.boot.after(READ_TIMEOUT);
+        let until = cx.now.boot.after(timers::LOCK_SYNC_TIMEOUT);
         let until = self.manager.granted_until(lock).map_or(until, |at| at.min(until));
         peers.catch_up(certificate.votes.iter().map(|vote| vote.voter), &has, merge, cx);
         if let Some(wish) = self.wishes.get_mut(&lock) {
@@ -361,7 +355,7 @@ impl Holding {
         manager.handle_timeout(cx.now.boot, &mut || random.bytes16());
         if folder.state.may_hold(merge).is_err() {
             // Nothing may be published now, so expired locks wait.
-            let later = cx.now.boot.after(PUBLISH_TIMEOUT);
+            let later = cx.now.boot.after(timers::UNLOCK_PUBLISH_TIMEOUT);
             self.expires.values_mut().for_each(|at| *at = later.max(*at));
             return;
         }

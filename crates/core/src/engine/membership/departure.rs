@@ -12,11 +12,10 @@
 //! grants; it refuses them, and they ask only rarely.
 
 use std::ops::ControlFlow;
-use std::time::Duration;
 
 use super::Joining;
 use super::elsewhere::Elsewhere;
-use super::leaving::{Attempt, INTRODUCTIONS, Leaving, Step};
+use super::leaving::{Attempt, Leaving, Step};
 use crate::access::Role;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
@@ -25,14 +24,11 @@ use crate::engine::io::{CommandError, CommandId, CopyDepth, LeaveError, LeaveRep
 use crate::engine::merge::Merge;
 use crate::engine::peers::Peers;
 use crate::engine::peers::holders::{Scope, VerifiedFiles};
+use crate::engine::timers;
 use crate::ids::{DeviceId, Dot, GroupId};
 use crate::ledger::Item;
 use crate::lock::quorum;
 
-/// How long a step may make no progress before the command fails.
-const PATIENCE: Duration = Duration::from_secs(20);
-/// The time between two checks of the progress, and between two requests for a confirmation.
-const POLL: Duration = Duration::from_secs(1);
 const NOT_ASKED: &str = "this device could not ask the members for their copies";
 
 impl Leaving {
@@ -95,7 +91,7 @@ impl Leaving {
             verified: Some(VerifiedFiles::default()),
             backlog: 0,
             poll_at: cx.now.boot,
-            until: cx.now.boot.after(PATIENCE),
+            until: cx.now.boot.after(timers::LEAVE_TIMEOUT),
             report,
         });
         Ok(None)
@@ -114,7 +110,7 @@ impl Leaving {
         let mut attempt = self.attempt.take()?;
         let is_due = attempt.poll_at <= cx.now.boot;
         if is_due {
-            attempt.poll_at = cx.now.boot.after(POLL);
+            attempt.poll_at = cx.now.boot.after(timers::LEAVE_POLL);
         }
         let step = if merge.replica.has_departed() {
             Ok(attempt.await_confirmation(is_due, merge, peers, cx))
@@ -158,7 +154,7 @@ impl Leaving {
         let has_shrunk = backlog < std::mem::replace(&mut attempt.backlog, backlog);
         let is_checking = peers.is_checking(attempt.command);
         if has_shrunk || attempt.is_scanning || is_choosing || is_checking {
-            attempt.until = cx.now.boot.after(PATIENCE);
+            attempt.until = cx.now.boot.after(timers::LEAVE_TIMEOUT);
         }
         if attempt.is_scanning || peers.connect_deadline.is_some() && online.is_empty() {
             return Ok(Step::Wait(LeaveError::Unpublished));
@@ -202,7 +198,7 @@ impl Leaving {
             return Ok(Step::HandOver(successor.or(attempt.successor)));
         }
         // Connections that keep changing must not delay the departure until the command fails.
-        let is_patient = cx.now.boot.after(INTRODUCTIONS) < attempt.until;
+        let is_patient = cx.now.boot.after(timers::LEAVE_INTRODUCTIONS) < attempt.until;
         if online.len() > 1 && cx.now.boot < self.introduced_at && is_patient {
             return Ok(Step::Wait(LeaveError::Undelivered(
                 merge.replica.display_names(&online),
@@ -229,7 +225,7 @@ impl Attempt {
                     return Err(LeaveError::OnlyCopy(files));
                 }
                 self.verified = verified;
-                self.until = cx.now.boot.after(PATIENCE);
+                self.until = cx.now.boot.after(timers::LEAVE_TIMEOUT);
                 let older: Vec<DeviceId> = report.unverified_on.into_iter().collect();
                 let older = merge.replica.display_names(&older).join(", ");
                 self.report.unverified = if !folder.local_only.entries().is_empty() {
@@ -319,7 +315,7 @@ impl Attempt {
     pub(in crate::engine) fn departed(&mut self, merge: &Merge, peers: &mut Peers, cx: &Context<'_>) {
         // Answers to earlier requests say nothing about the departure.
         peers.compare_again(merge, cx.now.boot);
-        self.until = cx.now.boot.after(PATIENCE);
+        self.until = cx.now.boot.after(timers::LEAVE_TIMEOUT);
     }
 }
 

@@ -1,12 +1,11 @@
 //! The joiner's side of the join protocols: timeouts, the members' answers, and the entry into the group.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use super::Joining;
 use super::admit::newest_role;
 use super::handshake::ActiveJoin;
-use super::lan::{LAN_QUIET, LAN_WAIT, founded_by};
+use super::lan::founded_by;
 use super::removal::{REMOVED, write};
 use crate::access::Role;
 use crate::engine::context::Context;
@@ -20,6 +19,7 @@ use crate::engine::merge::Merge;
 use crate::engine::peers::{Asked, Peers};
 use crate::engine::replica::group::Group;
 use crate::engine::replica::proofs::read_chain;
+use crate::engine::timers;
 use crate::ids::{DeviceId, GroupId};
 use crate::ledger::SignedEvent;
 use crate::ticket::Ticket;
@@ -86,8 +86,9 @@ impl Joining {
     /// Returns whether to found a group: no smaller device id is on the local network, and the other devices wait for it.
     fn lan_is_quiet(&mut self, merge: &Merge, peers: &mut Peers, cx: &mut Context<'_>) -> bool {
         let connected = |device: &DeviceId| peers.get(device).is_some();
-        self.lan
-            .retain(|device, (_, seen_at)| connected(device) || cx.now.boot.since(*seen_at) < LAN_WAIT);
+        self.lan.retain(|device, (_, seen_at)| {
+            connected(device) || cx.now.boot.since(*seen_at) < timers::LAN_WAIT
+        });
         self.lan_asked = false;
         if merge.replica.group.is_some() {
             self.look_for_earlier_group(merge, peers, cx);
@@ -98,14 +99,14 @@ impl Joining {
         if grouped.is_empty() && !smaller {
             return true;
         }
-        self.lan_found_at = Some(cx.now.boot.after(LAN_QUIET));
+        self.lan_found_at = Some(cx.now.boot.after(timers::LAN_QUIET));
         self.ask_next(grouped, peers, cx);
         false
     }
 
     pub(in crate::engine) fn founded_on_lan(&mut self, peers: &mut Peers, cx: &mut Context<'_>) {
         self.lan_founded_at = Some(cx.now.boot);
-        self.lan_found_at = Some(cx.now.boot.after(LAN_QUIET));
+        self.lan_found_at = Some(cx.now.boot.after(timers::LAN_QUIET));
         self.ask_next(Vec::new(), peers, cx);
     }
 
@@ -158,7 +159,7 @@ impl Joining {
                 if folder.state.phase == Phase::Removed && !merge.replica.has_departed() {
                     self.admitted_again(merge, folder, cx);
                 }
-                peers.ask_at(&from, cx.now.boot.after(Duration::from_millis(200)));
+                peers.ask_at(&from, cx.now.boot.after(timers::HEADS_AFTER_WELCOME));
             }
             _ => {}
         }
@@ -397,6 +398,6 @@ impl Joining {
                 }),
             });
         }
-        peers.ask_at(&from, cx.now.boot.after(Duration::from_millis(500)));
+        peers.ask_at(&from, cx.now.boot.after(timers::HEADS_AFTER_JOIN));
     }
 }

@@ -3,25 +3,14 @@
 //! Every connected device is asked, because any member that knows the invite may admit. Most of them can be in other groups, so
 //! only the devices that the ticket names can refuse.
 
-use std::time::Duration;
-
 use super::Joining;
 use crate::engine::context::Context;
 use crate::engine::io::{CommandError, CommandId, Output, RefuseReason};
 use crate::engine::peers::Peers;
+use crate::engine::timers;
 use crate::ids::DeviceId;
 use crate::ticket::Ticket;
 use crate::time::BootInstant;
-
-/// How long a join may take before its command fails.
-const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long a join continues after a device did not know the invite, if the ticket contains only one address.
-const UNKNOWN_INVITE: Duration = Duration::from_secs(10);
-/// The time between two requests to the devices of a ticket.
-const HELLO_AGAIN: Duration = Duration::from_secs(2);
-/// The time between two dials of the ticket's devices. A device that is busy with other joins closes the connection, after
-/// which the network's own backoff would outlast the join.
-const DIAL_AGAIN: Duration = Duration::from_secs(8);
 
 /// A ticket being redeemed.
 #[derive(Debug)]
@@ -39,10 +28,10 @@ impl ActiveJoin {
         Self {
             ticket,
             reply,
-            deadline: now.after(JOIN_TIMEOUT),
-            again: now.after(HELLO_AGAIN),
+            deadline: now.after(timers::JOIN_TIMEOUT),
+            again: now.after(timers::HELLO_RETRY),
             refusal: None,
-            dial_again: now.after(DIAL_AGAIN),
+            dial_again: now.after(timers::DIAL_RETRY),
         }
     }
 
@@ -53,10 +42,10 @@ impl ActiveJoin {
     }
 
     pub(in crate::engine) fn retry(&mut self, peers: &mut Peers, cx: &mut Context<'_>) {
-        self.again = cx.now.boot.after(HELLO_AGAIN);
+        self.again = cx.now.boot.after(timers::HELLO_RETRY);
         peers.request_nonces(cx);
         if self.dial_again <= cx.now.boot {
-            self.dial_again = cx.now.boot.after(DIAL_AGAIN);
+            self.dial_again = cx.now.boot.after(timers::DIAL_RETRY);
             for (device, address) in self.ticket.devices() {
                 if peers.get(&device).is_none() {
                     let address = address.clone();
@@ -86,7 +75,7 @@ impl Joining {
         join.refusal = Some(reason);
         match reason {
             RefuseReason::BadInvite if join.ticket.addresses.len() <= 1 => {
-                join.deadline = join.deadline.min(cx.now.boot.after(UNKNOWN_INVITE));
+                join.deadline = join.deadline.min(cx.now.boot.after(timers::UNKNOWN_INVITE));
             }
             RefuseReason::Expired | RefuseReason::UsedUp => {
                 let (id, reply) = (join.reply, Err(CommandError::Refused(reason)));

@@ -6,8 +6,6 @@
 //! found one while it is connected to a device that has one. If it has founded one nevertheless and is alone in it, it leaves
 //! that group when a device that admitted it connects, or when it hears of another group soon after.
 
-use std::time::Duration;
-
 use super::Joining;
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
@@ -16,13 +14,10 @@ use crate::engine::io::Request;
 use crate::engine::merge::Merge;
 use crate::engine::peers::{Asked, Peers};
 use crate::engine::replica::group::Group;
+use crate::engine::timers;
 use crate::ids::{DeviceId, GroupId};
 use crate::ledger::{EventKind, Header, SignedEvent};
 
-/// How long the local network must have been quiet before a group is founded on it.
-pub(in crate::engine) const LAN_QUIET: Duration = Duration::from_secs(3);
-/// How long to wait for another device to found the group that it should found.
-pub(in crate::engine) const LAN_WAIT: Duration = Duration::from_secs(20);
 /// The maximum number of devices of the local network that are remembered.
 const MAX_LAN: usize = 256;
 
@@ -51,7 +46,7 @@ impl Joining {
             return;
         }
         if known.map(|(group, _)| group) != Some(group) {
-            self.lan_found_at = Some(cx.now.boot.after(LAN_QUIET));
+            self.lan_found_at = Some(cx.now.boot.after(timers::LAN_QUIET));
         }
         self.ask_lan(device, merge, peers, cx);
     }
@@ -142,7 +137,7 @@ impl Joining {
         cx: &mut Context<'_>,
     ) {
         let since = self.lan_founded_at.map(|at| cx.now.boot.since(at));
-        let Some(since) = since.filter(|since| *since < LAN_WAIT && self.is_alone(merge)) else {
+        let Some(since) = since.filter(|since| *since < timers::LAN_WAIT && self.is_alone(merge)) else {
             self.lan_found_at = None;
             return;
         };
@@ -151,9 +146,9 @@ impl Joining {
         let left = self.left;
         let others = self.grouped(|device, group| {
             let is_other = Some(group) != ours && Some(group) != left;
-            is_other && (device < me || since >= LAN_WAIT / 2)
+            is_other && (device < me || since >= timers::LAN_WAIT / 2)
         });
-        self.lan_found_at = Some(cx.now.boot.after(LAN_QUIET));
+        self.lan_found_at = Some(cx.now.boot.after(timers::LAN_QUIET));
         self.ask_next(others, peers, cx);
     }
 }

@@ -1,7 +1,5 @@
 //! The progress of an attempt to leave the group. `membership::departure` describes the steps.
 
-use std::time::Duration;
-
 use crate::engine::context::Context;
 use crate::engine::io::{
     CommandError, CommandId, LeaveError, LeaveReport, Output, Reply, RequestFailed, Response,
@@ -9,12 +7,9 @@ use crate::engine::io::{
 use crate::engine::merge::Merge;
 use crate::engine::peers::holders::VerifiedFiles;
 use crate::engine::peers::{Asked, Peers};
+use crate::engine::timers;
 use crate::ids::DeviceId;
 use crate::time::BootInstant;
-
-/// How long after a new connection the departure waits. The network service passes members' addresses on every five seconds,
-/// and a device that has just joined may know no other member's.
-pub(in crate::engine) const INTRODUCTIONS: Duration = Duration::from_secs(8);
 
 /// The state of leaving, and what must be known beforehand.
 #[derive(Debug, Default)]
@@ -71,7 +66,7 @@ impl Leaving {
 
     /// Handles a new connection.
     pub(in crate::engine) fn connected(&mut self, now: BootInstant) {
-        self.introduced_at = now.after(INTRODUCTIONS);
+        self.introduced_at = now.after(timers::LEAVE_INTRODUCTIONS);
     }
 
     pub(in crate::engine) const fn is_active(&self) -> bool {

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use super::lan::LAN_QUIET;
 use super::{Joining, RECOVERY};
 use crate::access::{GrantFlags, Role, Scopes};
 use crate::engine::context::Context;
@@ -13,6 +12,7 @@ use crate::engine::merge::Merge;
 use crate::engine::peers::Peers;
 use crate::engine::replica::group::Change;
 use crate::engine::replica::members::notify_member_changes;
+use crate::engine::timers;
 use crate::ids::DeviceId;
 use crate::ledger::{Genesis, Grant, GrantVia, Item};
 use crate::rel_path::RelPath;
@@ -44,7 +44,7 @@ impl Joining {
             if !self.trust_lan {
                 return Startup::Found;
             }
-            self.lan_found_at = Some(cx.now.boot.after(LAN_QUIET));
+            self.lan_found_at = Some(cx.now.boot.after(timers::LAN_QUIET));
             cx.emit(Output::Announce { group: None });
             return Startup::Wait;
         }

@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use super::pace::{FORKED_ROUND, PENALTY, PageSize};
+use super::pace::PageSize;
 use super::summaries::Confirmations;
 use super::{Peer, Peers, Place};
 use crate::engine::context::Context;
@@ -13,21 +13,17 @@ use crate::engine::io::{InboundId, RequestFailed, Response};
 use crate::engine::merge::Merge;
 use crate::engine::replica::accept::Refused;
 use crate::engine::replica::rollback::OwnLogSize;
+use crate::engine::timers;
 use crate::ids::{DeviceId, ShortId};
 use crate::ledger::{SignedEvent, VerifiedEvent};
 use crate::time::BootInstant;
 
-/// The time between two comparisons of heads with a random neighbour while nothing happens.
-const ROUND: Duration = Duration::from_secs(60);
-/// The random variation of [`ROUND`], so that devices do not send their requests at the same time.
+/// The random variation of [`timers::HEADS_ROUND`], so that devices do not send their requests at the same time.
 const ROUND_JITTER_MS: u64 = 10_000;
-/// The time between the last change and the comparison of heads with a neighbour.
-const QUIET: Duration = Duration::from_secs(5);
-/// The delay before a peer that did not answer gets another request.
-const ASK_AGAIN: Duration = Duration::from_secs(2);
+
 /// The number of neighbours with whom heads are compared after events were pulled: the device that sent them has pushed them
 /// to no other device. With one neighbour, pulled events would take minutes to reach a group of hundreds; with three it takes
-/// a few times [`QUIET`].
+/// a few times [`timers::HEADS_QUIET`].
 const SPREAD: usize = 3;
 
 /// Events that one peer has sent in one message, while they are applied.
@@ -85,12 +81,12 @@ impl Peers {
         };
         self.map.insert(device, peer);
         self.lack_reports.resend();
-        self.round.get_or_insert(now.after(ROUND));
+        self.round.get_or_insert(now.after(timers::HEADS_ROUND));
     }
 
     /// Sends an event of this device to the members once it is durable.
     pub(in crate::engine) fn spread(&mut self, event: &VerifiedEvent, merge: &Merge, cx: &mut Context<'_>) {
-        self.quiet = Some(cx.now.boot.after(QUIET));
+        self.quiet = Some(cx.now.boot.after(timers::HEADS_QUIET));
         self.broadcast(&event.signed, &event.header, event.id, merge, cx);
     }
 
@@ -107,7 +103,7 @@ impl Peers {
         } else {
             let heads = merge.replica.heads();
             cx.respond(id, Response::Heads(heads));
-            self.ask_at(&from, cx.now.boot.after(Duration::from_millis(50)));
+            self.ask_at(&from, cx.now.boot.after(timers::HEADS_AFTER_MISMATCH));
         }
     }
 
@@ -141,7 +137,7 @@ impl Peers {
             // be refused again.
             peer.sent_digest = None;
             peer.caught_up = false;
-            self.ask_at(&from, cx.now.boot.after(ASK_AGAIN));
+            self.ask_at(&from, cx.now.boot.after(timers::HEADS_RETRY));
         }
     }
 
@@ -162,7 +158,7 @@ impl Peers {
                     .filter(|head| merge.replica.lacks(head, cx.store()))
                     .count();
                 if self.push_own_branches(from, &heads, merge, cx) {
-                    self.ask_at(&from, cx.now.boot.after(ASK_AGAIN));
+                    self.ask_at(&from, cx.now.boot.after(timers::HEADS_RETRY));
                 }
                 if lacking == 0 {
                     return true;
@@ -174,7 +170,11 @@ impl Peers {
                 self.present(from, merge, cx);
                 self.ask_at(
                     &from,
-                    cx.now.boot.after(if removed { PENALTY } else { ASK_AGAIN }),
+                    cx.now.boot.after(if removed {
+                        timers::PEER_PENALTY
+                    } else {
+                        timers::HEADS_RETRY
+                    }),
                 );
             }
             Ok(_) => self.misbehaved(from, "a response of the wrong type", cx),
@@ -211,7 +211,7 @@ impl Peers {
                 ));
             }
             Ok(Response::Refused(_)) | Err(RequestFailed) => {
-                self.ask_at(&from, cx.now.boot.after(ASK_AGAIN));
+                self.ask_at(&from, cx.now.boot.after(timers::HEADS_RETRY));
             }
             Ok(_) => self.misbehaved(from, "a response of the wrong type", cx),
         }
@@ -242,7 +242,7 @@ impl Peers {
         } else if good && !more {
             return true;
         } else {
-            self.ask_at(&from, cx.now.boot.after(PENALTY));
+            self.ask_at(&from, cx.now.boot.after(timers::PEER_PENALTY));
         }
         false
     }
@@ -251,7 +251,7 @@ impl Peers {
     pub(in crate::engine) fn ask_again_if_forked(&mut self, from: DeviceId, merge: &Merge, cx: &Context<'_>) {
         if merge.replica.forks.forked(merge.replica.me.short()) {
             // The peer may request the events that it lacks from another machine with this device's key.
-            self.ask_at(&from, cx.now.boot.after(ASK_AGAIN));
+            self.ask_at(&from, cx.now.boot.after(timers::HEADS_RETRY));
         }
     }
 
@@ -267,7 +267,7 @@ impl Peers {
         let Intake { from, is_pull, .. } = *intake;
         match result {
             Ok(()) => {
-                self.quiet = Some(cx.now.boot.after(QUIET));
+                self.quiet = Some(cx.now.boot.after(timers::HEADS_QUIET));
                 self.pulled |= is_pull;
                 self.ask_all_of_branches(event, cx.now, merge);
             }
@@ -341,9 +341,13 @@ impl Peers {
         }
         if self.round.is_some_and(|at| at <= cx.now.boot) {
             let jitter = Duration::from_millis(cx.random.below(2 * ROUND_JITTER_MS));
-            let next = ROUND - Duration::from_millis(ROUND_JITTER_MS) + jitter;
+            let next = timers::HEADS_ROUND - Duration::from_millis(ROUND_JITTER_MS) + jitter;
             let forked = merge.replica.forks.forked(merge.replica.me.short());
-            self.round = Some(cx.now.boot.after(if forked { FORKED_ROUND } else { next }));
+            self.round = Some(
+                cx.now
+                    .boot
+                    .after(if forked { timers::FORKED_ROUND } else { next }),
+            );
             // A device that waits for the group's ledger may have neighbours that refuse to send it.
             let count = if is_about_to_compare { SPREAD } else { 1 };
             self.ask_neighbours(count, merge, cx);

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use sha2::{Digest, Sha256};
 
-use super::pace::{FORKED_ROUND, GOSSIP_GRACE};
 use super::{Asked, MAX_PUSHES, Peers};
 use crate::engine::context::Context;
 use crate::engine::io::{GossipMessage, Head, MAX_PUSH_BYTES, Output, Request};
 use crate::engine::merge::Merge;
 use crate::engine::replica::heads::COMPLETE;
+use crate::engine::timers;
 use crate::ids::{DeviceId, EventId, ShortId};
 use crate::ledger::{Header, LogState, SignedEvent};
 use crate::time::Now;
@@ -95,12 +95,12 @@ impl Peers {
             return;
         }
         if merge.replica.forks.forked(merge.replica.me.short()) {
-            let soon = now.boot.after(FORKED_ROUND);
+            let soon = now.boot.after(timers::FORKED_ROUND);
             self.round = self.round.map(|round| round.min(soon));
         }
         let devices: Vec<DeviceId> = self.map.keys().copied().collect();
         for device in devices {
-            self.ask_at(&device, now.boot.after(GOSSIP_GRACE));
+            self.ask_at(&device, now.boot.after(timers::GOSSIP_GRACE));
         }
     }
 

@@ -1,9 +1,7 @@
 //! Reports to the other members on how much content this device lacks, so that they can display its progress.
 //!
 //! No decision depends on them. A report is sent only when the amount has changed, and none for work that finishes within
-//! [`REPORT_INTERVAL`], as most edits do. An idle group sends none, even if a path is stuck.
-
-use std::time::Duration;
+//! [`timers::PROGRESS_REPORT`], as most edits do. An idle group sends none, even if a path is stuck.
 
 use super::{Asked, Peers};
 use crate::engine::context::Context;
@@ -11,11 +9,9 @@ use crate::engine::folder::Folder;
 use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{Lacks, Request};
 use crate::engine::merge::Merge;
+use crate::engine::timers;
 use crate::ids::DeviceId;
 use crate::time::{BootInstant, Now};
-
-/// The time between two reports to a peer: short enough for a progress bar, and negligible next to the content.
-const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// When the next report is due, and the content of the last one.
 #[derive(Debug, Default)]
@@ -60,7 +56,7 @@ impl Peers {
         }
         let changed = self.lack_reports.sent != Some(folder.work.amount());
         if changed && self.lack_reports.at.is_none() && !self.map.is_empty() {
-            self.lack_reports.at = Some(now.boot.after(REPORT_INTERVAL));
+            self.lack_reports.at = Some(now.boot.after(timers::PROGRESS_REPORT));
         }
     }
 

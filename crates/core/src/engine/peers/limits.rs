@@ -11,12 +11,12 @@
 //! once they are full again.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use super::Peers;
 use crate::engine::context::Context;
 use crate::engine::io::Notification;
 use crate::engine::merge::Merge;
+use crate::engine::timers;
 use crate::ids::DeviceId;
 use crate::ledger::SignedEvent;
 use crate::time::BootInstant;
@@ -33,10 +33,6 @@ const ANNOUNCEMENTS: Rate = Rate {
     per_second: 100,
     burst: 1_000,
 };
-/// The time between limiting a peer and comparing heads with it, after which it may push again.
-const PAUSE: Duration = Duration::from_secs(2);
-/// The time between two notifications that a peer is limited, which may last for days.
-const NOTICE: Duration = Duration::from_secs(60);
 
 /// The growth and the maximum of a budget.
 #[derive(Debug, Clone, Copy)]
@@ -109,7 +105,9 @@ impl Allowance {
             budget.grow(rate, now);
             budget.left_milli == rate.burst * 1_000
         };
-        let noticed = self.noticed.is_some_and(|at| now.since(at) < NOTICE);
+        let noticed = self
+            .noticed
+            .is_some_and(|at| now.since(at) < timers::RATE_LIMIT_NOTICE);
         !noticed
             && !self.is_paused(now)
             && whole(self.pushes, PUSHES)
@@ -148,7 +146,7 @@ impl Peers {
         if taken < events.len() {
             events.truncate(taken);
             if !allowance.is_paused(cx.now.boot) {
-                allowance.paused = Some(cx.now.boot.after(PAUSE));
+                allowance.paused = Some(cx.now.boot.after(timers::RATE_LIMIT_PAUSE));
             }
             self.beyond_rate(from, cx);
         }
@@ -167,11 +165,14 @@ impl Peers {
         taken > 0
     }
 
-    /// Schedules a comparison of heads with a limited peer, and notifies users at most once per [`NOTICE`].
+    /// Schedules a comparison of heads with a limited peer, and notifies users at most once per [`timers::RATE_LIMIT_NOTICE`].
     fn beyond_rate(&mut self, device: DeviceId, cx: &mut Context<'_>) {
-        self.ask_at(&device, cx.now.boot.after(PAUSE));
+        self.ask_at(&device, cx.now.boot.after(timers::RATE_LIMIT_PAUSE));
         let allowance = self.limits.of(device, cx.now.boot);
-        if allowance.noticed.is_none_or(|at| cx.now.boot.since(at) >= NOTICE) {
+        if allowance
+            .noticed
+            .is_none_or(|at| cx.now.boot.since(at) >= timers::RATE_LIMIT_NOTICE)
+        {
             allowance.noticed = Some(cx.now.boot);
             cx.notify(Notification::PeerLimited { device });
         }

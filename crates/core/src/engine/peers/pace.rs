@@ -4,29 +4,20 @@
 //! devices that cannot agree would otherwise send each other requests as fast as they can. A new connection ends the pause;
 //! how often that happens is bounded by the dialling side.
 
-use std::time::Duration;
-
 use super::{Peer, Peers};
 use crate::engine::context::Context;
 use crate::engine::io::{MAX_PAGE_BYTES, Notification};
 use crate::engine::merge::Merge;
+use crate::engine::timers;
 use crate::ids::DeviceId;
 use crate::time::{BootInstant, Now};
 
-/// As `ROUND`, for a device whose log forked. Also the time after which heads are compared with all peers that may lack a
-/// branch: a request or push to such a device reaches only one of the machines that share its key.
-pub(in crate::engine) const FORKED_ROUND: Duration = Duration::from_secs(5);
-/// The time between gossip about an unknown event and the request to the neighbour that sent it; the push usually arrives
-/// earlier.
-pub(super) const GOSSIP_GRACE: Duration = Duration::from_millis(500);
 /// The number of refusals as a non-member after which a peer rarely gets requests.
 const REFUSALS: u32 = 5;
 /// While all members have confirmed the current heads, only one in this many comparisons is made.
 const IDLE_ROUNDS: u32 = 10;
 /// The number of comparisons that a small group makes before it starts to skip them. They cost little there.
 const FIRST_ROUNDS: u32 = 5;
-/// The delay before a peer that sent nothing usable gets another request.
-pub(in crate::engine) const PENALTY: Duration = Duration::from_secs(60);
 
 /// The size in bytes of the pages of events requested from a peer. A page that times out over a slow connection is lost
 /// whole, and would be lost again: each failure halves the size, and each page that arrives increases it a little.
@@ -83,7 +74,7 @@ impl Peers {
             if peer.refusals <= REFUSALS {
                 return;
             }
-            peer.ask_at = Some(now.boot.after(PENALTY));
+            peer.ask_at = Some(now.boot.after(timers::PEER_PENALTY));
         }
     }
 
@@ -98,7 +89,7 @@ impl Peers {
     /// Pauses requests to a peer for a while, whatever it sends meanwhile.
     fn pause(&mut self, device: &DeviceId, now: Now) {
         if let Some(peer) = self.map.get_mut(device) {
-            let until = now.boot.after(PENALTY);
+            let until = now.boot.after(timers::PEER_PENALTY);
             peer.answer_deadline = None;
             peer.not_before = Some(until);
             peer.ask_at = Some(until);

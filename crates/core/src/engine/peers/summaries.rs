@@ -4,24 +4,20 @@
 //! [`SMALL_GROUP`] connections therefore sends it only where [`Peers::reports_to`] says so. The collector is the author of the
 //! newest event among the connected devices, so devices with equal heads choose the same one without any agreement.
 //!
-//! Summaries are hints. If one is late or incomplete, a device reports to each unconfirmed peer after [`FALLBACK`], and every
+//! Summaries are hints. If one is late or incomplete, a device reports to each unconfirmed peer after [`timers::SUMMARY_FALLBACK`], and every
 //! device answers a report of its own digest. A summary never confirms that this device's own events have arrived.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use super::{Peer, Peers};
 use crate::engine::io::Summary;
 use crate::engine::merge::Merge;
+use crate::engine::timers;
 use crate::ids::{DeviceId, ShortId};
 use crate::time::BootInstant;
 
 /// The number of connections up to which a device reports to every peer.
 const SMALL_GROUP: usize = 8;
-/// How long the collector waits for the remaining members before it sends an incomplete summary.
-const COLLECTING: Duration = Duration::from_secs(2);
-/// How long a device that is in sync waits for the next summary before it reports to the unconfirmed peers itself.
-const FALLBACK: Duration = Duration::from_secs(5);
 
 /// The state of one connection.
 #[derive(Debug, Default)]
@@ -77,7 +73,9 @@ impl Summaries {
     pub(super) fn announce(&mut self, digest: [u8; 32], now: BootInstant) {
         self.announced = Some(digest);
         if let Some(collection) = self.collection.as_mut().filter(|it| !it.has_fallen_back) {
-            collection.fallback_at.get_or_insert(now.after(FALLBACK));
+            collection
+                .fallback_at
+                .get_or_insert(now.after(timers::SUMMARY_FALLBACK));
         }
     }
 
@@ -162,7 +160,12 @@ impl Peers {
             return;
         }
         collection.is_complete = count == members.count();
-        if !collection.is_complete && now < *collection.send_at.get_or_insert(now.after(COLLECTING)) {
+        if !collection.is_complete
+            && now
+                < *collection
+                    .send_at
+                    .get_or_insert(now.after(timers::SUMMARY_COLLECT))
+        {
             return;
         }
         (collection.sent, collection.send_at) = (count, None);
@@ -218,7 +221,7 @@ impl Peers {
         }
         let collection = self.summaries.collection.as_mut().filter(|_| is_news);
         if let Some(at) = collection.and_then(|it| it.fallback_at.as_mut()) {
-            *at = now.after(FALLBACK);
+            *at = now.after(timers::SUMMARY_FALLBACK);
         }
         is_news
     }

@@ -1,34 +1,27 @@
 //! How long this device waits for the members before it reports that it is in sync.
 //!
 //! **A device is in sync when it has nothing left to do, it is not joining a group, and each connected member has answered and
-//! has no events that are missing here.** A member that gives no usable answer within [`ANSWER_TIMEOUT`] of its connection is no
+//! has no events that are missing here.** A member that gives no usable answer within [`timers::ANSWER_TIMEOUT`] of its connection is no
 //! longer waited for. After a start, members that are not connected yet are waited for as well, but no longer than
-//! [`CONNECT_TIMEOUT`], so that a device whose peers are all off is in sync soon.
-
-use std::time::Duration;
+//! [`timers::CONNECT_TIMEOUT`], so that a device whose peers are all off is in sync soon.
 
 use super::{Asked, Peers};
 use crate::engine::context::Context;
 use crate::engine::merge::Merge;
+use crate::engine::timers;
 use crate::ids::DeviceId;
 use crate::time::BootInstant;
-
-/// How long after a start the engine waits for members that are not connected. A peer that was connected before dials again after
-/// a second.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a connected member may take to answer. While its events arrive, the device is not in sync anyway.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Peers {
     /// Starts waiting for members to connect, after a start in a group.
     pub(in crate::engine) fn meet(&mut self, now: BootInstant) {
-        self.connect_deadline = Some(now.after(CONNECT_TIMEOUT));
+        self.connect_deadline = Some(now.after(timers::CONNECT_TIMEOUT));
     }
 
     /// Starts waiting for the heads of a member that has connected.
     pub(in crate::engine) fn wait_for(&mut self, device: &DeviceId, now: BootInstant) {
         if let Some(peer) = self.get_mut(device) {
-            peer.answer_deadline = Some(now.after(ANSWER_TIMEOUT));
+            peer.answer_deadline = Some(now.after(timers::ANSWER_TIMEOUT));
         }
     }
 

@@ -13,20 +13,12 @@ use crate::engine::folder::work::waiting::missing_copy;
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;
 use crate::engine::replica::Replica;
+use crate::engine::timers;
 use crate::fold::Version;
 use crate::ledger::{Item, Put, PutFlags};
 use crate::lock::Token;
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
-
-/// How long a version waits for others that are still arriving, so that related files are carried in one event.
-const BATCH: Duration = Duration::from_secs(3);
-
-/// How long an author leaves the carrying to the device that made the move, while that is connected.
-const DEFER: Duration = Duration::from_secs(10);
-
-/// The time between two attempts while versions wait.
-const RETRY: Duration = Duration::from_millis(500);
 
 /// A version that this device is to carry.
 #[derive(Debug)]
@@ -234,7 +226,7 @@ impl Followers {
         let is_receiving = peers.is_pulling() || !deps.work.is_empty();
         for (path, since) in self.ready.clone() {
             let waited = cx.now.boot.since(since);
-            if draft.is_full() || (is_receiving && waited < BATCH) {
+            if draft.is_full() || (is_receiving && waited < timers::CARRY_BATCH) {
                 continue;
             }
             if let Some(carry) = self.check_carry(&path, !deps.work.needs(&path), deps, merge, cx)
@@ -248,7 +240,7 @@ impl Followers {
             }
         }
         if draft.items.is_empty() {
-            self.not_before = cx.now.boot.after(RETRY);
+            self.not_before = cx.now.boot.after(timers::CARRY_RETRY);
             return None;
         }
         self.has_moved = true;
@@ -369,8 +361,8 @@ impl Carry {
     fn delay(&self, peers: &impl Connections, merge: &Merge) -> Duration {
         match merge.replica.logs.get(&self.route.moved.0.device) {
             _ if !self.is_fallback => Duration::ZERO,
-            Some(mover) if peers.is_connected(&mover.author) => DEFER,
-            _ => BATCH,
+            Some(mover) if peers.is_connected(&mover.author) => timers::CARRY_FALLBACK,
+            _ => timers::CARRY_BATCH,
         }
     }
 }

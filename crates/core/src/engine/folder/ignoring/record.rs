@@ -16,13 +16,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
-use std::time::Duration;
 
 use super::table::Table;
 use crate::encoding::ShapeError;
-use crate::engine::codec;
 use crate::engine::codec::Format;
 use crate::engine::context::Context;
+use crate::engine::{codec, timers};
 use crate::ignore::{OwnVerdict, Sighting};
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
@@ -31,9 +30,10 @@ static SETTINGS: LazyLock<Vec<String>> = LazyLock::new(|| {
     let others = (1..=u8::MAX).map(|page| format!("kept_back_{page}"));
     ["kept_back".to_owned()].into_iter().chain(others).collect()
 });
-/// Ignored files can change all the time. After a burst of saves, the record is saved only once per interval.
+/// Ignored files can change all the time. After a burst of saves, the record is saved only once per
+/// [`timers::KEPT_BACK_SAVE`].
 const SAVE_BURST: u32 = 10;
-const SAVE_INTERVAL: Duration = Duration::from_secs(30);
+
 /// The verdicts by their stored numbers.
 const VERDICTS: [Option<OwnVerdict>; 4] = [
     None,
@@ -223,12 +223,15 @@ impl Record {
         if self.uncopied.is_none() {
             self.written = self.encode(|_| Some(0)).remove(&0);
         }
-        let (now, limit) = (cx.now.boot, cx.now.boot.after(SAVE_INTERVAL * SAVE_BURST));
-        self.rested_at = self.rested_at.max(now).after(SAVE_INTERVAL).min(limit);
+        let (now, limit) = (
+            cx.now.boot,
+            cx.now.boot.after(timers::KEPT_BACK_SAVE * SAVE_BURST),
+        );
+        self.rested_at = self.rested_at.max(now).after(timers::KEPT_BACK_SAVE).min(limit);
         self.save_at = if self.rested_at < limit {
             now
         } else {
-            now.after(SAVE_INTERVAL)
+            now.after(timers::KEPT_BACK_SAVE)
         };
     }
 

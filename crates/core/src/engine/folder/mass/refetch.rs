@@ -2,19 +2,15 @@
 //!
 //! The files are fetched like any others. One that is reported as failed stays wanted, and arrives when the cause is gone.
 
-use std::time::Duration;
-
 use super::{MassChanges, MassDeps};
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::work::Work;
 use crate::engine::io::{CommandId, RestoreFailure, RestoreOutcome};
 use crate::engine::merge::Merge;
 use crate::engine::replica::dir_moves::DirMoves;
+use crate::engine::timers;
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
-
-/// How long nothing must be fetched or installed before the missing files count as failed; covers the first retries.
-const GIVE_UP_AFTER: Duration = Duration::from_secs(2);
 
 /// A command that waits for files.
 #[derive(Debug)]
@@ -43,7 +39,9 @@ impl MassChanges {
                         .needs(&carried_to(deps.dir_moves, path, merge, cx.store()))
                 })
                 .count();
-            let due = run.give_up_at.unwrap_or(cx.now.boot.after(GIVE_UP_AFTER));
+            let due = run
+                .give_up_at
+                .unwrap_or(cx.now.boot.after(timers::REFETCH_TIMEOUT));
             run.give_up_at = deps.work.is_idle().then_some(due);
             if run.settled < run.files.len() && run.give_up_at.is_none_or(|at| cx.now.boot < at) {
                 self.refetches.push(run);

@@ -6,7 +6,6 @@
 pub(in crate::engine) mod steps;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use super::MassChanges;
 use crate::engine::context::Context;
@@ -15,13 +14,11 @@ use crate::engine::io::{
     CommandError, CommandId, FetchFailure, InstallOutcome, Reply, RestoreFailure, RestoreOutcome,
     RestoreReport,
 };
+use crate::engine::timers;
 use crate::ids::{ContentHash, DeviceId, ShortId};
 use crate::ledger::{Item, Restore};
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
-
-/// How long a restore waits for the mass change to stop growing and for other devices' leases to end or lapse.
-const MAX_WAIT: Duration = Duration::from_secs(65);
 
 /// The number of reports that are kept for callers.
 const MAX_REPORTS: usize = 4;
@@ -69,7 +66,7 @@ impl Restoring {
                 size,
             },
             within,
-            wait_until: now.after(MAX_WAIT),
+            wait_until: now.after(timers::RESTORE_WAIT_MAX),
             wake_at: None,
             is_planned: false,
             queue: BTreeSet::new(),

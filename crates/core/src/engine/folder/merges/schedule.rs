@@ -13,16 +13,11 @@ use crate::engine::folder::run_state::{Phase, RunState};
 use crate::engine::merge::Merge;
 use crate::engine::merging::{MergeError, MergePlan, is_empty_file};
 use crate::engine::replica::versions::conflicting;
+use crate::engine::timers;
 use crate::ids::Dot;
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
 
-/// The delay before the first turn, in case a program is about to save again.
-const FIRST_TURN: Duration = Duration::from_secs(2);
-/// The length of a turn, for a merge by lines and by program.
-const TURN: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(5)];
-/// The longest delay between two checks of a file that is locked or not synced yet.
-const MAX_BACKOFF: Duration = Duration::from_secs(16);
 /// Attempts after which a conflict is left to the user, if a version is missing or the disk refuses the result.
 const MAX_ATTEMPTS: u8 = 4;
 /// The maximum number of waiting conflicts, which are stored as one value. Further ones are left to the user.
@@ -32,7 +27,7 @@ const MAX_CANDIDATES: usize = 1_024;
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Candidate {
     due: BootInstant,
-    /// The index into `TURN` and `Merging::running`; `None` until the turn is assigned.
+    /// The index into `timers::MERGE_TURN` and `Merging::running`; `None` until the turn is assigned.
     lane: Option<usize>,
     backoff: Duration,
     pub(in crate::engine) attempts: u8,
@@ -111,10 +106,12 @@ impl Merging {
         let candidate = self.candidates.get_mut(path).ok_or(MergeError::NoConflict)?;
         if candidate.lane.replace(lane).is_none() {
             let start = self.cooldown.get(path).unwrap_or(&cx.now.boot);
-            candidate.due = start.after(FIRST_TURN + TURN[lane] * merge.replica.merge_turn(&state));
+            candidate.due = start.after(
+                timers::MERGE_FIRST_TURN + timers::MERGE_TURN[lane] * merge.replica.merge_turn(&state),
+            );
             return Ok(());
         }
-        candidate.backoff = (candidate.backoff * 2).clamp(FIRST_TURN, MAX_BACKOFF);
+        candidate.backoff = (candidate.backoff * 2).clamp(timers::MERGE_FIRST_TURN, timers::MERGE_RETRY_MAX);
         candidate.due = cx.now.boot.after(candidate.backoff);
         if candidate.attempts == MAX_ATTEMPTS {
             return Err(MergeError::Unavailable);

@@ -1,7 +1,5 @@
 //! Approves the write of a merge, and publishes it with its parents when the scanner reports it.
 
-use std::time::Duration;
-
 use super::{MergeDeps, Merging};
 use crate::engine::context::Context;
 use crate::engine::folder::births::now_ns;
@@ -9,6 +7,7 @@ use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{InstallAction, InstallJob};
 use crate::engine::merge::Merge;
 use crate::engine::merging::{MergeChange, MergeError, MergeWrite};
+use crate::engine::timers;
 use crate::fold::{PathState, Version};
 use crate::ids::Dot;
 use crate::ledger::Policy;
@@ -16,8 +15,6 @@ use crate::ledger::annotation::merge_note::{MergeKind, MergeNote};
 use crate::rel_path::RelPath;
 use crate::tree::{Entry, Installed, Node};
 
-/// The time that the caller and the scanner have to write and report a change, before another may replace it.
-const WRITE_TIME: Duration = Duration::from_mins(2);
 /// The maximum number of changes that are approved and not yet published.
 const MAX_PENDING: usize = 1_024;
 
@@ -120,8 +117,10 @@ impl Merging {
             mode: change.mode,
             mtime_ns: now_ns(cx.now),
         };
-        self.pending
-            .insert(path.clone(), (change, cx.now.boot.after(WRITE_TIME)));
+        self.pending.insert(
+            path.clone(),
+            (change, cx.now.boot.after(timers::MERGE_WRITE_TIMEOUT)),
+        );
         self.is_dirty = true;
         Ok(MergeWrite {
             copies: installed.map(|(name, copy)| (name, copy.fingerprint)).collect(),

@@ -6,7 +6,6 @@
 mod plain;
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use crate::engine::context::path_map::any_below;
 use crate::engine::context::{Context, Store};
@@ -17,12 +16,10 @@ use crate::engine::io::{InstallOutcome, InstallResult, Output};
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::was_full;
 use crate::engine::replica::dir_moves::{DirMoves, Recorded};
+use crate::engine::timers;
 use crate::ledger::{DirMove, LogState, VerifiedEvent};
 use crate::rel_path::RelPath;
 use crate::tree::Entry;
-
-/// How long a move waits for its next event. No message says that the mover has stopped in the middle.
-const NEXT_EVENT: Duration = Duration::from_secs(30);
 
 impl Folder {
     /// Returns whether installs at a path wait for a rename, of this device or another.
@@ -147,7 +144,7 @@ pub(in crate::engine::folder) fn queue_dir_renames(
     let is_full = was_full(event);
     for moved in merge.replica.authorized_moves(event, log) {
         let goes_on = is_full && merge.want(&moved.from, cx.store()).is_some();
-        let until = goes_on.then(|| cx.now.boot.after(NEXT_EVENT));
+        let until = goes_on.then(|| cx.now.boot.after(timers::DIR_MOVE_NEXT_EVENT));
         work.dir_renames.add(moved, until, cx.store());
     }
 }

@@ -7,7 +7,6 @@
 //! their new end alone.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use super::{Rename, RenameDeps, Renames, drop_reports, within};
 use crate::engine::context::{Context, Store};
@@ -16,6 +15,7 @@ use crate::engine::folder::vanished::Vanished;
 use crate::engine::io::{InstallJob, Output};
 use crate::engine::merge::Merge;
 use crate::engine::replica::Replica;
+use crate::engine::timers;
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
 use crate::tree::{Fingerprint, Installed, Node};
@@ -24,8 +24,6 @@ use crate::tree::{Fingerprint, Installed, Node};
 const MAX_DIRS: usize = 8_192;
 /// The number of entries by which two directories with one inode are compared.
 const SAMPLE: usize = 256;
-/// How long changes wait after a directory was replaced by another: the old one may be about to be reported at a new path.
-const OTHER_END: Duration = Duration::from_millis(400);
 
 impl Renames {
     /// Looks for renames in the new reports, and parks the reports that belong to one.
@@ -44,7 +42,7 @@ impl Renames {
             .iter()
             .any(|path| is_replaced_dir(deps.unpublished, path, cx.store()))
         {
-            deps.pace.delay(cx.now.boot.after(OTHER_END));
+            deps.pace.delay(cx.now.boot.after(timers::REPLACED_DIR_DELAY));
         }
         let files = moved_files(
             deps.unpublished,

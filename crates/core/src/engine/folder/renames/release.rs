@@ -1,7 +1,6 @@
 //! Decides when open renames are complete and allowed. They are released together, since they may be nested.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use super::detect::dir_inode;
 use super::obstacle::{Obstacle, locked, waits_for};
@@ -15,20 +14,13 @@ use crate::engine::folder::work::Work;
 use crate::engine::io::Output;
 use crate::engine::merge::Merge;
 use crate::engine::replica::Replica;
+use crate::engine::timers;
 use crate::ledger::DirMove;
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
 
-/// How long after its last report a rename is published although some of its old entries were not reported missing.
-const QUIET: Duration = Duration::from_secs(2);
-
-/// The same while the old path itself has not been scanned: the scanner may be hashing a large file.
-const QUIET_MAX: Duration = Duration::from_mins(5);
-
 /// The maximum number of reports that are parked. A larger rename is published in parts.
 const MAX_PARKED: usize = 1 << 18;
-/// How long a rename waits for a connected device to end its lease.
-const RECALL: Duration = Duration::from_secs(5);
 
 /// The next step for the open renames.
 pub(in crate::engine) enum Release {
@@ -59,7 +51,7 @@ impl Renames {
     ) -> Release {
         let (now, unpublished) = (cx.now.boot, &mut *deps.unpublished);
         self.deadline = None;
-        if unpublished.queue().is_empty() && now >= self.last_report_at.after(RECALL) {
+        if unpublished.queue().is_empty() && now >= self.last_report_at.after(timers::RENAME_RECALL) {
             self.parts.clear();
             self.copies.clear();
         }
@@ -91,7 +83,7 @@ impl Renames {
                 && allowed.iter().any(|(from, to)| locked(lease, from, to).is_some())
         });
         let recalled = self.recalled_until.take();
-        let until = recalled.unwrap_or(now.after(RECALL));
+        let until = recalled.unwrap_or(now.after(timers::RENAME_RECALL));
         if leases.is_empty() || now >= until {
             return Release::Ready(allowed);
         }
@@ -162,7 +154,8 @@ impl Renames {
         {
             return None;
         }
-        let [quiet, latest] = [QUIET, QUIET_MAX].map(|wait| self.last_report_at.after(wait));
+        let [quiet, latest] =
+            [timers::RENAME_QUIET, timers::RENAME_QUIET_MAX].map(|wait| self.last_report_at.after(wait));
         // A scan reports deletions last.
         if unpublished.guard().is_scanning() {
             return Some(latest);
@@ -202,7 +195,7 @@ impl Renames {
         }
         self.open.values_mut().for_each(|rename| rename.cursor = None);
         self.last_report_at = cx.now.boot;
-        self.deadline = Some(cx.now.boot.after(QUIET));
+        self.deadline = Some(cx.now.boot.after(timers::RENAME_QUIET));
         let (busy, idle): (Vec<_>, Vec<_>) = stale.into_iter().partition(|path| work.is_busy(path));
         busy.into_iter().for_each(|path| work.rescan_after(path));
         cx.emit(Output::Rescan(idle));

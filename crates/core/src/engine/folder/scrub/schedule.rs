@@ -7,11 +7,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::SAVE_EVERY;
 use crate::encoding::ShapeError;
-use crate::engine::codec;
 use crate::engine::codec::Format;
 use crate::engine::context::Context;
+use crate::engine::{codec, timers};
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
 
@@ -62,7 +61,9 @@ impl Schedule {
 
     /// Records that all files up to this path have been checked.
     pub(super) fn note_progress(&mut self, cursor: Option<&RelPath>, cx: &mut Context<'_>) {
-        let is_due = self.saved_at.is_none_or(|at| at.after(SAVE_EVERY) <= cx.now.boot);
+        let is_due = self
+            .saved_at
+            .is_none_or(|at| at.after(timers::SCRUB_SAVE) <= cx.now.boot);
         if is_due && cursor.is_some() {
             self.cursor = cursor.cloned();
             self.save(cx);

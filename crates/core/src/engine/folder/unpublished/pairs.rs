@@ -7,19 +7,13 @@
 //! A crash loses the waiting changes; the next scan finds them again.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use super::change::Change;
 use super::{Unpublished, WaitsFor};
 use crate::engine::merge::draft::Draft;
+use crate::engine::timers;
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
-
-/// How long a moved file waits after the last report; longer than the scanner takes between two reports.
-const WAIT: Duration = Duration::from_secs(2);
-
-/// The longest wait while reports keep coming; renames in a scan that takes longer are published as copies.
-const WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// The maximum number of waiting files. They do not count as backlog, since the reports that they wait for come later.
 const MAX_WAITING: usize = 65_536;
@@ -209,8 +203,8 @@ impl Unpublished {
 
     /// Returns when files stop waiting for the paths that they were moved from.
     pub(in crate::engine::folder) fn deadline(&self) -> Option<BootInstant> {
-        let quiet = self.pairs.last_report_at.after(WAIT);
+        let quiet = self.pairs.last_report_at.after(timers::MOVE_SOURCE_QUIET);
         (!self.changes[WaitsFor::MoveSource].is_empty())
-            .then(|| quiet.min(self.pairs.waiting_since.after(WAIT_MAX)))
+            .then(|| quiet.min(self.pairs.waiting_since.after(timers::MOVE_SOURCE_MAX)))
     }
 }

@@ -1,20 +1,14 @@
 //! The reasons why a path is not in sync yet.
 
 use std::borrow::Cow;
-use std::time::Duration;
 
 use super::{Need, Stage, Work};
 use crate::engine::io::{Cause, RestoreFailure};
+use crate::engine::timers;
 use crate::ids::ContentHash;
 use crate::rel_path::RelPath;
 use crate::time::{BootInstant, Now};
 
-/// The first delay before peers are asked again for a content that none of them had, with no sign that one has it now; doubles up
-/// to 64 times that.
-const SOURCE_RETRY: Duration = Duration::from_secs(10);
-/// The same where two machines have one key: each request may reach either of them, and the answer that one lacks the content
-/// does not cover its twin. The delay doubles with every fourth request, up to eight times that.
-const TWIN_RETRY: Duration = Duration::from_secs(1);
 /// The maximum number of stuck paths in `status`.
 pub(in crate::engine) const MAX_STUCK: usize = 100;
 const NO_SOURCE: &str = "no connected device has its content";
@@ -77,14 +71,14 @@ impl Work {
             return;
         };
         let wait = if forked {
-            TWIN_RETRY * (1 << (state.unsourced / 4).min(3))
+            timers::TWIN_RETRY * (1 << (state.unsourced / 4).min(3))
         } else {
-            SOURCE_RETRY * (1 << state.unsourced.min(6))
+            timers::SOURCE_RETRY * (1 << state.unsourced.min(6))
         };
         state.unsourced += 1;
         let due = now.boot.after(wait).as_millis();
         let whole = match u64::try_from(wait.as_millis()) {
-            Ok(step) if wait > SOURCE_RETRY => due.next_multiple_of(step),
+            Ok(step) if wait > timers::SOURCE_RETRY => due.next_multiple_of(step),
             _ => due,
         };
         self.retry.insert((BootInstant::from_millis(whole), path.clone()));
@@ -108,7 +102,7 @@ impl Work {
         for content in std::mem::take(&mut self.appeared) {
             let paths: Vec<RelPath> = self.paths_lacking(&content).cloned().collect();
             for path in paths.into_iter().filter(|path| self.unsourced.remove(path)) {
-                self.retry.insert((now.boot.after(SOURCE_RETRY), path));
+                self.retry.insert((now.boot.after(timers::SOURCE_RETRY), path));
             }
         }
     }

@@ -1,19 +1,15 @@
 //! Requests by an owner to the new and the previous voters.
 
-use std::time::Duration;
-
 use super::{Choosing, Question};
 use crate::engine::context::Context;
 use crate::engine::merge::Merge;
 use crate::engine::peers::Peers;
 use crate::engine::peers::members::ChoiceNo;
+use crate::engine::timers;
 use crate::ids::DeviceId;
 use crate::lock::reconfiguration::Seal;
 use crate::lock::{Answer, Voted};
 use crate::time::Now;
-
-/// The time before a voter that did not agree is asked again.
-const AGAIN: Duration = Duration::from_millis(500);
 
 impl Choosing {
     fn ask_later(&mut self, voter: DeviceId, question: Question, refusal: Option<Answer>, now: Now) {
@@ -26,7 +22,7 @@ impl Choosing {
             Question::Unseal(_) => false,
         };
         if is_current {
-            trying.due.insert(voter, now.boot.after(AGAIN));
+            trying.due.insert(voter, now.boot.after(timers::VOTER_ASK_RETRY));
             if let Some(refusal) = refusal {
                 trying.refusals.insert(voter, refusal);
             }

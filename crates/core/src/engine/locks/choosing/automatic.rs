@@ -1,7 +1,7 @@
 //! Chooses the lock voters unless an owner did (docs/internals/locks.md, "Automatic voters").
 //!
 //! **Every automatic change is an ordinary sealed handover by an owner, never a forced one**, so it keeps locks exclusive and
-//! older releases follow it. Changes that merely improve the set are at least [`SETTLE`] apart.
+//! older releases follow it. Changes that merely improve the set are at least [`timers::VOTER_SETTLE`] apart.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -16,21 +16,12 @@ use crate::engine::io::{CommandError, CommandId, LockReply, VotersError};
 use crate::engine::merge::Merge;
 use crate::engine::peers::Peers;
 use crate::engine::replica::group::Group;
+use crate::engine::timers;
 use crate::ids::DeviceId;
 use crate::time::BootInstant;
 
 /// The number of automatic voters in a group that is large enough.
 const WANTED: usize = 3;
-/// The observed time for which a voter must be absent, and a set must have served, before a voter is replaced by a better one.
-/// It outlasts a weekend.
-const SETTLE: Duration = Duration::from_hours(3 * 24);
-/// The longest period between two observations that counts; in a longer one the machine was suspended.
-const MAX_PERIOD: Duration = Duration::from_secs(90);
-/// The delay after an attempt, and after each from the `QUICK_ATTEMPTS`th on. An attempt can suspend locking for seconds.
-pub(in crate::engine) const RETRY: Duration = Duration::from_secs(30);
-/// The least unsaved observed time for which the record is saved when a connection changes, and when the daemon stops.
-const SAVE_ON_CHANGE: Duration = Duration::from_hours(1);
-const SAVE_ON_STOP: Duration = Duration::from_mins(1);
 
 /// The observations and retry state behind automatic changes.
 #[derive(Debug, Default)]
@@ -79,15 +70,19 @@ impl Choosing {
     ) {
         self.observe_presence(cx.now.boot, merge, peers);
         let automatic = &mut self.automatic;
-        automatic.presence.save_after(SAVE_ON_CHANGE, cx);
+        automatic.presence.save_after(timers::PRESENCE_SAVE_ON_CHANGE, cx);
         automatic.attempts = 0;
-        automatic.retry_at = automatic.retry_at.min(cx.now.boot.after(RETRY));
+        automatic.retry_at = automatic
+            .retry_at
+            .min(cx.now.boot.after(timers::VOTER_CHANGE_RETRY));
     }
 
     /// Saves the observations before the daemon stops.
     pub(in crate::engine) fn save_presence(&mut self, merge: &Merge, peers: &Peers, cx: &mut Context<'_>) {
         self.observe_presence(cx.now.boot, merge, peers);
-        self.automatic.presence.save_after(SAVE_ON_STOP, cx);
+        self.automatic
+            .presence
+            .save_after(timers::PRESENCE_SAVE_ON_STOP, cx);
     }
 
     pub(in crate::engine) fn observe_presence(&mut self, now: BootInstant, merge: &Merge, peers: &Peers) {
@@ -103,7 +98,7 @@ impl Choosing {
             .map(|(device, ..)| (*device, peers.is_online(device, merge)))
             .collect();
         if others.iter().any(|(_, is_online)| *is_online) {
-            let period = now.since(since).min(MAX_PERIOD);
+            let period = now.since(since).min(timers::PRESENCE_PERIOD_MAX);
             self.automatic.presence.add(period, &others);
         }
     }
@@ -218,11 +213,11 @@ impl Choosing {
             return (next.len() == WANTED).then_some(next);
         }
         let presence = &self.automatic.presence;
-        if presence.epoch_age < SETTLE {
+        if presence.epoch_age < timers::VOTER_SETTLE {
             return None;
         }
         let spare = self.pick_voters(group, 1, None, is_spare, merge, peers).pop()?;
-        let is_long_gone = |voter: &DeviceId| presence.of(voter).absent >= SETTLE;
+        let is_long_gone = |voter: &DeviceId| presence.of(voter).absent >= timers::VOTER_SETTLE;
         let worst =
             (voters.iter_mut()).min_by_key(|voter| (!is_long_gone(voter), self.time_online(voter, merge)))?;
         // Owners that are online at different times disagree about the others, so only one of them compares.

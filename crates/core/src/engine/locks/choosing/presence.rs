@@ -11,16 +11,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::encoding::ShapeError;
-use crate::engine::codec;
 use crate::engine::codec::Format;
 use crate::engine::context::Context;
+use crate::engine::{codec, timers};
 use crate::ids::DeviceId;
 
 /// Setting: the record.
 const PRESENCE: &str = "presence";
-
-/// When this much time has been observed, all totals are halved, so that old habits fade.
-const WINDOW: Duration = Duration::from_hours(14 * 24);
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Times {
@@ -78,7 +75,11 @@ impl Presence {
         self.observed = self.observed.saturating_add(period);
         self.epoch_age = self.epoch_age.saturating_add(period);
         self.unsaved = self.unsaved.saturating_add(period);
-        let divisor = if self.observed >= WINDOW { 2 } else { 1 };
+        let divisor = if self.observed >= timers::PRESENCE_WINDOW {
+            2
+        } else {
+            1
+        };
         self.observed /= divisor;
         let update = |(device, is_online): &(DeviceId, bool)| {
             let mut times = self.of(device);

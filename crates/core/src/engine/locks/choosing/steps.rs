@@ -1,25 +1,19 @@
 //! Advances a change of the voters: whom to ask next, and when the result is published.
 
-use std::time::Duration;
-
+use super::{Choice, Choosing, Question};
 use crate::engine::context::{Context, NO_COMMAND};
 use crate::engine::folder::Folder;
 use crate::engine::io::{CommandError, CommandId, LockReply, Request, VotersError};
-use crate::engine::locks::choosing::automatic::RETRY;
-use crate::engine::locks::choosing::{Choice, Choosing, Question};
 use crate::engine::merge::Merge;
 use crate::engine::peers::members::ChoiceNo;
 use crate::engine::peers::{Asked, Peers};
+use crate::engine::timers;
 use crate::ids::DeviceId;
 use crate::ledger::{Item, Voters};
 use crate::lock::{self, quorum};
 use crate::time::BootInstant;
 
-/// The time before a voter is notified again that a set was abandoned.
-const OFF_AGAIN: Duration = Duration::from_secs(5);
-/// The least time between two reviews of the set. They need no timer: a connected device compares heads every minute.
-const REVIEW_INTERVAL: Duration = Duration::from_secs(5);
-const SLOW_RETRY: Duration = Duration::from_hours(6);
+/// The number of attempts from which on [`timers::VOTER_CHANGE_SLOW_RETRY`] applies.
 const QUICK_ATTEMPTS: u32 = 3;
 
 /// What a change of the voters needs next.
@@ -121,7 +115,7 @@ impl Choosing {
         for (set, off) in &mut self.off {
             for (voter, at) in &mut off.sealed {
                 if *at <= cx.now.boot {
-                    *at = cx.now.boot.after(OFF_AGAIN);
+                    *at = cx.now.boot.after(timers::VOTER_UNSEAL_RETRY);
                     due.push((*voter, Question::Unseal(*set)));
                 }
             }
@@ -195,7 +189,7 @@ impl Choosing {
             .into_iter()
             .flat_map(|epoch| &epoch.voters);
         if now >= automatic.review_at {
-            automatic.review_at = now.after(REVIEW_INTERVAL);
+            automatic.review_at = now.after(timers::VOTER_REVIEW);
             self.observe_presence(now, merge, peers);
         } else if voters.all(|voter| group.is_member(voter)) {
             return;
@@ -215,7 +209,11 @@ impl Choosing {
             let automatic = &mut self.automatic;
             automatic.attempts = automatic.attempts.saturating_add(1);
             let is_quick = automatic.attempts < QUICK_ATTEMPTS;
-            automatic.retry_at = now.after(if is_quick { RETRY } else { SLOW_RETRY });
+            automatic.retry_at = now.after(if is_quick {
+                timers::VOTER_CHANGE_RETRY
+            } else {
+                timers::VOTER_CHANGE_SLOW_RETRY
+            });
         }
     }
 

@@ -13,13 +13,11 @@ use crate::engine::folder::locks::prioritize_locked;
 use crate::engine::io::{CommandId, LockReport, Request};
 use crate::engine::merge::Merge;
 use crate::engine::peers::{Asked, Peers};
+use crate::engine::timers;
 use crate::ids::Dot;
 use crate::ledger::{Item, LockGrant};
 use crate::lock;
 use crate::lock::{AskNo, LockError, LockNo, LockOutput, Wanted};
-
-/// The minimum time for a request while another device has a lease, which that device ends on request.
-const GIVE_WAY: Duration = Duration::from_secs(3);
 
 /// What the lock manager's output needs from outside this layer.
 pub(in crate::engine) enum LockAction {
@@ -140,7 +138,7 @@ impl Holding {
         let wait = if leases.is_empty() && documents.is_empty() {
             wait
         } else {
-            wait.max(GIVE_WAY)
+            wait.max(timers::LOCK_RECALL)
         };
         let wanted = Wanted {
             resources: vec![wish.resource.clone()],

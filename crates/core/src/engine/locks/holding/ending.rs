@@ -1,6 +1,6 @@
 //! Ends locks: releases this device's on command, when a document is closed or the device is removed, and breaks others.
 
-use super::{Ending, Holding, PUBLISH_TIMEOUT, Wish};
+use super::{Ending, Holding, Wish};
 use crate::access::Role;
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
@@ -8,6 +8,7 @@ use crate::engine::folder::run_state::Phase;
 use crate::engine::io::locks::NOTE;
 use crate::engine::io::{CommandError, CommandId, LockReply, LockReport, LookNo, Output};
 use crate::engine::merge::Merge;
+use crate::engine::timers;
 use crate::ids::Dot;
 use crate::ledger::{EndReason, Item, LockBreak, LockEnd, MAX_REASON};
 use crate::lock::Resource;
@@ -34,7 +35,7 @@ impl Holding {
             command,
             look,
             is_looked: false,
-            until: cx.now.boot.after(PUBLISH_TIMEOUT),
+            until: cx.now.boot.after(timers::UNLOCK_PUBLISH_TIMEOUT),
             report: None,
         };
         self.ending.insert(lock.place, ending);

@@ -13,6 +13,7 @@ use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;
 use crate::engine::peers::Peers;
 use crate::engine::peers::publishing::lapsed;
+use crate::engine::timers;
 use crate::ids::Dot;
 use crate::ledger::{Item, LockGrant, MAX_ITEMS};
 use crate::lock::{LockError, LockNo, Resource, Wanted};
@@ -26,11 +27,6 @@ const MAX_BATCH_BYTES: usize = 48 << 10;
 /// The maximum number of waiting changes. Further ones are published without a lock, unless another device has a lease on
 /// their files.
 const MAX_WAITING: usize = 1_024;
-/// The limits of the time that a save waits for voters, which is four times their last response time.
-const MIN_WAIT: Duration = Duration::from_millis(50);
-const MAX_WAIT: Duration = Duration::from_millis(300);
-/// The assumed response time of a voter that has not answered yet.
-const UNKNOWN_TRIP: Duration = Duration::from_millis(75);
 
 impl Holding {
     /// Completes the requests for leases, and gives up those that are over.
@@ -235,11 +231,19 @@ impl Holding {
         };
         let mut trips: Vec<Duration> = voters
             .iter()
-            .map(|voter| folder.leasing.trips.get(voter).copied().unwrap_or(UNKNOWN_TRIP))
+            .map(|voter| {
+                folder
+                    .leasing
+                    .trips
+                    .get(voter)
+                    .copied()
+                    .unwrap_or(timers::VOTER_INITIAL_RTT)
+            })
             .collect();
         trips.sort();
         let trip = trips.get(needed.saturating_sub(1)).filter(|_| needed > 0);
-        let wait = (trip.copied().unwrap_or_default() * 4).clamp(MIN_WAIT, MAX_WAIT);
+        let wait =
+            (trip.copied().unwrap_or_default() * 4).clamp(timers::LEASE_VOTE_MIN, timers::LEASE_VOTE_MAX);
         let wanted = Wanted {
             resources: paths
                 .iter()

@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
-use std::time::Duration;
 
 use super::{Holding, Wish};
 use crate::engine::context::{Context, NO_COMMAND};
@@ -15,10 +14,9 @@ use crate::engine::folder::run_state::Phase;
 use crate::engine::io::LockReport;
 use crate::engine::merge::Merge;
 use crate::engine::peers::Peers;
+use crate::engine::timers;
 use crate::ids::Dot;
 
-/// How long both locks are held. Some editors save by renaming the file and writing a new one at its path.
-const OVERLAP: Duration = Duration::from_secs(2);
 /// The number of requests after which the next one waits for a new event or connection.
 const MAX_ATTEMPTS: u32 = 3;
 
@@ -70,7 +68,7 @@ impl Holding {
         let mut found = lock_move(&folder.followers, &folder.dir_moves, lock, merge, cx.store());
         if let Some(found) = found.as_mut().filter(|found| found.is_reused) {
             // The renames of a swap may take several events.
-            found.due = Some(cx.now.boot.after(OVERLAP));
+            found.due = Some(cx.now.boot.after(timers::LOCK_MOVE_OVERLAP));
         }
         let is_current =
             |known: &LockMove| known.is_acquired || found.as_ref().is_none_or(|found| found.to == known.to);
@@ -105,7 +103,7 @@ impl Holding {
         if moving.due.is_some_and(|due| cx.now.boot < due) {
             return ControlFlow::Continue(None);
         }
-        moving.due = Some(cx.now.boot.after(OVERLAP));
+        moving.due = Some(cx.now.boot.after(timers::LOCK_MOVE_OVERLAP));
         if self.wishes.values().any(|wish| wish.resource == moving.to) {
             return ControlFlow::Continue(None);
         }

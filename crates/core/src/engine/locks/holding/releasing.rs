@@ -1,19 +1,15 @@
 //! Decides when explicit locks and leases end.
 
-use std::time::Duration;
-
-use super::{Holding, PUBLISH_TIMEOUT};
+use super::Holding;
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{CommandError, LockReport};
 use crate::engine::merge::Merge;
+use crate::engine::timers;
 use crate::ids::Dot;
 use crate::lock::{LockNo, Resource};
 use crate::rel_path::RelPath;
-
-/// Leases that would end within this time end together with the first one, in one event.
-const SOON: Duration = Duration::from_secs(5);
 
 impl Holding {
     /// Returns the locks that are being released, with the reports of all locks; `None` if none can end now.
@@ -30,7 +26,7 @@ impl Holding {
         }
         if folder.state.may_hold(merge).is_err() {
             // Nothing may be published now, so the locks wait.
-            let later = cx.now.boot.after(PUBLISH_TIMEOUT);
+            let later = cx.now.boot.after(timers::UNLOCK_PUBLISH_TIMEOUT);
             let endings = self.ending.values_mut();
             endings.for_each(|ending| ending.until = later.max(ending.until));
             return None;
@@ -72,7 +68,8 @@ impl Holding {
                 let text = "Cannot unlock: a locked file is still being written or is unreadable; try again";
                 cx.reply_lock(id, Err(CommandError::Invalid(text)));
             } else {
-                self.expires.insert(place, cx.now.boot.after(PUBLISH_TIMEOUT));
+                self.expires
+                    .insert(place, cx.now.boot.after(timers::UNLOCK_PUBLISH_TIMEOUT));
             }
         }
         false
@@ -114,7 +111,7 @@ impl Holding {
         if !held.values().any(|held| held.idle_at() <= cx.now.boot) {
             return Vec::new();
         }
-        let soon = cx.now.boot.after(SOON);
+        let soon = cx.now.boot.after(timers::LEASE_END_BATCH);
         let idle = held.iter().filter(|(_, held)| held.idle_at() <= soon);
         let idle: Vec<Dot> = idle.map(|(place, _)| *place).collect();
         let may = folder.state.may_hold(merge).is_ok();

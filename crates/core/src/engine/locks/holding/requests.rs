@@ -3,12 +3,13 @@
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use super::{HEAR_TIMEOUT, Holding, Wish};
+use super::{Holding, Wish};
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::io::{CommandError, CommandId, LockReport};
 use crate::engine::merge::Merge;
 use crate::engine::peers::Peers;
+use crate::engine::timers;
 use crate::ids::DeviceId;
 use crate::ledger::MAX_NOTE;
 use crate::lock::{LockError, LockNo, Voter, Wanted};
@@ -111,7 +112,7 @@ impl Holding {
         peers: &Peers,
     ) {
         let until = match &error {
-            LockError::Busy { .. } => now.boot.after(HEAR_TIMEOUT),
+            LockError::Busy { .. } => now.boot.after(timers::LOCK_CONFLICT_TIMEOUT),
             _ => now.boot,
         };
         let error = match error {

@@ -6,7 +6,6 @@
 //! A restart begins the procedure again.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use super::Voting;
 use crate::engine::context::Context;
@@ -15,12 +14,10 @@ use crate::engine::folder::run_state::Phase;
 use crate::engine::merge::Merge;
 use crate::engine::peers::Peers;
 use crate::engine::replica::Replica;
+use crate::engine::timers;
 use crate::ids::DeviceId;
-use crate::lock::{LEASE, Voter, VoterState};
+use crate::lock::{Voter, VoterState};
 use crate::time::BootInstant;
-
-/// A lease, with a wide margin for clock drift.
-const WAIT: Duration = Duration::from_secs(LEASE.as_secs() * 5 / 4);
 
 /// A recovery in progress.
 #[derive(Debug)]
@@ -84,7 +81,7 @@ impl Voting {
         self.recovery.take_if(|recovery| recovery.set != set);
         let recovery = self.recovery.get_or_insert_with(|| Recovery {
             set,
-            wait_until: Some(cx.now.boot.after(WAIT)),
+            wait_until: Some(cx.now.boot.after(timers::VOTER_RECOVERY)),
             heard: BTreeSet::new(),
         });
         if recovery.wait_until.is_some_and(|until| cx.now.boot < until) {

@@ -1,22 +1,14 @@
 //! The joining side's state: resolving the name, sending the request, displaying the code, awaiting the result.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use super::Exchange;
 use crate::engine::io::{CommandId, LanDevice, PairCode, PairError, RefuseReason, Request};
 use crate::engine::peers::Asked;
+use crate::engine::timers;
 use crate::ids::{DeviceId, GroupId};
 use crate::time::{BootInstant, Now};
 
-/// How long devices are collected before a name counts as found: others may have the same name.
-const LOOK_FOR: Duration = Duration::from_secs(3);
-/// How long devices are collected if none matches the name.
-const LOOK_MOST: Duration = Duration::from_secs(8);
-/// The time between two searches, and between two requests whether it was admitted.
-const AGAIN: Duration = Duration::from_secs(1);
-/// How long the asker waits for the other device's user; `syncctl` gives up earlier.
-const WAIT_MOST: Duration = Duration::from_secs(600);
 /// The maximum number of devices that are collected.
 const MAX_FOUND: usize = 64;
 
@@ -73,8 +65,8 @@ impl Asking {
             name: name.map(|name| name.trim().to_owned()),
             reply,
             began: now.boot,
-            deadline: now.boot.after(WAIT_MOST),
-            again: now.boot.after(AGAIN),
+            deadline: now.boot.after(timers::PAIR_TIMEOUT),
+            again: now.boot.after(timers::PAIR_RETRY),
             found: BTreeMap::new(),
             unable: BTreeSet::new(),
             stage: Stage::Looking,
@@ -103,7 +95,7 @@ impl Asking {
     }
 
     pub(super) fn ask_again(&mut self, now: Now) {
-        self.again = now.boot.after(AGAIN);
+        self.again = now.boot.after(timers::PAIR_RETRY);
     }
 
     /// Adds a device that sent its names.
@@ -116,12 +108,12 @@ impl Asking {
     /// Returns the next step, depending on the devices found so far.
     pub(super) fn decide(&self, now: Now) -> Decision {
         let looked = now.boot.since(self.began);
-        if looked < LOOK_FOR {
+        if looked < timers::PAIR_SEARCH_MIN {
             return Decision::Look;
         }
         let all = || self.found.values().cloned().collect::<Vec<_>>();
         let Some(name) = &self.name else {
-            return if self.found.is_empty() && looked < LOOK_MOST {
+            return if self.found.is_empty() && looked < timers::PAIR_SEARCH_MAX {
                 Decision::Look
             } else {
                 Decision::List(all())
@@ -135,7 +127,7 @@ impl Asking {
         let groups: BTreeSet<GroupId> = matching.iter().map(|found| found.here.group).collect();
         let name = name.clone();
         match groups.len() {
-            0 if looked < LOOK_MOST => Decision::Look,
+            0 if looked < timers::PAIR_SEARCH_MAX => Decision::Look,
             0 => Decision::Fail(PairError::NoSuchName { name, found: all() }),
             1 => self.next_of(&matching),
             _ => {

@@ -1,7 +1,7 @@
 //! The approving side's state: pending join requests.
 //!
 //! Any device can cause these entries, so they are bounded: at most [`MAX_REQUESTS`] at a time, each for at most
-//! [`REQUEST_LIFE`] and only while the asker repeats its request. The rate of new ones is limited too ([`ASK_EVERY`]): an
+//! [`timers::PAIR_REQUEST_EXPIRY`] and only while the asker repeats its request. The rate of new ones is limited too ([`timers::PAIR_REQUEST_INTERVAL`]): an
 //! attacker between two devices would have to start new requests until its digits equal those of the other exchange.
 
 use std::collections::BTreeMap;
@@ -9,26 +9,21 @@ use std::time::Duration;
 
 use super::Exchange;
 use crate::engine::io::{JoinRequest, PairCode, PairError, RefuseReason};
+use crate::engine::timers;
 use crate::ids::DeviceId;
 use crate::time::{BootInstant, Now};
 
 /// The maximum number of open requests; further devices are refused as [`RefuseReason::Busy`].
 pub(super) const MAX_REQUESTS: usize = 8;
-/// How long a request is valid.
-pub(super) const REQUEST_LIFE: Duration = Duration::from_secs(600);
-/// How long a request stays open after its device last repeated it: the user may have given up, or the device be gone.
-pub(super) const REQUEST_SILENCE: Duration = Duration::from_secs(30);
+
 /// The number of wrong attempts after which a request is dropped.
 pub(super) const MAX_WRONG: u32 = 3;
 /// The number of requests to join that are accepted in a burst, from all devices together.
 pub(super) const ASK_BURST: u32 = 8;
-/// The time per further request: 28 in the life of one code, which gives an attacker that repeats its requests until the
-/// digits match a chance of 1 in 35 000.
-pub(super) const ASK_EVERY: Duration = Duration::from_secs(30);
+
 /// The number of requests for this device's names that are answered in a burst, from all devices together.
 const WHO_BURST: u32 = 32;
-/// The time per further answer.
-const WHO_EVERY: Duration = Duration::from_millis(100);
+
 /// The minimum length of a prefix that identifies a device, in digits.
 const MIN_ID_DIGITS: usize = 4;
 
@@ -69,8 +64,8 @@ impl Default for Requests {
     fn default() -> Self {
         Self {
             open: BTreeMap::new(),
-            asks: Allowance::new(ASK_BURST, ASK_EVERY),
-            whos: Allowance::new(WHO_BURST, WHO_EVERY),
+            asks: Allowance::new(ASK_BURST, timers::PAIR_REQUEST_INTERVAL),
+            whos: Allowance::new(WHO_BURST, timers::PAIR_NAME_INTERVAL),
         }
     }
 }
@@ -210,8 +205,8 @@ impl Requests {
 impl Open {
     fn lapses(&self) -> BootInstant {
         self.last_request
-            .after(REQUEST_SILENCE)
-            .min(self.since.after(REQUEST_LIFE))
+            .after(timers::PAIR_REQUEST_SILENCE)
+            .min(self.since.after(timers::PAIR_REQUEST_EXPIRY))
     }
 
     fn request(&self, device: DeviceId) -> Option<JoinRequest> {

@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use super::Exchange;
 use super::asking::{Asking, Decision};
-use super::requests::{
-    ASK_BURST, ASK_EVERY, MAX_REQUESTS, MAX_WRONG, REQUEST_LIFE, REQUEST_SILENCE, Requests, Revealed,
-};
+use super::requests::{ASK_BURST, MAX_REQUESTS, MAX_WRONG, Requests, Revealed};
 use crate::engine::io::{CommandId, Here, LanDevice, PairCode, PairError, RefuseReason, Request};
+use crate::engine::timers;
 use crate::ids::{DeviceId, GroupId};
 use crate::time::{BootInstant, Now};
 
@@ -164,21 +163,24 @@ fn the_first_nonce_counts() {
 fn a_request_lapses_when_its_device_is_silent_and_in_any_case_after_ten_minutes() {
     let (mut asking, mut requests) = (asks(1, 2), Requests::default());
     let code = exchange(&mut asking, id(1), &mut requests, id(2), at(0)).to_string();
-    assert_eq!(requests.deadline(), Some(at(0).boot.after(REQUEST_SILENCE)));
-    let step = REQUEST_SILENCE - Duration::from_secs(1);
+    assert_eq!(
+        requests.deadline(),
+        Some(at(0).boot.after(timers::PAIR_REQUEST_SILENCE))
+    );
+    let step = timers::PAIR_REQUEST_SILENCE - Duration::from_secs(1);
     let mut time = Duration::ZERO;
-    while time + step < REQUEST_LIFE {
+    while time + step < timers::PAIR_REQUEST_EXPIRY {
         time += step;
         assert_eq!(
             poll(&mut asking, &mut requests, after(time)),
             Ok(Revealed::Waiting)
         );
     }
-    let late = requests.approve("0101", &code, after(REQUEST_LIFE));
+    let late = requests.approve("0101", &code, after(timers::PAIR_REQUEST_EXPIRY));
     assert_eq!(late, Err(PairError::NoSuchRequest));
     let (mut asking, mut requests) = (asks(1, 2), Requests::default());
     let code = exchange(&mut asking, id(1), &mut requests, id(2), at(0)).to_string();
-    let silent = requests.approve("0101", &code, after(REQUEST_SILENCE));
+    let silent = requests.approve("0101", &code, after(timers::PAIR_REQUEST_SILENCE));
     assert_eq!(silent, Err(PairError::NoSuchRequest));
 }
 
@@ -189,16 +191,20 @@ fn eight_may_ask_at_a_time() {
     for byte in 0..u8::try_from(MAX_REQUESTS).unwrap() {
         assert_eq!(ask(byte, at(0)), Ok(()));
     }
-    let later = after(ASK_EVERY - Duration::from_secs(1));
+    let later = after(timers::PAIR_REQUEST_INTERVAL - Duration::from_secs(1));
     assert_eq!(ask(100, later), Err(RefuseReason::Busy));
-    assert_eq!(ask(100, after(ASK_EVERY)), Ok(()), "the silent ones have lapsed");
+    assert_eq!(
+        ask(100, after(timers::PAIR_REQUEST_INTERVAL)),
+        Ok(()),
+        "the silent ones have lapsed"
+    );
 }
 
 #[test]
 fn who_asks_again_and_again_is_let_through_rarely() {
     let mut requests = Requests::default();
     let mut asked = 0;
-    for seconds in 0..REQUEST_LIFE.as_secs() {
+    for seconds in 0..timers::PAIR_REQUEST_EXPIRY.as_secs() {
         let now = after(Duration::from_secs(seconds));
         let byte = u8::try_from(seconds % 200).unwrap();
         asked += u64::from(
@@ -207,7 +213,8 @@ fn who_asks_again_and_again_is_let_through_rarely() {
                 .is_ok(),
         );
     }
-    let most = u64::from(ASK_BURST) + REQUEST_LIFE.as_secs() / ASK_EVERY.as_secs();
+    let most = u64::from(ASK_BURST)
+        + timers::PAIR_REQUEST_EXPIRY.as_secs() / timers::PAIR_REQUEST_INTERVAL.as_secs();
     assert!(asked <= most, "{asked} of at most {most}");
 }
 

@@ -1,9 +1,7 @@
 //! Answers a member's question about copies, after a scrub job has hashed the files.
 //!
-//! Hashing may take longer than a request may. So a request that is still open after [`HOLD`] is refused as busy; the member
+//! Hashing may take longer than a request may. So a request that is still open after [`timers::COPIES_LONG_POLL`] is refused as busy; the member
 //! repeats it, and the job continues meanwhile.
-
-use std::time::Duration;
 
 use super::wire;
 use crate::engine::context::Context;
@@ -12,13 +10,12 @@ use crate::engine::io::{CopyDepth, CopyState, FileAt, InboundId, RefuseReason, R
 use crate::engine::merge::Merge;
 use crate::engine::peers::Peers;
 use crate::engine::scrub::{Check, ScrubId, ScrubJob};
+use crate::engine::timers;
 use crate::ids::DeviceId;
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
 use crate::tree::Fingerprint;
 
-/// How long a request stays open; well below the network's time limit.
-const HOLD: Duration = Duration::from_secs(10);
 /// The most questions that are kept for one member; a further one replaces the oldest.
 const MAX_QUESTIONS: usize = 8;
 /// The most jobs that run at a time.
@@ -126,7 +123,7 @@ impl Peers {
             let response = wire::answer(files.iter().map(state));
             return cx.respond(id, response);
         }
-        let request = Some((id, cx.now.boot.after(HOLD)));
+        let request = Some((id, cx.now.boot.after(timers::COPIES_LONG_POLL)));
         let questions = &mut self.answers.questions;
         let is_repeated = |it: &&mut Question| it.from == from && it.digest == digest && it.files == files;
         if let Some(question) = questions.iter_mut().find(is_repeated) {

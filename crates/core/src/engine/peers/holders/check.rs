@@ -1,12 +1,12 @@
 //! The state of one check for copies: which files are left, which members were asked, and what they said.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use super::wire;
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::io::{CopyDepth, CopyReport, CopyState, FileAt};
+use crate::engine::timers;
 use crate::ids::{ContentHash, DeviceId};
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
@@ -15,10 +15,6 @@ use crate::time::BootInstant;
 const QUESTION_BYTES: u64 = 256 << 20;
 /// The most rows that one step reads, so that a large folder delays no other input.
 const STEP_ROWS: usize = 2048;
-/// How long files are asked about again while none of them arrives or is repaired.
-const PATIENCE: Duration = Duration::from_secs(10);
-/// The time before they are asked about again.
-const RETRY: Duration = Duration::from_millis(250);
 
 /// A file and its size.
 pub(in crate::engine) type SizedFile = (FileAt, u64);
@@ -144,7 +140,7 @@ impl CopyCheck {
                 self.unasked = members();
                 self.unasked.sort_by_key(|device| !self.silent.contains(device));
             } else if self.walk.is_some() {
-                self.wake_at = Some(cx.now.boot.after(Duration::from_millis(1)));
+                self.wake_at = Some(cx.now.boot.after(timers::COPIES_BATCH_INTERVAL));
             } else {
                 self.end_round(cx.now.boot);
             }
@@ -267,13 +263,13 @@ impl CopyCheck {
         let stalled = self.stalled.filter(|(before, _)| count >= *before);
         let (_, until) = *self
             .stalled
-            .insert(stalled.unwrap_or((count, now.after(PATIENCE))));
+            .insert(stalled.unwrap_or((count, now.after(timers::COPIES_TIMEOUT))));
         if count == 0 || count < self.report.lacking.len() || !is_patient || until <= now {
             self.is_done = true;
             return;
         }
         self.queue = std::mem::take(&mut self.deferred);
         self.silent.clear();
-        self.wake_at = Some(now.after(RETRY));
+        self.wake_at = Some(now.after(timers::COPIES_RETRY));
     }
 }

@@ -2,17 +2,13 @@
 //!
 //! An advertisement is an event, so it is signed, needs no right to write, and is known while its author is offline.
 
-use std::time::Duration;
-
 use super::Upgrades;
 use crate::engine::replica::Replica;
+use crate::engine::timers;
 use crate::ids::DeviceId;
 use crate::ledger::annotation::Capabilities;
 use crate::ledger::{Annotation, Item, VerifiedEvent};
 use crate::time::BootInstant;
-
-/// How long a new member may take to fetch the ledger and advertise before it is reported as outdated.
-const JOIN_GRACE: Duration = Duration::from_mins(5);
 
 /// How this device's release compares with those of the other members.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -77,7 +73,7 @@ impl Replica {
             {
                 self.upgrades
                     .newcomers
-                    .insert(grant.device, now.after(JOIN_GRACE));
+                    .insert(grant.device, now.after(timers::JOIN_GRACE));
             }
         }
     }

@@ -1,7 +1,6 @@
 //! Advances a restore from one published batch to the next.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use super::{Restoring, Target, confirmation};
 use crate::engine::context::{Context, Store};
@@ -12,6 +11,7 @@ use crate::engine::folder::run_state::{Phase, RunState};
 use crate::engine::io::{FetchJob, Output, RestoreFailure, RestoreOutcome};
 use crate::engine::merge::Merge;
 use crate::engine::merge::draft::Draft;
+use crate::engine::timers;
 use crate::ids::{ContentHash, DeviceId, ShortId};
 use crate::ledger::{EndReason, Item, LockEnd, Put, Restore};
 use crate::rel_path::RelPath;
@@ -22,9 +22,6 @@ const BATCH_FILES: usize = 2_048;
 
 /// The bytes to fetch at which a batch is full.
 const BATCH_BYTES: u64 = 256 << 20;
-
-/// A restore starts when the mass change has not grown for this long, and checks leases at this interval.
-pub(in crate::engine) const QUIET: Duration = Duration::from_secs(1);
 
 /// The next step of a restore.
 pub(in crate::engine) enum RestoreStep {
@@ -88,7 +85,7 @@ impl MassChanges {
                 self.fetch_batch(run, peers, deps, merge, cx);
             } else if !run.leased.is_empty() {
                 run.queue = std::mem::take(&mut run.leased);
-                run.wake_at = Some(cx.now.boot.after(QUIET));
+                run.wake_at = Some(cx.now.boot.after(timers::RESTORE_QUIET));
             } else {
                 return RestoreStep::Done;
             }
@@ -149,7 +146,7 @@ impl MassChanges {
         let (device, size) = self.requested.pop_first()?;
         let mut run = Restoring::new(None, device, size, None, now);
         // The member publishes the files that it still has right after its answer.
-        run.wake_at = Some(now.after(QUIET));
+        run.wake_at = Some(now.after(timers::RESTORE_QUIET));
         Some(run)
     }
 
@@ -162,9 +159,11 @@ impl MassChanges {
         cx: &mut Context<'_>,
     ) {
         let now = cx.now.boot;
-        let is_growing = self.grew_at.is_some_and(|at| now < at.after(QUIET));
+        let is_growing = self
+            .grew_at
+            .is_some_and(|at| now < at.after(timers::RESTORE_QUIET));
         if (is_growing || peers.is_pulling() || peers.waits_for_members(merge)) && now < run.wait_until {
-            run.wake_at = Some(now.after(QUIET));
+            run.wake_at = Some(now.after(timers::RESTORE_QUIET));
             return;
         }
         self.evaluate(merge, cx);
