@@ -9,7 +9,7 @@ use p2p_sync_proto::{reason, v1};
 use serde_json::{Map, Value, json};
 
 use crate::args::AllFolders;
-use crate::client::{self, Ambiguity, Wanted};
+use crate::client::{self, Ambiguity, Purpose};
 use crate::exit::{Exit, Failure};
 use crate::output::{Output, Stop, escape};
 use crate::{Keyboard, Session, folders};
@@ -39,7 +39,7 @@ pub(crate) async fn run(
         }
     }
     let patience = session.global.timeout.unwrap_or(client::CONNECT_PATIENCE);
-    client::reach(&session.global, &Wanted::Device, session.environment, patience).await?;
+    client::reach(&session.global, &Purpose::Device, session.environment, patience).await?;
     let folders = folders::fetch(session, true).await?.folders;
     if folders.is_empty() {
         return command(session).await;
@@ -87,7 +87,7 @@ pub(crate) async fn run(
 
 /// Returns whether the daemon has several folders, and nothing selects one.
 pub(crate) async fn is_unselected(session: &Session<'_>) -> bool {
-    let wanted = Wanted::Folder {
+    let wanted = Purpose::Folder {
         path: None,
         ambiguity: Ambiguity::All,
     };

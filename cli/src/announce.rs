@@ -70,7 +70,7 @@ async fn reads_default_of_several(command: Option<&Command>, session: &Session<'
         return false;
     }
     let path = session.path.clone();
-    let wanted = client::Wanted::Folder {
+    let wanted = client::Purpose::Folder {
         path,
         ambiguity: Ambiguity::Fail,
     };

@@ -22,7 +22,7 @@ use tokio::net::UnixStream;
 use tonic::transport::{self, Endpoint};
 use tower::service_fn;
 
-pub(crate) use self::discovery::{MARKER, Wanted, all_folders, folder_of, reach};
+pub(crate) use self::discovery::{MARKER, Purpose, all_folders, folder_of, reach};
 pub(crate) use self::selection::{Ambiguity, Channel};
 use crate::exit::{Exit, Failure, SEE_LOG};
 

@@ -43,7 +43,7 @@ use crate::args::{
     PeersCommand, QuarantineCommand, RecoveryCommand,
 };
 use crate::client::{
-    Ambiguity, CONNECT_PATIENCE, Channel, Client, Environment, LedgerClient, MAX_RESPONSE, Wanted,
+    Ambiguity, CONNECT_PATIENCE, Channel, Client, Environment, LedgerClient, MAX_RESPONSE, Purpose,
 };
 use crate::exit::{Exit, Failure};
 use crate::output::{Output, Stop, prose};
@@ -168,15 +168,15 @@ impl Session<'_> {
 
     pub(crate) async fn connect(&self, ambiguity: Ambiguity) -> Result<Channel, Failure> {
         let path = self.path.clone();
-        self.reach(&Wanted::Folder { path, ambiguity }).await
+        self.reach(&Purpose::Folder { path, ambiguity }).await
     }
 
     /// Connects to the daemon as a whole.
     pub(crate) async fn device_channel(&self) -> Result<Channel, Failure> {
-        self.reach(&Wanted::Device).await
+        self.reach(&Purpose::Device).await
     }
 
-    async fn reach(&self, wanted: &Wanted) -> Result<Channel, Failure> {
+    async fn reach(&self, wanted: &Purpose) -> Result<Channel, Failure> {
         let patience = (self.timeout(CALL_TIMEOUT) / 2).min(CONNECT_PATIENCE);
         client::reach(&self.global, wanted, self.environment, patience).await
     }
@@ -397,7 +397,7 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
             before,
             output,
         }) => {
-            let wanted = cmds::restore::Wanted { version, before };
+            let wanted = cmds::restore::VersionChoice { version, before };
             cmds::restore::run(session, path, wanted, output).await
         }
         Some(Command::Mount { directory }) => cmds::mount::run(session, &directory).await,
@@ -420,7 +420,7 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
             note,
             wait,
         }) => {
-            let wanted = cmds::locks::Wanted {
+            let wanted = cmds::locks::LockOptions {
                 path,
                 lasts,
                 note,

@@ -15,7 +15,7 @@ use tonic::{Response, Status};
 
 pub(crate) use self::chunks::{Chunks, OpenFile};
 use crate::args::Global;
-use crate::client::{self, Channel, Environment, MAX_RESPONSE, Wanted};
+use crate::client::{self, Channel, Environment, MAX_RESPONSE, Purpose};
 use crate::exit::{Exit, Failure};
 use crate::{CALL_TIMEOUT, Session, time_is_up};
 
@@ -171,7 +171,7 @@ impl Tree {
         }
         let channel = client::reach(
             &self.global,
-            &Wanted::ONE_FOLDER,
+            &Purpose::ONE_FOLDER,
             &self.environment,
             Duration::ZERO,
         )

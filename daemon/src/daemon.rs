@@ -7,6 +7,7 @@
 //! disconnect from peers, (5) stop the scanner, watcher and installer, (6) close the store, (7) mark the
 //! journal clean. After a store or journal failure, steps 3 and 7 are skipped.
 
+mod background;
 mod binding;
 mod error;
 mod grace;
@@ -20,7 +21,6 @@ mod running;
 pub mod settings;
 mod socket;
 pub(crate) mod standby;
-mod unasked;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

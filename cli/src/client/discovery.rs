@@ -29,7 +29,7 @@ const NOT_RUNNING: &str = "NOT_RUNNING";
 
 /// What a command needs a connection for.
 #[derive(Debug, Clone)]
-pub(crate) enum Wanted {
+pub(crate) enum Purpose {
     /// The daemon as a whole.
     Device,
     /// One folder; `path` is the command's first path argument.
@@ -39,7 +39,7 @@ pub(crate) enum Wanted {
     },
 }
 
-impl Wanted {
+impl Purpose {
     /// A folder that options or the working directory must select.
     pub(crate) const ONE_FOLDER: Self = Self::Folder {
         path: None,
@@ -50,7 +50,7 @@ impl Wanted {
 /// Connects to the right daemon, and retries for `patience` while it is not running.
 pub(crate) async fn reach(
     global: &Global,
-    wanted: &Wanted,
+    wanted: &Purpose,
     environment: &Environment,
     patience: Duration,
 ) -> Result<Channel, Failure> {
@@ -89,12 +89,16 @@ pub(crate) async fn all_folders(channel: Channel, timeout: Duration) -> Result<V
         .collect())
 }
 
-async fn reach_once(global: &Global, wanted: &Wanted, environment: &Environment) -> Result<Channel, Failure> {
+async fn reach_once(
+    global: &Global,
+    wanted: &Purpose,
+    environment: &Environment,
+) -> Result<Channel, Failure> {
     let (sockets, here) = (Sockets::of(environment), &environment.current_dir);
     let timeout = global.timeout.unwrap_or(CALL_TIMEOUT);
     let socket = global.socket.as_ref().filter(|path| !path.as_os_str().is_empty());
     let folder = sockets.folder(global.sync_dir.as_deref(), wanted, here)?;
-    let is_by_name = matches!(wanted, Wanted::Device) || global.folder.is_some();
+    let is_by_name = matches!(wanted, Purpose::Device) || global.folder.is_some();
     let connection = match (socket, &folder) {
         (Some(socket), _) => connect(socket).await?,
         (None, Some(folder)) => match sockets.reach_folder(folder, timeout).await {
@@ -104,7 +108,7 @@ async fn reach_once(global: &Global, wanted: &Wanted, environment: &Environment)
         },
         (None, None) => sockets.reach_default(here).await?,
     };
-    let Wanted::Folder { ambiguity, path } = wanted else {
+    let Purpose::Folder { ambiguity, path } = wanted else {
         return Ok(selection::unselected(&connection));
     };
     let Some(mut list) = selection::list(&connection, timeout).await? else {
@@ -234,7 +238,7 @@ impl Sockets {
     fn folder(
         &self,
         sync_dir: Option<&Path>,
-        wanted: &Wanted,
+        wanted: &Purpose,
         here: &Path,
     ) -> Result<Option<PathBuf>, Failure> {
         if let Some(named) = sync_dir {
@@ -248,7 +252,7 @@ impl Sockets {
             return real_path(&here.join(named)).map(Some).map_err(unresolved);
         }
         let of_argument = match wanted {
-            Wanted::Folder { path: Some(path), .. } => self.folder_of_argument(&here.join(path)),
+            Purpose::Folder { path: Some(path), .. } => self.folder_of_argument(&here.join(path)),
             _ => None,
         };
         Ok(of_argument

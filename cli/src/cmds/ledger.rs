@@ -29,7 +29,7 @@ pub(crate) async fn run(session: &mut Session<'_>, command: LedgerCommand) -> Re
             output,
             force,
         } => {
-            let wanted = prove::Wanted { what, event, item };
+            let wanted = prove::ProofSubject { what, event, item };
             prove::run(session, wanted, &output, force).await
         }
         LedgerCommand::CheckProof { file, genesis } => check_proof::run(session, &file, &genesis),

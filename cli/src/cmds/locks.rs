@@ -18,7 +18,7 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(35);
 
 /// The arguments of `lock`.
 #[derive(Debug)]
-pub(crate) struct Wanted {
+pub(crate) struct LockOptions {
     pub(crate) path: OsString,
     pub(crate) lasts: Option<Duration>,
     pub(crate) note: String,
@@ -54,7 +54,7 @@ struct VoterJson {
     reachable: bool,
 }
 
-pub(crate) async fn lock(session: &mut Session<'_>, wanted: Wanted) -> Result<(), Stop> {
+pub(crate) async fn lock(session: &mut Session<'_>, wanted: LockOptions) -> Result<(), Stop> {
     let again = place::again(&wanted.path);
     let path = resource(session, &wanted.path).await?;
     let request = v1::AcquireLockRequest {

@@ -23,7 +23,7 @@ const STATUS_PATIENCE: Duration = Duration::from_secs(5);
 
 /// Which version is wanted.
 #[derive(Debug, Clone)]
-pub(crate) struct Wanted {
+pub(crate) struct VersionChoice {
     pub(crate) version: Option<String>,
     pub(crate) before: Option<SystemTime>,
 }
@@ -52,7 +52,7 @@ struct ProblemJson {
 pub(crate) async fn run(
     session: &mut Session<'_>,
     path: OsString,
-    wanted: Wanted,
+    wanted: VersionChoice,
     output: Option<PathBuf>,
 ) -> Result<(), Stop> {
     let again = place::again(&path);
@@ -64,7 +64,12 @@ pub(crate) async fn run(
 }
 
 /// Puts versions back; `again` is the path as it was typed.
-async fn put_back(session: &mut Session<'_>, path: Vec<u8>, again: &str, wanted: Wanted) -> Result<(), Stop> {
+async fn put_back(
+    session: &mut Session<'_>,
+    path: Vec<u8>,
+    again: &str,
+    wanted: VersionChoice,
+) -> Result<(), Stop> {
     use v1::restore_request::Pick;
     let pick = wanted
         .version
@@ -209,7 +214,7 @@ async fn write_out(
     session: &mut Session<'_>,
     path: Vec<u8>,
     again: &str,
-    wanted: Wanted,
+    wanted: VersionChoice,
     output: PathBuf,
 ) -> Result<(), Stop> {
     use v1::read_version_request::Pick;

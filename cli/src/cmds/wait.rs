@@ -194,7 +194,7 @@ impl Wait<'_> {
         let patience = self.deadline.map_or(client::CONNECT_PATIENCE, |_| Duration::ZERO);
         let channel = client::reach(
             self.global,
-            &client::Wanted::ONE_FOLDER,
+            &client::Purpose::ONE_FOLDER,
             self.environment,
             patience,
         )
@@ -222,7 +222,7 @@ impl Wait<'_> {
     async fn time_is_up(&self, start: Instant) -> Failure {
         if let Err(failure) = client::reach(
             self.global,
-            &client::Wanted::ONE_FOLDER,
+            &client::Purpose::ONE_FOLDER,
             self.environment,
             Duration::ZERO,
         )

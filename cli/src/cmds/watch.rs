@@ -31,7 +31,7 @@ pub(crate) async fn run(session: &mut Session<'_>) -> Result<(), Stop> {
 }
 
 #[derive(Debug, Serialize)]
-struct Line {
+struct WatchRow {
     schema: &'static str,
     seq: u64,
     time: String,
@@ -108,7 +108,7 @@ fn time(message: &v1::WatchResponse) -> String {
         .unwrap_or_default()
 }
 
-fn json(message: &v1::WatchResponse, change: Change) -> Line {
+fn json(message: &v1::WatchResponse, change: Change) -> WatchRow {
     let path = |bytes: &[u8]| JsonPath::new(bytes);
     let device = |device: Option<v1::Device>| DeviceJson::from(device.unwrap_or_default());
     let change = match change {
@@ -161,7 +161,7 @@ fn json(message: &v1::WatchResponse, change: Change) -> Line {
         Change::Heartbeat(_) => ChangeJson::Heartbeat,
         Change::Dropped(count) => ChangeJson::Dropped { count },
     };
-    Line {
+    WatchRow {
         schema: "p2psync.watch/1",
         seq: message.seq,
         time: time(message),

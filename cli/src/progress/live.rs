@@ -80,7 +80,7 @@ pub(crate) async fn show(global: &Global, environment: &Environment, block: &mut
     loop {
         // The wait itself reports errors.
         if let Ok(channel) =
-            client::reach(global, &client::Wanted::ONE_FOLDER, environment, Duration::ZERO).await
+            client::reach(global, &client::Purpose::ONE_FOLDER, environment, Duration::ZERO).await
             && let Ok(mut stream) = follow(channel).await
         {
             while let Ok(Some(message)) = stream.message().await {

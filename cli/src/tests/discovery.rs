@@ -39,7 +39,7 @@ async fn reaches(here: &str, sync_dir: Option<&str>, socket: impl Fn(&Path) -> S
     };
     let reached = reach(
         &global,
-        &crate::client::Wanted::ONE_FOLDER,
+        &crate::client::Purpose::ONE_FOLDER,
         &environment,
         Duration::ZERO,
     )

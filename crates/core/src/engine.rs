@@ -9,10 +9,10 @@
 //! |---|---|---|
 //! | `api` | [`SyncEngine`] | the public methods that are not in this file |
 //! | `coordinator` | `Parts` | routing only: dispatches inputs, and passes events and results between the layers |
-//! | `membership`; `locks` | `Joining`; `Holding`, `Choosing`, `Voting` | joining and leaving; the lock protocol |
+//! | `membership`; `locks` | `Joining`; `Holding`, `Election`, `Voting` | joining and leaving; the lock protocol |
 //! | `peers` | `Peers` | connected devices, and the exchanges in progress with them |
 //! | `folder` | `Folder` | changes to publish, contents to fetch, versions to install |
-//! | `merge` | `Merge` | the wanted tree, and the locks that affect it |
+//! | `global` | `GlobalState` | the wanted tree, and the locks that affect it |
 //! | [`merging`], [`purging`], [`scrub`] | | plans and jobs that the shell carries out |
 //! | [`lineage`] | | traces files through renames |
 //! | `replica` | `Replica` | the local ledger: logs, forks, members, roles |
@@ -26,11 +26,11 @@ mod codec;
 mod context;
 mod coordinator;
 mod folder;
+mod global;
 mod io;
 pub mod lineage;
 mod locks;
 mod membership;
-mod merge;
 pub mod merging;
 mod peers;
 pub mod purging;
@@ -151,10 +151,10 @@ impl SyncEngine {
             outbox: &mut self.outbox,
             random: &mut self.random,
         };
-        self.parts.folder.mass.recover(&self.parts.merge, &cx);
+        self.parts.folder.mass.recover(&self.parts.global, &cx);
         act(&mut self.parts, &mut cx);
         self.parts.settle(&mut cx);
-        self.parts.folder.merging.save(&mut cx);
+        self.parts.folder.auto_merge.save(&mut cx);
         self.outbox.release(&mut self.pending);
     }
 
@@ -183,7 +183,7 @@ impl SyncEngine {
     /// Returns this device's id.
     #[must_use]
     pub const fn device(&self) -> DeviceId {
-        self.parts.merge.replica.me
+        self.parts.global.replica.me
     }
 
     /// Returns this device's name: the one that its user gave it, else the configured one.
@@ -207,7 +207,7 @@ impl SyncEngine {
     /// Returns whether this device may publish changes of a path.
     #[must_use]
     pub fn may_write(&self, path: &RelPath) -> bool {
-        self.parts.merge.replica.may_write(path)
+        self.parts.global.replica.may_write(path)
     }
 
     /// Returns whether a group of installs is in progress.
@@ -273,44 +273,44 @@ impl SyncEngine {
     /// it had none.
     #[must_use]
     pub fn role_at(&self, log: ShortId, seq: u64) -> Option<Role> {
-        self.parts.merge.replica.role_at(log, seq)
+        self.parts.global.replica.role_at(log, seq)
     }
 
     /// Returns which items of an event take effect; `log` is the local name of its author's log, or of a branch of it.
     #[must_use]
     pub fn verdict(&self, log: ShortId, event: &VerifiedEvent) -> Verdict {
-        self.parts.merge.replica.verdict(log, event)
+        self.parts.global.replica.verdict(log, event)
     }
 
     /// Returns the number of events in this device's own log.
     #[must_use]
     pub fn own_seq(&self) -> u64 {
-        self.parts.merge.replica.own_seq()
+        self.parts.global.replica.own_seq()
     }
 
     /// Returns the name of this device's log; `None` without a group.
     #[must_use]
     pub fn own_log_name(&self) -> Option<OwnLogName> {
-        self.parts.merge.replica.own_log_name()
+        self.parts.global.replica.own_log_name()
     }
 
     /// Returns the size of this device's log, including events that are not durable yet.
     #[must_use]
     pub fn own_log_size(&self) -> OwnLogSize {
-        self.parts.voting.own_log_size(&self.parts.merge)
+        self.parts.voting.own_log_size(&self.parts.global)
     }
 
     /// Sets the size that this device's log in its group is known to have had, from sources other than the store. Call it before
     /// [`Input::Start`], and when the group has changed.
     pub const fn expect_own_log(&mut self, size: OwnLogSize) {
-        self.parts.merge.replica.expected_log = size;
+        self.parts.global.replica.expected_log = size;
     }
 
     /// Returns the number of this device's own events that it lacks; 0 as well if it has always been the only member, since no
     /// peer could return them.
     #[must_use]
     pub fn own_events_missing(&self) -> u64 {
-        self.parts.merge.replica.own_events_missing()
+        self.parts.global.replica.own_events_missing()
     }
 
     /// Returns whether this device is joining a group.
@@ -326,7 +326,7 @@ impl SyncEngine {
     pub fn return_to_group(&mut self, group: GroupId) {
         self.parts
             .joining
-            .return_to_group(group, &mut self.parts.merge, &mut self.pending);
+            .return_to_group(group, &mut self.parts.global, &mut self.pending);
     }
 
     /// Records that the folder belonged to a group of which this device was never a member, because it has a new key. Call it

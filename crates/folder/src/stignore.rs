@@ -28,7 +28,7 @@ use std::path::{Path, PathBuf};
 
 use p2p_sync_platform::ext::PermissionsExt as _;
 
-use self::order::{Budget, Line, TOO_MANY};
+use self::order::{Budget, PatternLine, TOO_MANY};
 use crate::ignore_rules::IGNORE_FILE;
 use crate::own_dir;
 use crate::{saved_text, word_file};
@@ -188,7 +188,7 @@ struct Reader {
     /// The real path.
     folder: PathBuf,
     files: BTreeSet<PathBuf>,
-    lines: Vec<Line>,
+    lines: Vec<PatternLine>,
     /// The size of `files`.
     size: usize,
     /// `None` once it is exceeded.
@@ -197,14 +197,14 @@ struct Reader {
 
 impl Reader {
     /// Adds a line. The first that exceeds the budget is replaced by one that ignores everything.
-    fn push(&mut self, line: Line) {
+    fn push(&mut self, line: PatternLine) {
         let mut patterns = line.patterns();
         // A line without patterns takes memory too.
         patterns.resize(patterns.len().max(1), String::new());
         self.budget.take_if(|budget| !budget.spend_all(&patterns));
         self.lines.push(match self.budget {
             Some(_) => line,
-            None => Line::everything(&line.place, TOO_MANY),
+            None => PatternLine::everything(&line.place, TOO_MANY),
         });
     }
 
@@ -215,7 +215,7 @@ impl Reader {
             Ok(text) => self.add_lines(&text, file, &name),
             Err(error) => {
                 let why = format!("cannot read {name}: {error}");
-                self.push(Line::everything(place, &why));
+                self.push(PatternLine::everything(place, &why));
             }
         }
     }
@@ -259,7 +259,7 @@ impl Reader {
                 let value = rest.trim().strip_prefix('=').map(str::trim);
                 match value.and_then(|value| value.parse().ok()) {
                     Some(character) => escape = Some(character),
-                    None => self.push(Line::everything(&place, "#escape needs one character")),
+                    None => self.push(PatternLine::everything(&place, "#escape needs one character")),
                 }
             } else {
                 let place = format!("{place}: {}", shortened(line));

@@ -19,7 +19,7 @@ use super::pulse::SharedPulse;
 use super::sockets::Cut;
 
 /// A stream that fails when its line is dead, or was cut.
-pub(super) struct Line<S> {
+pub(super) struct MonitoredStream<S> {
     stream: S,
     cut: Arc<Cut>,
     pulse: SharedPulse,
@@ -47,7 +47,7 @@ impl Alarm {
     }
 }
 
-impl<S> Line<S> {
+impl<S> MonitoredStream<S> {
     pub(super) fn new(stream: S, pulse: SharedPulse, cut: Arc<Cut>) -> Self {
         Self {
             stream,
@@ -67,7 +67,7 @@ fn poll_dead<T>(pulse: &SharedPulse, alarm: &mut Alarm, cx: &mut Context<'_>) ->
     Poll::Ready(Err(error))
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Line<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for MonitoredStream<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut [u8]) -> Poll<io::Result<usize>> {
         let this = &mut *self;
         this.cut.check(cx)?;
@@ -80,7 +80,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Line<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Line<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for MonitoredStream<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         let this = &mut *self;
         this.cut.check(cx)?;
@@ -131,7 +131,7 @@ mod tests {
         let stream = TcpStream::connect(mute.local_addr().unwrap()).await.unwrap();
         let patience = Duration::from_millis(50);
         let pulse = SharedPulse::new(Timing { patience, ..TIMING });
-        let mut line = Line::new(tcp::tokio::TcpStream(stream), pulse, Arc::default());
+        let mut line = MonitoredStream::new(tcp::tokio::TcpStream(stream), pulse, Arc::default());
         let page = vec![0; 1 << 20];
         let failed = loop {
             if let Err(error) = line.write_all(&page).await {
@@ -145,12 +145,12 @@ mod tests {
         );
     }
 
-    async fn connected(sockets: &Sockets) -> (Line<tcp::tokio::TcpStream>, TcpStream) {
+    async fn connected(sockets: &Sockets) -> (MonitoredStream<tcp::tokio::TcpStream>, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let cut = Arc::default();
         sockets.add((stream.local_addr().unwrap(), stream.peer_addr().unwrap()), &cut);
-        let line = Line::new(tcp::tokio::TcpStream(stream), SharedPulse::new(TIMING), cut);
+        let line = MonitoredStream::new(tcp::tokio::TcpStream(stream), SharedPulse::new(TIMING), cut);
         (line, listener.accept().await.unwrap().0)
     }
 

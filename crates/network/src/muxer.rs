@@ -244,7 +244,7 @@ mod tests {
     use tokio_util::compat::TokioAsyncReadCompatExt as _;
 
     use super::*;
-    use crate::line::Line;
+    use crate::line::MonitoredStream;
     use crate::pulse::{TIMING, Timing};
 
     /// Drives a connection as libp2p does, which drops a stream that ends before naming a protocol. Stops when `is_done`.
@@ -271,7 +271,7 @@ mod tests {
             let patience = if is_silent { 3 * busy } else { TIMING.patience };
             let pulse = SharedPulse::new(Timing { busy, patience });
             let (near, far) = tokio::io::duplex(1 << 16);
-            let line = Line::new(near.compat(), pulse.clone(), Arc::default());
+            let line = MonitoredStream::new(near.compat(), pulse.clone(), Arc::default());
             let mut near = Muxer::new(line, Endpoint::Dialer, pulse.clone());
             let mut far = Muxer::new(far.compat(), Endpoint::Listener, SharedPulse::new(TIMING));
             if is_silent {

@@ -59,7 +59,7 @@ pub(super) enum Kind {
 #[derive(Debug)]
 pub(super) struct Relays {
     local: PeerId,
-    places: BTreeMap<PeerId, Place>,
+    places: BTreeMap<PeerId, Reservation>,
     refusals: BTreeMap<PeerId, Pause>,
     searches: BTreeMap<PeerId, Pause>,
     helpers: BTreeSet<PeerId>,
@@ -68,7 +68,7 @@ pub(super) struct Relays {
 }
 
 #[derive(Debug)]
-struct Place {
+struct Reservation {
     listener: ListenerId,
     is_given: bool,
 }
@@ -129,7 +129,7 @@ impl Relays {
 
     pub(super) fn reserving(&mut self, peer: PeerId, listener: ListenerId) {
         let is_given = false;
-        self.places.insert(peer, Place { listener, is_given });
+        self.places.insert(peer, Reservation { listener, is_given });
     }
 
     /// Records that a helper could not even be asked.

@@ -145,7 +145,7 @@ struct Client {
     /// The destination of UPnP searches.
     ssdp: SocketAddrV4,
     answers: watch::Sender<Option<Answer>>,
-    held: Option<Held>,
+    held: Option<PortMapping>,
     pcp_error: Option<PcpError>,
 }
 
@@ -157,8 +157,8 @@ struct PcpError {
 }
 
 /// What the router has granted.
-struct Held {
-    line: Line,
+struct PortMapping {
+    line: RouterSocket,
     protocol: Protocol,
     port: u16,
     until: Instant,
@@ -204,7 +204,7 @@ impl Client {
     /// Asks once, and returns how long to wait before the next time.
     async fn ask(&mut self, router: Option<SocketAddrV4>, listening: &Addresses) -> Duration {
         let line = match router {
-            Some(router) => Line::open(router, listening, self.key).await,
+            Some(router) => RouterSocket::open(router, listening, self.key).await,
             None => None,
         };
         let Some(mut line) = line else {
@@ -219,7 +219,7 @@ impl Client {
         }
         match self.map(&line).await.and_then(with_public_address) {
             Ok((protocol, lease)) => {
-                self.held = Some(Held {
+                self.held = Some(PortMapping {
                     line,
                     protocol,
                     port: lease.external.port(),
@@ -241,7 +241,7 @@ impl Client {
     }
 
     /// Tries all protocols. Of several errors it returns the last that gives a reason.
-    async fn map(&mut self, line: &Line) -> Result<(Protocol, Lease), Refusal> {
+    async fn map(&mut self, line: &RouterSocket) -> Result<(Protocol, Lease), Refusal> {
         // If this fails, the search below finds the new control URL that many routers have after a restart.
         if let Some(Protocol::Upnp(gateway)) = self.held.as_ref().map(|held| &held.protocol)
             && let Ok(lease) = gateway.map(&line.wish).await
@@ -267,7 +267,7 @@ impl Client {
         Err([upnp, nat_pmp].into_iter().find(has_reason).unwrap_or(pcp))
     }
 
-    async fn map_by_pcp(&mut self, line: &Line) -> Result<Lease, Refusal> {
+    async fn map_by_pcp(&mut self, line: &RouterSocket) -> Result<Lease, Refusal> {
         let nonce = line.wish.nonce;
         if let Some(error) = &self.pcp_error
             && error.nonce == nonce
@@ -306,7 +306,7 @@ fn with_public_address((protocol, lease): (Protocol, Lease)) -> Result<(Protocol
     Ok((protocol, lease))
 }
 
-impl Held {
+impl PortMapping {
     async fn give_back(mut self) {
         self.line.wish.lifetime = Duration::ZERO;
         self.line.wish.port = 0;
@@ -324,13 +324,13 @@ impl Held {
 }
 
 /// A wish, and a socket that exchanges messages with the router alone.
-struct Line {
+struct RouterSocket {
     socket: UdpSocket,
     router: SocketAddrV4,
     wish: Wish,
 }
 
-impl Line {
+impl RouterSocket {
     /// Returns `None` if this device does not listen where the router could reach it.
     async fn open(router: SocketAddrV4, listening: &Addresses, key: NonceKey) -> Option<Self> {
         let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).await.ok()?;

@@ -17,7 +17,7 @@ use multistream_select::{Negotiated, Version, dialer_select_proto, listener_sele
 
 use super::forwarded::{Forwarding, With};
 use super::identity::device_of;
-use super::line::Line;
+use super::line::MonitoredStream;
 use super::muxer::{Muxer, YAMUX};
 use super::pulse::{SharedPulse, TIMING};
 use super::routing::{Arrival, Outcome, Routing, Selector, Slot, SlotId};
@@ -34,7 +34,7 @@ pub(super) struct Raw {
     pub(super) ends: Option<(SocketAddr, SocketAddr)>,
 }
 
-type Encrypted = Secured<Negotiated<Line<Box<dyn Socket>>>>;
+type Encrypted = Secured<Negotiated<MonitoredStream<Box<dyn Socket>>>>;
 
 /// An authenticated, multiplexed connection that no swarm has taken yet.
 pub(super) struct Upgraded {
@@ -102,7 +102,7 @@ impl Upgrader {
             Owner::Folder(_) | Owner::Port(_) => &NAMES[..],
         };
         let pulse = SharedPulse::new(TIMING);
-        let line = Line::new(raw.socket, pulse.clone(), Arc::clone(&cut));
+        let line = MonitoredStream::new(raw.socket, pulse.clone(), Arc::clone(&cut));
         let (name, socket) = negotiate(line, names, role).await?;
         let (peer, mut socket) = self.secure.clone().handshake(socket, name, role).await?;
         let has_selector = name == TLS_WITH_SELECTOR;

@@ -39,7 +39,7 @@ pub enum AddressError {
     /// It looks like an IP address and is none.
     #[error("{host:?} is not an IP address; with a port, IPv6 is written as [2001:db8::7]:22010")]
     Ip {
-        /// What stands for the address.
+        /// The host name or IP address.
         host: String,
     },
     /// An address that means another device on each cable.

@@ -56,17 +56,17 @@ pub fn remark(text: Option<String>) {
 }
 
 /// What the service manager shows.
-struct Line {
+struct StatusText {
     folders: BTreeMap<String, String>,
     remark: Option<String>,
 }
 
-static LINE: Mutex<Line> = Mutex::new(Line {
+static LINE: Mutex<StatusText> = Mutex::new(StatusText {
     folders: BTreeMap::new(),
     remark: None,
 });
 
-impl Line {
+impl StatusText {
     /// Lists the folders that are not in sync first, because the line may be cut.
     fn doing(&self) -> String {
         if self.folders.len() <= 1 {

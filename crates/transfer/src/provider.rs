@@ -385,7 +385,7 @@ struct Streams {
 }
 
 impl Streams {
-    fn enter(this: &Arc<Self>, device: DeviceId) -> (Place, oneshot::Receiver<()>) {
+    fn enter(this: &Arc<Self>, device: DeviceId) -> (StreamSlot, oneshot::Receiver<()>) {
         let id = this.next.fetch_add(1, Ordering::Relaxed);
         let (end, ended) = oneshot::channel();
         let mut open = this.open.lock().unwrap_or_else(PoisonError::into_inner);
@@ -395,7 +395,7 @@ impl Streams {
             streams.pop_front();
         }
         streams.push_back((id, end));
-        let place = Place {
+        let place = StreamSlot {
             streams: Arc::clone(this),
             device,
             id,
@@ -405,13 +405,13 @@ impl Streams {
 }
 
 /// A stream's place among those of its device; left when dropped.
-struct Place {
+struct StreamSlot {
     streams: Arc<Streams>,
     device: DeviceId,
     id: u64,
 }
 
-impl Drop for Place {
+impl Drop for StreamSlot {
     fn drop(&mut self) {
         let mut open = self.streams.open.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(streams) = open.get_mut(&self.device) {

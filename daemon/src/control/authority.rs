@@ -91,7 +91,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for FixAuthority<S> {
 
 /// The position in the client's bytes.
 #[derive(Debug)]
-enum Place {
+enum ParseState {
     /// In bytes that pass untouched; so many are left.
     Passing(usize),
     /// In the 9 bytes before a frame's payload; `held` has those that came.
@@ -103,7 +103,7 @@ enum Place {
 /// Takes bytes as they come, cut anywhere, and gives them on with authorities made harmless.
 #[derive(Debug)]
 struct Frames {
-    place: Place,
+    place: ParseState,
     held: Vec<u8>,
     ready: Vec<u8>,
     taken: usize,
@@ -112,7 +112,7 @@ struct Frames {
 impl Frames {
     fn new() -> Self {
         Self {
-            place: Place::Passing(PREFACE_LEN),
+            place: ParseState::Passing(PREFACE_LEN),
             held: Vec::new(),
             ready: Vec::new(),
             taken: 0,
@@ -122,26 +122,26 @@ impl Frames {
     fn push(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
             match self.place {
-                Place::Passing(0) => self.place = Place::Head,
-                Place::Passing(left) => {
+                ParseState::Passing(0) => self.place = ParseState::Head,
+                ParseState::Passing(left) => {
                     let n = left.min(bytes.len());
                     self.ready.extend_from_slice(&bytes[..n]);
                     bytes = &bytes[n..];
-                    self.place = Place::Passing(left - n);
+                    self.place = ParseState::Passing(left - n);
                 }
-                Place::Head => {
+                ParseState::Head => {
                     bytes = self.hold(bytes, FRAME_HEAD_LEN);
                     if self.held.len() == FRAME_HEAD_LEN {
                         self.begin_frame();
                     }
                 }
-                Place::Headers { len, flags } => {
+                ParseState::Headers { len, flags } => {
                     bytes = self.hold(bytes, len);
                     if self.held.len() == len {
                         // A block that cannot be followed to its end is fixed as far as it was understood.
                         let _ = fix_header_block(&mut self.held, flags);
                         self.ready.append(&mut self.held);
-                        self.place = Place::Head;
+                        self.place = ParseState::Head;
                     }
                 }
             }
@@ -161,8 +161,8 @@ impl Frames {
         let (kind, flags) = (self.held[3], self.held[4]);
         self.ready.append(&mut self.held);
         self.place = match kind {
-            FRAME_HEADERS if (1..=MAX_HEADERS_LEN).contains(&len) => Place::Headers { len, flags },
-            _ => Place::Passing(len),
+            FRAME_HEADERS if (1..=MAX_HEADERS_LEN).contains(&len) => ParseState::Headers { len, flags },
+            _ => ParseState::Passing(len),
         };
     }
 

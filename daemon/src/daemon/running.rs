@@ -18,8 +18,8 @@ use tokio::sync::{broadcast, mpsc, watch};
 use tokio::task::JoinHandle;
 use tracing::error;
 
+use super::background::BackgroundTasks;
 use super::opened::Opened;
-use super::unasked::Unasked;
 use super::{DaemonError, Options, Shared, TEXTS, network};
 use crate::network::{NetworkCommand, StreamOpener, peer_of};
 use crate::store::{Store, StoreWriter};
@@ -222,7 +222,7 @@ impl Running {
         );
         let history = Arc::new(history);
         let news = ends.notifications.subscribe();
-        let unasked = Unasked::start(options, &history, &mergers, news, ends.control);
+        let background = BackgroundTasks::start(options, &history, &mergers, news, ends.control);
         let summaries = network_service.summaries();
         let services = Services {
             damaged_copy: opened.store.damaged_copy(),
@@ -244,7 +244,7 @@ impl Running {
                 now: options.changeable(),
                 reserve: opened.reserve,
                 retention: versions.retention(),
-                document_locks: unasked.document_locks,
+                document_locks: background.document_locks,
             },
             fetcher,
             lender,
@@ -261,7 +261,7 @@ impl Running {
             degraded,
             is_shared: opened.installer.volume().is_shared,
             is_unfinished: Arc::new(move |path| written_by.is_unfinished(path)),
-            lock_files: unasked.lock_files,
+            lock_files: background.lock_files,
             unseen: Arc::new(move || seen_by.waiting()),
             catch_up: Arc::new(move || caught_up_by.catch_up()),
         };

@@ -9,7 +9,7 @@ use p2p_sync_platform::process::open_file_below;
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::time::timeout;
 
-use super::hosts::Place;
+use super::hosts::FolderEndpoint;
 use super::plan::Plan;
 use super::{Device, FolderError, locked};
 use crate::control::Served;
@@ -55,7 +55,7 @@ pub(crate) struct Folder {
     /// Outlives the runs, so that a subscriber does too.
     pub(super) notifications: broadcast::Sender<Notification>,
     /// `None` until the key could be read.
-    pub(super) place: Mutex<Option<Place>>,
+    pub(super) place: Mutex<Option<FolderEndpoint>>,
     /// The settings of the last reload.
     pub(super) reloaded: Mutex<Option<Changeable>>,
     /// Why the supervisor ended.

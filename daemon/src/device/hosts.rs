@@ -46,16 +46,16 @@ struct Entry {
 
 /// A folder's key and its place at the port.
 #[derive(Clone)]
-pub(super) struct Place {
+pub(super) struct FolderEndpoint {
     secret: Secret,
     pub(super) attachment: Attachment,
     /// Whether the device key was created by this start.
     pub(super) is_fresh: bool,
 }
 
-impl std::fmt::Debug for Place {
+impl std::fmt::Debug for FolderEndpoint {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Place").finish_non_exhaustive()
+        f.debug_struct("FolderEndpoint").finish_non_exhaustive()
     }
 }
 
@@ -91,7 +91,7 @@ impl Hosts {
     }
 
     /// Reads or creates a folder's key, and gives the folder a place at that key's port.
-    pub(super) fn attach(&self, plan: &Plan) -> Result<Place, DaemonError> {
+    pub(super) fn attach(&self, plan: &Plan) -> Result<FolderEndpoint, DaemonError> {
         make_private_dir(plan.state_dir())?;
         let known = identity::load(plan.state_dir())?;
         let secret = known.unwrap_or(self.main.secret);
@@ -111,7 +111,7 @@ impl Hosts {
                 })
             }
         };
-        Ok(Place {
+        Ok(FolderEndpoint {
             secret,
             attachment: entry.host.attach(plan.is_primary),
             is_fresh: known.is_none(),
@@ -137,7 +137,7 @@ impl Hosts {
     }
 
     /// Starts listening for a folder that has started.
-    pub(super) fn listen(&self, place: &Place, runtime: &Handle) {
+    pub(super) fn listen(&self, place: &FolderEndpoint, runtime: &Handle) {
         let mut hosts = locked(&self.hosts);
         if let Some(entry) = hosts.get_mut(&place.secret)
             && let Some(task) = entry.task.take()
@@ -149,7 +149,7 @@ impl Hosts {
     }
 
     /// Closes the port of an adopted key whose last folder was removed.
-    pub(super) fn release(&self, place: &Place) {
+    pub(super) fn release(&self, place: &FolderEndpoint) {
         place.attachment.slot.release();
         let mut hosts = locked(&self.hosts);
         hosts.retain(|secret, entry| *secret == self.main.secret || entry.host.has_folders());

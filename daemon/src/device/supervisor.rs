@@ -18,7 +18,7 @@ use tokio::time::sleep;
 use tracing::{error, info};
 
 use super::folder::{Run, Stage};
-use super::hosts::Place;
+use super::hosts::FolderEndpoint;
 use super::{Device, Folder, last_failure, locked};
 use crate::daemon::{
     Daemon, DaemonError, Options, Shared, read_only, repair, report_to_systemd, settings, standby,
@@ -250,7 +250,7 @@ impl Supervisor {
         }
     }
 
-    fn place(&self) -> Result<Place, DaemonError> {
+    fn place(&self) -> Result<FolderEndpoint, DaemonError> {
         let mut place = locked(&self.folder.place);
         match &*place {
             Some(place) => Ok(place.clone()),

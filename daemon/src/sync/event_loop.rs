@@ -69,7 +69,7 @@ use crate::network::NetworkCommand;
 use crate::store::StoreError;
 use crate::support::memory;
 use crate::sync::api::{Joined, ReplyTo, ScrubReply, WhyAnswer};
-use crate::sync::history::Wanted;
+use crate::sync::history::ContentRequests;
 use crate::sync::hooks::arrivals::Arrivals;
 use crate::sync::tasks::install::{DiskCommand, DiskEvent};
 use crate::sync::tasks::scan::{ScanCommand, ScanEvent};
@@ -165,7 +165,7 @@ pub(crate) struct EventLoop {
     /// Contents that an earlier run had fetched, or begun to: dropped once nothing is needed any more.
     left: Vec<ContentHash>,
     /// Contents that are wanted to read or restore old versions.
-    wanted: Wanted,
+    wanted: ContentRequests,
     cancelled: transfers::Cancelled,
     /// The progress.
     progress: status::Measured,
@@ -211,7 +211,7 @@ impl EventLoop {
             scan_asked: ScanNo::default(),
             last_state: None,
             left,
-            wanted: Wanted::default(),
+            wanted: ContentRequests::default(),
             cancelled: transfers::Cancelled::new(),
             progress: status::Measured::default(),
         }

@@ -274,7 +274,7 @@ impl History {
         self: &Arc<Self>,
         content: ContentHash,
         size: u64,
-    ) -> Result<(File, u64, Held), ControlError> {
+    ) -> Result<(File, u64, PinnedContent), ControlError> {
         for _ in 0..TRIES {
             let held = self.get(content, size).await?;
             match self.installer.open_content(&content) {
@@ -296,7 +296,7 @@ impl History {
     }
 
     /// Has a content brought to the temporary directory.
-    async fn get(self: &Arc<Self>, content: ContentHash, size: u64) -> Result<Held, ControlError> {
+    async fn get(self: &Arc<Self>, content: ContentHash, size: u64) -> Result<PinnedContent, ControlError> {
         self.blocking(move |this| {
             let group_rules = || GroupVersions::of(this.installer.folder()).get(&content);
             if let Some(text) = this.ancestors.read(&content).or_else(group_rules) {
@@ -314,9 +314,9 @@ impl History {
         }
     }
 
-    async fn get_once(&self, content: ContentHash, size: u64) -> Result<Held, ControlError> {
+    async fn get_once(&self, content: ContentHash, size: u64) -> Result<PinnedContent, ControlError> {
         let (reply, answer) = oneshot::channel();
-        let held = Held {
+        let held = PinnedContent {
             content,
             asks: self.asks.clone(),
         };
@@ -367,12 +367,12 @@ impl History {
 
 /// A content in the temporary directory that is not removed while this is there.
 #[derive(Debug)]
-struct Held {
+struct PinnedContent {
     content: ContentHash,
     asks: mpsc::UnboundedSender<Ask>,
 }
 
-impl Drop for Held {
+impl Drop for PinnedContent {
     fn drop(&mut self) {
         // The loop is gone only at shutdown; the next start sweeps.
         let _ = self.asks.send(Ask::Release(self.content));
@@ -388,7 +388,7 @@ fn read_part(file: &Mutex<File>, len: usize) -> std::io::Result<Vec<u8>> {
 
 /// Contents that tasks hold or wait for, as the event loop sees them.
 #[derive(Debug, Default)]
-pub(crate) struct Wanted {
+pub(crate) struct ContentRequests {
     contents: BTreeMap<ContentHash, Want>,
 }
 
@@ -398,7 +398,7 @@ struct Want {
     waiting: Vec<oneshot::Sender<Result<(), FetchFailure>>>,
 }
 
-impl Wanted {
+impl ContentRequests {
     /// Records a task that waits for a content.
     pub(crate) fn add(&mut self, content: ContentHash, reply: oneshot::Sender<Result<(), FetchFailure>>) {
         let want = self.contents.entry(content).or_default();

@@ -36,7 +36,7 @@ the first event) and the header. An event's id is SHA-256 over a zero byte and t
 
 /// One event; only the content of its bytes, so that all devices write the same line for it.
 #[derive(Debug, Serialize)]
-struct Line {
+struct ExportedEvent {
     schema: &'static str,
     id: String,
     author: String,
@@ -132,7 +132,7 @@ fn frame(event: &v1::Event) -> Result<Vec<u8>, Failure> {
 }
 
 fn line(event: &v1::Event) -> Result<Vec<u8>, Failure> {
-    let line = Line {
+    let line = ExportedEvent {
         schema: "p2psync.ledger_export/1",
         id: event.id.clone(),
         author: event.author.clone().unwrap_or_default().id,

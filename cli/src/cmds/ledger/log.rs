@@ -26,7 +26,7 @@ struct Json {
 }
 
 #[derive(Debug, Serialize)]
-struct Line {
+struct LogRow {
     schema: &'static str,
     event: EventJson,
 }
@@ -147,7 +147,7 @@ async fn before(session: &Session<'_>, limit: u32, brief: bool) -> Result<Vec<v1
 }
 
 fn show(session: &mut Session<'_>, event: &v1::Event, all: bool) -> Result<(), Stop> {
-    let line = Line {
+    let line = LogRow {
         schema: "p2psync.ledger_event/1",
         event: EventJson::of(event),
     };

@@ -18,7 +18,7 @@ use crate::{LedgerClient, Session, place};
 const PROVE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What is to be proven.
-pub(super) struct Wanted {
+pub(super) struct ProofSubject {
     pub(super) what: OsString,
     /// It is an event.
     pub(super) event: bool,
@@ -37,7 +37,7 @@ struct Json {
 
 pub(super) async fn run(
     session: &mut Session<'_>,
-    wanted: Wanted,
+    wanted: ProofSubject,
     output: &Path,
     force: bool,
 ) -> Result<(), Stop> {
@@ -70,7 +70,7 @@ shell(path),
 }
 
 /// Asks for the proof of a path, and if there is none, of an event that is called so.
-async fn prove(session: &mut Session<'_>, wanted: &Wanted) -> Result<v1::ProveItemResponse, Stop> {
+async fn prove(session: &mut Session<'_>, wanted: &ProofSubject) -> Result<v1::ProveItemResponse, Stop> {
     let event = wanted.what.to_str().filter(|text| is_event(text));
     let event = event.map(|text| Target::Event(text.to_owned()));
     if wanted.event {

@@ -16,7 +16,7 @@ use p2p_sync_proto::{reason, v1};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
-use super::inodes::{Inode, Inodes, Place, directory};
+use super::inodes::{Inode, InodeTarget, Inodes, directory};
 use crate::exit::Failure;
 use crate::on_demand::{Chunks, OpenFile, lock};
 use crate::output::escape;
@@ -100,17 +100,17 @@ impl State {
 
     async fn look_up(&self, parent: INodeNo, name: Vec<u8>) -> Result<FileAttr, Errno> {
         let (place, entry) = match self.inode(parent)?.place {
-            Place::Root if name == CURRENT => (Place::Tree(Vec::new(), None), directory(&name)),
-            Place::Root if name == AT => (Place::Times, directory(&name)),
-            Place::Root => return Err(Errno::ENOENT),
-            Place::Times => {
+            InodeTarget::Root if name == CURRENT => (InodeTarget::Tree(Vec::new(), None), directory(&name)),
+            InodeTarget::Root if name == AT => (InodeTarget::Times, directory(&name)),
+            InodeTarget::Root => return Err(Errno::ENOENT),
+            InodeTarget::Times => {
                 let time = str::from_utf8(&name)
                     .ok()
                     .and_then(when::read)
                     .ok_or(Errno::ENOENT)?;
-                (Place::Tree(Vec::new(), Some(time)), directory(&name))
+                (InodeTarget::Tree(Vec::new(), Some(time)), directory(&name))
             }
-            Place::Tree(dir, before) => {
+            InodeTarget::Tree(dir, before) => {
                 let path = if dir.is_empty() {
                     name
                 } else {
@@ -118,7 +118,7 @@ impl State {
                 };
                 let entry = self.chunks.tree.entry(path.clone(), before, false).await;
                 let entry = entry.map_err(|failure| self.errno(&path, &failure))?;
-                (Place::Tree(path, before), entry)
+                (InodeTarget::Tree(path, before), entry)
             }
         };
         let number = lock(&self.inodes).look_up(parent.0, place, entry.clone());
@@ -128,9 +128,9 @@ impl State {
     async fn list(&self, number: INodeNo) -> Result<Listing, Errno> {
         let inode = self.inode(number)?;
         let entries = match inode.place {
-            Place::Root => vec![directory(AT), directory(CURRENT)],
-            Place::Times => Vec::new(),
-            Place::Tree(path, before) => {
+            InodeTarget::Root => vec![directory(AT), directory(CURRENT)],
+            InodeTarget::Times => Vec::new(),
+            InodeTarget::Tree(path, before) => {
                 let entries = self.chunks.tree.list(path.clone(), before).await;
                 entries.map_err(|failure| self.errno(&path, &failure))?
             }
@@ -146,7 +146,7 @@ impl State {
     /// Opens a file. Neither this process nor the kernel may serve it from what they cached before a purge.
     async fn open(&self, number: INodeNo) -> Result<(FileHandle, FopenFlags), Errno> {
         let inode = self.inode(number)?;
-        let Place::Tree(path, _) = inode.place else {
+        let InodeTarget::Tree(path, _) = inode.place else {
             return Err(Errno::ESTALE);
         };
         let mark = self.chunks.drop_purged().await;

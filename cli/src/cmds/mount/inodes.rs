@@ -13,7 +13,7 @@ pub(super) const ROOT: u64 = 1;
 
 /// What an inode shows.
 #[derive(Debug, Clone)]
-pub(super) enum Place {
+pub(super) enum InodeTarget {
     /// The mount point.
     Root,
     /// The directory `at`, in which every time can be looked up.
@@ -25,7 +25,7 @@ pub(super) enum Place {
 #[derive(Debug, Clone)]
 pub(super) struct Inode {
     pub(super) parent: u64,
-    pub(super) place: Place,
+    pub(super) place: InodeTarget,
     pub(super) entry: v1::TreeEntry,
     /// The purge mark under which the kernel may have cached its content.
     cached_under: Option<u64>,
@@ -62,7 +62,7 @@ impl Inodes {
     pub(super) fn new() -> Self {
         let root = Inode {
             parent: ROOT,
-            place: Place::Root,
+            place: InodeTarget::Root,
             entry: directory(b""),
             cached_under: None,
             lookups: 1,
@@ -92,7 +92,7 @@ impl Inodes {
     }
 
     /// Records a reference of the kernel to an entry, and returns its number.
-    pub(super) fn look_up(&mut self, parent: u64, place: Place, entry: v1::TreeEntry) -> u64 {
+    pub(super) fn look_up(&mut self, parent: u64, place: InodeTarget, entry: v1::TreeEntry) -> u64 {
         let number = self.number(parent, &entry);
         let lookups = self.get(number).map_or(0, |known| known.lookups) + 1;
         let inode = Inode {
@@ -141,7 +141,7 @@ mod tests {
                 content: content.to_vec(),
                 ..Default::default()
             };
-            inodes.look_up(ROOT, Place::Tree(b"a".to_vec(), None), entry)
+            inodes.look_up(ROOT, InodeTarget::Tree(b"a".to_vec(), None), entry)
         };
         let [old, again, new] = [b"1", b"1", b"2"].map(|content| look_up(content));
         assert!(old == again && old != new);

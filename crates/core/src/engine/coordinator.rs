@@ -26,16 +26,16 @@ use crate::engine::folder::run_state::Phase;
 use crate::engine::folder::scrub::screen::evidence::Evidence;
 use crate::engine::folder::unpublished::WaitsFor;
 use crate::engine::folder::work::explain::MAX_STUCK;
+use crate::engine::global::GlobalState;
+use crate::engine::global::locks::Locks;
 use crate::engine::io::{EngineConfig, Input, Recovered, Status};
-use crate::engine::locks::choosing::Choosing;
+use crate::engine::locks::election::Election;
 use crate::engine::locks::holding::Holding;
 use crate::engine::locks::status::Breaks;
 use crate::engine::locks::voting::Voting;
 use crate::engine::membership::Joining;
 use crate::engine::membership::leaving::Leaving;
-use crate::engine::merge::Merge;
-use crate::engine::merge::locks::Locks;
-use crate::engine::peers::{Peers, Place};
+use crate::engine::peers::{Locality, Peers};
 use crate::engine::replica::Replica;
 use crate::ledger::{EventKind, LogState};
 use crate::time::BootInstant;
@@ -43,12 +43,12 @@ use crate::time::BootInstant;
 /// The in-memory state of the engine, by layer. Everything else that the layers need comes with each input, as a [`Context`].
 #[derive(Debug)]
 pub(super) struct Parts {
-    pub(super) merge: Merge,
+    pub(super) global: GlobalState,
     pub(super) folder: Folder,
     pub(super) peers: Peers,
     pub(super) voting: Voting,
     pub(super) holding: Holding,
-    pub(super) choosing: Choosing,
+    pub(super) election: Election,
     pub(super) joining: Joining,
     pub(super) leaving: Leaving,
     pub(super) breaks: Breaks,
@@ -64,12 +64,12 @@ impl Parts {
             peers: Peers::default(),
             voting: Voting::recover(&recovered, replica.group.is_some()),
             holding: Holding::new(replica.me),
-            choosing: Choosing::recover(&recovered.settings),
+            election: Election::recover(&recovered.settings),
             joining: Joining::recover(&config, &recovered.settings, &replica),
             leaving: Leaving::default(),
             breaks: Breaks::recover(&recovered.settings),
             purges: Purges::recover(&recovered.settings),
-            merge: Merge {
+            global: GlobalState {
                 replica,
                 locks: Locks::recover(&recovered),
                 keeps_modes: config.keeps_modes,
@@ -80,7 +80,7 @@ impl Parts {
     /// Handles one input. This cannot fail: an invalid message is an input as well.
     pub(super) fn handle_input(&mut self, input: Input, cx: &mut Context<'_>) {
         if matches!(input, Input::Connected { .. } | Input::Disconnected { .. }) {
-            self.choosing.connections_changing(&self.merge, &self.peers, cx);
+            self.election.connections_changing(&self.global, &self.peers, cx);
         }
         if matches!(input, Input::Connected { .. }) {
             self.leaving.connected(cx.now.boot);
@@ -112,15 +112,15 @@ impl Parts {
                 address,
                 local,
                 near,
-            } => self.connected(device, address, Place { local, near }, cx),
-            Input::Disconnected { device } => self.peers.disconnected(device, &self.merge, cx),
+            } => self.connected(device, address, Locality { local, near }, cx),
+            Input::Disconnected { device } => self.peers.disconnected(device, &self.global, cx),
             Input::LanPeer { device, group } => {
                 self.joining
-                    .lan_peer(device, group, &mut self.merge, &self.folder, &mut self.peers, cx);
+                    .lan_peer(device, group, &mut self.global, &self.folder, &mut self.peers, cx);
             }
             Input::Request { from, id, request } => self.request(from, id, request, cx),
             Input::Response { id, result } => self.response(id, result, cx),
-            Input::Gossip { from, message } => self.peers.gossip(from, &message, &self.merge, cx),
+            Input::Gossip { from, message } => self.peers.gossip(from, &message, &self.global, cx),
             Input::Persisted(no) => {
                 let no = cx.outbox.persisted(no);
                 let installed = cx.pending.persisted(no);
@@ -133,18 +133,18 @@ impl Parts {
                         .mass
                         .restore_fetched(*content, Ok(()), &mut self.folder.work);
                 }
-                self.folder.fetched(&contents, &self.merge, cx);
+                self.folder.fetched(&contents, &self.global, cx);
             }
             Input::FetchFailed { content, .. } if self.folder.work.take_stale_failure(&content) => {}
             Input::FetchFailed { content, reason } => {
                 self.folder
                     .mass
                     .restore_fetched(content, Err(&reason), &mut self.folder.work);
-                self.folder.fetch_failed(content, reason, &self.merge, cx);
+                self.folder.fetch_failed(content, reason, &self.global, cx);
             }
             Input::Parts(parts) => self.folder.work.set_parts(parts),
             Input::Unfinished(paths) => self.folder.unpublished.set_unfinished(paths),
-            Input::Installed(results) => self.folder.installs_done(results, &self.merge, cx),
+            Input::Installed(results) => self.folder.installs_done(results, &self.global, cx),
             Input::Command { id, command } => self.command(id, command, cx),
             Input::Stop => self.stop(cx),
         }
@@ -154,20 +154,20 @@ impl Parts {
     pub(super) fn handle_timeout(&mut self, cx: &mut Context<'_>) {
         self.peers.sync_timeout(
             self.joining.is_about_to_compare(&self.folder),
-            &self.merge,
+            &self.global,
             &self.folder,
             cx,
         );
         self.peers.stop_waiting(cx.now.boot);
-        if self.joining.join_timeout(&mut self.merge, &mut self.peers, cx) {
+        if self.joining.join_timeout(&mut self.global, &mut self.peers, cx) {
             self.found_group(cx);
             self.joining.founded_on_lan(&mut self.peers, cx);
         }
         self.peers.work_timeout(cx.now, &mut self.folder);
-        self.folder.apply_ignore_rules(&self.merge, cx);
-        let (merging, deps) = self.folder.split_merging();
-        merging.plan_due(deps, &self.merge, cx);
-        self.holding.holding_timeout(&self.merge, &self.folder, cx);
+        self.folder.apply_ignore_rules(&self.global, cx);
+        let (auto_merge, deps) = self.folder.split_auto_merge();
+        auto_merge.plan_due(deps, &self.global, cx);
+        self.holding.holding_timeout(&self.global, &self.folder, cx);
     }
 
     /// Returns the next deadline and its reason.
@@ -179,7 +179,7 @@ impl Parts {
             self.joining.deadline(),
             self.purges.deadline(),
             self.holding.deadline(),
-            self.choosing.deadline(),
+            self.election.deadline(),
             self.leaving.deadline(),
             self.voting.recovery_deadline(),
         ];
@@ -196,38 +196,38 @@ impl Parts {
             self.folder.leasing.stuck().chain(moves)
         };
         Status {
-            device: Some(self.merge.replica.me),
-            group: self.merge.replica.group.as_ref().map(|group| group.id),
+            device: Some(self.global.replica.me),
+            group: self.global.replica.group.as_ref().map(|group| group.id),
             // Peers may have proved a removal that this device's own ledger does not contain yet.
             role: self
-                .merge
+                .global
                 .replica
                 .my_role()
                 .filter(|_| self.folder.state.phase != Phase::Removed),
             state: self.peers.folder_state(
-                self.joining.is_joining() || self.joining.is_turned_away(&self.merge),
-                &self.merge,
+                self.joining.is_joining() || self.joining.is_turned_away(&self.global),
+                &self.global,
                 &self.folder,
             ),
             files_total: self.folder.installed_count,
             files_needed: self.folder.work.outstanding() as u64,
             bytes_needed: self.folder.work.bytes(),
             conflicts: self.folder.copies_count,
-            events: self.merge.replica.logs.values().map(LogState::size).sum(),
-            peers: self.peers.peer_statuses(&self.merge),
+            events: self.global.replica.logs.values().map(LogState::size).sum(),
+            peers: self.peers.peer_statuses(&self.global),
             join_held: self.folder.unpublished.waiting(WaitsFor::JoinChoice).len() as u64,
             deletions_held: self.folder.unpublished.guard().held().len() as u64,
-            mass_changes: self.folder.mass.questions(&self.merge),
+            mass_changes: self.folder.mass.questions(&self.global),
             stuck: locked_out()
                 .chain(self.folder.work.stuck())
                 .take(MAX_STUCK)
                 .collect(),
             stuck_count: locked_out().count() as u64 + self.folder.work.stuck_count(),
             join: self.folder.join.report(&self.folder.unpublished),
-            own_events_missing: self.merge.replica.own_events_missing(),
+            own_events_missing: self.global.replica.own_events_missing(),
             join_requests: self.joining.requests.shown(),
             rejected: self.folder.rejected,
-            forked: self.merge.replica.forked_members(),
+            forked: self.global.replica.forked_members(),
             recovery_unread: self.joining.recovery.is_some(),
             former_group: self.joining.former_group(),
             refused: self.joining.refused().cloned(),
@@ -237,7 +237,7 @@ impl Parts {
     /// Ends leases, for which other devices would wait while this one is off. The next start finds changes made from now on.
     fn stop(&mut self, cx: &mut Context<'_>) {
         self.end_all_leases(cx);
-        self.choosing.save_presence(&self.merge, &self.peers, cx);
+        self.election.save_presence(&self.global, &self.peers, cx);
         self.folder.ignoring.save(cx);
         self.folder.state.stopping = true;
     }
@@ -247,15 +247,15 @@ impl Parts {
         if self.folder.end_timed_pause(cx) {
             self.peers.announce_again();
         }
-        if let Some(annotations) = self.peers.due_advertisement(&mut self.merge, &self.folder, cx) {
+        if let Some(annotations) = self.peers.due_advertisement(&mut self.global, &self.folder, cx) {
             self.publish_annotated(EventKind::Work, Vec::new(), annotations, cx);
         }
         self.publish_local(cx);
         self.voting
-            .recover_voter(&self.merge, &self.folder, &mut self.peers, cx);
-        self.choosing.review_voters(
+            .recover_voter(&self.global, &self.folder, &mut self.peers, cx);
+        self.election.review_voters(
             self.leaving.is_active(),
-            &self.merge,
+            &self.global,
             &self.folder,
             &self.peers,
             cx,
@@ -266,21 +266,21 @@ impl Parts {
             self.publish_local(cx);
             self.hold(cx);
         }
-        self.folder.settle_suspects(&self.merge, cx);
+        self.folder.settle_suspects(&self.global, cx);
         self.publish_followers(cx);
         self.settle_mass_changes(cx);
         if self.folder.ignoring.take_deferred_scan(&self.folder.state) {
             self.folder.ask_scan(cx);
         }
         self.folder.recheck_renames(cx);
-        self.peers.settle_copies(&self.merge, &mut self.folder, cx);
-        self.peers.schedule_work(&self.merge, &mut self.folder, cx);
+        self.peers.settle_copies(&self.global, &mut self.folder, cx);
+        self.peers.schedule_work(&self.global, &mut self.folder, cx);
         self.settle_purges(cx);
         let (mass, deps) = self.folder.split_mass();
-        mass.finish_refetches(&deps, &self.merge, cx);
+        mass.finish_refetches(&deps, &self.global, cx);
         let (scrub, deps) = self.folder.split_scrub();
         scrub.settle(deps, cx);
-        self.peers.announce_in_sync(&self.merge, &self.folder, cx);
+        self.peers.announce_in_sync(&self.global, &self.folder, cx);
         self.peers.note_lacking(cx.now, &self.folder);
         self.settle_leaving(cx);
         if self.folder.work.is_empty() && self.folder.is_all_published() {

@@ -1,5 +1,6 @@
 //! The folder on this device: local changes to publish, contents to fetch, versions to install, and ignored paths.
 
+mod auto_merge;
 mod births;
 pub(super) mod connections;
 mod copies;
@@ -17,7 +18,6 @@ mod lifecycle;
 pub(super) mod local_only;
 pub(super) mod locks;
 pub(super) mod mass;
-mod merges;
 mod needs;
 mod pace;
 pub(super) mod publish;
@@ -33,13 +33,13 @@ pub(super) mod unpublished;
 mod vanished;
 pub(super) mod work;
 
+use self::auto_merge::AutoMerge;
 use self::follow::Followers;
 use self::ignoring::Ignoring;
 use self::join_progress::JoinProgress;
 use self::leases::Leasing;
 use self::local_only::LocalOnly;
 use self::mass::MassChanges;
-use self::merges::Merging;
 use self::pace::Pace;
 use self::renames::Renames;
 use self::run_state::RunState;
@@ -68,7 +68,7 @@ pub(super) struct Folder {
     pub(super) ignoring: Ignoring,
     pub(super) selection: Selection,
     pub(super) leasing: Leasing,
-    pub(super) merging: Merging,
+    pub(super) auto_merge: AutoMerge,
     pub(super) scrub: Scrub,
     pub(super) installed_count: u64,
     pub(super) copies_count: u64,
@@ -102,7 +102,7 @@ impl Folder {
             ignoring: Ignoring::recover(settings),
             selection: Selection::recover(recovered),
             leasing: Leasing::new(config.automatic_locks),
-            merging: Merging::recover(settings),
+            auto_merge: AutoMerge::recover(settings),
             scrub: Scrub::recover(settings),
             installed_count: recovered.installed_count,
             copies_count: recovered.copies_count,

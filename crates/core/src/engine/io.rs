@@ -355,7 +355,7 @@ pub struct StoredEvent {
     pub author: DeviceId,
     /// The log that contains it.
     pub log: ShortId,
-    /// Its place in the log.
+    /// Its position in the log.
     pub seq: u64,
     /// Its id.
     pub id: EventId,

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::engine::io::StateView;
-use crate::engine::replica::dir_moves::{DirMoves, Rename, is_trash};
+use crate::engine::replica::dir_moves::{DatedMove, DirMoves, is_trash};
 use crate::fold::Version;
 use crate::ids::Dot;
 use crate::ledger::Item;
@@ -126,7 +126,7 @@ fn related(view: &dyn StateView, start: &Version, until: Hlc, there: &[Version])
 
 /// The directory renames since a point in time.
 #[derive(Debug)]
-pub struct DirRenames(Vec<Rename>);
+pub struct DirRenames(Vec<DatedMove>);
 
 impl DirRenames {
     /// Reads the renames at or after a time, in milliseconds since 1970.
@@ -157,7 +157,7 @@ impl DirRenames {
     }
 }
 
-fn rewind(renames: &[Rename], path: &RelPath) -> RelPath {
+fn rewind(renames: &[DatedMove], path: &RelPath) -> RelPath {
     follow(renames.iter().rev().map(|(from, to, at)| (to, from, *at)), path)
 }
 

@@ -31,10 +31,10 @@ use crate::engine::context::pending::Pending;
 use crate::engine::folder::Folder;
 use crate::engine::folder::run_state::Phase;
 use crate::engine::folder::unpublished::gap::GAP;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{
     CommandError, CommandId, EngineConfig, Output, RecoverySecret, Redeem, Reply, Request,
 };
-use crate::engine::merge::Merge;
 use crate::engine::peers::{Asked, Peers};
 use crate::engine::replica::group::role_changes::nonce_message;
 use crate::engine::replica::{COMPARE, COMPARE_NOW, GROUP, PRESENTED, Replica, member_set};
@@ -163,14 +163,14 @@ impl Joining {
         self.active.is_some() || self.asking.is_some()
     }
 
-    pub(super) fn keep_join_settings(&mut self, pending: &mut Pending, merge: &Merge) {
-        let Some(group) = &merge.replica.group else {
+    pub(super) fn keep_join_settings(&mut self, pending: &mut Pending, global: &GlobalState) {
+        let Some(group) = &global.replica.group else {
             return;
         };
         let bytes = group.to_bytes();
         pending.set_setting(GROUP, Some(bytes));
         pending.set_setting(COMPARE, Some(Vec::new()));
-        let presented = merge
+        let presented = global
             .replica
             .presented
             .iter()
@@ -195,7 +195,7 @@ impl Joining {
         &mut self,
         id: CommandId,
         ticket: &str,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &Folder,
         peers: &mut Peers,
         cx: &mut Context<'_>,
@@ -204,10 +204,10 @@ impl Joining {
         if self.is_joining() {
             return Err(Err(CommandError::Busy));
         }
-        match &merge.replica.group {
+        match &global.replica.group {
             Some(group) if group.id == ticket.group => {
                 // A device without a role was admitted by a Grant that no longer counts, and needs another.
-                if let Some(role) = group.role(&merge.replica.me)
+                if let Some(role) = group.role(&global.replica.me)
                     && folder.state.phase != Phase::Removed
                     && !(self.is_resumed && group.members().count() > 1)
                 {
@@ -233,15 +233,15 @@ impl Joining {
     pub(super) fn stranger_connected(
         &mut self,
         device: DeviceId,
-        merge: &Merge,
+        global: &GlobalState,
         peers: &mut Peers,
         cx: &mut Context<'_>,
     ) {
         if self.active.is_some() {
             peers.request_nonce(device, cx);
         } else {
-            self.ask_lan(device, merge, peers, cx);
-            self.pair_connected(device, merge, peers, cx);
+            self.ask_lan(device, global, peers, cx);
+            self.pair_connected(device, global, peers, cx);
         }
     }
 
@@ -249,7 +249,7 @@ impl Joining {
         &mut self,
         to: DeviceId,
         nonce: &[u8; 32],
-        merge: &Merge,
+        global: &GlobalState,
         peers: &mut Peers,
         cx: &mut Context<'_>,
     ) {
@@ -260,18 +260,18 @@ impl Joining {
             group,
             invite: key.verifying_key().to_bytes(),
             name: self.name.clone(),
-            nonce_sig: signature::sign(&key, &nonce_message(nonce, &group, &merge.replica.me)),
-            grant_sig: signature::sign(&key, &grant_message(&group, &merge.replica.me)),
+            nonce_sig: signature::sign(&key, &nonce_message(nonce, &group, &global.replica.me)),
+            grant_sig: signature::sign(&key, &grant_message(&group, &global.replica.me)),
         };
         peers.ask(to, Asked::Redeem, Request::JoinRedeem(Box::new(redeem)), cx);
     }
 
     /// Passes the group's members to the network service.
-    pub(super) fn enter_group(&self, merge: &Merge, cx: &mut Context<'_>) {
-        let Some(group) = &merge.replica.group else {
+    pub(super) fn enter_group(&self, global: &GlobalState, cx: &mut Context<'_>) {
+        let Some(group) = &global.replica.group else {
             return;
         };
-        let members = member_set(group, &merge.replica.presented, &merge.replica.me);
+        let members = member_set(group, &global.replica.presented, &global.replica.me);
         let id = group.id;
         cx.emit(Output::Members(members));
         if self.trust_lan {

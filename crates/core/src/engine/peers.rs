@@ -30,11 +30,11 @@ use self::summaries::{Confirmations, Summaries};
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::folder::run_state::Phase;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{
     CommandId, GossipMessage, Lacks, Notification, Output, PeerStatus, Request, RequestFailed, RequestId,
     Response,
 };
-use crate::engine::merge::Merge;
 use crate::engine::timers;
 use crate::ids::DeviceId;
 use crate::ledger::LogState;
@@ -75,7 +75,7 @@ pub(super) struct Peer {
 
 /// Whether a connected device is on the local network.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Place {
+pub(super) struct Locality {
     pub(super) local: bool,
     pub(super) near: bool,
 }
@@ -206,13 +206,13 @@ impl Peers {
         requests.any(|(to, asked)| to == device && kinds.contains(asked))
     }
 
-    pub(super) fn disconnected(&mut self, device: DeviceId, merge: &Merge, cx: &mut Context<'_>) {
+    pub(super) fn disconnected(&mut self, device: DeviceId, global: &GlobalState, cx: &mut Context<'_>) {
         // A handshake cannot continue on the next connection, and must not keep a new one from starting.
         self.requests
             .retain(|_, (to, asked)| *to != device || !matches!(asked, Asked::Hello | Asked::Redeem));
         self.summaries.disconnected(&device);
         self.answers.disconnected(&device, cx);
-        if self.map.remove(&device).is_some() && merge.replica.is_member(&device) {
+        if self.map.remove(&device).is_some() && global.replica.is_member(&device) {
             cx.notify(Notification::PeerDisconnected { device });
         }
         if self.map.is_empty() {
@@ -221,29 +221,29 @@ impl Peers {
     }
 
     /// Compares heads with all connected members again. Answers to earlier requests no longer count as catching up.
-    pub(super) fn compare_again(&mut self, merge: &Merge, now: BootInstant) {
+    pub(super) fn compare_again(&mut self, global: &GlobalState, now: BootInstant) {
         self.requests
             .retain(|_, (_, asked)| !matches!(asked, Asked::Heads | Asked::Pull));
         for (device, peer) in &mut self.map {
             (peer.caught_up, peer.pulling) = (false, false);
-            if merge.replica.is_member(device) {
+            if global.replica.is_member(device) {
                 peer.ask_at = peer.not_before.max(Some(now));
             }
         }
     }
 
-    pub(super) fn ask_heads(&mut self, device: DeviceId, merge: &Merge, cx: &mut Context<'_>) {
+    pub(super) fn ask_heads(&mut self, device: DeviceId, global: &GlobalState, cx: &mut Context<'_>) {
         if let Some(peer) = self.map.get_mut(&device) {
             peer.ask_at = None;
             if peer.pulling {
                 return;
             }
         }
-        let digest = self.digest(merge);
+        let digest = self.digest(global);
         self.ask(device, Asked::Heads, Request::Heads { digest }, cx);
     }
 
-    pub(super) fn pull(&mut self, device: DeviceId, merge: &Merge, cx: &mut Context<'_>) {
+    pub(super) fn pull(&mut self, device: DeviceId, global: &GlobalState, cx: &mut Context<'_>) {
         let Some(peer) = self.map.get_mut(&device) else {
             return;
         };
@@ -252,7 +252,7 @@ impl Peers {
         }
         peer.pulling = true;
         let max_bytes = peer.page.bytes();
-        let have = merge.replica.have(cx.store());
+        let have = global.replica.have(cx.store());
         self.ask(device, Asked::Pull, Request::Pull { have, max_bytes }, cx);
     }
 
@@ -261,22 +261,22 @@ impl Peers {
         &mut self,
         from: DeviceId,
         message: &GossipMessage,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
         let GossipMessage::EventAnnounced { author, seq, .. } = message;
-        if !self.may_announce(from, merge, cx) {
+        if !self.may_announce(from, global, cx) {
             return;
         }
-        let known = merge.replica.logs.get(&author.short()).map_or(0, LogState::size);
+        let known = global.replica.logs.get(&author.short()).map_or(0, LogState::size);
         if *seq >= known {
             self.ask_at(&from, cx.now.boot.after(timers::GOSSIP_GRACE));
         }
     }
 
     /// Reports to the members, once per digest, that this device holds all content named by its heads.
-    pub(super) fn announce_in_sync(&mut self, merge: &Merge, folder: &Folder, cx: &mut Context<'_>) {
-        self.collect_confirmations(merge, cx.now.boot);
+    pub(super) fn announce_in_sync(&mut self, global: &GlobalState, folder: &Folder, cx: &mut Context<'_>) {
+        self.collect_confirmations(global, cx.now.boot);
         if folder.state.phase != Phase::Running
             || folder.state.halted
             || folder.work.outstanding() > 0
@@ -289,15 +289,15 @@ impl Peers {
         if std::mem::replace(&mut self.told_leaves_out, leaves_out) != leaves_out {
             self.announce_again();
         }
-        let digest = self.digest(merge);
+        let digest = self.digest(global);
         self.summaries.announce(digest, cx.now.boot);
         let outdated: Vec<DeviceId> = self
             .map
             .iter()
             .filter(|(device, peer)| {
-                peer.caught_up && peer.sent_digest != Some(digest) && merge.replica.is_member(device)
+                peer.caught_up && peer.sent_digest != Some(digest) && global.replica.is_member(device)
             })
-            .filter(|(device, peer)| self.reports_to(device, peer, merge))
+            .filter(|(device, peer)| self.reports_to(device, peer, global))
             .map(|(device, _)| *device)
             .collect();
         for device in outdated {
@@ -314,13 +314,13 @@ impl Peers {
         self.map.values_mut().for_each(|peer| peer.sent_digest = None);
     }
 
-    pub(super) fn peer_statuses(&self, merge: &Merge) -> Vec<PeerStatus> {
+    pub(super) fn peer_statuses(&self, global: &GlobalState) -> Vec<PeerStatus> {
         let mut all = BTreeMap::new();
-        for (device, role, name) in merge.replica.group.iter().flat_map(|group| group.members()) {
+        for (device, role, name) in global.replica.group.iter().flat_map(|group| group.members()) {
             let status = PeerStatus {
                 device: *device,
                 name: name.to_owned(),
-                person: merge.replica.person_of(device).cloned(),
+                person: global.replica.person_of(device).cloned(),
                 role: Some(role),
                 connected: false,
                 address: None,

@@ -16,7 +16,7 @@ use crate::vfs::{Handle, PathError};
 
 /// The operations that can fail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Act {
+pub(super) enum Operation {
     Write,
     Sync,
     Rename,
@@ -24,7 +24,7 @@ pub(super) enum Act {
 
 /// A failure requested by a test.
 #[cfg(test)]
-pub(super) type Planned = (Act, Errno);
+pub(super) type Planned = (Operation, Errno);
 
 impl JournalService {
     /// Returns why the journal accepts nothing any more; `None` while it works.
@@ -42,13 +42,17 @@ impl JournalService {
 
     /// Appends bytes, either completely or not at all.
     pub(super) fn write(&self, state: &mut State, bytes: &[u8], sync: Sync) -> Result<(), JournalError> {
-        let written = self.may(Act::Write).and_then(|()| (&state.file).write_all(bytes));
+        let written = self
+            .may(Operation::Write)
+            .and_then(|()| (&state.file).write_all(bytes));
         let may_try_again = match &written {
             Err(source) if is_no_room(source) => cut_back(state).is_ok(),
             _ => false,
         };
         let result = written.and_then(|()| match sync {
-            Sync::Now => self.may(Act::Sync).and_then(|()| Ok(state.file.sync_data()?)),
+            Sync::Now => self
+                .may(Operation::Sync)
+                .and_then(|()| Ok(state.file.sync_data()?)),
             Sync::Later => Ok(()),
         });
         result
@@ -66,7 +70,7 @@ impl JournalService {
         let made = self.make_new(bytes);
         let may_try_again = made.as_ref().is_err_and(is_no_room);
         let replaced = made.and_then(|file| {
-            self.may(Act::Rename)?;
+            self.may(Operation::Rename)?;
             self.dir.rename(JOURNAL_NEW, &self.dir, JOURNAL)?;
             self.dir.sync_if_it_can()?;
             Ok(file)
@@ -83,14 +87,14 @@ impl JournalService {
     fn make_new(&self, bytes: &[u8]) -> io::Result<Handle> {
         let flags = OFlags::WRONLY | OFlags::APPEND | OFlags::CREATE | OFlags::TRUNC;
         let file = self.dir.open(JOURNAL_NEW, flags)?;
-        self.may(Act::Write)?;
+        self.may(Operation::Write)?;
         (&file).write_all(bytes)?;
         file.sync()?;
         Ok(file)
     }
 
     #[cfg(test)]
-    fn may(&self, act: Act) -> io::Result<()> {
+    fn may(&self, act: Operation) -> io::Result<()> {
         let mut planned = self.planned.lock().unwrap();
         match planned.take_if(|(at, _)| *at == act) {
             Some((_, errno)) => Err(errno.into()),
@@ -100,7 +104,7 @@ impl JournalService {
 
     #[cfg(not(test))]
     #[expect(clippy::unused_self, clippy::unnecessary_wraps, reason = "tests let it fail")]
-    fn may(&self, _act: Act) -> io::Result<()> {
+    fn may(&self, _act: Operation) -> io::Result<()> {
         Ok(())
     }
 
@@ -108,9 +112,9 @@ impl JournalService {
     #[cfg(test)]
     pub(crate) fn fail_next(&self, act: &str, errno: Errno) {
         let act = match act {
-            "write" => Act::Write,
-            "sync" => Act::Sync,
-            _ => Act::Rename,
+            "write" => Operation::Write,
+            "sync" => Operation::Sync,
+            _ => Operation::Rename,
         };
         *self.planned.lock().unwrap() = Some((act, errno));
     }

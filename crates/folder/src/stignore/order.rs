@@ -21,7 +21,7 @@ pub(super) const TOO_MANY: &str = "there are too many patterns";
 
 /// A line with a pattern.
 #[derive(Debug)]
-pub(super) struct Line {
+pub(super) struct PatternLine {
     /// Its file, number and text.
     pub(super) place: String,
     /// `false` for `!`.
@@ -57,7 +57,7 @@ impl Budget {
     }
 }
 
-impl Line {
+impl PatternLine {
     /// Stands in for lines that are unknown.
     pub(super) fn everything(place: &str, why: &str) -> Self {
         Self {
@@ -88,16 +88,16 @@ impl Line {
 }
 
 /// Returns the patterns in git's order, and the notes.
-pub(super) fn translate(lines: Vec<Line>, mut budget: Budget) -> (Vec<String>, Vec<String>) {
+pub(super) fn translate(lines: Vec<PatternLine>, mut budget: Budget) -> (Vec<String>, Vec<String>) {
     let mut lines = effective(lines, &mut budget);
     // The patterns of each line, and the directories that it ignores although a `!` line keeps something in them.
-    let mut patterns: Vec<Vec<String>> = lines.iter().map(Line::patterns).collect();
+    let mut patterns: Vec<Vec<String>> = lines.iter().map(PatternLine::patterns).collect();
     let mut opened: BTreeMap<usize, BTreeSet<Glob>> = BTreeMap::new();
     let has_exceptions = lines.iter().any(|line| !line.ignores);
     let matchers: Vec<_> = lines
         .iter()
         .filter(|_| has_exceptions)
-        .map(Line::matcher)
+        .map(PatternLine::matcher)
         .collect();
     let mut notes = Vec::new();
     for (index, line) in lines.iter().enumerate().filter(|(_, line)| !line.ignores) {
@@ -160,12 +160,12 @@ pub(super) fn translate(lines: Vec<Line>, mut budget: Budget) -> (Vec<String>, V
 }
 
 /// Returns the lines that can have an effect. If they exceed the budget, the rest is replaced by one that ignores everything.
-fn effective(lines: Vec<Line>, budget: &mut Budget) -> Vec<Line> {
+fn effective(lines: Vec<PatternLine>, budget: &mut Budget) -> Vec<PatternLine> {
     let mut kept = Vec::new();
     for line in lines {
         let is_last = line.globs.contains(&Glob::everything());
         if !budget.spend_all(&line.patterns()) {
-            kept.push(Line::everything(&line.place, TOO_MANY));
+            kept.push(PatternLine::everything(&line.place, TOO_MANY));
             break;
         }
         kept.push(line);

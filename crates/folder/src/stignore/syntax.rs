@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 
 use super::glob::{Atom, Glob, NOT_ASCII, PRINTABLE, Part};
-use super::order::Line;
+use super::order::PatternLine;
 
 /// The maximum number of patterns for one line.
 const MAX_GLOBS: usize = 256;
@@ -37,7 +37,7 @@ const SLASH_BIT: u128 = 1 << b'/';
 type Alternatives = Vec<Vec<Token>>;
 
 /// Parses a line that is no comment or directive. `place` names it in notes.
-pub(super) fn parse(line: &str, escape: char, place: String) -> Line {
+pub(super) fn parse(line: &str, escape: char, place: String) -> PatternLine {
     let (mut text, mut prefixes) = (line, BTreeSet::new());
     while let Some(prefix) = ["!", "(?i)", "(?d)"]
         .into_iter()
@@ -74,7 +74,7 @@ pub(super) fn parse(line: &str, escape: char, place: String) -> Line {
         }
         Err(why) => (Vec::new(), Some(format!("{why}, so it is left out"))),
     };
-    Line {
+    PatternLine {
         place,
         ignores,
         globs,

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use icu_normalizer::{ComposingNormalizerBorrowed, DecomposingNormalizerBorrowed};
 
-use super::order::Line;
+use super::order::PatternLine;
 use super::syntax;
 
 /// The number of letters beyond ASCII for which all combinations of cases are listed. The rules fold ASCII themselves.
 const MAX_FOLDED: usize = 2;
 
 /// Parses a line that is no comment or directive. `escape` is the character that the file has set.
-pub(super) fn parse(text: &str, escape: Option<char>, place: String) -> Line {
+pub(super) fn parse(text: &str, escape: Option<char>, place: String) -> PatternLine {
     let mut line = syntax::parse(text, escape.unwrap_or('\\'), place);
     if !line.ignores && escape != Some('\\') && text.contains('\\') {
         line.note =

@@ -137,7 +137,7 @@ impl Chunks {
         all & !(self.have.as_bytes()[at] | self.asked.as_bytes()[at])
     }
 
-    /// Has a chunk be asked for once more.
+    /// Requeues a chunk.
     pub(super) fn ask_again(&mut self, index: usize) {
         self.asked.unset(index);
         self.swarm.note_refused(index);

@@ -20,7 +20,7 @@ use tokio::sync::Notify;
 use tokio::task::{JoinError, JoinSet};
 use tracing::debug;
 
-pub(super) use self::line::{Line, LineError};
+pub(super) use self::line::{DeltaStream, DeltaStreamError};
 use self::old::OldVersions;
 use super::super::part::{Bitmap, ChunkError, Part};
 use super::super::wire::delta::{Request, Want};
@@ -46,7 +46,7 @@ pub(super) struct Completion {
 
 /// Why chunks are left to be fetched whole.
 #[derive(Debug, thiserror::Error)]
-enum Left {
+enum FallbackReason {
     #[error("No older version is stored here for a delta transfer")]
     NoOldVersion,
     #[error("The old version is too different for a delta transfer")]
@@ -54,7 +54,7 @@ enum Left {
     #[error("The transfer was cancelled")]
     Cancelled,
     #[error(transparent)]
-    Line(#[from] LineError),
+    Stream(#[from] DeltaStreamError),
     #[error("Internal error during a delta transfer")]
     Thread(#[from] JoinError),
 }
@@ -93,7 +93,7 @@ impl Completion {
         });
     }
 
-    async fn complete(&mut self, shared: &Arc<Shared>) -> Result<(), Left> {
+    async fn complete(&mut self, shared: &Arc<Shared>) -> Result<(), FallbackReason> {
         self.go_on()?;
         let (folder, index) = (Arc::clone(&shared.folder), Arc::clone(&shared.index));
         let (bases, part) = (std::mem::take(&mut self.bases), Arc::clone(&self.part));
@@ -101,11 +101,11 @@ impl Completion {
             tokio::task::spawn_blocking(move || OldVersions::open(&folder, &*index, &bases, part.manifest()));
         let old = Arc::new(opening.await?);
         if old.ranges.is_empty() {
-            return Err(Left::NoOldVersion);
+            return Err(FallbackReason::NoOldVersion);
         }
-        let mut line = Line::open(shared, self.device, Arc::clone(&self.cancelled)).await?;
+        let mut line = DeltaStream::open(shared, self.device, Arc::clone(&self.cancelled)).await?;
         if self.is_guess && !self.begins_alike(&mut line, &old).await? {
-            return Err(Left::Unlike);
+            return Err(FallbackReason::Unlike);
         }
         let segments = self.compare(&mut line, &old).await?;
         self.fill(shared, &mut line, &old, &segments).await
@@ -115,10 +115,10 @@ impl Completion {
     async fn fill(
         &mut self,
         shared: &Arc<Shared>,
-        line: &mut Line<'_>,
+        line: &mut DeltaStream<'_>,
         old: &Arc<OldVersions>,
         segments: &[Segment],
-    ) -> Result<(), Left> {
+    ) -> Result<(), FallbackReason> {
         let patches = self.patches(segments);
         let mut requests = Vec::new();
         for patch in &patches {
@@ -144,10 +144,10 @@ impl Completion {
 
     async fn receive(
         &self,
-        line: &mut Line<'_>,
+        line: &mut DeltaStream<'_>,
         requests: &[Request],
         writing: &mut Writing<'_>,
-    ) -> Result<(), Left> {
+    ) -> Result<(), FallbackReason> {
         line.ask(requests);
         writing.write_complete().await?;
         for request in requests {
@@ -198,9 +198,9 @@ impl Completion {
         }
     }
 
-    fn go_on(&self) -> Result<(), Left> {
+    fn go_on(&self) -> Result<(), FallbackReason> {
         if self.cancelled.load(Ordering::Relaxed) {
-            return Err(Left::Cancelled);
+            return Err(FallbackReason::Cancelled);
         }
         Ok(())
     }
@@ -232,7 +232,7 @@ impl Writing<'_> {
     }
 
     /// Writes the next chunks, as far as their bytes are here.
-    async fn write_complete(&mut self) -> Result<(), Left> {
+    async fn write_complete(&mut self) -> Result<(), FallbackReason> {
         while let Some(patch) = self
             .patches
             .pop_front_if(|patch| patch.missing() <= self.new.len() as u64)

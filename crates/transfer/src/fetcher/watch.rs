@@ -8,7 +8,7 @@ use p2p_sync_core::content::CHUNK_SIZE;
 use p2p_sync_core::ids::{ContentHash, DeviceId};
 
 use super::super::wire::delta::{Request, Want};
-use super::delta::{Line, LineError};
+use super::delta::{DeltaStream, DeltaStreamError};
 use super::job::{Job, Phase, SHARED_FROM};
 use super::swarm::Rank;
 use super::{Fetcher, Inbox, Shared};
@@ -47,7 +47,7 @@ impl Watch {
         }
     }
 
-    async fn ask(&self) -> Result<(), LineError> {
+    async fn ask(&self) -> Result<(), DeltaStreamError> {
         let request = Request {
             content: self.content,
             size: self.size,
@@ -55,7 +55,7 @@ impl Watch {
             len: 0,
             want: Want::Held,
         };
-        let mut line = Line::open(&self.shared, self.device, Arc::default()).await?;
+        let mut line = DeltaStream::open(&self.shared, self.device, Arc::default()).await?;
         while self
             .is_wanted
             .upgrade()

@@ -39,7 +39,7 @@ pub(super) struct Source {
     /// Most recently used last.
     manifests: Mutex<Vec<Arc<Manifest>>>,
     /// The files in which a chunk was wrong, oldest first. Several streams read one file.
-    reported: Mutex<VecDeque<(Place, ContentHash, Instant)>>,
+    reported: Mutex<VecDeque<(ContentLocation, ContentHash, Instant)>>,
     pub(super) paused: AtomicBool,
 }
 
@@ -86,32 +86,35 @@ impl Source {
         self: &Arc<Self>,
         content: &ContentHash,
         files: Vec<(RelPath, Installed)>,
-    ) -> impl Iterator<Item = Place> + use<> {
+    ) -> impl Iterator<Item = ContentLocation> + use<> {
         // A busy database differs from its snapshot. Reporting that would publish a new state for each one that is fetched.
         let may_be_database = files
             .iter()
             .any(|(_, row)| is_database_size(row.entry.node.size()));
         let snapshot = may_be_database.then(|| self.folder.snapshot(content)).flatten();
-        let files = files.into_iter().map(|(path, _)| Place::User(path));
+        let files = files.into_iter().map(|(path, _)| ContentLocation::User(path));
         let (source, content) = (Arc::clone(self), *content);
         snapshot
-            .map(Place::Kept)
+            .map(ContentLocation::Kept)
             .into_iter()
             .chain(files)
-            .chain([Place::Temp(TempKind::Complete), Place::Temp(TempKind::Part)])
+            .chain([
+                ContentLocation::Temp(TempKind::Complete),
+                ContentLocation::Temp(TempKind::Part),
+            ])
             .chain(
                 std::iter::once_with(move || source.index.kept(&content))
                     .flatten()
-                    .map(Place::Kept),
+                    .map(ContentLocation::Kept),
             )
     }
 
     /// Opens a file that should hold this content; reports it as stale if that fails.
-    fn open(&self, place: &Place, content: &ContentHash, size: u64) -> Option<LocalCopy> {
+    fn open(&self, place: &ContentLocation, content: &ContentHash, size: u64) -> Option<LocalCopy> {
         let opened = match place {
-            Place::User(path) => self.folder.open_user(path).map(LocalCopy::of),
-            Place::Kept(path) => LocalCopy::kept(&self.folder, &*self.index, path),
-            Place::Temp(kind) => self.folder.open_temp(content, *kind).map(LocalCopy::of),
+            ContentLocation::User(path) => self.folder.open_user(path).map(LocalCopy::of),
+            ContentLocation::Kept(path) => LocalCopy::kept(&self.folder, &*self.index, path),
+            ContentLocation::Temp(kind) => self.folder.open_temp(content, *kind).map(LocalCopy::of),
         };
         match opened {
             Ok((file, actual)) if actual == size => Some(file),
@@ -137,17 +140,17 @@ impl Source {
         self.report_stale(&open.place);
     }
 
-    fn report_stale(&self, place: &Place) {
+    fn report_stale(&self, place: &ContentLocation) {
         match place {
-            Place::User(path) => (self.on_stale)(path.clone()),
-            Place::Temp(_) | Place::Kept(_) => {}
+            ContentLocation::User(path) => (self.on_stale)(path.clone()),
+            ContentLocation::Temp(_) | ContentLocation::Kept(_) => {}
         }
     }
 }
 
 /// Where a content may be.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Place {
+enum ContentLocation {
     User(RelPath),
     Temp(TempKind),
     Kept(RelPath),
@@ -165,7 +168,7 @@ pub(super) struct Answerer {
 
 struct OpenFile {
     content: ContentHash,
-    place: Place,
+    place: ContentLocation,
     file: LocalCopy,
     /// Of a file of the user's, for as long as it is open.
     _using: Option<Using>,
@@ -314,8 +317,8 @@ impl Answerer {
             };
             let content = request.content;
             let _using = match &place {
-                Place::User(path) => Some(self.in_use.begin([path], Purpose::Serve)),
-                Place::Temp(_) | Place::Kept(_) => None,
+                ContentLocation::User(path) => Some(self.in_use.begin([path], Purpose::Serve)),
+                ContentLocation::Temp(_) | ContentLocation::Kept(_) => None,
             };
             let mut open = OpenFile {
                 content,

@@ -9,7 +9,7 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_daemon_api::files::{MAX_MATCHES, NameFilter};
 use p2p_sync_proto::words::{counted, escape, number, size};
 
-use super::listing::{self, Column, Details, Kind, Listing, Wanted};
+use super::listing::{self, Column, Details, Kind, Listing, ListingQuery};
 use super::state::{self, State};
 use super::{
     PAGE, bytes, dir_of, may_write, pager, path_field, search_field, steps_to, tabs, thumbnails, upload,
@@ -32,10 +32,10 @@ const COLUMNS: [(Column, &str, &str); 3] = [
 ];
 
 /// The parameters of the view, from which its links are made.
-struct Place<'a> {
+struct ViewParams<'a> {
     visitor: &'a Visitor,
     query: &'a Query,
-    wanted: Wanted,
+    wanted: ListingQuery,
     at: Option<Timestamp>,
 }
 
@@ -54,7 +54,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
     let column = COLUMNS
         .iter()
         .find(|(_, name, _)| *name == sort.trim_start_matches('-'));
-    let wanted = Wanted {
+    let wanted = ListingQuery {
         dir: dir_of(query)?,
         filter: NameFilter::new(&query.text("q")),
         at: at.map(time::system),
@@ -64,7 +64,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
     };
     let listing = listing::list(site, wanted.clone()).await?;
     let rows = rows(site, &wanted, &listing).await;
-    let place = Place {
+    let place = ViewParams {
         visitor,
         query,
         wanted,
@@ -88,7 +88,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
     })
 }
 
-async fn rows(site: &Site, wanted: &Wanted, listing: &Listing) -> Vec<Row> {
+async fn rows(site: &Site, wanted: &ListingQuery, listing: &Listing) -> Vec<Row> {
     let is_now = wanted.at.is_none();
     let locks = if is_now {
         Locks::held(site).await
@@ -119,7 +119,7 @@ async fn rows(site: &Site, wanted: &Wanted, listing: &Listing) -> Vec<Row> {
     join_all(rows).await
 }
 
-impl Place<'_> {
+impl ViewParams<'_> {
     /// Returns the view's URL with the given parameters of this request, and no path.
     fn with(&self, kept: &[&str]) -> String {
         kept.iter().fold(self.visitor.at("/files"), |url, name| {

@@ -84,7 +84,7 @@ pub(super) enum Column {
 }
 
 #[derive(Debug, Clone)]
-pub(super) struct Wanted {
+pub(super) struct ListingQuery {
     pub(super) dir: Option<RelPath>,
     pub(super) filter: NameFilter,
     /// Show the directory as it was before this time.
@@ -110,7 +110,7 @@ struct Candidate {
     details: Option<Details>,
 }
 
-pub(super) async fn list(site: &Site, wanted: Wanted) -> Result<Listing, Refusal> {
+pub(super) async fn list(site: &Site, wanted: ListingQuery) -> Result<Listing, Refusal> {
     let (dir, filter) = (wanted.dir.clone(), wanted.filter.clone());
     let known = match wanted.at {
         Some(time) => site.rpcs.list_before(dir, time).await?,
@@ -126,7 +126,7 @@ pub(super) async fn list(site: &Site, wanted: Wanted) -> Result<Listing, Refusal
     })
 }
 
-fn assemble(folder: &Path, wanted: &Wanted, known: Vec<Listed>) -> io::Result<Listing> {
+fn assemble(folder: &Path, wanted: &ListingQuery, known: Vec<Listed>) -> io::Result<Listing> {
     let root = RootDir::open(folder).map_err(io::Error::other)?;
     let dir = root.open_dir(wanted.dir.as_ref());
     let start = wanted.dir.as_ref().map_or(0, |dir| dir.as_bytes().len() + 1);
@@ -208,7 +208,7 @@ fn with_disk(dir: &OwnedFd, is_top: bool, known: Vec<Candidate>) -> io::Result<V
 }
 
 /// Directories come first in either direction.
-fn page<'c>(candidates: &'c [Candidate], wanted: &Wanted, skip: usize) -> Vec<&'c Candidate> {
+fn page<'c>(candidates: &'c [Candidate], wanted: &ListingQuery, skip: usize) -> Vec<&'c Candidate> {
     let mut keyed = Vec::with_capacity(candidates.len());
     for candidate in candidates {
         let value = match (wanted.column, &candidate.details) {
@@ -251,7 +251,7 @@ mod tests {
         std::fs::create_dir(dir.path().join("z")).unwrap();
         let names = |column, descending, skips: &[usize]| -> Vec<String> {
             let page = |skip: &usize| {
-                let wanted = Wanted {
+                let wanted = ListingQuery {
                     dir: None,
                     filter: NameFilter::default(),
                     at: None,

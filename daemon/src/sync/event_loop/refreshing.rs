@@ -46,7 +46,7 @@ impl EventLoop {
         self.measure()?;
         self.publish_status();
         for reply in std::mem::take(&mut self.refreshing.now) {
-            // Who has gone needs no answer.
+            // The caller may have disconnected.
             let _ = reply.send(Ok(()));
         }
         if self.refreshing.next.is_empty() {

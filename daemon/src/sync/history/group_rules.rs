@@ -23,7 +23,7 @@ const MAX_STORED: usize = 64;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct CurrentRules {
     pub(crate) versions: Vec<(ContentHash, u64)>,
-    /// Whether superseded versions stay, too.
+    /// Whether superseded rule files are kept.
     pub(crate) keeps_old: bool,
 }
 

@@ -17,7 +17,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::locked::WITHHELD;
 use super::renames::Scope;
-use super::{Ask, Held, History, TRIES, lookup};
+use super::{Ask, History, PinnedContent, TRIES, lookup};
 use crate::store::StoreView;
 use crate::sync::api::ControlError;
 use crate::sync::api::files::RestorePreview;
@@ -249,7 +249,7 @@ impl History {
         self: &Arc<Self>,
         jobs: &mut Vec<RestoreJob>,
         total: &mut RestoreStep,
-    ) -> Result<Vec<Held>, ControlError> {
+    ) -> Result<Vec<PinnedContent>, ControlError> {
         let mut contents: BTreeMap<ContentHash, u64> = BTreeMap::new();
         for job in jobs.iter() {
             if let Node::File {

@@ -60,7 +60,7 @@ const MAX_PATHS: usize = 10_000;
 /// A command for the thread.
 #[derive(Debug)]
 pub(crate) enum ScanCommand {
-    /// Everything; answered by [`ScanEvent::Finished`], with the newest of those numbers that came before it began.
+    /// A full scan. [`ScanEvent::Finished`] reports the last request number received before it started.
     Full(ScanNo),
     /// Scan these paths, and everything below new ones. All of the folder, if the group's ignore patterns are among them.
     Hint(Vec<RelPath>),

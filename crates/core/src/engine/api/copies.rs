@@ -21,7 +21,7 @@ impl SyncEngine {
             let scope = path.map_or(Scope::Folder(None), |path| {
                 Scope::Poll(parts.folder.file_to_keep(path, cx).into_iter().collect())
             });
-            (parts.peers).start_check(id, scope, depth, &parts.merge, &parts.folder, cx);
+            (parts.peers).start_check(id, scope, depth, &parts.global, &parts.folder, cx);
         });
     }
 
@@ -43,13 +43,13 @@ impl SyncEngine {
 
     /// Asks the connected members for events that this device lacks. It is not in sync until they have answered.
     pub fn compare_with_members(&mut self, now: Now, view: &dyn StateView) {
-        self.with(now, view, |parts, cx| parts.peers.compare_now(&parts.merge, cx));
+        self.with(now, view, |parts, cx| parts.peers.compare_now(&parts.global, cx));
     }
 
     /// Returns whether the folder's state is scanning or syncing; cheaper than [`status`](Self::status).
     #[must_use]
     pub fn is_syncing(&self) -> bool {
-        let state = (self.parts.peers).folder_state(false, &self.parts.merge, &self.parts.folder);
+        let state = (self.parts.peers).folder_state(false, &self.parts.global, &self.parts.folder);
         matches!(state, FolderState::Scanning | FolderState::Syncing)
     }
 }

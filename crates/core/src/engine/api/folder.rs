@@ -16,13 +16,13 @@ const S_IFDIR: u32 = 0o040_000;
 impl SyncEngine {
     /// Sets the folder's mode. Call it before [`Input::Start`](crate::engine::Input::Start).
     pub const fn set_mode(&mut self, mode: FolderMode) {
-        self.parts.merge.replica.mode = mode;
+        self.parts.global.replica.mode = mode;
     }
 
     /// Returns the folder's mode.
     #[must_use]
     pub const fn mode(&self) -> FolderMode {
-        self.parts.merge.replica.mode
+        self.parts.global.replica.mode
     }
 
     /// Returns the context of the [`Output::Install`] that was polled last.
@@ -101,7 +101,7 @@ impl SyncEngine {
         now: Now,
         view: &dyn StateView,
     ) -> Result<OverrideReport, CommandError> {
-        self.parts.folder.check_may_override(&self.parts.merge)?;
+        self.parts.folder.check_may_override(&self.parts.global)?;
         let mut report = OverrideReport::new();
         self.with(now, view, |parts, cx| {
             report = parts.override_group(cx);
@@ -116,7 +116,10 @@ impl SyncEngine {
     /// # Errors
     /// As [`Self::override_group`].
     pub fn preview_override(&self, view: &dyn StateView) -> Result<OverrideReport, CommandError> {
-        self.parts.folder.check_may_override(&self.parts.merge)?;
-        Ok(self.parts.folder.differences(&self.parts.merge, self.store(view)))
+        self.parts.folder.check_may_override(&self.parts.global)?;
+        Ok(self
+            .parts
+            .folder
+            .differences(&self.parts.global, self.store(view)))
     }
 }

@@ -17,7 +17,7 @@ impl SyncEngine {
     /// Returns the state of locking at this time, in milliseconds since 1970.
     #[must_use]
     pub fn lock_status(&self, wall_ms: u64) -> LockStatus {
-        let (parts, replica) = (&self.parts, &self.parts.merge.replica);
+        let (parts, replica) = (&self.parts, &self.parts.global.replica);
         let Some(group) = &replica.group else {
             return LockStatus::default();
         };
@@ -25,11 +25,11 @@ impl SyncEngine {
             device,
             name: replica.display_name(&device),
             is_member: group.is_member(&device),
-            is_online: parts.peers.is_online(&device, &parts.merge),
+            is_online: parts.peers.is_online(&device, &parts.global),
         };
-        let voters: Vec<VoterStatus> = parts.merge.electorate().voters.into_iter().map(voter).collect();
+        let voters: Vec<VoterStatus> = parts.global.electorate().voters.into_iter().map(voter).collect();
         let needed = quorum(voters.len());
-        let could_lock = parts.folder.state.may_hold(&parts.merge).is_ok()
+        let could_lock = parts.folder.state.may_hold(&parts.global).is_ok()
             && replica.my_role().is_some_and(Role::may_write)
             && parts.peers.connect_deadline.is_none();
         let recent = (parts.breaks.0.iter()).filter(|broken| wall_ms.abs_diff(broken.learned_ms) < REPORT_MS);
@@ -50,7 +50,7 @@ impl SyncEngine {
     /// Lets this device, while it is an owner, choose the lock voters unless an owner has set them. A member becomes a voter only
     /// after it has been online for `probation` in total.
     pub const fn manage_voters(&mut self, probation: Duration) {
-        self.parts.choosing.automatic.probation = Some(probation);
+        self.parts.election.automatic.probation = Some(probation);
     }
 
     /// Returns the group to automatic voters, starting with the best members that are online. The reply is that of
@@ -58,8 +58,8 @@ impl SyncEngine {
     pub fn set_automatic_voters(&mut self, id: CommandId, is_forced: bool, now: Now, view: &dyn StateView) {
         self.with(now, view, |parts, cx| {
             if let Some(reply) = parts
-                .choosing
-                .choose_automatically(id, is_forced, &parts.merge, &parts.folder, &parts.peers, cx)
+                .election
+                .choose_automatically(id, is_forced, &parts.global, &parts.folder, &parts.peers, cx)
                 .transpose()
             {
                 cx.reply_lock(id, reply);
@@ -75,7 +75,7 @@ impl SyncEngine {
             .voting
             .recovery
             .as_ref()?
-            .unheard(&self.parts.merge.replica);
+            .unheard(&self.parts.global.replica);
         let offline = unheard.filter(|(device, _)| self.parts.peers.get(device).is_none());
         Some(offline.map(|(_, name)| name.to_owned()).collect())
     }

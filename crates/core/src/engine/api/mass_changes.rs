@@ -16,13 +16,13 @@ impl SyncEngine {
     /// Returns how many changes of a device await confirmation.
     #[must_use]
     pub fn mass_counts(&self, device: &DeviceId) -> MassCounts {
-        self.parts.folder.mass.counts(device, &self.parts.merge)
+        self.parts.folder.mass.counts(device, &self.parts.global)
     }
 
     /// Returns the mass changes that await an answer, and then the applied ones of the last week, newest first.
     #[must_use]
     pub fn mass_reports(&self, wall_ms: u64) -> Vec<MassReport> {
-        self.parts.folder.mass.reports(wall_ms, &self.parts.merge)
+        self.parts.folder.mass.reports(wall_ms, &self.parts.global)
     }
 
     /// Returns the events of the listed mass changes. The versions that they replaced must not be thinned.
@@ -44,7 +44,7 @@ impl SyncEngine {
 
     /// Returns this device's changes that await an answer, with their former contents, if all are deletions.
     pub fn own_held_deletions(&self) -> impl Iterator<Item = (&RelPath, Option<ContentHash>)> {
-        self.parts.folder.mass.own_held_deletions(&self.parts.merge)
+        self.parts.folder.mass.own_held_deletions(&self.parts.global)
     }
 
     /// Reports files that were moved to another synced folder. Confirms this device's mass change if it has no others.
@@ -71,7 +71,7 @@ impl SyncEngine {
     ) {
         self.with(now, view, |parts, cx| {
             let (mass, deps) = parts.folder.split_mass();
-            if let Err(error) = mass.begin_undo(id, change, within, &deps, &parts.merge, cx) {
+            if let Err(error) = mass.begin_undo(id, change, within, &deps, &parts.global, cx) {
                 cx.reply(id, Err(error));
             }
         });
@@ -89,10 +89,10 @@ impl SyncEngine {
         let losses = self.parts.folder.mass.listed(
             change,
             &self.parts.folder.dir_moves,
-            &self.parts.merge,
+            &self.parts.global,
             self.store(view),
         )?;
-        Ok(losses.preview(change.0, &self.parts.merge, self.store(view)))
+        Ok(losses.preview(change.0, &self.parts.global, self.store(view)))
     }
 
     /// Returns the expected result of restoring a device's mass change, provided that all contents can be fetched.
@@ -104,12 +104,15 @@ impl SyncEngine {
         device: &DeviceId,
         view: &dyn StateView,
     ) -> Result<RestoreReport, CommandError> {
-        self.parts.folder.mass.check_pending(*device, &self.parts.merge)?;
+        self.parts
+            .folder
+            .mass
+            .check_pending(*device, &self.parts.global)?;
         Ok(self
             .parts
             .folder
             .mass
-            .preview_held(*device, &self.parts.merge, self.store(view))
+            .preview_held(*device, &self.parts.global, self.store(view))
             .0)
     }
 
@@ -126,11 +129,11 @@ impl SyncEngine {
                 .parts
                 .folder
                 .mass
-                .preview_held(device, &self.parts.merge, self.store(view))
+                .preview_held(device, &self.parts.global, self.store(view))
                 .1;
         }
         let held = self.held_deletions().iter();
-        held.filter_map(|path| needed_content(path, &self.parts.merge.want(path, self.store(view))?.entry))
+        held.filter_map(|path| needed_content(path, &self.parts.global.want(path, self.store(view))?.entry))
             .collect()
     }
 
@@ -149,7 +152,7 @@ impl SyncEngine {
             let started = folder
                 .state
                 .check_may_restore()
-                .and_then(|()| folder.confirm_deletes(true, &parts.merge, cx));
+                .and_then(|()| folder.confirm_deletes(true, &parts.global, cx));
             match started {
                 Ok(_) => {
                     files.iter().for_each(|path| folder.work.prioritize(path));

@@ -35,7 +35,7 @@ impl SyncEngine {
     /// Abandons [`leave_group`](Self::leave_group) without a reply, unless the departure is recorded already; returns whether
     /// it did.
     pub fn cancel_leave(&mut self, id: CommandId) -> bool {
-        let may_cancel = !self.parts.merge.replica.has_departed();
+        let may_cancel = !self.parts.global.replica.has_departed();
         self.parts.peers.cancel_check(id);
         let attempt = &mut self.parts.leaving.attempt;
         attempt
@@ -46,13 +46,13 @@ impl SyncEngine {
     /// Returns whether this device has recorded its departure but still has the group's state.
     #[must_use]
     pub fn is_leave_unfinished(&self) -> bool {
-        self.parts.folder.state.phase == Phase::Removed && self.parts.merge.replica.has_departed()
+        self.parts.folder.state.phase == Phase::Removed && self.parts.global.replica.has_departed()
     }
 
     /// Returns which members run another release, and whether this device has stopped until it is upgraded.
     #[must_use]
     pub fn upgrade_status(&self) -> UpgradeStatus {
-        let replica = &self.parts.merge.replica;
+        let replica = &self.parts.global.replica;
         let mut status = UpgradeStatus {
             required_by: replica.upgrade_required_by(),
             ..UpgradeStatus::default()
@@ -87,6 +87,6 @@ impl SyncEngine {
     /// simulations of mixed groups; call it before [`Input::Start`](crate::engine::Input::Start).
     #[doc(hidden)]
     pub fn emulate_release(&mut self, tags: impl IntoIterator<Item = u64>) {
-        self.parts.merge.replica.upgrades.supported = Capabilities(tags.into_iter().collect());
+        self.parts.global.replica.upgrades.supported = Capabilities(tags.into_iter().collect());
     }
 }

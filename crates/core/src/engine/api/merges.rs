@@ -13,12 +13,12 @@ impl SyncEngine {
     /// Enables automatic merges. Call it before the first input, and then drain [`poll_merge`](Self::poll_merge) along with
     /// the outputs.
     pub fn set_merge_rules(&mut self, rules: MergeRules) {
-        self.parts.folder.merging.rules = rules;
+        self.parts.folder.auto_merge.rules = rules;
     }
 
     /// Returns the next merge to carry out. Each must be followed by [`finish_merge`](Self::finish_merge).
     pub fn poll_merge(&mut self) -> Option<MergePlan> {
-        self.parts.folder.merging.plans.pop_front()
+        self.parts.folder.auto_merge.plans.pop_front()
     }
 
     /// Reports that the result of a plan was written to the folder, or why not.
@@ -30,21 +30,21 @@ impl SyncEngine {
         view: &dyn StateView,
     ) {
         self.with(now, view, |parts, _| {
-            let (merging, path) = (&mut parts.folder.merging, plan.path());
-            merging.running[usize::from(plan.program().is_some())] = false;
-            let has_new_copy = merging
+            let (auto_merge, path) = (&mut parts.folder.auto_merge, plan.path());
+            auto_merge.running[usize::from(plan.program().is_some())] = false;
+            let has_new_copy = auto_merge
                 .candidates
                 .get(path)
                 .is_some_and(|candidate| candidate.attempts == 0);
             match result {
                 Ok(()) => {
-                    merging
+                    auto_merge
                         .cooldown
                         .insert(path.clone(), now.boot.after(timers::MERGE_COOLDOWN));
                 }
                 Err(MergeError::Busy | MergeError::Locked | MergeError::Unavailable) => {}
                 Err(_) if has_new_copy => {}
-                Err(_) => merging.drop_candidate(path),
+                Err(_) => auto_merge.drop_candidate(path),
             }
         });
     }
@@ -63,8 +63,8 @@ impl SyncEngine {
     ) -> Result<MergeWrite, MergeError> {
         let mut result = Err(MergeError::Busy);
         self.with(now, view, |parts, cx| {
-            let (merging, deps) = parts.folder.split_merging();
-            result = merging.begin_merge(change, deps, &parts.merge, cx);
+            let (auto_merge, deps) = parts.folder.split_auto_merge();
+            result = auto_merge.begin_merge(change, deps, &parts.global, cx);
             if result.is_ok() {
                 cx.emit(Output::Reply {
                     id,
@@ -78,14 +78,14 @@ impl SyncEngine {
     /// Drops the pending change of a file that was not written.
     pub fn cancel_merge(&mut self, path: &RelPath, now: Now, view: &dyn StateView) {
         self.with(now, view, |parts, _| {
-            let merging = &mut parts.folder.merging;
-            merging.is_dirty |= merging.pending.remove(path).is_some();
+            let auto_merge = &mut parts.folder.auto_merge;
+            auto_merge.is_dirty |= auto_merge.pending.remove(path).is_some();
         });
     }
 
     /// Returns the next merge or undo that was published here or has arrived, for the log.
     pub fn poll_merge_notice(&mut self) -> Option<MergeRecord> {
-        self.parts.folder.merging.notices.pop_front()
+        self.parts.folder.auto_merge.notices.pop_front()
     }
 
     /// Returns the last merge of each file that was merged in the past week, newest first, unless it was undone.
@@ -93,7 +93,7 @@ impl SyncEngine {
     pub fn recent_merges(&self, now_ms: u64, view: &dyn StateView) -> Vec<MergeRecord> {
         let is_valid =
             |record: &MergeRecord| self.store(view).version(&record.note.path, record.dot).is_some();
-        let recent = self.parts.folder.merging.recent.iter();
+        let recent = self.parts.folder.auto_merge.recent.iter();
         recent
             .filter(|record| record.is_recent(now_ms) && is_valid(record))
             .cloned()
@@ -106,7 +106,7 @@ impl SyncEngine {
         let (label, rest) = id.split_once('-')?;
         let (seq, item) = rest.split_once('-')?;
         let (seq, item) = (seq.parse().ok()?, item.parse().ok()?);
-        let logs = self.parts.merge.replica.logs.values();
+        let logs = self.parts.global.replica.logs.values();
         logs.filter(|log| log.name.label() == label && seq < log.size())
             .find_map(|log| {
                 let dot = Dot {

@@ -19,14 +19,14 @@ impl SyncEngine {
         Ok(self
             .parts
             .folder
-            .plan_purge(path, &self.parts.merge, self.store(view))?
+            .plan_purge(path, &self.parts.global, self.store(view))?
             .1)
     }
 
     /// Orders a purge, with one order for each name of the file. The reply to `id` follows once it is durable, or has an error of [`Self::preview_purge`].
     pub fn purge(&mut self, id: CommandId, path: &RelPath, now: Now, view: &dyn StateView) {
         self.with(now, view, |parts, cx| {
-            let planned = parts.folder.plan_purge(path, &parts.merge, cx.store());
+            let planned = parts.folder.plan_purge(path, &parts.global, cx.store());
             let reply = planned.and_then(|(purges, _)| {
                 for purge in &purges {
                     parts.publish_annotated(EventKind::Work, Vec::new(), vec![purge.encode()], cx);
@@ -109,13 +109,13 @@ impl SyncEngine {
     #[must_use]
     pub fn needs_all_versions(&self) -> bool {
         self.parts.folder.state.phase == Phase::CatchingUp
-            || self.parts.folder.has_mass_change(&self.parts.merge)
+            || self.parts.folder.has_mass_change(&self.parts.global)
     }
 
     /// Returns the known purges, oldest first.
     #[must_use]
     pub fn purges(&self) -> Vec<PurgeReport> {
-        let replica = &self.parts.merge.replica;
+        let replica = &self.parts.global.replica;
         let report = |order: &Order| {
             let members = replica
                 .group

@@ -61,7 +61,7 @@ impl Rebuilder {
     /// Returns whether all events that are known to have existed were salvaged.
     #[must_use]
     pub fn is_complete(&self) -> bool {
-        let replica = &self.engine.parts.merge.replica;
+        let replica = &self.engine.parts.global.replica;
         replica.my_role().is_some() && !replica.lacks_former_events()
     }
 
@@ -164,13 +164,13 @@ impl SyncEngine {
     /// Returns whether the database was replaced and members have yet to complete its ledger.
     #[must_use]
     pub const fn is_rebuilding(&self) -> bool {
-        self.parts.merge.replica.rebuild.is_some()
+        self.parts.global.replica.rebuild.is_some()
     }
 
     /// Ends a rebuild with the events that are here, if they include this device's admission. Call it before [`Input::Start`].
     pub fn rebuild_without_peers(&mut self) {
-        if self.is_rebuilding() && self.parts.merge.replica.my_role().is_some() {
-            self.parts.merge.replica.end_rebuild(&mut self.pending);
+        if self.is_rebuilding() && self.parts.global.replica.my_role().is_some() {
+            self.parts.global.replica.end_rebuild(&mut self.pending);
             self.parts.joining.compare_now = true;
             self.pending.set_setting(COMPARE, Some(COMPARE_NOW.to_vec()));
         }

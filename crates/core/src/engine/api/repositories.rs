@@ -153,8 +153,8 @@ fn writes(view: &dyn StateView, path: &RelPath) -> (Vec<Version>, BTreeMap<Dot, 
     names.insert(path.clone(), view.versions_of(path));
     let (mut writes, mut places) = (BTreeMap::new(), BTreeMap::new());
     for (name, versions) in &names {
-        for (place, version) in versions.iter().map(|version| original(view, name, version)) {
-            places.insert(version.dot, place);
+        for (dot, version) in versions.iter().map(|version| original(view, name, version)) {
+            places.insert(version.dot, dot);
             writes.insert((version.order(), version.dot), version);
         }
     }
@@ -230,7 +230,7 @@ fn knew_by(view: &dyn StateView, later: &Version, earlier: &Version, until_ms: u
 impl SyncEngine {
     /// Returns the directories that are or were locked, which [`StateView::was_locked_by_hand`] does not know.
     pub fn ever_locked_dirs(&self) -> impl Iterator<Item = &RelPath> {
-        self.parts.merge.locks.directories()
+        self.parts.global.locks.directories()
     }
 
     /// Returns those of these git directories of which a user's lock covers any part.
@@ -240,7 +240,7 @@ impl SyncEngine {
         dirs: impl IntoIterator<Item = &'d GitDir>,
         view: &dyn StateView,
     ) -> BTreeSet<GitDir> {
-        let mut locks = self.parts.merge.held_locks(self.store(view));
+        let mut locks = self.parts.global.held_locks(self.store(view));
         locks.retain(|lock| lock.item.durable);
         let is_locked = |dir: &&GitDir| {
             let mut resources = locks.iter().flat_map(|lock| &lock.item.resources);
@@ -256,7 +256,10 @@ impl SyncEngine {
     #[must_use]
     pub fn is_settled(&self, dir: &GitDir) -> bool {
         let folder = &self.parts.folder;
-        if folder.state.phase != Phase::Running || folder.state.rests() || self.parts.peers.is_pulling() {
+        if folder.state.phase != Phase::Running
+            || folder.state.is_suspended()
+            || self.parts.peers.is_pulling()
+        {
             return false;
         }
         let Some(dir) = dir.path() else {
@@ -287,7 +290,7 @@ impl SyncEngine {
     /// be repaired before that file has followed the move.
     #[must_use]
     pub fn awaits_move(&self, dir: &GitDir, view: &dyn StateView) -> bool {
-        let (folder, replica) = (&self.parts.folder, &self.parts.merge.replica);
+        let (folder, replica) = (&self.parts.folder, &self.parts.global.replica);
         dir.path().is_some_and(|dir| {
             folder
                 .followers

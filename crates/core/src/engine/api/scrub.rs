@@ -100,7 +100,7 @@ impl SyncEngine {
     pub fn scrubbed(&mut self, job: ScrubJob, checks: Vec<Check>, now: Now, view: &dyn StateView) {
         self.with(now, view, |parts, cx| {
             if parts.peers.copies_hashed(&job, &checks) || parts.folder.scrub.end_job(job.id) {
-                parts.folder.scrubbed(job, checks, &parts.merge, cx);
+                parts.folder.scrubbed(job, checks, &parts.global, cx);
             }
         });
     }
@@ -123,7 +123,7 @@ impl SyncEngine {
         let mut result = self.parts.folder.state.check_may_scrub();
         if result.is_ok() {
             self.with(now, view, |parts, cx| {
-                result = parts.folder.accept_damage(path, &parts.merge, cx);
+                result = parts.folder.accept_damage(path, &parts.global, cx);
             });
         }
         result

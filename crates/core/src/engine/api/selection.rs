@@ -32,7 +32,7 @@ impl SyncEngine {
         self.with(now, view, |parts, cx| {
             let folder = &mut parts.folder;
             if folder.selection.set_opt_in(is_opt_in, &mut folder.ignoring, cx) {
-                folder.cancel_excluded(&parts.merge, cx);
+                folder.cancel_excluded(&parts.global, cx);
             }
         });
     }
@@ -70,9 +70,9 @@ impl SyncEngine {
             return Vec::new();
         }
         self.with(now, view, |parts, cx| {
-            dirs.retain(|dir| parts.merge.wants_dir(dir, cx.store()));
+            dirs.retain(|dir| parts.global.wants_dir(dir, cx.store()));
             parts.folder.selection.add_exclusions(&dirs, cx);
-            parts.folder.cancel_excluded(&parts.merge, cx);
+            parts.folder.cancel_excluded(&parts.global, cx);
         });
         dirs
     }
@@ -92,7 +92,7 @@ impl SyncEngine {
     ) -> Result<(), SelectionError> {
         let mut result = Ok(());
         self.with(now, view, |parts, cx| {
-            result = parts.folder.exclude(id, request, &parts.merge, cx);
+            result = parts.folder.exclude(id, request, &parts.global, cx);
         });
         result
     }
@@ -201,7 +201,7 @@ impl SyncEngine {
         let folder = &self.parts.folder;
         self.is_group_file_deleted()
             || folder.state.phase != Phase::Running
-            || !folder.mass.questions(&self.parts.merge).is_empty()
+            || !folder.mass.questions(&self.parts.global).is_empty()
     }
 
     /// Returns whether the group's ignore file existed and has been deleted.

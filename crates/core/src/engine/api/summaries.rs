@@ -14,7 +14,10 @@ impl SyncEngine {
     /// Handles a summary from a connected device.
     pub fn handle_summary(&mut self, from: DeviceId, summary: &Summary, now: Now, view: &dyn StateView) {
         self.with(now, view, |parts, cx| {
-            if parts.peers.take_summary(from, summary, &parts.merge, cx.now.boot) {
+            if parts
+                .peers
+                .take_summary(from, summary, &parts.global, cx.now.boot)
+            {
                 parts.folder.work.sources_changed();
             }
         });

@@ -14,7 +14,7 @@ use crate::time::Hlc;
 /// A lock as its holder recorded it, valid or not.
 #[derive(Debug, Clone)]
 pub(in crate::engine) struct Grant {
-    pub(in crate::engine) place: Dot,
+    pub(in crate::engine) dot: Dot,
     pub(in crate::engine) hlc: Hlc,
     pub(in crate::engine) holder: DeviceId,
     pub(in crate::engine) item: LockGrant,
@@ -23,7 +23,7 @@ pub(in crate::engine) struct Grant {
 impl Grant {
     pub(in crate::engine) fn fence(&self, ends: Vec<Dot>) -> Fence {
         Fence {
-            grant: self.place,
+            grant: self.dot,
             token: self.item.token,
             holder: self.holder,
             ends,
@@ -61,12 +61,12 @@ impl Store<'_> {
         }
     }
 
-    pub(in crate::engine) fn read_grant(self, place: Dot) -> Option<Grant> {
-        let stored = self.event(place.device, place.seq)?;
+    pub(in crate::engine) fn read_grant(self, dot: Dot) -> Option<Grant> {
+        let stored = self.event(dot.device, dot.seq)?;
         let event = stored.event.read_stored().ok()?;
-        match event.body.items.get(usize::try_from(place.item).ok()?)? {
+        match event.body.items.get(usize::try_from(dot.item).ok()?)? {
             Item::LockGrant(item) => Some(Grant {
-                place,
+                dot,
                 hlc: event.header.hlc,
                 holder: event.header.author,
                 item: item.clone(),

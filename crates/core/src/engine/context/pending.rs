@@ -32,7 +32,7 @@ enum Key {
 }
 
 /// The versions of a path. They are boxed because the smallest tree has room for eleven, and most paths have one.
-type Versions = BTreeMap<Dot, (BatchNo, Option<Box<Version>>)>;
+type PendingVersions = BTreeMap<Dot, (BatchNo, Option<Box<Version>>)>;
 
 /// The writes that are not durable yet, each with the batch that it belongs to.
 #[derive(Debug, Default)]
@@ -44,7 +44,7 @@ pub(in crate::engine) struct Pending {
     inodes: BTreeMap<u64, RelPath>,
     copy_names: PathMap<(BatchNo, Option<RelPath>)>,
     replaced: PathMap<BTreeMap<Node, (BatchNo, Option<WriteOrder>)>>,
-    versions: PathMap<Versions>,
+    versions: PathMap<PendingVersions>,
     mentions: PathMap<BTreeMap<Dot, (BatchNo, bool)>>,
     events: BTreeMap<(ShortId, u64), (BatchNo, StoredEvent)>,
     /// Whether paths need something. Like `logs` and `settings`, this is only written, never read: the engine has these values in

@@ -130,7 +130,7 @@ impl Recent {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::merge::IMPLIED_DIR;
+    use crate::engine::global::IMPLIED_DIR;
     use crate::tree::Fingerprint;
 
     fn rel(path: &str) -> RelPath {

@@ -15,7 +15,7 @@ impl Parts {
         secret: [u8; 32],
         cx: &mut Context<'_>,
     ) -> Result<Reply, CommandError> {
-        let group = self.merge.replica.check_invite(&invite)?;
+        let group = self.global.replica.check_invite(&invite)?;
         self.joining.is_meant_to_be_here(cx);
         self.publish(EventKind::Admin, vec![Item::Invite(invite)], cx);
         Ok(Reply::Invited { group, secret })
@@ -28,13 +28,13 @@ impl Parts {
         member: Result<NewMember, RefuseReason>,
         cx: &mut Context<'_>,
     ) -> Response {
-        match member.and_then(|member| self.joining.admission_grant(device, member, &self.merge, cx)) {
+        match member.and_then(|member| self.joining.admission_grant(device, member, &self.global, cx)) {
             Ok(Some(grant)) => self.publish(EventKind::Admin, vec![grant], cx),
             Ok(None) => {}
             Err(reason) => return Response::Refused(reason),
         }
         Response::Accepted {
-            events: self.merge.replica.chain_of(&device, cx.store()),
+            events: self.global.replica.chain_of(&device, cx.store()),
         }
     }
 
@@ -48,12 +48,12 @@ impl Parts {
     ) -> Result<Reply, CommandError> {
         let (device, member) =
             self.joining
-                .approved_member((device, code), (role, person), &self.merge, cx)?;
+                .approved_member((device, code), (role, person), &self.global, cx)?;
         let name = member.name.clone();
         // The device receives the result when it next repeats its nonce.
         self.admit(device, Ok(member), cx);
         let role = self
-            .merge
+            .global
             .replica
             .group
             .as_ref()

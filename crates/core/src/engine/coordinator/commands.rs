@@ -36,7 +36,7 @@ impl Parts {
             Command::Join { ticket } => {
                 if let Err(error) =
                     self.joining
-                        .start_join(id, &ticket, &self.merge, &self.folder, &mut self.peers, cx)
+                        .start_join(id, &ticket, &self.global, &self.folder, &mut self.peers, cx)
                 {
                     cx.emit(Output::Reply { id, reply: error });
                 }
@@ -53,19 +53,19 @@ impl Parts {
             }
             Command::ResolveJoin { choice } => {
                 self.joining
-                    .resolve_join(id, choice, &self.merge, &mut self.folder, cx);
+                    .resolve_join(id, choice, &self.global, &mut self.folder, cx);
             }
             Command::ConfirmDeletes { restore } => {
-                let reply = self.folder.confirm_deletes(restore, &self.merge, cx);
+                let reply = self.folder.confirm_deletes(restore, &self.global, cx);
                 cx.emit(Output::Reply { id, reply });
             }
             Command::ReviewChanges { device, restore } => self.review_changes(id, device, restore, cx),
             Command::Why { path } => {
-                let locks = self.holding.reports(cx.now, &self.merge, cx.store());
-                let report = self.peers.explain(path, locks, &self.merge, &self.folder, cx);
+                let locks = self.holding.reports(cx.now, &self.global, cx.store());
+                let report = self.peers.explain(path, locks, &self.global, &self.folder, cx);
                 cx.reply(id, Ok(Reply::Why(Box::new(report))));
             }
-            Command::WhoHolds(files) => self.peers.ask_holders(id, files, &self.merge, &self.folder, cx),
+            Command::WhoHolds(files) => self.peers.ask_holders(id, files, &self.global, &self.folder, cx),
             Command::SetPaused { paused } => {
                 if self.folder.set_paused(paused, cx) {
                     // Members that were refused content meanwhile ask again when they hear that this device is in sync.

@@ -16,9 +16,9 @@ impl Parts {
         event: &SignedEvent,
         cx: &mut Context<'_>,
     ) -> Result<(), Refused> {
-        let checked = self.merge.replica.check_event(event, cx.store())?;
+        let checked = self.global.replica.check_event(event, cx.store())?;
         let (name, seq) = (checked.log.name, checked.log.size());
-        let late = self.merge.replica.is_late(&checked.log);
+        let late = self.global.replica.is_late(&checked.log);
         self.apply(checked, cx);
         if late {
             self.judge_again(&[(name, seq, seq + 1)], cx);
@@ -28,7 +28,7 @@ impl Parts {
 
     /// Applies a checked event to its log, the group and the paths.
     fn apply(&mut self, checked: Checked, cx: &mut Context<'_>) -> VerifiedEvent {
-        let (event, log) = self.merge.replica.append(checked, cx);
+        let (event, log) = self.global.replica.append(checked, cx);
         self.peers.heads_moved();
         self.interpret(&event, &log, cx);
         event
@@ -54,7 +54,7 @@ impl Parts {
         annotations: Vec<Vec<u8>>,
         cx: &mut Context<'_>,
     ) {
-        let key = self.merge.replica.key.clone();
+        let key = self.global.replica.key.clone();
         self.publish_as(&key, kind, items, annotations, cx);
     }
 
@@ -67,15 +67,19 @@ impl Parts {
         annotations: Vec<Vec<u8>>,
         cx: &mut Context<'_>,
     ) {
-        if let Some(checked) = self.merge.replica.create_event(key, kind, items, annotations, cx) {
+        if let Some(checked) = self
+            .global
+            .replica
+            .create_event(key, kind, items, annotations, cx)
+        {
             let event = self.apply(checked, cx);
-            self.peers.spread(&event, &self.merge, cx);
+            self.peers.spread(&event, &self.global, cx);
         }
     }
 
     /// Routes each item of a work event to the paths or the locks; the author's log already ends with the event.
     pub(super) fn apply_work(&mut self, event: &VerifiedEvent, log: &LogState, cx: &mut Context<'_>) {
-        let Some(mut applied) = self.folder.begin_event(event, log, &self.merge) else {
+        let Some(mut applied) = self.folder.begin_event(event, log, &self.global) else {
             return;
         };
         for (i, item) in (0..).zip(&event.body.items) {
@@ -91,7 +95,7 @@ impl Parts {
                     (dot, log),
                     (path, item),
                     &mut applied,
-                    &mut self.merge,
+                    &mut self.global,
                     cx,
                 ),
                 (_, None) => applied
@@ -99,45 +103,45 @@ impl Parts {
                     .extend(self.apply_lock_item(event, dot, item, log, cx)),
             }
         }
-        self.folder.end_event(event, log, applied, &self.merge, cx);
+        self.folder.end_event(event, log, applied, &self.global, cx);
     }
 
     /// Applies the effects of an event on the group; `log` is its author's log with it as the last event.
     pub(super) fn apply_to_group(&mut self, event: &VerifiedEvent, log: &LogState, cx: &mut Context<'_>) {
-        let Some(change) = self.merge.replica.change_group(event, log, cx) else {
+        let Some(change) = self.global.replica.change_group(event, log, cx) else {
             return;
         };
         self.peers.heads_moved();
         self.joining
-            .membership_changed(&change, &mut self.merge, &self.folder, cx);
+            .membership_changed(&change, &mut self.global, &self.folder, cx);
         if self
             .joining
-            .has_just_been_removed(&self.merge, &mut self.folder, cx)
+            .has_just_been_removed(&self.global, &mut self.folder, cx)
         {
-            self.holding.become_removed(&self.merge, &mut self.folder, cx);
+            self.holding.become_removed(&self.global, &mut self.folder, cx);
             self.folder
                 .join
                 .finish(&self.folder.state, &self.folder.unpublished, cx);
         }
         if change.denied {
-            self.merge.replica.report_denied(event.header.author, None, cx);
+            self.global.replica.report_denied(event.header.author, None, cx);
         }
-        if change.current.contains(&self.merge.replica.me) {
+        if change.current.contains(&self.global.replica.me) {
             self.folder.own_role_changed(cx);
         }
-        let judged = self.merge.replica.ranges_to_judge(&change, event, log);
+        let judged = self.global.replica.ranges_to_judge(&change, event, log);
         self.judge_again(&judged, cx);
         self.judge_locks_at_cuts(&change.cuts, cx);
-        self.folder.rules_changed(&change.ruled, &self.merge, cx);
+        self.folder.rules_changed(&change.ruled, &self.global, cx);
     }
 
     /// Rebuilds the states of all paths that the events in these ranges of logs refer to.
     pub(super) fn judge_again(&mut self, stretches: &[(ShortId, u64, u64)], cx: &mut Context<'_>) {
-        let (mut paths, locks) = self.merge.replica.subjects_of(stretches, cx.store());
-        for (place, item) in locks {
-            self.judge_lock_item(place, &item, &mut paths, cx);
+        let (mut paths, locks) = self.global.replica.subjects_of(stretches, cx.store());
+        for (dot, item) in locks {
+            self.judge_lock_item(dot, &item, &mut paths, cx);
         }
         self.joining
-            .judge_paths(paths, &mut self.merge, &mut self.folder, cx);
+            .judge_paths(paths, &mut self.global, &mut self.folder, cx);
     }
 }

@@ -8,23 +8,23 @@ use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{InboundId, Notification, RefuseReason, Request, RequestFailed, RequestId, Response};
 use crate::engine::membership::entry::JoinOutcome;
 use crate::engine::peers::exchange::Intake;
-use crate::engine::peers::{Asked, Place, voted};
+use crate::engine::peers::{Asked, Locality, voted};
 use crate::ids::DeviceId;
 use crate::ledger::SignedEvent;
 
 impl Parts {
     /// Handles a peer's request.
     pub(super) fn request(&mut self, from: DeviceId, id: InboundId, request: Request, cx: &mut Context<'_>) {
-        if !request.is_join() && !self.merge.replica.is_member(&from) {
+        if !request.is_join() && !self.global.replica.is_member(&from) {
             cx.respond(id, Response::Refused(RefuseReason::NotMember));
             return;
         }
         match request {
             Request::Heads { digest } => {
-                self.peers.answer_heads(from, id, digest, &self.merge, cx);
+                self.peers.answer_heads(from, id, digest, &self.global, cx);
             }
             Request::Pull { have, max_bytes } => {
-                let events = self.merge.replica.page_beyond(&have, max_bytes, cx);
+                let events = self.global.replica.page_beyond(&have, max_bytes, cx);
                 cx.respond(id, events);
             }
             Request::Push { mut events } => {
@@ -35,7 +35,7 @@ impl Parts {
             }
             Request::InSync { digest, leaves_out } => {
                 cx.respond(id, Response::Ack);
-                self.peers.note_in_sync(from, digest, leaves_out, &self.merge);
+                self.peers.note_in_sync(from, digest, leaves_out, &self.global);
                 self.folder.work.sources_changed();
             }
             Request::Lacking { lacks, .. } => {
@@ -44,10 +44,10 @@ impl Parts {
             }
             Request::Holds { digest, files } => {
                 self.peers
-                    .copies_asked((from, id), digest, files, &self.merge, &self.folder, cx);
+                    .copies_asked((from, id), digest, files, &self.global, &self.folder, cx);
             }
             Request::Lock(request) => {
-                let voted = self.voting.vote(&from, &request, &self.merge, &self.folder, cx);
+                let voted = self.voting.vote(&from, &request, &self.global, &self.folder, cx);
                 cx.respond(id, Response::Lock(voted));
             }
             Request::Recall { resources } => {
@@ -56,30 +56,30 @@ impl Parts {
             }
             Request::JoinHello => self.joining.join_hello(from, id, cx),
             Request::JoinRedeem(redeem) => {
-                let member = self.joining.invited_member(from, &redeem, &self.merge, cx);
+                let member = self.joining.invited_member(from, &redeem, &self.global, cx);
                 let response = self.admit(from, member, cx);
                 cx.respond(id, response);
             }
             Request::JoinTrustLan { name } => {
-                let member = self.joining.trusted_member(from, name, &self.merge, &self.peers);
+                let member = self.joining.trusted_member(from, name, &self.global, &self.peers);
                 let response = self.admit(from, member, cx);
                 cx.respond(id, response);
             }
-            Request::JoinWho => self.joining.join_who(from, id, &self.merge, &self.peers, cx),
+            Request::JoinWho => self.joining.join_who(from, id, &self.global, &self.peers, cx),
             Request::JoinAsk {
                 group,
                 name,
                 commitment,
             } => self
                 .joining
-                .join_ask(from, id, (group, name, commitment), &self.merge, &self.peers, cx),
+                .join_ask(from, id, (group, name, commitment), &self.global, &self.peers, cx),
             Request::JoinReveal { nonce } => {
                 self.joining
-                    .join_reveal(from, id, &nonce, &self.merge, &self.peers, cx);
+                    .join_reveal(from, id, &nonce, &self.global, &self.peers, cx);
             }
             Request::Present { events } => {
                 self.joining
-                    .present_received(from, id, &events, &mut self.merge, &mut self.peers, cx);
+                    .present_received(from, id, &events, &mut self.global, &mut self.peers, cx);
             }
         }
     }
@@ -94,7 +94,7 @@ impl Parts {
         let Some((from, asked)) = self.peers.requests.remove(&id) else {
             return;
         };
-        self.leaving.note_confirmation(from, asked, &result, &self.merge);
+        self.leaving.note_confirmation(from, asked, &result, &self.global);
         match asked {
             // The outcome of a recall is visible in the ledger; that of a report has no effect.
             Asked::Recall | Asked::Lacking => {}
@@ -102,7 +102,7 @@ impl Parts {
             Asked::Heads => {
                 if self
                     .peers
-                    .heads_answered(from, result, &mut self.merge, &self.folder, cx)
+                    .heads_answered(from, result, &mut self.global, &self.folder, cx)
                 {
                     self.caught_up(from, cx);
                 }
@@ -116,8 +116,8 @@ impl Parts {
                 .holding
                 .vote_answered(ask, voted(result), &mut self.folder, cx),
             Asked::Choice(no) => {
-                self.choosing
-                    .choice_answered(no, voted(result), &self.merge, &mut self.peers, cx);
+                self.election
+                    .choice_answered(no, voted(result), &self.global, &mut self.peers, cx);
             }
             Asked::InSync if result == Ok(Response::Ack) => {}
             Asked::InSync => self.peers.in_sync_refused(from, cx),
@@ -125,14 +125,14 @@ impl Parts {
                 match self.joining.join_answered(
                     from,
                     (asked, result),
-                    &self.merge,
+                    &self.global,
                     &mut self.folder,
                     &mut self.peers,
                     cx,
                 ) {
                     Some(JoinOutcome::Admitted(admission)) => self.joined(&admission, cx),
                     Some(JoinOutcome::Removed) => {
-                        self.holding.become_removed(&self.merge, &mut self.folder, cx);
+                        self.holding.become_removed(&self.global, &mut self.folder, cx);
                     }
                     None => {}
                 }
@@ -140,7 +140,7 @@ impl Parts {
             Asked::Who | Asked::PairAsk | Asked::PairReveal => {
                 if let Some(admission) =
                     self.joining
-                        .pair_answered(from, asked, result, &mut self.merge, &mut self.peers, cx)
+                        .pair_answered(from, asked, result, &mut self.global, &mut self.peers, cx)
                 {
                     self.joined(&admission, cx);
                 }
@@ -153,23 +153,23 @@ impl Parts {
         &mut self,
         device: DeviceId,
         address: String,
-        place: Place,
+        locality: Locality,
         cx: &mut Context<'_>,
     ) {
-        if device == self.merge.replica.me {
+        if device == self.global.replica.me {
             return;
         }
-        self.peers.add_peer(device, address, place, cx.now.boot);
-        if self.merge.replica.is_member(&device) {
+        self.peers.add_peer(device, address, locality, cx.now.boot);
+        if self.global.replica.is_member(&device) {
             cx.notify(Notification::PeerConnected { device });
             self.holding.manager.voter_connected(&device, cx.now.boot);
             self.folder.leasing.unbar_all();
             self.peers.wait_for(&device, cx.now.boot);
-            self.peers.ask_heads(device, &self.merge, cx);
+            self.peers.ask_heads(device, &self.global, cx);
             self.folder.work.sources_changed();
         } else {
             self.joining
-                .stranger_connected(device, &self.merge, &mut self.peers, cx);
+                .stranger_connected(device, &self.global, &mut self.peers, cx);
         }
     }
 
@@ -179,14 +179,14 @@ impl Parts {
         result: Result<Response, RequestFailed>,
         cx: &mut Context<'_>,
     ) {
-        let Some((events, page)) = self.peers.page_arrived(from, result, &self.merge, cx) else {
+        let Some((events, page)) = self.peers.page_arrived(from, result, &self.global, cx) else {
             return;
         };
         let good = self.take_events(from, events, true, cx);
-        if self.peers.page_applied(from, page, good, &mut self.merge, cx) {
+        if self.peers.page_applied(from, page, good, &mut self.global, cx) {
             self.revoke_if_departed(from, cx);
             self.caught_up(from, cx);
-            self.peers.ask_again_if_forked(from, &self.merge, cx);
+            self.peers.ask_again_if_forked(from, &self.global, cx);
         }
     }
 
@@ -203,12 +203,12 @@ impl Parts {
             let result = self.accept(&event, cx);
             if let ControlFlow::Break(good) =
                 self.peers
-                    .event_taken(&mut intake, &event, result, &mut self.merge, cx)
+                    .event_taken(&mut intake, &event, result, &mut self.global, cx)
             {
                 return good;
             }
         }
-        self.peers.end_intake(&intake, &self.merge, cx);
+        self.peers.end_intake(&intake, &self.global, cx);
         true
     }
 

@@ -13,36 +13,36 @@ impl Parts {
     pub(super) fn start(&mut self, installs: Vec<RecoveredInstall>, cx: &mut Context<'_>) {
         match self
             .joining
-            .start_up(installs, &self.merge, &mut self.folder, &mut self.peers, cx)
+            .start_up(installs, &self.global, &mut self.folder, &mut self.peers, cx)
         {
             Startup::Wait => return,
             Startup::Found => return self.found_group(cx),
             Startup::Resume => {}
         }
-        self.voting.start_voting(&self.merge, cx);
-        if self.joining.is_removed(&self.merge) {
+        self.voting.start_voting(&self.global, cx);
+        if self.joining.is_removed(&self.global) {
             self.folder.state.phase = Phase::Removed;
             return;
         }
-        self.holding.start_holding(cx.now, &self.merge, cx.store());
-        self.joining.resume_folder(&self.merge, &mut self.folder, cx);
+        self.holding.start_holding(cx.now, &self.global, cx.store());
+        self.joining.resume_folder(&self.global, &mut self.folder, cx);
     }
 
     /// Founds a group with only this device.
     pub(super) fn found_group(&mut self, cx: &mut Context<'_>) {
         self.voting.founded_as_voter(cx);
-        let items = self.joining.genesis(&self.merge, cx);
-        let advertisement = self.merge.replica.upgrades.advertisement();
+        let items = self.joining.genesis(&self.global, cx);
+        let advertisement = self.global.replica.upgrades.advertisement();
         self.publish_annotated(EventKind::Genesis, items, advertisement, cx);
-        self.joining.enter_group(&self.merge, cx);
-        self.folder.scan(false, &self.merge, cx);
+        self.joining.enter_group(&self.global, cx);
+        self.folder.scan(false, &self.global, cx);
     }
 
     /// Leaves the group of one and enters the group that has admitted this device.
     pub(super) fn joined(&mut self, admission: &Admission, cx: &mut Context<'_>) {
         let Some(entry) = self
             .joining
-            .check_admission(admission, &self.merge, &mut self.folder, cx)
+            .check_admission(admission, &self.global, &mut self.folder, cx)
         else {
             return;
         };
@@ -52,7 +52,7 @@ impl Parts {
         self.joining.enter(
             admission,
             entry,
-            &mut self.merge,
+            &mut self.global,
             &mut self.folder,
             &mut self.peers,
             cx,
@@ -62,10 +62,10 @@ impl Parts {
 
     /// Starts to compare the folder with the group's ledger, once that is complete.
     pub(super) fn ledger_complete(&mut self, cx: &mut Context<'_>) {
-        if let Some(item) = self.joining.departure_withdrawal(&self.merge, &self.peers) {
+        if let Some(item) = self.joining.departure_withdrawal(&self.global, &self.peers) {
             self.publish(EventKind::Admin, vec![item], cx);
         }
-        self.peers.compare_folder(&mut self.merge, &mut self.folder, cx);
+        self.peers.compare_folder(&mut self.global, &mut self.folder, cx);
     }
 
     /// Handles a user's command for pairing by name.
@@ -73,10 +73,10 @@ impl Parts {
         match command {
             PairCommand::List => self
                 .joining
-                .start_asking(id, None, &mut self.merge, &mut self.peers, cx),
+                .start_asking(id, None, &mut self.global, &mut self.peers, cx),
             PairCommand::Join { name } => {
                 self.joining
-                    .start_asking(id, Some(name), &mut self.merge, &mut self.peers, cx);
+                    .start_asking(id, Some(name), &mut self.global, &mut self.peers, cx);
             }
             PairCommand::Cancel { join } => {
                 self.joining.cancel_join(join, cx);

@@ -5,13 +5,13 @@ use std::ops::ControlFlow;
 use super::Parts;
 use crate::engine::context::Context;
 use crate::engine::folder::run_state::Phase;
+use crate::engine::global::locks::Locks;
 use crate::engine::io::{CommandError, CommandId, LeaveError, LeaveReport, MembersCommand, Reply};
 use crate::engine::locks::status::Breaks;
 use crate::engine::locks::voting::Voting;
 use crate::engine::membership::LEFT;
 use crate::engine::membership::commands::plan_succession;
 use crate::engine::membership::leaving::{Attempt, Step};
-use crate::engine::merge::locks::Locks;
 use crate::engine::replica::group::departures::departure_item;
 use crate::ids::DeviceId;
 use crate::ledger::EventKind;
@@ -27,7 +27,7 @@ impl Parts {
             command,
             successor,
             self.joining.is_joining(),
-            &self.merge,
+            &self.global,
             &mut self.folder,
             cx,
         )?;
@@ -39,8 +39,8 @@ impl Parts {
     /// Advances the attempt to leave, if there is one.
     pub(super) fn settle_leaving(&mut self, cx: &mut Context<'_>) {
         let Some((mut attempt, step)) = self.leaving.next_step(
-            self.choosing.is_busy(),
-            &self.merge,
+            self.election.is_busy(),
+            &self.global,
             &self.folder,
             &mut self.peers,
             cx,
@@ -52,8 +52,8 @@ impl Parts {
             Ok(Step::Wait(reason)) => Ok(reason),
             Ok(Step::HandOver(successor)) => {
                 match self
-                    .choosing
-                    .replace_own_vote(successor, &self.merge, &self.folder, &self.peers, cx)
+                    .election
+                    .replace_own_vote(successor, &self.global, &self.folder, &self.peers, cx)
                 {
                     Ok(()) => {
                         self.choose(cx);
@@ -89,14 +89,14 @@ impl Parts {
         cx: &mut Context<'_>,
     ) -> Result<(), CommandError> {
         if let Some(device) = successor {
-            let items = plan_succession(&self.folder.state, device, &self.merge, cx.store())?;
+            let items = plan_succession(&self.folder.state, device, &self.global, cx.store())?;
             self.publish(EventKind::Admin, items, cx);
-            attempt.report.new_owner = Some(self.merge.replica.display_name(&device));
+            attempt.report.new_owner = Some(self.global.replica.display_name(&device));
         }
-        let places = attempt.locks_to_release(&self.merge, cx.store());
+        let places = attempt.locks_to_release(&self.global, cx.store());
         self.publish_ends(&places, cx);
-        self.publish(EventKind::Admin, vec![departure_item(self.merge.replica.me)], cx);
-        attempt.departed(&self.merge, &mut self.peers, cx);
+        self.publish(EventKind::Admin, vec![departure_item(self.global.replica.me)], cx);
+        attempt.departed(&self.global, &mut self.peers, cx);
         Ok(())
     }
 
@@ -106,7 +106,13 @@ impl Parts {
         cx: &mut Context<'_>,
     ) -> Result<LeaveReport, LeaveError> {
         self.leave(cx)?;
-        let group = self.merge.replica.group.as_ref().ok_or(CommandError::NoGroup)?.id;
+        let group = self
+            .global
+            .replica
+            .group
+            .as_ref()
+            .ok_or(CommandError::NoGroup)?
+            .id;
         Ok(LeaveReport { group, ..report })
     }
 
@@ -114,7 +120,7 @@ impl Parts {
     /// authority in every release. A departure that arrives indirectly may be old: a Revoke could then void the device's work
     /// after a readmission.
     pub(super) fn revoke_if_departed(&mut self, device: DeviceId, cx: &mut Context<'_>) {
-        if let Some(how) = self.merge.replica.removal_after_departure(device) {
+        if let Some(how) = self.global.replica.removal_after_departure(device) {
             let devices = vec![device];
             // A refusal means that this device does not outrank it.
             let _ = self.members_command(MembersCommand::Remove { devices, how }, cx);
@@ -122,35 +128,41 @@ impl Parts {
     }
 
     pub(super) fn leave(&mut self, cx: &mut Context<'_>) -> Result<Reply, CommandError> {
-        let left = match self.joining.quit(&mut self.merge, cx)? {
+        let left = match self.joining.quit(&mut self.global, cx)? {
             ControlFlow::Break(reply) => return Ok(reply),
             ControlFlow::Continue(group) => group,
         };
-        let modes = self.merge.write_bits_back(cx.store());
+        let modes = self.global.write_bits_back(cx.store());
         self.leave_group(cx);
-        self.folder.work.put_modes_back(modes, cx);
-        self.merge.replica.group = None;
+        self.folder.work.restore_modes(modes, cx);
+        self.global.replica.group = None;
         // Otherwise founding would count as the readmission of a removed device, which waits for a member's ledger.
         self.folder.state.phase = Phase::NoGroup;
         self.peers.forget_group();
         cx.pending.set_setting(LEFT, Some(left.as_bytes().to_vec()));
         self.found_group(cx);
-        let group = self.merge.replica.group.as_ref().ok_or(CommandError::NoGroup)?.id;
+        let group = self
+            .global
+            .replica
+            .group
+            .as_ref()
+            .ok_or(CommandError::NoGroup)?
+            .id;
         Ok(Reply::Left { group })
     }
 
     /// Deletes all state of the group, but keeps this device's name and whether it is paused.
     pub(super) fn leave_group(&mut self, cx: &mut Context<'_>) {
         cx.pending.forget();
-        self.merge.replica.forget_logs();
+        self.global.replica.forget_logs();
         self.joining.forget_membership();
         self.purges.forget_group();
         self.leaving.forget_group(cx);
         self.breaks = Breaks::default();
         self.folder.state.halted = false;
-        self.merge.locks = Locks::default();
-        self.holding.forget_holding(&self.merge, &mut self.folder, cx);
-        self.choosing.forget_choosing(cx);
+        self.global.locks = Locks::default();
+        self.holding.forget_holding(&self.global, &mut self.folder, cx);
+        self.election.forget_choosing(cx);
         self.voting = Voting::default();
         self.peers.heads_moved();
         self.folder.forget_folder(cx);

@@ -20,7 +20,7 @@ impl Parts {
     ) -> Result<LockReply, CommandError> {
         let (lock, item) = self
             .holding
-            .plan_break(resource, reason, &self.merge, &self.folder, cx)?;
+            .plan_break(resource, reason, &self.global, &self.folder, cx)?;
         self.publish(EventKind::Work, vec![item], cx);
         Ok(LockReply::Ended {
             lock,
@@ -30,13 +30,13 @@ impl Parts {
 
     /// Ends the locks whose paths were examined, and in which no change waits to be published.
     pub(super) fn end_looked(&mut self, cx: &mut Context<'_>) {
-        let Some((open, reports)) = self.holding.open_endings(&self.merge, &self.folder, cx) else {
+        let Some((open, reports)) = self.holding.open_endings(&self.global, &self.folder, cx) else {
             return;
         };
-        for place in open {
-            if self.holding.may_end(place, &reports, &mut self.folder, cx) {
-                self.publish_ends(&[place], cx);
-                self.holding.release_at_voters(place, &self.merge, cx);
+        for dot in open {
+            if self.holding.may_end(dot, &reports, &mut self.folder, cx) {
+                self.publish_ends(&[dot], cx);
+                self.holding.release_at_voters(dot, &self.global, cx);
             }
         }
     }
@@ -45,13 +45,13 @@ impl Parts {
     pub(super) fn move_locks(&mut self, cx: &mut Context<'_>) {
         let Some((locks, mut before)) =
             self.holding
-                .begin_moves(&self.merge, &mut self.folder, &self.peers, cx)
+                .begin_moves(&self.global, &mut self.folder, &self.peers, cx)
         else {
             return;
         };
         let with_move = |lock: &LockReport| {
             let known = before.remove(&lock.place);
-            Holding::current_move(known, lock, &self.merge, &self.folder, cx)
+            Holding::current_move(known, lock, &self.global, &self.folder, cx)
         };
         let moves: Vec<_> = locks.iter().map(with_move).collect();
         let leaving = locks.iter().zip(&moves).filter(|(_, moving)| moving.is_some());
@@ -73,19 +73,19 @@ impl Parts {
 
     /// Advances the requests for leases, and ends leases that are no longer used.
     pub(super) fn lease(&mut self, cx: &mut Context<'_>) {
-        let left_over = self.holding.left_over_leases(&self.merge, &mut self.folder, cx);
+        let left_over = self.holding.left_over_leases(&self.global, &mut self.folder, cx);
         self.publish_ends(&left_over, cx);
-        let idle = self.holding.idle_leases(&self.merge, &mut self.folder, cx);
+        let idle = self.holding.idle_leases(&self.global, &mut self.folder, cx);
         self.release_leases(&idle, cx);
         self.holding
-            .advance_tries(&self.merge, &mut self.folder, &mut self.peers, cx);
+            .advance_tries(&self.global, &mut self.folder, &mut self.peers, cx);
     }
 
     /// Ends leases: in the ledger, then at the voters.
     fn release_leases(&mut self, places: &[Dot], cx: &mut Context<'_>) {
         let locks = self.holding.take_leases(places, &mut self.folder);
         self.publish_ends(places, cx);
-        let last = self.merge.replica.own_log().size();
+        let last = self.global.replica.own_log().size();
         for lock in locks {
             self.holding.manager.release_lock(lock, last, None, cx.now.boot);
         }
@@ -97,7 +97,7 @@ impl Parts {
             Some(resources),
             &self.folder.state,
             &self.folder.unpublished,
-            &self.merge,
+            &self.global,
         );
         self.release_leases(&unused, cx);
     }
@@ -108,7 +108,7 @@ impl Parts {
             None,
             &self.folder.state,
             &self.folder.unpublished,
-            &self.merge,
+            &self.global,
         );
         self.release_leases(&unused, cx);
     }

@@ -22,7 +22,7 @@ impl Parts {
         let reply = match command {
             LockCommand::List => self
                 .holding
-                .list_locks(cx.now, &self.merge, &self.peers, cx.store())
+                .list_locks(cx.now, &self.global, &self.peers, cx.store())
                 .map(Some),
             LockCommand::Acquire {
                 resource,
@@ -36,14 +36,14 @@ impl Parts {
             LockCommand::DocumentOpened { path, until_ms } => self.document_opened(id, path, until_ms, cx),
             LockCommand::DocumentClosed { path } => self
                 .holding
-                .document_closed(id, &path, &self.merge, &self.folder, cx)
+                .document_closed(id, &path, &self.global, &self.folder, cx)
                 .map(|()| None),
             LockCommand::Release { resource } => self
                 .holding
                 .release_lock(
                     id,
                     |lock| lock.resources.contains(&resource),
-                    &self.merge,
+                    &self.global,
                     &self.folder,
                     cx,
                 )
@@ -54,11 +54,11 @@ impl Parts {
             }
             LockCommand::ListVoters => self
                 .peers
-                .voters_report(&self.merge)
+                .voters_report(&self.global)
                 .map(LockReply::Voters)
                 .map(Some),
             LockCommand::SetPolicy { path, policy } => self.set_policy(path, policy, cx).map(Some),
-            LockCommand::ListPolicies => self.merge.replica.policies().map(Some),
+            LockCommand::ListPolicies => self.global.replica.policies().map(Some),
         };
         match reply {
             Ok(None) => {}
@@ -69,24 +69,24 @@ impl Parts {
 
     /// Advances all locks as far as possible.
     pub(super) fn hold(&mut self, cx: &mut Context<'_>) {
-        self.holding.meet_voters(cx.now, &self.merge);
+        self.holding.meet_voters(cx.now, &self.global);
         self.lease(cx);
         self.move_locks(cx);
         loop {
             self.record_granted(cx);
             self.end_looked(cx);
-            self.holding.answer_refused(&self.merge, cx);
+            self.holding.answer_refused(&self.global, cx);
             let Some(output) = self.holding.manager.poll_output() else {
                 return;
             };
             match self
                 .holding
-                .take_lock_output(output, &self.merge, &mut self.folder, &mut self.peers, cx)
+                .take_lock_output(output, &self.global, &mut self.folder, &mut self.peers, cx)
             {
                 Some(LockAction::Vote(ask, request)) => {
                     let voted =
                         self.voting
-                            .vote(&self.merge.replica.me, &request, &self.merge, &self.folder, cx);
+                            .vote(&self.global.replica.me, &request, &self.global, &self.folder, cx);
                     self.holding.vote_answered(ask, Some(voted), &mut self.folder, cx);
                 }
                 Some(LockAction::Failed(lock, error)) => self.lock_failed(lock, error, cx),
@@ -96,11 +96,11 @@ impl Parts {
     }
 
     fn lock_failed(&mut self, lock: LockNo, error: LockError, cx: &mut Context<'_>) {
-        let (command, place) = self.holding.drop_failed(lock, &self.merge, &mut self.folder, cx);
-        self.publish_ends(place.as_slice(), cx);
+        let (command, dot) = self.holding.drop_failed(lock, &self.global, &mut self.folder, cx);
+        self.publish_ends(dot.as_slice(), cx);
         if let Some(command) = command {
             self.holding
-                .refuse(command, error, cx.now, &self.merge, &self.peers);
+                .refuse(command, error, cx.now, &self.global, &self.peers);
         }
     }
 
@@ -123,9 +123,9 @@ impl Parts {
         wait: Duration,
         cx: &mut Context<'_>,
     ) -> Result<Option<LockReply>, CommandError> {
-        wish.check(&self.merge, &self.folder, cx)?;
+        wish.check(&self.global, &self.folder, cx)?;
 
-        let (leases, documents) = match self.holding.find_overlaps(&wish, wait, &self.merge, cx)? {
+        let (leases, documents) = match self.holding.find_overlaps(&wish, wait, &self.global, cx)? {
             ControlFlow::Break(own) => return Ok(Some(LockReply::Held(own))),
             ControlFlow::Continue(yielding) => yielding,
         };
@@ -135,11 +135,11 @@ impl Parts {
                 self.recalled(&lease.resources, cx);
             } else {
                 self.peers
-                    .request_release(&lease.holder, lease.resources.clone(), &self.merge, cx);
+                    .request_release(&lease.holder, lease.resources.clone(), &self.global, cx);
             }
         }
         self.holding
-            .request_lock(wish, wait, (&leases, &documents), &self.merge, cx);
+            .request_lock(wish, wait, (&leases, &documents), &self.global, cx);
         Ok(None)
     }
 
@@ -150,7 +150,7 @@ impl Parts {
         until_ms: u64,
         cx: &mut Context<'_>,
     ) -> Result<Option<LockReply>, CommandError> {
-        let resource = self.merge.document_resource(path, cx.store())?;
+        let resource = self.global.document_resource(path, cx.store())?;
         let wish = Wish::new(id, resource, Some(until_ms), NOTE.to_owned());
         self.acquire_lock(wish, Duration::ZERO, cx)
     }
@@ -160,7 +160,7 @@ impl Parts {
         for lock in self.holding.granted_locks() {
             if let Some(item) = self
                 .holding
-                .grant_to_record(lock, &self.merge, &mut self.folder, cx)
+                .grant_to_record(lock, &self.global, &mut self.folder, cx)
             {
                 self.publish(EventKind::Work, vec![item], cx);
                 self.holding.manager.recorded(lock, cx.now.boot);
@@ -175,9 +175,9 @@ impl Parts {
         policy: Policy,
         cx: &mut Context<'_>,
     ) -> Result<LockReply, CommandError> {
-        if let Some(item) = plan_policy(&self.folder.state, path, policy, &self.merge)? {
+        if let Some(item) = plan_policy(&self.folder.state, path, policy, &self.global)? {
             self.publish(EventKind::Admin, vec![item], cx);
         }
-        self.merge.replica.policies()
+        self.global.replica.policies()
     }
 }

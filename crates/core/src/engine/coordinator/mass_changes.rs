@@ -12,35 +12,35 @@ impl Parts {
     /// Brings the guard up to date; must run before installs are scheduled.
     pub(super) fn settle_mass_changes(&mut self, cx: &mut Context<'_>) {
         let (mass, mut deps) = self.folder.split_mass();
-        mass.update(&mut deps, &self.merge, cx);
+        mass.update(&mut deps, &self.global, cx);
         if let Some(confirmation) =
             self.folder
                 .mass
-                .forwarded_confirmation(&self.folder.state, &self.merge, cx)
+                .forwarded_confirmation(&self.folder.state, &self.global, cx)
         {
             self.publish(EventKind::Work, vec![confirmation], cx);
         }
         while let (mass, mut deps) = self.folder.split_mass()
-            && let Some(mut run) = mass.next_restore(&self.peers, &mut deps, &self.merge, cx)
+            && let Some(mut run) = mass.next_restore(&self.peers, &mut deps, &self.global, cx)
         {
             if !self.run_restore(&mut run, cx) {
                 self.folder.mass.suspend_restore(run);
                 break;
             }
             let (mass, mut deps) = self.folder.split_mass();
-            let drafts = mass.closing_drafts(&run, &mut deps, &self.merge, cx);
+            let drafts = mass.closing_drafts(&run, &mut deps, &self.global, cx);
             self.publish_drafts(drafts, cx);
             self.folder.mass.end_restore(run, cx);
         }
         let (mass, mut deps) = self.folder.split_mass();
-        mass.update_holds(&mut deps, &self.merge, cx);
+        mass.update_holds(&mut deps, &self.global, cx);
     }
 
     /// Publishes the batches of a restore that are ready; returns whether it is over.
     fn run_restore(&mut self, run: &mut Restoring, cx: &mut Context<'_>) -> bool {
         loop {
             let (mass, mut deps) = self.folder.split_mass();
-            match mass.step_restore(run, &self.peers, &mut deps, &self.merge, cx) {
+            match mass.step_restore(run, &self.peers, &mut deps, &self.global, cx) {
                 RestoreStep::Publish(drafts) => {
                     self.publish_drafts(drafts, cx);
                     run.release_fetched(&mut self.folder.work);
@@ -62,7 +62,7 @@ impl Parts {
         match self
             .folder
             .mass
-            .review(id, device, restore, &self.folder.state, &self.merge, cx)
+            .review(id, device, restore, &self.folder.state, &self.global, cx)
         {
             Ok(None) => {}
             Ok(Some(confirmation)) => {
@@ -76,7 +76,7 @@ impl Parts {
     /// Applies the guard, starts the next job, and confirms finished ones.
     pub(super) fn settle_purges(&mut self, cx: &mut Context<'_>) {
         // A device restored from a backup first gets its own events back; otherwise this would fork its log.
-        if let Some(done) = self.purges.advance(&self.merge, &self.folder, cx)
+        if let Some(done) = self.purges.advance(&self.global, &self.folder, cx)
             && self.peers.has_compared_heads()
         {
             self.publish_annotated(EventKind::Work, Vec::new(), vec![done.encode()], cx);

@@ -24,11 +24,11 @@ impl Parts {
     ) -> Result<Reply, CommandError> {
         let items = match command {
             MembersCommand::List => {
-                let members = self.merge.replica.member_reports();
+                let members = self.global.replica.member_reports();
                 return Ok(Reply::Members(MembersReply::Members(members)));
             }
             MembersCommand::ListInvites => {
-                let invites = self.merge.replica.invite_reports();
+                let invites = self.global.replica.invite_reports();
                 return Ok(Reply::Members(MembersReply::Invites(invites)));
             }
             MembersCommand::Remove { devices, how } => return self.remove_members(&devices, &how, cx),
@@ -44,19 +44,19 @@ impl Parts {
                 device,
                 &wanted,
                 at_once,
-                &self.merge,
+                &self.global,
                 cx.store(),
             )?),
             MembersCommand::CancelInvite { key } => {
-                let group = self.folder.state.group_to_change(&self.merge)?;
-                Some(self.merge.replica.cancellation(group, key)?)
+                let group = self.folder.state.group_to_change(&self.global)?;
+                Some(self.global.replica.cancellation(group, key)?)
             }
             MembersCommand::SetPerson { device, person } => {
-                plan_person(&self.folder.state, device, person, &self.merge, cx.store())?
+                plan_person(&self.folder.state, device, person, &self.global, cx.store())?
             }
             MembersCommand::Rename { name } => Some(vec![self.joining.rename_device(
                 &name,
-                &self.merge,
+                &self.global,
                 &self.folder,
                 cx,
             )?]),
@@ -79,8 +79,8 @@ impl Parts {
             reissued,
             items,
             outcome,
-        } = plan_removing(&self.folder.state, devices, how, &self.merge, cx.store())?;
-        let broken = self.merge.breaks_of(&removed, &outcome, &how.reason, cx.store());
+        } = plan_removing(&self.folder.state, devices, how, &self.global, cx.store())?;
+        let broken = self.global.breaks_of(&removed, &outcome, &how.reason, cx.store());
         self.publish_chunks(&broken, MAX_BROKEN, cx);
         self.publish(EventKind::Admin, items, cx);
         Ok(Reply::Members(MembersReply::Removed {
@@ -91,11 +91,11 @@ impl Parts {
 
     /// Makes this device an owner, with the recovery key. This also makes a removed device a member again.
     fn use_recovery(&mut self, secret: &RecoverySecret, cx: &mut Context<'_>) -> Result<Reply, CommandError> {
-        let (key, grant) = self.merge.replica.recovery_grant(secret)?;
+        let (key, grant) = self.global.replica.recovery_grant(secret)?;
         self.publish_as(&key, EventKind::Admin, vec![Item::Grant(grant)], Vec::new(), cx);
         // If the removal is known only from events that other devices sent, nothing in this device's ledger ends it.
         if self.folder.state.phase == Phase::Removed {
-            self.joining.admitted_again(&self.merge, &mut self.folder, cx);
+            self.joining.admitted_again(&self.global, &mut self.folder, cx);
         }
         Ok(Reply::Done)
     }

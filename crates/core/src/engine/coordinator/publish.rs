@@ -4,26 +4,26 @@ use super::Parts;
 use crate::engine::context::Context;
 use crate::engine::folder::drafts::MAX_OVERRIDE_PASSES;
 use crate::engine::folder::publish::overriding::OverrideReport;
+use crate::engine::global::draft::{Draft, MovedCopy};
 use crate::engine::io::JoinChoice;
-use crate::engine::merge::draft::{Draft, MovedCopy};
 use crate::ledger::{EventKind, MAX_ITEMS};
 
 impl Parts {
     /// Publishes waiting changes as an event, if one is due.
     pub(super) fn publish_local(&mut self, cx: &mut Context<'_>) {
-        if !self.peers.prepare_publishing(&self.merge, &mut self.folder, cx) {
+        if !self.peers.prepare_publishing(&self.global, &mut self.folder, cx) {
             return;
         }
         let (mut draft, drafted) =
             self.holding
-                .draft_local(&self.merge, &mut self.folder, &mut self.peers, cx);
+                .draft_local(&self.global, &mut self.folder, &mut self.peers, cx);
         let copies = std::mem::take(&mut draft.moved_copies);
         if !draft.items.is_empty() {
             self.publish_draft(draft, cx);
         }
         self.publish_moved_copies(copies, cx);
         self.holding
-            .local_published(drafted, &self.merge, &mut self.folder, cx);
+            .local_published(drafted, &self.global, &mut self.folder, cx);
     }
 
     pub(super) fn publish_draft(&mut self, mut draft: Draft, cx: &mut Context<'_>) {
@@ -35,7 +35,7 @@ impl Parts {
 
     /// Handles the end of a full scan.
     pub(super) fn scan_finished(&mut self, cx: &mut Context<'_>) {
-        let Some(joining) = self.folder.scan_ended(&self.merge, cx) else {
+        let Some(joining) = self.folder.scan_ended(&self.global, cx) else {
             return;
         };
         // The rules for joiners apply to everything that the scan found, so nothing may stay in the queue beyond this phase.
@@ -46,19 +46,19 @@ impl Parts {
                 break;
             }
         }
-        if self.folder.end_first_scan(joining, &self.merge, cx.store()) {
+        if self.folder.end_first_scan(joining, &self.global, cx.store()) {
             self.joining
-                .release_held(JoinChoice::KeepBoth, &self.merge, &mut self.folder, cx);
+                .release_held(JoinChoice::KeepBoth, &self.global, &mut self.folder, cx);
         }
     }
 
     /// Publishes the deletions and versions that follow a move; must run before installs are scheduled.
     pub(super) fn publish_followers(&mut self, cx: &mut Context<'_>) {
         let (followers, deps) = self.folder.split_followers();
-        let deletions = followers.repeated_deletions(deps, &self.merge, cx.store());
+        let deletions = followers.repeated_deletions(deps, &self.global, cx.store());
         self.publish_drafts(deletions, cx);
         let (followers, deps) = self.folder.split_followers();
-        if let Some(draft) = followers.draft_due(&self.peers, deps, &self.merge, cx) {
+        if let Some(draft) = followers.draft_due(&self.peers, deps, &self.global, cx) {
             self.publish_draft(draft, cx);
             self.hold(cx);
         }
@@ -73,39 +73,40 @@ impl Parts {
     /// Publishes moved conflict copies as versions of their files. An install then gives each copy its new name.
     fn publish_moved_copies(&mut self, copies: Vec<MovedCopy>, cx: &mut Context<'_>) {
         let author = |copy: &MovedCopy| {
-            self.merge
+            self.global
                 .replica
                 .author_name(*copy.row.dots.first()?, cx.store())
         };
         let mut rest: Vec<_> = copies.into_iter().map(|copy| (author(&copy), copy)).collect();
-        while let Some((draft, paths)) = self.folder.draft_moved_copies(&mut rest, &self.merge, cx) {
+        while let Some((draft, paths)) = self.folder.draft_moved_copies(&mut rest, &self.global, cx) {
             self.publish_draft(draft, cx);
             for path in paths {
-                self.folder.update_need(&path, &self.merge, cx);
+                self.folder.update_need(&path, &self.global, cx);
             }
         }
     }
 
     /// Overrides every path that is not skipped; returns `false` if nothing was published.
     fn override_pass(&mut self, cx: &mut Context<'_>) -> bool {
-        let before = self.merge.replica.own_seq();
-        let mut paths = self.folder.paths_to_override(&self.merge, cx.store());
-        let ends = self.peers.end_leases_of_others(paths.keys(), &self.merge, cx);
+        let before = self.global.replica.own_seq();
+        let mut paths = self.folder.paths_to_override(&self.global, cx.store());
+        let ends = self.peers.end_leases_of_others(paths.keys(), &self.global, cx);
         self.publish_chunks(&ends, MAX_ITEMS, cx);
-        while let Some(draft) = self.folder.draft_override(&mut paths, &self.merge, cx) {
+        while let Some(draft) = self.folder.draft_override(&mut paths, &self.global, cx) {
             self.publish_draft(draft, cx);
         }
-        self.merge.replica.own_seq() != before
+        self.global.replica.own_seq() != before
     }
 
     pub(in crate::engine) fn override_group(&mut self, cx: &mut Context<'_>) -> OverrideReport {
-        let mut report = self.folder.differences(&self.merge, cx.store());
+        let mut report = self.folder.differences(&self.global, cx.store());
         for _ in 0..MAX_OVERRIDE_PASSES {
             if !self.override_pass(cx) {
                 break;
             }
         }
-        self.folder.report_remaining(&mut report, &self.merge, cx.store());
+        self.folder
+            .report_remaining(&mut report, &self.global, cx.store());
         report
     }
 }

@@ -13,15 +13,15 @@ impl Parts {
     /// During a replay, later events are already applied and the folder has not been scanned yet.
     fn apply_annotations(&mut self, tag: u64, event: &VerifiedEvent, log: &LogState, cx: &mut Context<'_>) {
         self.purges
-            .apply_purges(tag, event, log.name, cx.now, &self.merge);
+            .apply_purges(tag, event, log.name, cx.now, &self.global);
         if tag == MergeNote::TAG {
-            self.folder.merging.note_event(event, log.name, cx);
+            self.folder.auto_merge.note_event(event, log.name, cx);
         }
         if tag == Capabilities::TAG {
-            self.merge.replica.upgrades.note_advertisement(event);
+            self.global.replica.upgrades.note_advertisement(event);
         }
         if tag == DirMove::TAG {
-            self.folder.apply_dir_moves(event, log, &self.merge, cx);
+            self.folder.apply_dir_moves(event, log, &self.global, cx);
         }
     }
 
@@ -30,14 +30,14 @@ impl Parts {
         let (tags, is_critical) = (extension_tags(event), is_critical(event));
         if !is_critical || self.admit_critical(event, log, cx) {
             self.apply_items(event, log, cx);
-            for tag in &tags & &self.merge.replica.upgrades.supported.0 {
+            for tag in &tags & &self.global.replica.upgrades.supported.0 {
                 self.apply_annotations(tag, event, log, cx);
             }
         }
-        self.merge
+        self.global
             .replica
             .note_interpreted(event, is_critical || !tags.is_empty(), cx);
-        self.folder.update_halt(&self.merge, cx);
+        self.folder.update_halt(&self.global, cx);
     }
 
     fn apply_items(&mut self, event: &VerifiedEvent, log: &LogState, cx: &mut Context<'_>) {
@@ -54,24 +54,24 @@ impl Parts {
         header_only.header.kind = EventKind::Work;
         header_only.body.items.clear();
         self.apply_to_group(&header_only, log, cx);
-        self.merge.replica.takes_critical(event, log, cx)
+        self.global.replica.takes_critical(event, log, cx)
     }
 
     /// Replays the whole ledger if the capabilities have changed, and otherwise the events that the record does not cover.
     pub(super) fn replay(&mut self, cx: &mut Context<'_>) {
-        let mut replay = self.merge.replica.begin_replay();
+        let mut replay = self.global.replica.begin_replay();
         for (name, event) in stored_events(cx.view, replay.start()) {
-            if let Some((log, reader)) = self.merge.replica.examine(&mut replay, name, &event, cx) {
+            if let Some((log, reader)) = self.global.replica.examine(&mut replay, name, &event, cx) {
                 self.replay_event(&event, &log, &reader, cx);
             }
         }
         self.folder
-            .refresh_touched(replay.renamed_conflicts(cx.store()), &self.merge, cx);
-        if let Some(cuts) = self.merge.replica.cuts_to_replay(&replay) {
+            .refresh_touched(replay.renamed_conflicts(cx.store()), &self.global, cx);
+        if let Some(cuts) = self.global.replica.cuts_to_replay(&replay) {
             self.judge_locks_at_cuts(&cuts, cx);
         }
-        self.merge.replica.end_replay(&replay, cx);
-        self.folder.update_halt(&self.merge, cx);
+        self.global.replica.end_replay(&replay, cx);
+        self.folder.update_halt(&self.global, cx);
     }
 
     /// Applies the parts of a stored event that a release with the capabilities `reader` has skipped.
@@ -91,10 +91,10 @@ impl Parts {
             // Later events were applied without the versions of this one.
             self.judge_again(&[(log.name, event.header.seq, log.size())], cx);
         } else if !reader.contains(DirMove::TAG) {
-            let moves = self.merge.replica.authorized_moves(event, log);
+            let moves = self.global.replica.authorized_moves(event, log);
             self.folder.ignoring.follow_event(event, log.name, &moves, cx);
         }
-        for tag in &extension_tags(event) & &self.merge.replica.upgrades.supported.0 {
+        for tag in &extension_tags(event) & &self.global.replica.upgrades.supported.0 {
             if was_skipped || !reader.contains(tag) {
                 self.apply_annotations(tag, event, log, cx);
             }

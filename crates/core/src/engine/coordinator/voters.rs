@@ -3,8 +3,8 @@
 use super::Parts;
 use crate::engine::context::Context;
 use crate::engine::io::{CommandError, CommandId};
-use crate::engine::locks::choosing::steps::ChoiceStep;
-use crate::engine::locks::choosing::{Choice, Question};
+use crate::engine::locks::election::steps::ChoiceStep;
+use crate::engine::locks::election::{Choice, VoterRequest};
 use crate::ids::DeviceId;
 use crate::ledger::EventKind;
 
@@ -22,8 +22,8 @@ impl Parts {
             is_forced,
             is_automatic: false,
         };
-        self.choosing
-            .start_choice(id, choice, &self.merge, &self.folder, &self.peers, cx)
+        self.election
+            .start_choice(id, choice, &self.global, &self.folder, &self.peers, cx)
     }
 
     /// Advances the choice of voters as far as possible.
@@ -32,31 +32,31 @@ impl Parts {
             return;
         }
         loop {
-            let call_offs = self.choosing.due_call_offs(&self.merge, cx);
+            let call_offs = self.election.due_call_offs(&self.global, cx);
             self.ask_about_voters(call_offs, cx);
-            while let Some(questions) = self.choosing.due_questions(cx.now.boot) {
+            while let Some(questions) = self.election.due_questions(cx.now.boot) {
                 self.ask_about_voters(questions, cx);
             }
-            match self.choosing.next_choice_step(&self.merge, &self.folder, cx) {
+            match self.election.next_choice_step(&self.global, &self.folder, cx) {
                 ChoiceStep::Ask => {}
                 ChoiceStep::Wait => return,
                 ChoiceStep::Publish(items, chosen) => {
                     self.publish(EventKind::Admin, items, cx);
-                    return chosen.reply(&self.merge, &self.peers, cx);
+                    return chosen.reply(&self.global, &self.peers, cx);
                 }
             }
         }
     }
 
-    fn ask_about_voters(&mut self, questions: Vec<(DeviceId, Question)>, cx: &mut Context<'_>) {
+    fn ask_about_voters(&mut self, questions: Vec<(DeviceId, VoterRequest)>, cx: &mut Context<'_>) {
         for (voter, question) in questions {
             if let Some((no, request)) =
-                self.choosing
-                    .ask_voter(voter, question, &self.merge, &mut self.peers, cx)
+                self.election
+                    .ask_voter(voter, question, &self.global, &mut self.peers, cx)
             {
-                let voted = self.voting.vote(&voter, &request, &self.merge, &self.folder, cx);
-                self.choosing
-                    .choice_answered(no, Some(voted), &self.merge, &mut self.peers, cx);
+                let voted = self.voting.vote(&voter, &request, &self.global, &self.folder, cx);
+                self.election
+                    .choice_answered(no, Some(voted), &self.global, &mut self.peers, cx);
             }
         }
     }

@@ -1,6 +1,6 @@
 //! The view that the folder's parts have of the layer above them.
 
-use crate::engine::merge::Merge;
+use crate::engine::global::GlobalState;
 use crate::ids::DeviceId;
 
 /// The state of the connections to other devices.
@@ -14,5 +14,5 @@ pub(in crate::engine) trait Connections {
     fn devices(&self) -> impl Iterator<Item = DeviceId>;
 
     /// Returns whether a member may have events that are missing here, and is expected to report them soon.
-    fn waits_for_members(&self, merge: &Merge) -> bool;
+    fn waits_for_members(&self, global: &GlobalState) -> bool;
 }

@@ -2,8 +2,8 @@
 
 use super::Folder;
 use crate::engine::context::Context;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{Cause, CopyState, FileAt, InboundId, Output, Vouch};
-use crate::engine::merge::Merge;
 use crate::engine::scrub::ScrubId;
 use crate::rel_path::RelPath;
 use crate::tree::Installed;
@@ -28,11 +28,11 @@ impl Folder {
     pub(in crate::engine) fn own_copy(
         &self,
         file: &FileAt,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &Context<'_>,
     ) -> Result<Installed, CopyState> {
         let (path, have) = (&file.path, cx.store().installed(&file.path));
-        let want = have.is_none().then(|| merge.want(path, cx.store())).flatten();
+        let want = have.is_none().then(|| global.want(path, cx.store())).flatten();
         let origin = want.as_ref().and_then(|want| want.copy_of.as_ref());
         let is_excluded =
             self.selection.excludes(path) || origin.is_some_and(|it| self.selection.excludes(it));
@@ -45,7 +45,7 @@ impl Folder {
         let is_it =
             |have: &Installed| have.entry.node.content() == Some(file.content) && !have.is_set_aside();
         let stays =
-            !self.work.is_busy(path) && self.cause_of(path, cx.now, merge, cx.store()) == Cause::InSync;
+            !self.work.is_busy(path) && self.cause_of(path, cx.now, global, cx.store()) == Cause::InSync;
         have.filter(|have| is_it(have) && stays).ok_or(CopyState::Missing)
     }
 
@@ -53,10 +53,10 @@ impl Folder {
     pub(in crate::engine) fn hash_own_copies(
         &mut self,
         files: &[FileAt],
-        merge: &Merge,
+        global: &GlobalState,
         cx: &Context<'_>,
     ) -> Option<ScrubId> {
-        let row = |file: &FileAt| Some((file.path.clone(), self.own_copy(file, merge, cx).ok()?));
+        let row = |file: &FileAt| Some((file.path.clone(), self.own_copy(file, global, cx).ok()?));
         let files: Vec<_> = files.iter().filter_map(row).collect();
         (!files.is_empty()).then(|| self.scrub.hash(files))
     }
@@ -66,13 +66,13 @@ impl Folder {
         &self,
         id: InboundId,
         files: &[FileAt],
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
         let held = |file: &FileAt| {
             Some((
                 file.path.clone(),
-                self.own_copy(file, merge, cx).ok()?.fingerprint,
+                self.own_copy(file, global, cx).ok()?.fingerprint,
             ))
         };
         let files = files.iter().map(held).collect();

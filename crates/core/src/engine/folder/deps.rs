@@ -1,9 +1,9 @@
 //! Borrows one part of the folder together with the parts that it may use.
 
 use super::Folder;
+use super::auto_merge::{AutoMerge, MergeDeps};
 use super::follow::{FollowDeps, Followers};
 use super::mass::{MassChanges, MassDeps};
-use super::merges::{MergeDeps, Merging};
 use super::renames::{RenameDeps, Renames};
 use super::scrub::{Scrub, ScrubDeps};
 use super::unpublished::Unpublished;
@@ -68,7 +68,7 @@ impl Folder {
         (&mut self.scrub, deps)
     }
 
-    pub(in crate::engine) const fn split_merging(&mut self) -> (&mut Merging, MergeDeps<'_>) {
+    pub(in crate::engine) const fn split_auto_merge(&mut self) -> (&mut AutoMerge, MergeDeps<'_>) {
         let deps = MergeDeps {
             state: &self.state,
             unpublished: &self.unpublished,
@@ -76,6 +76,6 @@ impl Folder {
             ignoring: &self.ignoring,
             router: self.followers.router(&self.dir_moves),
         };
-        (&mut self.merging, deps)
+        (&mut self.auto_merge, deps)
     }
 }

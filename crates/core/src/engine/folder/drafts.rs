@@ -3,8 +3,8 @@
 use super::Folder;
 use super::publish::overriding::{OverrideOutcome, OverrideReport};
 use crate::engine::context::{Context, Store};
-use crate::engine::merge::Merge;
-use crate::engine::merge::draft::{Draft, MovedCopy};
+use crate::engine::global::GlobalState;
+use crate::engine::global::draft::{Draft, MovedCopy};
 use crate::ledger::{Item, Put, PutFlags};
 use crate::rel_path::RelPath;
 
@@ -18,11 +18,11 @@ impl Folder {
     pub(in crate::engine) fn draft_moved_copies(
         &mut self,
         rest: &mut Vec<(Option<String>, MovedCopy)>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) -> Option<(Draft, Vec<RelPath>)> {
         let (author, _) = rest.first()?;
-        let log = merge.replica.own_log();
+        let log = global.replica.own_log();
         let mut draft = Draft {
             seq: log.size(),
             author: author.clone(),
@@ -56,8 +56,12 @@ impl Folder {
     }
 
     /// Returns the differing paths that an override does not skip.
-    pub(in crate::engine) fn paths_to_override(&self, merge: &Merge, store: Store<'_>) -> OverrideReport {
-        let mut paths = self.differences(merge, store);
+    pub(in crate::engine) fn paths_to_override(
+        &self,
+        global: &GlobalState,
+        store: Store<'_>,
+    ) -> OverrideReport {
+        let mut paths = self.differences(global, store);
         paths.retain(|_, outcome| !matches!(outcome, OverrideOutcome::Skipped(_)));
         paths
     }
@@ -66,19 +70,19 @@ impl Folder {
     pub(in crate::engine) fn draft_override(
         &mut self,
         paths: &mut OverrideReport,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) -> Option<Draft> {
         while !paths.is_empty() {
             let mut draft = Draft {
-                seq: merge.replica.own_log().size(),
+                seq: global.replica.own_log().size(),
                 ..Draft::default()
             };
             while !draft.is_full()
                 && let Some((path, _)) = paths.pop_first()
             {
                 if self.work.needs(&path) {
-                    self.override_path(path, &mut draft, merge, cx);
+                    self.override_path(path, &mut draft, global, cx);
                 }
             }
             if !draft.items.is_empty() {
@@ -92,10 +96,10 @@ impl Folder {
     pub(in crate::engine) fn report_remaining(
         &self,
         report: &mut OverrideReport,
-        merge: &Merge,
+        global: &GlobalState,
         store: Store<'_>,
     ) {
-        for (path, outcome) in self.differences(merge, store) {
+        for (path, outcome) in self.differences(global, store) {
             let skipped = match outcome {
                 OverrideOutcome::Skipped(_) => outcome,
                 _ => OverrideOutcome::Skipped("it still differs; see syncctl why"),

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use super::Folder;
 use super::follow::came_from;
-use super::reconcile::dir_renames::queue_dir_renames;
+use super::reconcile::incoming_moves::queue_incoming_moves;
 use super::run_state::Phase;
 use crate::access::Writable;
 use crate::engine::context::Context;
-use crate::engine::merge::Merge;
+use crate::engine::global::GlobalState;
 use crate::ids::Dot;
 use crate::ledger::{Item, LogState, VerifiedEvent};
 use crate::lock::Resource;
@@ -30,10 +30,10 @@ impl Folder {
         &mut self,
         event: &VerifiedEvent,
         log: &LogState,
-        merge: &Merge,
+        global: &GlobalState,
     ) -> Option<Applied> {
-        self.followers.note_edits(event, log, &merge.replica);
-        let group = merge.replica.group.as_ref()?;
+        self.followers.note_edits(event, log, &global.replica);
+        let group = global.replica.group.as_ref()?;
         Some(Applied {
             writable: group.writable_at(&event.header.author, log.name, event.header.seq),
             written: BTreeSet::new(),
@@ -50,11 +50,11 @@ impl Folder {
         (dot, log): (Dot, &LogState),
         (path, item): (&RelPath, &Item),
         applied: &mut Applied,
-        merge: &mut Merge,
+        global: &mut GlobalState,
         cx: &mut Context<'_>,
     ) {
         let second = !matches!(item, Item::Discard { .. }) && !applied.written.insert(path.clone());
-        let named = merge.replica.localize(item, log, event.header.seq, cx.store());
+        let named = global.replica.localize(item, log, event.header.seq, cx.store());
         let Some(item) = named.filter(|_| !second) else {
             return;
         };
@@ -68,7 +68,7 @@ impl Folder {
         }
         let mut state = cx.store().path_state_to_change(path);
         let was_live = state.is_live(path);
-        merge.apply_item(event, (dot, log), &item, &mut state, cx);
+        global.apply_item(event, (dot, log), &item, &mut state, cx);
         let (followers, deps) = self.split_followers();
         followers.note_edit(log, &item, path, &state, deps, cx.store());
         cx.pending.set_path_state(path, Some(state));
@@ -81,18 +81,18 @@ impl Folder {
         event: &VerifiedEvent,
         log: &LogState,
         applied: Applied,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
-        if !merge.replica.was_applied_before(&event.header) {
-            self.follow_renames(event, log, merge, cx);
+        if !global.replica.was_applied_before(&event.header) {
+            self.follow_renames(event, log, global, cx);
         }
-        self.refresh_touched(applied.touched, merge, cx);
+        self.refresh_touched(applied.touched, global, cx);
         let is_new_member = self.state.phase == Phase::CatchingUp && self.installed_count == 0;
-        self.mass.track(event, log.name, is_new_member, merge, cx);
-        self.check_move_sources(event, merge, cx);
+        self.mass.track(event, log.name, is_new_member, global, cx);
+        self.check_move_sources(event, global, cx);
         if applied.denied.is_some() {
-            merge
+            global
                 .replica
                 .report_denied(event.header.author, applied.denied, cx);
         }
@@ -102,7 +102,7 @@ impl Folder {
     pub(in crate::engine) fn update_needs_in(
         &mut self,
         resources: &[Resource],
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
         let waiting = resources
@@ -110,7 +110,7 @@ impl Folder {
             .flat_map(|resource| self.work.all_needed_in(resource));
         let waiting: Vec<RelPath> = waiting.collect();
         for path in waiting {
-            self.update_need(&path, merge, cx);
+            self.update_need(&path, global, cx);
         }
     }
 
@@ -119,25 +119,25 @@ impl Folder {
         &mut self,
         event: &VerifiedEvent,
         log: &LogState,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
-        queue_dir_renames(&mut self.work, event, log, merge, cx);
+        queue_incoming_moves(&mut self.work, event, log, global, cx);
         let dirs = self
             .followers
-            .record_moves(event, log, &mut self.dir_moves, &merge.replica, cx);
+            .record_moves(event, log, &mut self.dir_moves, &global.replica, cx);
         let (followers, deps) = self.split_followers();
-        followers.check_moved_dirs(dirs, event, log, deps, merge, cx);
+        followers.check_moved_dirs(dirs, event, log, deps, global, cx);
     }
 
     /// Checks the paths again from which this device's event moved files: their deletion may have been published before.
     pub(in crate::engine) fn check_move_sources(
         &mut self,
         event: &VerifiedEvent,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
-        if event.header.author != merge.replica.me {
+        if event.header.author != global.replica.me {
             return;
         }
         for item in &event.body.items {
@@ -146,7 +146,7 @@ impl Folder {
                 && cx.store().is_live(from)
             {
                 self.followers.expect_edit(from);
-                self.update_need(from, merge, cx);
+                self.update_need(from, global, cx);
             }
         }
     }

@@ -5,8 +5,8 @@ use super::run_state::Phase;
 use super::selection::SelectionError;
 use super::selection::evict::{Eviction, ExcludeRequest};
 use crate::engine::context::Context;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{Cause, CommandId, FileAt};
-use crate::engine::merge::Merge;
 use crate::ledger::{LogState, VerifiedEvent};
 use crate::rel_path::RelPath;
 
@@ -14,13 +14,13 @@ const OUTDATED: &str = "it is not up to date yet";
 
 impl Folder {
     /// Cancels the downloads within the excluded directories.
-    pub(in crate::engine) fn cancel_excluded(&mut self, merge: &Merge, cx: &mut Context<'_>) {
+    pub(in crate::engine) fn cancel_excluded(&mut self, global: &GlobalState, cx: &mut Context<'_>) {
         let needed = self
             .work
             .all_needed()
             .filter(|path| self.selection.excludes(path));
         for path in needed.collect::<Vec<_>>() {
-            self.update_need(&path, merge, cx);
+            self.update_need(&path, global, cx);
         }
     }
 
@@ -28,7 +28,7 @@ impl Folder {
         &mut self,
         id: CommandId,
         request: ExcludeRequest,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) -> Result<(), SelectionError> {
         if self.state.phase != Phase::Running {
@@ -37,8 +37,8 @@ impl Folder {
         let is_inside = |path: &&RelPath| request.dirs.iter().any(|dir| path.is_below(dir));
         let unpublished = self.unpublished_files().filter(is_inside).cloned().collect();
         self.selection
-            .begin_eviction(id, request, unpublished, merge, cx)?;
-        self.cancel_excluded(merge, cx);
+            .begin_eviction(id, request, unpublished, global, cx)?;
+        self.cancel_excluded(global, cx);
         Ok(())
     }
 
@@ -46,10 +46,10 @@ impl Folder {
     pub(in crate::engine) fn check_evictable(
         &mut self,
         eviction: &mut Eviction,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &Context<'_>,
     ) -> Vec<(FileAt, u64)> {
-        let is_in_sync = |path: &RelPath| self.cause_of(path, cx.now, merge, cx.store()) == Cause::InSync;
+        let is_in_sync = |path: &RelPath| self.cause_of(path, cx.now, global, cx.store()) == Cause::InSync;
         let (files, outdated) = eviction.check_next(is_in_sync, cx);
         for path in outdated {
             self.selection.report.obstacles.entry(path).or_insert(OUTDATED);
@@ -92,16 +92,16 @@ impl Folder {
         &mut self,
         event: &VerifiedEvent,
         log: &LogState,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
-        let moves = merge.replica.authorized_moves(event, log);
+        let moves = global.replica.authorized_moves(event, log);
         self.ignoring.follow_event(event, log.name, &moves, cx);
-        let Some(names) = self.selection.follow(event, log, moves, merge, cx) else {
+        let Some(names) = self.selection.follow(event, log, moves, global, cx) else {
             return;
         };
         if names.is_excluded || names.is_included {
-            self.cancel_excluded(merge, cx);
+            self.cancel_excluded(global, cx);
         }
         // Earlier events may have put files under a newly included name.
         if self.selection.retire_names(log, event.header.seq, cx) || names.is_included {

@@ -3,8 +3,8 @@
 use super::Folder;
 use super::local_only::LOCAL_ONLY;
 use crate::engine::context::Store;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{Cause, RECEIVE_ONLY_LOCAL, RestoreFailure};
-use crate::engine::merge::Merge;
 use crate::rel_path::RelPath;
 use crate::time::Now;
 
@@ -19,7 +19,7 @@ impl Folder {
         &self,
         path: &RelPath,
         now: Now,
-        merge: &Merge,
+        global: &GlobalState,
         store: Store<'_>,
     ) -> Cause {
         if !self.state.takes_changes() {
@@ -60,7 +60,7 @@ impl Folder {
         } else if let Some(cause) = self.work.cause(path, now.boot) {
             cause
         } else if self.local_only.contains(path) {
-            let reason = if merge.replica.mode.sends() {
+            let reason = if global.replica.mode.sends() {
                 LOCAL_ONLY
             } else {
                 RECEIVE_ONLY_LOCAL
@@ -69,7 +69,7 @@ impl Folder {
                 reason: Some(reason.to_owned()),
                 retry_in: None,
             }
-        } else if store.installed(path).is_some() || merge.want(path, store).is_some() {
+        } else if store.installed(path).is_some() || global.want(path, store).is_some() {
             Cause::InSync
         } else if store.has_history(path) {
             Cause::Deleted

@@ -12,7 +12,7 @@ pub(super) mod route;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use self::route::Target;
+use self::route::MoveTarget;
 use super::ignoring::Ignoring;
 use super::mass::MassChanges;
 use super::pace::Pace;
@@ -22,8 +22,8 @@ use super::selection::Selection;
 use super::unpublished::Unpublished;
 use super::work::Work;
 use crate::engine::context::{Context, Store};
-use crate::engine::merge::Merge;
-use crate::engine::merge::draft::Draft;
+use crate::engine::global::GlobalState;
+use crate::engine::global::draft::Draft;
 use crate::engine::replica::Replica;
 use crate::engine::replica::dir_moves::{DirMoves, uninstalled_events};
 use crate::fold::PathState;
@@ -56,14 +56,14 @@ pub(in crate::engine) struct Followers {
     deferred: BTreeMap<RelPath, RelPath>,
     /// Paths with a version that a lock keeps in place, with the reason to report.
     blocked: BTreeMap<RelPath, String>,
-    /// The [`Merge::rights_version`] at which `blocked` was last checked.
+    /// The [`GlobalState::rights_version`] at which `blocked` was last checked.
     checked_at: u64,
     /// The earliest time for the next attempt to carry.
     not_before: BootInstant,
     /// Whether anything was moved since the locks were last checked.
     has_moved: bool,
     /// The targets of moves that this device recorded only at the new path.
-    moved: BTreeMap<RelPath, Target>,
+    moved: BTreeMap<RelPath, MoveTarget>,
     /// Whether the queue has changes in moved directories that were made while the daemon was stopped or paused.
     has_late_changes: bool,
 }
@@ -136,7 +136,7 @@ impl Followers {
     pub(in crate::engine) fn note_edits(&mut self, event: &VerifiedEvent, log: &LogState, replica: &Replica) {
         if event.header.author == replica.me {
             for (item, number) in event.body.items.iter().zip(0..) {
-                let place = Dot {
+                let dot = Dot {
                     device: log.name,
                     seq: event.header.seq,
                     item: number,
@@ -144,16 +144,16 @@ impl Followers {
                 if let Item::Put(put) = item
                     && let Some(from) = came_from(put)
                 {
-                    let target = Target {
+                    let target = MoveTarget {
                         path: put.path.clone(),
-                        put: place,
+                        put: dot,
                         node: put.entry.node.clone(),
                     };
                     if self.moved.len() >= MAX_NOTED {
                         self.moved.clear();
                     }
                     self.moved.insert(from.clone(), target);
-                    self.newest_move = Some(place);
+                    self.newest_move = Some(dot);
                     self.has_moved = true;
                 }
             }
@@ -227,14 +227,14 @@ impl Followers {
         event: &VerifiedEvent,
         log: &LogState,
         deps: FollowDeps<'_>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
         for from in dirs {
             self.has_moved = true;
             for path in cx.store().live_within(&from) {
                 // Most of what remains of a large move is in its next events.
-                let is_left_behind = if event.header.author == merge.replica.me {
+                let is_left_behind = if event.header.author == global.replica.me {
                     !deps.unpublished.is_waiting(&path)
                 } else {
                     let state = cx.store().path_state(&path).unwrap_or_default();
@@ -242,11 +242,11 @@ impl Followers {
                         .standing()
                         .any(|version| !log.has_seen(version.dot.device, version.dot.seq))
                 };
-                if !is_left_behind && merge.open_fences(&path, cx.store()).is_empty() {
+                if !is_left_behind && global.open_fences(&path, cx.store()).is_empty() {
                     continue;
                 }
                 self.unchecked.insert(path.clone());
-                self.check(&path, !deps.work.needs(&path), deps, merge, cx);
+                self.check(&path, !deps.work.needs(&path), deps, global, cx);
             }
         }
     }

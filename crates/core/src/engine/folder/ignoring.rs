@@ -6,7 +6,7 @@
 //! row, and a missing file is not a deletion, since it was removed while the path was ignored.
 //!
 //! New rules apply at once to new changes. Known paths are updated in batches: first all installed rows, then all paths that
-//! are live in the ledger. A live path that had no need before was ignored until now, and its place on disk was never scanned.
+//! are live in the ledger. A live path that had no need before was ignored until now, and was never scanned.
 //! The file there is compared like a joiner's, and nothing is fetched for the path before the scan that follows has ended.
 //!
 //! A setting identifies the rules that were last applied to all paths. If a crash interrupts the update, it starts again from the
@@ -26,7 +26,7 @@ use std::sync::Arc;
 use self::anchors::Anchors;
 use self::consent::Consent;
 use self::group_rules::GroupRules;
-use self::record::Record;
+use self::record::KeptBack;
 use super::run_state::RunState;
 use super::work::Work;
 use crate::engine::context::{Context, Store};
@@ -53,13 +53,13 @@ enum Part {
 }
 
 #[derive(Debug)]
-struct Walk {
+struct RulesWalk {
     part: Part,
     after: Option<RelPath>,
     at: BootInstant,
 }
 
-impl Walk {
+impl RulesWalk {
     fn new() -> Self {
         Self {
             part: Part::Pending,
@@ -97,10 +97,10 @@ pub(in crate::engine) struct Ignoring {
     rules: Arc<dyn IgnoreRules>,
     /// The rules that were last applied to all paths.
     applied: [u8; 32],
-    walk: Option<Walk>,
+    walk: Option<RulesWalk>,
     group: GroupRules,
     anchors: Anchors,
-    record: Record,
+    record: KeptBack,
     consent: Consent,
     /// Paths whose needs must be updated because they are withheld now, or no longer.
     stale: Vec<RelPath>,
@@ -116,7 +116,7 @@ impl Ignoring {
             .get(IGNORED_BY)
             .and_then(|id| id.as_slice().try_into().ok());
         Self {
-            record: Record::recover(settings),
+            record: KeptBack::recover(settings),
             consent: Consent::recover(settings),
             stale: Vec::new(),
             rules: Arc::new(IgnoreNothing),
@@ -170,7 +170,7 @@ impl Ignoring {
 
     /// Updates the needs of all paths from the beginning; a scan follows.
     pub(super) fn restart_walk(&mut self, cx: &mut Context<'_>) {
-        self.walk = Some(Walk::new());
+        self.walk = Some(RulesWalk::new());
         self.waiting = true;
         cx.pending.set_setting(IGNORED_BY, None);
     }
@@ -291,7 +291,7 @@ impl Ignoring {
         }
 
         match &mut self.walk {
-            Some(walk) => *walk = Walk::new(),
+            Some(walk) => *walk = RulesWalk::new(),
             None => self.save_applied(cx),
         }
     }

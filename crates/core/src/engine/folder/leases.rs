@@ -20,7 +20,7 @@ use super::work::waiting::missing_copy;
 use crate::engine::context::Store;
 use crate::engine::context::lock_queries::Grant;
 use crate::engine::context::path_map::below;
-use crate::engine::merge::Merge;
+use crate::engine::global::GlobalState;
 use crate::engine::replica::Replica;
 use crate::engine::timers;
 use crate::ids::{DeviceId, Dot};
@@ -40,10 +40,10 @@ const BARRED: &str = "it was changed without the required lock; to sync the chan
 #[derive(Debug)]
 pub(in crate::engine) struct Leasing {
     pub(in crate::engine) is_automatic: bool,
-    pub(in crate::engine) tries: BTreeMap<LockNo, Try>,
-    pub(in crate::engine) waiting: BTreeMap<RelPath, Wait>,
+    pub(in crate::engine) tries: BTreeMap<LockNo, LeaseRequest>,
+    pub(in crate::engine) waiting: BTreeMap<RelPath, LeaseWait>,
     /// This device's leases, by the items that recorded them.
-    pub(in crate::engine) held: BTreeMap<Dot, Held>,
+    pub(in crate::engine) held: BTreeMap<Dot, HeldLease>,
     /// The open requests to voters, with the times when they were sent.
     asked: BTreeMap<AskNo, (DeviceId, BootInstant)>,
     /// The last response time of each voter.
@@ -62,7 +62,7 @@ struct Misses {
 
 /// A request for a lease.
 #[derive(Debug)]
-pub(in crate::engine) struct Try {
+pub(in crate::engine) struct LeaseRequest {
     pub(in crate::engine) paths: BTreeSet<RelPath>,
     pub(in crate::engine) started: BootInstant,
     pub(in crate::engine) until: BootInstant,
@@ -73,8 +73,8 @@ pub(in crate::engine) struct Try {
 
 /// A change that waits to be published.
 #[derive(Debug)]
-pub(in crate::engine) struct Wait {
-    pub(in crate::engine) stage: Stage,
+pub(in crate::engine) struct LeaseWait {
+    pub(in crate::engine) stage: LeaseStage,
     /// Until when it waits for another device's lease, and the time before that is requested again.
     pub(in crate::engine) until: Option<BootInstant>,
     pause: Duration,
@@ -83,7 +83,7 @@ pub(in crate::engine) struct Wait {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::engine) enum Stage {
+pub(in crate::engine) enum LeaseStage {
     /// A lock was requested from the voters.
     Asked(LockNo),
     /// Another device has a lease; `shown`: the item that recorded it.
@@ -95,23 +95,23 @@ pub(in crate::engine) enum Stage {
 }
 
 #[derive(Debug)]
-pub(in crate::engine) struct Held {
+pub(in crate::engine) struct HeldLease {
     pub(in crate::engine) lock: LockNo,
     pub(in crate::engine) resources: Vec<Resource>,
     pub(in crate::engine) used_at: BootInstant,
 }
 
-impl Held {
+impl HeldLease {
     /// Returns when it ends unless it is used before.
     pub(in crate::engine) fn idle_at(&self) -> BootInstant {
         self.used_at.after(timers::LEASE_IDLE)
     }
 }
 
-impl Default for Wait {
+impl Default for LeaseWait {
     fn default() -> Self {
         Self {
-            stage: Stage::Free,
+            stage: LeaseStage::Free,
             until: None,
             pause: timers::LEASE_RETRY_MIN,
             is_unanswered: false,
@@ -144,7 +144,7 @@ impl Leasing {
 
     /// Returns whether a change at a path must not be published yet; `is_dir`: the path is a directory after it.
     pub(super) fn blocks(&self, path: &RelPath, is_dir: bool) -> bool {
-        self.is_any_near(path, is_dir, |stage| stage != Stage::Free)
+        self.is_any_near(path, is_dir, |stage| stage != LeaseStage::Free)
     }
 
     /// Returns whether no change waits.
@@ -155,16 +155,16 @@ impl Leasing {
     /// Returns whether a change at a path can be published: it does not wait, or what it waited for was granted.
     pub(in crate::engine) fn allows_publishing(&self, path: &RelPath, is_dir: bool) -> bool {
         !self.is_any_near(path, is_dir, |stage| match stage {
-            Stage::Free => false,
-            Stage::Taken { .. } | Stage::Barred => true,
-            Stage::Asked(lock) => self.tries.get(&lock).is_some_and(|tried| !tried.is_complete),
+            LeaseStage::Free => false,
+            LeaseStage::Taken { .. } | LeaseStage::Barred => true,
+            LeaseStage::Asked(lock) => self.tries.get(&lock).is_some_and(|tried| !tried.is_complete),
         })
     }
 
     /// Returns whether a predicate holds for a change that waits at a path, or above or below it where one replaced the
     /// other. If only half of a replacement of a file by a directory, or the reverse, were published, it would turn the other
     /// half into a conflict copy.
-    fn is_any_near(&self, path: &RelPath, is_dir: bool, is_so: impl Fn(Stage) -> bool) -> bool {
+    fn is_any_near(&self, path: &RelPath, is_dir: bool, is_so: impl Fn(LeaseStage) -> bool) -> bool {
         if self.waiting.is_empty() {
             return false;
         }
@@ -177,7 +177,7 @@ impl Leasing {
     /// for one.
     pub(super) fn waits_for_other(&self, path: &RelPath, now: BootInstant) -> Option<Duration> {
         let wait = self.waiting.get(path)?;
-        let is_taken = matches!(wait.stage, Stage::Taken { .. });
+        let is_taken = matches!(wait.stage, LeaseStage::Taken { .. });
         is_taken.then(|| wait.until.map_or(timers::LEASE_LAPSE, |until| until.since(now)))
     }
 
@@ -185,9 +185,9 @@ impl Leasing {
     pub(in crate::engine) fn stuck(&self) -> impl Iterator<Item = (RelPath, String)> {
         let all = self.waiting.iter();
         all.filter_map(|(path, wait)| match wait.stage {
-            Stage::Taken { .. } => Some((path.clone(), TAKEN.to_owned())),
-            Stage::Barred => Some((path.clone(), BARRED.to_owned())),
-            Stage::Asked(_) | Stage::Free => None,
+            LeaseStage::Taken { .. } => Some((path.clone(), TAKEN.to_owned())),
+            LeaseStage::Barred => Some((path.clone(), BARRED.to_owned())),
+            LeaseStage::Asked(_) | LeaseStage::Free => None,
         })
     }
 
@@ -202,12 +202,12 @@ impl Leasing {
     }
 
     /// Removes a lease that has ended.
-    pub(in crate::engine) fn forget(&mut self, place: Dot) {
-        self.held.remove(&place);
+    pub(in crate::engine) fn forget(&mut self, dot: Dot) {
+        self.held.remove(&dot);
     }
 
-    pub(in crate::engine) fn is_lease(&self, place: Dot) -> bool {
-        self.held.contains_key(&place)
+    pub(in crate::engine) fn is_lease(&self, dot: Dot) -> bool {
+        self.held.contains_key(&dot)
     }
 
     /// Handles that a change was published, which extends the leases on its path.
@@ -251,10 +251,10 @@ impl Leasing {
         let open = self.tries.values().filter(|tried| !tried.is_complete);
         let tries = open.map(|tried| tried.until);
         let waiting = self.waiting.values().filter_map(|wait| match wait.stage {
-            Stage::Taken { again, .. } => Some(again.max(next_at?)),
-            Stage::Asked(_) | Stage::Free | Stage::Barred => None,
+            LeaseStage::Taken { again, .. } => Some(again.max(next_at?)),
+            LeaseStage::Asked(_) | LeaseStage::Free | LeaseStage::Barred => None,
         });
-        let held = self.held.values().map(Held::idle_at);
+        let held = self.held.values().map(HeldLease::idle_at);
         let all = tries.chain(waiting).chain(held);
         all.min().map(|at| (at, "go on with leases"))
     }
@@ -267,7 +267,7 @@ impl Leasing {
             .map(|tried| tried.paths)
             .unwrap_or_default();
         for path in &paths {
-            self.set_stage(path, Stage::Free);
+            self.set_stage(path, LeaseStage::Free);
         }
         paths
     }
@@ -285,14 +285,14 @@ impl Leasing {
             return;
         };
         wait.is_unanswered = true;
-        if let (Stage::Taken { again, .. }, Some(until)) = (&mut wait.stage, wait.until)
+        if let (LeaseStage::Taken { again, .. }, Some(until)) = (&mut wait.stage, wait.until)
             && now >= until
         {
             *again = now;
         }
     }
 
-    pub(in crate::engine) fn set_stage(&mut self, path: &RelPath, stage: Stage) {
+    pub(in crate::engine) fn set_stage(&mut self, path: &RelPath, stage: LeaseStage) {
         if let Some(wait) = self.waiting.get_mut(path) {
             wait.stage = stage;
         }
@@ -316,7 +316,7 @@ impl Leasing {
     }
 
     /// Marks the requests for which all events that the voters reported are present.
-    pub(in crate::engine) fn complete_tries(&mut self, replica: &Replica) {
+    pub(in crate::engine) fn complete_requests(&mut self, replica: &Replica) {
         let open = self.tries.iter().filter(|(_, tried)| !tried.is_complete);
         let complete = open.filter(|(_, tried)| {
             let granted = tried.granted.as_ref();
@@ -335,8 +335,8 @@ impl Leasing {
         let wait = self.waiting.entry(path).or_default();
         let until = *wait.until.get_or_insert(now.boot.after(timers::LEASE_LAPSE));
         let again = now.boot.after(wait.pause);
-        wait.stage = Stage::Taken {
-            shown: grant.map(|grant| grant.place),
+        wait.stage = LeaseStage::Taken {
+            shown: grant.map(|grant| grant.dot),
             again: if now.boot < until { again.min(until) } else { again },
         };
         wait.pause = (wait.pause * 2).min(timers::LEASE_RETRY_MAX);
@@ -344,9 +344,9 @@ impl Leasing {
     }
 
     /// Returns whether no change waits to be published under a lease.
-    pub(in crate::engine) fn is_unused(&self, place: Dot, unpublished: &Unpublished) -> bool {
-        let held = self.held.get(&place);
-        let waits = |held: &Held| {
+    pub(in crate::engine) fn is_unused(&self, dot: Dot, unpublished: &Unpublished) -> bool {
+        let held = self.held.get(&dot);
+        let waits = |held: &HeldLease| {
             held.resources
                 .iter()
                 .any(|resource| self.waits_in(resource, unpublished))
@@ -360,9 +360,9 @@ impl Leasing {
         among: Option<&[Resource]>,
         state: &RunState,
         unpublished: &Unpublished,
-        merge: &Merge,
+        global: &GlobalState,
     ) -> Vec<Dot> {
-        if state.may_hold(merge).is_err() {
+        if state.may_hold(global).is_err() {
             return Vec::new();
         }
         let overlaps =
@@ -370,8 +370,8 @@ impl Leasing {
         let held = self.held.iter();
         let wanted = held.filter(|(_, held)| among.is_none() || held.resources.iter().any(overlaps));
         wanted
-            .map(|(place, _)| *place)
-            .filter(|place| self.is_unused(*place, unpublished))
+            .map(|(dot, _)| *dot)
+            .filter(|dot| self.is_unused(*dot, unpublished))
             .collect()
     }
 }

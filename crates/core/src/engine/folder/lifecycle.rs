@@ -11,8 +11,8 @@ use super::renames::Renames;
 use super::run_state::Phase;
 use super::vanished::Vanished;
 use crate::engine::context::Context;
+use crate::engine::global::GlobalState;
 use crate::engine::io::Notification;
-use crate::engine::merge::Merge;
 use crate::engine::replica::dir_moves::DirMoves;
 use crate::engine::timers;
 use crate::time::BootInstant;
@@ -57,13 +57,13 @@ impl Folder {
     /// Returns the folder's next deadline and its reason.
     pub(in crate::engine) fn next_deadline(&self) -> Option<(BootInstant, &'static str)> {
         let may_publish =
-            self.pace.may_publish() && !self.state.rests() && self.state.phase != Phase::Removed;
+            self.pace.may_publish() && !self.state.is_suspended() && self.state.phase != Phase::Removed;
         let deadlines = [
             self.work.deadline(),
             self.state.pause_deadline(),
             self.mass.deadline(),
             self.ignoring.deadline(&self.state),
-            self.merging.deadline(&self.state),
+            self.auto_merge.deadline(&self.state),
             self.scrub.deadline(),
             self.leasing.deadline(may_publish.then(|| self.pace.next_at())),
             self.followers.deadline(&self.state, &self.pace),
@@ -107,8 +107,8 @@ impl Folder {
     }
 
     /// Stops the folder while an owner's event is skipped, and resumes it when that event has lost its authority.
-    pub(in crate::engine) fn update_halt(&mut self, merge: &Merge, cx: &mut Context<'_>) {
-        let owner = merge.replica.upgrade_required_by();
+    pub(in crate::engine) fn update_halt(&mut self, global: &GlobalState, cx: &mut Context<'_>) {
+        let owner = global.replica.upgrade_required_by();
         if std::mem::replace(&mut self.state.halted, owner.is_some()) == owner.is_some() {
             return;
         }

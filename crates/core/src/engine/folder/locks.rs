@@ -8,8 +8,8 @@ use super::work::Work;
 use super::work::waiting::missing_copy;
 use crate::engine::context::lock_queries::Grant;
 use crate::engine::context::{Context, Store};
+use crate::engine::global::GlobalState;
 use crate::engine::io::LockReport;
-use crate::engine::merge::Merge;
 use crate::engine::replica::Replica;
 use crate::engine::replica::dir_moves::{DirMoves, is_trash};
 use crate::ids::{DeviceId, ShortId};
@@ -44,15 +44,15 @@ pub(in crate::engine) struct Granted {
 
 impl Folder {
     /// Handles that a lock of this device began or ended.
-    fn own_lock_changed(&mut self, grant: &Grant, merge: &Merge, cx: &mut Context<'_>) {
-        if grant.holder == merge.replica.me {
+    fn own_lock_changed(&mut self, grant: &Grant, global: &GlobalState, cx: &mut Context<'_>) {
+        if grant.holder == global.replica.me {
             self.leasing.unbar_all();
         }
-        let group = merge.replica.group.as_ref();
+        let group = global.replica.group.as_ref();
         let mut rules = group.into_iter().flat_map(|group| group.rules());
-        if grant.holder == merge.replica.me && rules.any(|rule| rule.policy == Policy::Required) {
+        if grant.holder == global.replica.me && rules.any(|rule| rule.policy == Policy::Required) {
             let paths = cx.store().installed_in(&grant.item.resources, usize::MAX);
-            paths.iter().for_each(|path| self.update_need(path, merge, cx));
+            paths.iter().for_each(|path| self.update_need(path, global, cx));
         }
     }
 
@@ -60,14 +60,14 @@ impl Folder {
     pub(in crate::engine) fn rules_changed(
         &mut self,
         paths: &[Option<RelPath>],
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
         if !paths.is_empty() {
             self.leasing.unbar_all();
         }
         for path in paths {
-            let policy_here = merge
+            let policy_here = global
                 .replica
                 .group
                 .as_ref()
@@ -77,41 +77,57 @@ impl Folder {
                 Some(Policy::Required) => MAX_FILES,
                 _ => usize::MAX,
             };
-            self.modes_changed(path.as_ref(), most, merge, cx);
+            self.modes_changed(path.as_ref(), most, global, cx);
         }
     }
 
     /// Updates the files at and below a path that may have to become read-only or writable, unless there are more than
     /// `most`; `None`: in the whole folder.
-    fn modes_changed(&mut self, path: Option<&RelPath>, most: usize, merge: &Merge, cx: &mut Context<'_>) {
-        if !merge.keeps_modes {
+    fn modes_changed(
+        &mut self,
+        path: Option<&RelPath>,
+        most: usize,
+        global: &GlobalState,
+        cx: &mut Context<'_>,
+    ) {
+        if !global.keeps_modes {
             return;
         }
         let mut paths = Vec::new();
         cx.store().add_installed(path, most, &mut paths);
         if paths.len() <= most {
-            paths.iter().for_each(|path| self.update_need(path, merge, cx));
+            paths.iter().for_each(|path| self.update_need(path, global, cx));
         }
     }
 
     /// Handles that a valid lock is held.
-    pub(in crate::engine) fn lock_begins(&mut self, grant: &Grant, merge: &mut Merge, cx: &mut Context<'_>) {
-        self.own_lock_changed(grant, merge, cx);
-        if !merge.keeps_modes || !grant.item.durable || grant.holder == merge.replica.me {
+    pub(in crate::engine) fn lock_begins(
+        &mut self,
+        grant: &Grant,
+        global: &mut GlobalState,
+        cx: &mut Context<'_>,
+    ) {
+        self.own_lock_changed(grant, global, cx);
+        if !global.keeps_modes || !grant.item.durable || grant.holder == global.replica.me {
             return;
         }
         let paths = cx.store().installed_in(&grant.item.resources, MAX_FILES);
-        if paths.len() <= MAX_FILES && merge.locks.read_only.insert(grant.place) {
-            paths.iter().for_each(|path| self.update_need(path, merge, cx));
+        if paths.len() <= MAX_FILES && global.locks.read_only.insert(grant.dot) {
+            paths.iter().for_each(|path| self.update_need(path, global, cx));
         }
     }
 
     /// Handles that a lock has ended, or turned out to be invalid.
-    pub(in crate::engine) fn lock_ends(&mut self, grant: &Grant, merge: &mut Merge, cx: &mut Context<'_>) {
-        self.own_lock_changed(grant, merge, cx);
-        if merge.locks.read_only.remove(&grant.place) {
+    pub(in crate::engine) fn lock_ends(
+        &mut self,
+        grant: &Grant,
+        global: &mut GlobalState,
+        cx: &mut Context<'_>,
+    ) {
+        self.own_lock_changed(grant, global, cx);
+        if global.locks.read_only.remove(&grant.dot) {
             let paths = cx.store().installed_in(&grant.item.resources, usize::MAX);
-            paths.iter().for_each(|path| self.update_need(path, merge, cx));
+            paths.iter().for_each(|path| self.update_need(path, global, cx));
         }
     }
 
@@ -167,13 +183,13 @@ pub(in crate::engine) fn lock_move(
     followers: &Followers,
     dir_moves: &DirMoves,
     lock: &LockReport,
-    merge: &Merge,
+    global: &GlobalState,
     store: Store<'_>,
 ) -> Option<LockMove> {
     let [from] = &lock.resources[..] else {
         return None;
     };
-    let (path, replica) = (from.path(), &merge.replica);
+    let (path, replica) = (from.path(), &global.replica);
     let since = (lock.place, store.read_grant(lock.place)?.hlc);
     let is_reused = is_in_use(path, store);
     let to = if is_reused {

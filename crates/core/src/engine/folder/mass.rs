@@ -32,8 +32,8 @@ use super::run_state::RunState;
 use super::unpublished::Unpublished;
 use super::work::Work;
 use crate::engine::context::{Context, Store};
+use crate::engine::global::GlobalState;
 use crate::engine::io::{CommandError, CommandId, DELETE_GUARD, RestoreReport};
-use crate::engine::merge::Merge;
 use crate::engine::replica::Replica;
 use crate::engine::replica::dir_moves::DirMoves;
 use crate::engine::timers;
@@ -54,8 +54,8 @@ struct Env<'a> {
 }
 
 impl<'a> Env<'a> {
-    fn new(limit: Option<usize>, merge: &'a Merge, store: Store<'a>) -> Self {
-        let (limit, replica) = (limit.unwrap_or(DELETE_GUARD), &merge.replica);
+    fn new(limit: Option<usize>, global: &'a GlobalState, store: Store<'a>) -> Self {
+        let (limit, replica) = (limit.unwrap_or(DELETE_GUARD), &global.replica);
         Self {
             limit,
             replica,
@@ -132,11 +132,11 @@ impl MassChanges {
     }
 
     /// Rebuilds the bursts of the previous run, unless that is done.
-    pub(in crate::engine) fn recover(&mut self, merge: &Merge, cx: &Context<'_>) {
+    pub(in crate::engine) fn recover(&mut self, global: &GlobalState, cx: &Context<'_>) {
         if std::mem::replace(&mut self.is_recovered, true) {
             return;
         }
-        let (env, logs) = (Env::new(self.limit, merge, cx.store()), &merge.replica.logs);
+        let (env, logs) = (Env::new(self.limit, global, cx.store()), &global.replica.logs);
         let [bursts, listings, legacy] = self.stored.each_ref().map(|it| it.as_deref().unwrap_or_default());
         let legacy = rows(legacy).map(|(log, [from, _count])| (log, [from, OPEN, 0]));
         for (name, bounds) in decode_rows(bursts).chain(legacy) {
@@ -209,9 +209,9 @@ impl MassChanges {
     }
 
     /// Runs the deferred evaluations.
-    pub(in crate::engine) fn evaluate(&mut self, merge: &Merge, cx: &mut Context<'_>) {
+    pub(in crate::engine) fn evaluate(&mut self, global: &GlobalState, cx: &mut Context<'_>) {
         self.evaluate_at = None;
-        let env = Env::new(self.limit, merge, cx.store());
+        let env = Env::new(self.limit, global, cx.store());
         for tracker in self.held.trackers.values_mut() {
             self.selection_changed |= tracker.open.evaluate(env);
         }
@@ -228,18 +228,18 @@ impl MassChanges {
         event: &VerifiedEvent,
         log: ShortId,
         is_new_member: bool,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
-        let (group, header, now) = (merge.replica.group.as_ref(), &event.header, cx.now);
+        let (group, header, now) = (global.replica.group.as_ref(), &event.header, cx.now);
         let is_alone = group.is_none_or(|group| group.members().count() < 2);
         // The history from before a device joined may contain mass changes that nobody was asked about.
         let is_history = is_new_member
-            && merge.replica.rebuild.is_none()
+            && global.replica.rebuild.is_none()
             && (now.wall_ms.saturating_sub(header.hlc.wall_ms()) > LISTED_MS
                 || group.is_none_or(|group| !group.had_second_device(header.hlc)));
 
-        let env = Env::new(self.limit, merge, cx.store());
+        let env = Env::new(self.limit, global, cx.store());
         if self.listings.contains_key(&log)
             || self.held.trackers.contains_key(&log)
             || !(is_alone || is_history)
@@ -275,7 +275,7 @@ impl MassChanges {
         };
         self.selection_changed |=
             !self.held.pending.is_empty() && (!event.dir_moves().is_empty() || paths().any(is_relocated));
-        self.apply_answers(event, log, merge, cx.store());
+        self.apply_answers(event, log, global, cx.store());
         self.save(cx);
     }
 }

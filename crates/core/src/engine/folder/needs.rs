@@ -6,8 +6,8 @@ use std::sync::Arc;
 use super::Folder;
 use super::work::Need;
 use crate::engine::context::Context;
+use crate::engine::global::{Bylines, GlobalState};
 use crate::engine::io::{Observed, Output};
-use crate::engine::merge::{Bylines, Merge};
 use crate::engine::replica::Replica;
 use crate::engine::replica::versions::Want;
 use crate::file_set::WITHHELD;
@@ -21,7 +21,7 @@ impl Folder {
     pub(in crate::engine) fn refresh_touched(
         &mut self,
         touched: Vec<(RelPath, bool)>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
         let mut refresh = BTreeSet::new();
@@ -35,12 +35,12 @@ impl Folder {
         }
         let mut bylines = Bylines::default();
         for path in refresh {
-            self.refresh(&path, merge, &mut bylines, cx);
+            self.refresh(&path, global, &mut bylines, cx);
         }
     }
 
     /// Names a path's conflict copies, and updates the needs of the path and of the copies.
-    fn refresh(&mut self, path: &RelPath, merge: &Merge, bylines: &mut Bylines, cx: &mut Context<'_>) {
+    fn refresh(&mut self, path: &RelPath, global: &GlobalState, bylines: &mut Bylines, cx: &mut Context<'_>) {
         self.leasing.unbar(path);
         let mut affected = BTreeSet::from([path.clone()]);
         if let Some(state) = cx.store().path_state(path) {
@@ -57,8 +57,8 @@ impl Folder {
                 shown.push((name, dot));
             }
             if shown != state.shown {
-                self.merging.copies_changed(path, &state.shown, &shown);
-                merge.rename_copies(path, &state.shown, &shown, &mut affected, (bylines, cx));
+                self.auto_merge.copies_changed(path, &state.shown, &shown);
+                global.rename_copies(path, &state.shown, &shown, &mut affected, (bylines, cx));
                 let state = PathState {
                     shown,
                     ..Arc::unwrap_or_clone(state)
@@ -67,41 +67,46 @@ impl Folder {
             }
         }
         for name in affected {
-            self.update_need(&name, merge, cx);
+            self.update_need(&name, global, cx);
         }
     }
 
     /// Compares the wanted entry of a path with the installed one, and records the difference as a need.
-    pub(in crate::engine) fn update_need(&mut self, path: &RelPath, merge: &Merge, cx: &mut Context<'_>) {
-        self.ignoring.note_path(path, merge, cx.store());
-        let need = self.find_need(path, merge, cx);
+    pub(in crate::engine) fn update_need(
+        &mut self,
+        path: &RelPath,
+        global: &GlobalState,
+        cx: &mut Context<'_>,
+    ) {
+        self.ignoring.note_path(path, global, cx.store());
+        let need = self.find_need(path, global, cx);
         let is_settled = need.is_none();
         let needed = self.work.needs(path);
         let have = need.and_then(|_| cx.store().installed(path));
         match have {
-            Some(have) if merge.may_claim(path, Some(&have), cx.store()) => {
+            Some(have) if global.may_claim(path, Some(&have), cx.store()) => {
                 self.wait_to_claim(path, have, cx);
             }
             _ => self.set_need(path, need, cx),
         }
         if needed && !self.work.needs(path) {
-            self.look_at_dates_above(path, merge, cx);
+            self.update_dirs_above(path, global, cx);
         }
         let (followers, deps) = self.split_followers();
-        followers.check(path, is_settled, deps, merge, cx);
+        followers.check(path, is_settled, deps, global, cx);
         if let Some(from) = self.unpublished.take_returned(path, cx.store()) {
-            self.update_need(&from, merge, cx);
+            self.update_need(&from, global, cx);
         }
     }
 
-    fn find_need(&mut self, path: &RelPath, merge: &Merge, cx: &mut Context<'_>) -> Option<Need> {
-        let want = merge.want(path, cx.store());
+    fn find_need(&mut self, path: &RelPath, global: &GlobalState, cx: &mut Context<'_>) -> Option<Need> {
+        let want = global.want(path, cx.store());
         if want.is_none() && self.unpublished.forget_held_deletion(path, cx.store()) {
             self.record_installed(path, None, cx);
         }
         let have = cx.store().installed(path);
         let ignored = self.ignoring.is_ignored(path, want.as_ref(), have.as_ref());
-        let receives = merge.replica.mode.receives();
+        let receives = global.replica.mode.receives();
         match (want, have) {
             (_, have) if ignored => {
                 if let Some(have) = have.filter(|have| !have.is_set_aside()) {
@@ -117,7 +122,7 @@ impl Folder {
             (Some(want), have)
                 if self
                     .selection
-                    .skips(path, &want, have.as_ref(), merge, cx.store()) =>
+                    .skips(path, &want, have.as_ref(), global, cx.store()) =>
             {
                 None
             }
@@ -132,7 +137,7 @@ impl Folder {
                 content: have.entry.node.content(),
             }),
             (Some(want), Some(have)) if want.is_met_by_installed(&have) => {
-                self.adopt(path, &want, have, &merge.replica, cx);
+                self.adopt(path, &want, have, &global.replica, cx);
                 None
             }
             (Some(want), Some(have))
@@ -187,11 +192,11 @@ impl Folder {
         &mut self,
         path: &RelPath,
         row: Option<Installed>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
         self.record_installed(path, row, cx);
-        self.update_need(path, merge, cx);
+        self.update_need(path, global, cx);
     }
 
     /// Records the installed entry of a path, and updates the counts.
@@ -259,7 +264,7 @@ impl Folder {
             self.ignoring.seen(path);
         }
         for dir in self.mass.forget(path) {
-            self.work.let_go(&dir);
+            self.work.resume(&dir);
         }
         if self.work.set(path, need) != needed {
             cx.pending.set_need(path, needed);
@@ -267,21 +272,21 @@ impl Folder {
     }
 
     /// Updates the directories above a path that needs nothing any more, since they may have waited for it with their dates.
-    pub(in crate::engine::folder) fn look_at_dates_above(
+    pub(in crate::engine::folder) fn update_dirs_above(
         &mut self,
         path: &RelPath,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
         for dir in path.ancestors() {
             if self.work.needs(&dir) || self.work.needs_below(&dir) {
                 break;
             }
-            let want = merge
+            let want = global
                 .want(&dir, cx.store())
                 .filter(|want| want.entry.mtime_ns != 0);
             if want.is_some() {
-                self.update_need(&dir, merge, cx);
+                self.update_need(&dir, global, cx);
             }
         }
     }

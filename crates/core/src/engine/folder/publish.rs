@@ -8,9 +8,9 @@ mod blocked;
 mod claim;
 mod deletions;
 mod hidden;
+mod interpret;
 pub(super) mod joiner;
-mod meaning;
-pub(in crate::engine) mod moves;
+pub(in crate::engine) mod move_sources;
 pub(in crate::engine) mod overriding;
 mod reject;
 mod release;
@@ -18,16 +18,16 @@ mod reused;
 
 use std::collections::BTreeSet;
 
-use self::moves::moved_from;
+use self::move_sources::moved_from;
 use super::Folder;
 use super::leases::awaiting_lock::needs_lock_first;
 use super::scrub::screen::evidence::Evidence;
 use super::unpublished::WaitsFor;
 use super::unpublished::change::Change;
 use crate::engine::context::Context;
+use crate::engine::global::GlobalState;
+use crate::engine::global::draft::Draft;
 use crate::engine::io::LocalChange;
-use crate::engine::merge::Merge;
-use crate::engine::merge::draft::Draft;
 use crate::rel_path::RelPath;
 
 impl Folder {
@@ -42,7 +42,7 @@ impl Folder {
         if !self.state.takes_changes() {
             return;
         }
-        reports.retain(|report| !self.work.dir_renames.outdates(report));
+        reports.retain(|report| !self.work.incoming_moves.outdates(report));
 
         // Damaged: bytes that changed with no sign of a write are replaced with the recorded content.
         let (scrub, deps) = self.split_scrub();
@@ -91,7 +91,7 @@ impl Folder {
         &mut self,
         draft: &mut Draft,
         mut locked: BTreeSet<RelPath>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) -> Vec<RelPath> {
         let mut outdated = Vec::new();
@@ -116,14 +116,14 @@ impl Folder {
                     self.work.rescan_after(path);
                 } else if change.is_outdated(&path, &self.work, cx.store()) {
                     outdated.push(path);
-                } else if !change.claims && needs_lock_first(&self.work, &path, &change, merge, cx.store()) {
+                } else if !change.claims && needs_lock_first(&self.work, &path, &change, global, cx.store()) {
                     self.leasing.bar(&path);
                     blocked.insert(path, change);
                 } else if change.claims {
-                    self.claim(path, draft, merge, cx);
+                    self.claim(path, draft, global, cx);
                 } else {
                     self.renames.annotate(&path, draft);
-                    self.take_change(path, change, draft, merge, cx);
+                    self.take_change(path, change, draft, global, cx);
                 }
             }
         }

@@ -10,9 +10,9 @@ use self::state::Order;
 use super::Folder;
 use crate::access::Role;
 use crate::engine::context::{Context, Store};
+use crate::engine::global::GlobalState;
 use crate::engine::io::CommandError;
 use crate::engine::lineage::former_versions;
-use crate::engine::merge::Merge;
 use crate::engine::purging::{MAX_FILES, PurgeJob, PurgePreview, PurgeStage};
 use crate::engine::timers;
 use crate::fold::Version;
@@ -121,7 +121,7 @@ impl Purges {
         event: &VerifiedEvent,
         log: ShortId,
         now: Now,
-        merge: &Merge,
+        global: &GlobalState,
     ) {
         let header = &event.header;
         if tag == PurgeDone::TAG
@@ -131,7 +131,7 @@ impl Purges {
                 self.is_dirty |= order.confirmed.insert(header.author);
             }
         }
-        if tag != Purge::TAG || merge.replica.role_at(log, header.seq) < Some(Role::Admin) {
+        if tag != Purge::TAG || global.replica.role_at(log, header.seq) < Some(Role::Admin) {
             return;
         }
         let Some(purge) = event.annotations::<Purge>().pop() else {
@@ -166,9 +166,9 @@ impl Purges {
     }
 
     /// Holds pending purges during a mass change, and those whose author has lost its authority since.
-    pub(in crate::engine) fn guard_purges(&mut self, merge: &Merge, folder: &Folder) {
-        let is_alarmed = folder.has_mass_change(merge);
-        let replica = &merge.replica;
+    pub(in crate::engine) fn guard_purges(&mut self, global: &GlobalState, folder: &Folder) {
+        let is_alarmed = folder.has_mass_change(global);
+        let replica = &global.replica;
         for order in self
             .orders
             .iter_mut()
@@ -183,8 +183,8 @@ impl Purges {
 }
 
 impl Folder {
-    pub(in crate::engine) fn has_mass_change(&self, merge: &Merge) -> bool {
-        !self.mass.questions(merge).is_empty() || self.unpublished.guard().held().len() > 0
+    pub(in crate::engine) fn has_mass_change(&self, global: &GlobalState) -> bool {
+        !self.mass.questions(global).is_empty() || self.unpublished.guard().held().len() > 0
     }
 }
 
@@ -193,7 +193,7 @@ impl Purges {
     pub(in crate::engine) fn purge_job(
         &self,
         order: &Order,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &Folder,
         cx: &Context<'_>,
     ) -> Option<PurgeJob> {
@@ -202,7 +202,7 @@ impl Purges {
         let installed = store.installed(path).and_then(|file| file.entry.node.content());
         let is_busy = |content: &ContentHash| {
             let is_outdated =
-                |path: RelPath| merge.want(&path, store).and_then(|want| want.content()) != Some(*content);
+                |path: RelPath| global.want(&path, store).and_then(|want| want.content()) != Some(*content);
             installed == Some(*content)
                 || work.is_fetching(content)
                 || work.is_holding(content)
@@ -213,7 +213,7 @@ impl Purges {
             return None;
         }
         let orders = &self.orders;
-        let role = merge.replica.group.as_ref()?.role(&order.author);
+        let role = global.replica.group.as_ref()?.role(&order.author);
         let max_files = if order.stage == PurgeStage::Approved {
             u64::MAX
         } else if role < Some(Role::Admin) || orders.iter().any(|other| other.stage == PurgeStage::Held) {
@@ -236,13 +236,13 @@ impl Folder {
     pub(in crate::engine) fn plan_purge(
         &self,
         path: &RelPath,
-        merge: &Merge,
+        global: &GlobalState,
         store: Store<'_>,
     ) -> Result<(Vec<Purge>, PurgePreview), CommandError> {
-        if self.state.group_to_change(merge)?.role(&merge.replica.me) < Some(Role::Admin) {
+        if self.state.group_to_change(global)?.role(&global.replica.me) < Some(Role::Admin) {
             return Err(CommandError::NotAllowed);
         }
-        if self.has_mass_change(merge) {
+        if self.has_mass_change(global) {
             return Err(CommandError::Invalid(
                 "Cannot purge while a mass change awaits an answer; see syncctl status",
             ));

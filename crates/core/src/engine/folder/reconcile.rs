@@ -1,38 +1,38 @@
 //! Brings the folder to the wanted state: turns the needs in [`Work`](super::work::Work) into installs, and records the results.
 
-pub(super) mod dir_renames;
 mod fetch;
+pub(super) mod incoming_moves;
 mod install;
 mod untracked;
 
-use self::dir_renames::recover_dir_renames;
+use self::incoming_moves::recover_incoming_moves;
 use super::Folder;
 use super::unpublished::Unpublished;
 use super::work::explain::{DELETION_HELD, JOIN_HELD};
 use super::work::{INSTALL_GROUP, MAX_QUEUED, Queued};
 use crate::engine::context::{Context, Store};
+use crate::engine::global::GlobalState;
 use crate::engine::io::SEND_ONLY_DIFFERS;
-use crate::engine::merge::Merge;
 use crate::rel_path::RelPath;
 
 impl Folder {
     /// Checks the paths with needs of an earlier run.
-    pub(in crate::engine) fn recover_needs(&mut self, merge: &Merge, cx: &mut Context<'_>) {
+    pub(in crate::engine) fn recover_needs(&mut self, global: &GlobalState, cx: &mut Context<'_>) {
         self.restore_dir_inodes(cx);
         let recovered = std::mem::take(&mut self.work.recovered);
-        self.followers.recover_edits(&recovered, &merge.replica);
+        self.followers.recover_edits(&recovered, &global.replica);
         for path in recovered {
             // The update may record the need again.
             cx.pending.set_need(&path, false);
-            self.update_need(&path, merge, cx);
-            self.look_at_dates_above(&path, merge, cx);
+            self.update_need(&path, global, cx);
+            self.update_dirs_above(&path, global, cx);
         }
-        recover_dir_renames(&mut self.work, &self.dir_moves, cx.store());
+        recover_incoming_moves(&mut self.work, &self.dir_moves, cx.store());
     }
 
     /// Queues removals, deepest paths first. They overtake puts that wait for their window, except those that want the removed
     /// content. Few are queued ahead, since any other file may still turn out to have been moved.
-    pub(in crate::engine) fn schedule_removes(&mut self, merge: &Merge, store: Store<'_>) {
+    pub(in crate::engine) fn schedule_removes(&mut self, global: &GlobalState, store: Store<'_>) {
         let limit = if self.work.ready_puts.is_empty() {
             self.work.ready_removes.append(&mut self.work.deferred_removes);
             INSTALL_GROUP
@@ -52,7 +52,7 @@ impl Folder {
                 self.work.hold_back(&path);
                 continue;
             }
-            if !merge.may_install(&path, store) {
+            if !global.may_install(&path, store) {
                 self.work.wait_for_answer(path, SEND_ONLY_DIFFERS);
                 continue;
             }

@@ -26,8 +26,8 @@ use super::vanished::Vanished;
 use super::work::Work;
 use crate::engine::context::Context;
 use crate::engine::context::path_map::below;
+use crate::engine::global::draft::{Draft, MovedCopy};
 use crate::engine::io::{LocalChange, LookNo};
-use crate::engine::merge::draft::{Draft, MovedCopy};
 use crate::ledger::DirMove;
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
@@ -53,7 +53,7 @@ pub(in crate::engine) struct Renames {
     recalled_until: Option<BootInstant>,
     /// When to check the open renames again, if no input arrives.
     deadline: Option<BootInstant>,
-    /// The [`Merge::rights_version`] at which the held renames were last checked.
+    /// The [`GlobalState::rights_version`] at which the held renames were last checked.
     checked_at: u64,
     births: Births,
     recheck: Recheck,

@@ -7,8 +7,8 @@ use super::scrub::{FollowUp, ScrubDeps};
 use super::unpublished::WaitsFor;
 use super::unpublished::change::Change;
 use crate::engine::context::{Context, Store};
+use crate::engine::global::GlobalState;
 use crate::engine::io::{FoundBy, LocalChange, Output};
-use crate::engine::merge::Merge;
 use crate::engine::scrub::{Check, Damage, ScrubError, ScrubJob};
 use crate::rel_path::RelPath;
 use crate::time::Now;
@@ -19,7 +19,7 @@ impl Folder {
         &mut self,
         job: ScrubJob,
         checks: Vec<Check>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
         let (mut changes, mut rescan) = (Vec::new(), Vec::new());
@@ -33,7 +33,7 @@ impl Folder {
                     after: Some(after),
                     found_by: FoundBy::Look,
                 }),
-                Some(FollowUp::Repair(row)) => self.replace_row(&path, Some(row), merge, cx),
+                Some(FollowUp::Repair(row)) => self.replace_row(&path, Some(row), global, cx),
                 Some(FollowUp::Rescan) => rescan.push(path),
             }
         }
@@ -46,11 +46,11 @@ impl Folder {
     }
 
     /// Repairs or publishes the suspects whose substitutes have been recorded. Must run before installs are scheduled.
-    pub(in crate::engine) fn settle_suspects(&mut self, merge: &Merge, cx: &mut Context<'_>) {
+    pub(in crate::engine) fn settle_suspects(&mut self, global: &GlobalState, cx: &mut Context<'_>) {
         for (path, suspect) in self.scrub.take_settled(&self.unpublished) {
-            match self.scrub.judge(&path, suspect, merge, cx) {
+            match self.scrub.judge(&path, suspect, global, cx) {
                 None => {}
-                Some(Remedy::Repair(row)) => self.replace_row(&path, Some(row), merge, cx),
+                Some(Remedy::Repair(row)) => self.replace_row(&path, Some(row), global, cx),
                 Some(Remedy::KeepBoth(found)) => {
                     self.unpublished
                         .insert(WaitsFor::Event, path, Change::import(found));
@@ -63,11 +63,11 @@ impl Folder {
     pub(in crate::engine) fn accept_damage(
         &mut self,
         path: &RelPath,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) -> Result<(), ScrubError> {
-        let row = self.scrub.accept_damage(path, &self.work, merge, cx.store())?;
-        self.replace_row(path, Some(row), merge, cx);
+        let row = self.scrub.accept_damage(path, &self.work, global, cx.store())?;
+        self.replace_row(path, Some(row), global, cx);
         cx.emit(Output::Rescan(vec![path.clone()]));
         Ok(())
     }

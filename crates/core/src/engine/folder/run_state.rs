@@ -52,7 +52,7 @@ impl RunState {
     }
 
     /// Returns whether publishing and installing are suspended.
-    pub(in crate::engine) const fn rests(&self) -> bool {
+    pub(in crate::engine) const fn is_suspended(&self) -> bool {
         self.paused || self.halted || self.stopping
     }
 

@@ -4,8 +4,8 @@ use super::Folder;
 use super::run_state::Phase;
 use super::unpublished::WaitsFor;
 use crate::engine::context::{Context, Store};
+use crate::engine::global::GlobalState;
 use crate::engine::io::Output;
-use crate::engine::merge::Merge;
 use crate::rel_path::RelPath;
 use crate::tree::Installed;
 
@@ -21,9 +21,9 @@ impl Folder {
         cx.emit(Output::Scan(self.scan_no));
     }
 
-    pub(in crate::engine) fn scan(&mut self, joining: bool, merge: &Merge, cx: &mut Context<'_>) {
+    pub(in crate::engine) fn scan(&mut self, joining: bool, global: &GlobalState, cx: &mut Context<'_>) {
         self.state.phase = Phase::Scanning { joining };
-        self.ignoring.load_group_versions(merge, cx.store());
+        self.ignoring.load_group_versions(global, cx.store());
         if self.ignoring.allows_scan(&self.state) {
             self.ask_scan(cx);
         }
@@ -31,9 +31,13 @@ impl Folder {
 
     /// Handles the end of a full scan. If it was the first one, returns whether it was a joiner's; the folder is running once
     /// [`Self::end_first_scan`] has been called.
-    pub(in crate::engine) fn scan_ended(&mut self, merge: &Merge, cx: &mut Context<'_>) -> Option<bool> {
+    pub(in crate::engine) fn scan_ended(
+        &mut self,
+        global: &GlobalState,
+        cx: &mut Context<'_>,
+    ) -> Option<bool> {
         self.awaits_scan = false;
-        let joins_paused = self.state.rests() && self.state.is_joining();
+        let joins_paused = self.state.is_suspended() && self.state.is_joining();
         if joins_paused || !self.state.takes_changes() {
             // Nothing was compared; the folder is scanned again when it is resumed or the group's events have arrived.
             self.unpublished.scan_failed();
@@ -48,10 +52,10 @@ impl Folder {
             self.work.wake();
         }
         let (unpublished, mut deps) = self.split_unpublished();
-        for path in unpublished.judge_deletions(&mut deps, merge, cx) {
-            self.update_need(&path, merge, cx);
+        for path in unpublished.judge_deletions(&mut deps, global, cx) {
+            self.update_need(&path, global, cx);
         }
-        self.download_after_gap(merge, cx);
+        self.download_after_gap(global, cx);
         self.work.retry_given_up();
         match self.state.phase {
             Phase::Scanning { joining } => Some(joining),
@@ -63,11 +67,11 @@ impl Folder {
     pub(in crate::engine) fn end_first_scan(
         &mut self,
         joining: bool,
-        merge: &Merge,
+        global: &GlobalState,
         store: Store<'_>,
     ) -> bool {
         if joining {
-            self.unpublished.forget_joiners_dates(&merge.replica, store);
+            self.unpublished.forget_joiners_dates(&global.replica, store);
         }
         self.state.phase = Phase::Running;
         self.followers
@@ -76,14 +80,14 @@ impl Folder {
     }
 
     /// Applies new ignore rules to the next batch of paths.
-    pub(in crate::engine) fn apply_ignore_rules(&mut self, merge: &Merge, cx: &mut Context<'_>) {
+    pub(in crate::engine) fn apply_ignore_rules(&mut self, global: &GlobalState, cx: &mut Context<'_>) {
         self.ignoring.save_if_due(cx);
         if !self.state.takes_changes() {
             return;
         }
         for path in self.ignoring.take_stale() {
             if cx.store().is_live(&path) || cx.store().installed(&path).is_some() {
-                self.update_need(&path, merge, cx);
+                self.update_need(&path, global, cx);
                 // After a crash, only the record shows that the path lacks a need.
                 self.ignoring.save(cx);
             }
@@ -92,7 +96,7 @@ impl Folder {
             return;
         };
         for path in paths {
-            self.apply_rules_to(&path, merge, cx);
+            self.apply_rules_to(&path, global, cx);
         }
         if self.ignoring.allows_scan(&self.state) {
             self.ask_scan(cx);
@@ -100,12 +104,12 @@ impl Folder {
     }
 
     /// Updates the needs of a path and its conflict copies by the current rules.
-    fn apply_rules_to(&mut self, path: &RelPath, merge: &Merge, cx: &mut Context<'_>) {
+    fn apply_rules_to(&mut self, path: &RelPath, global: &GlobalState, cx: &mut Context<'_>) {
         let state = cx.store().path_state(path).unwrap_or_default();
         let copies = state.shown.iter().map(|(name, _)| name.clone());
         for name in std::iter::once(path.clone()).chain(copies) {
             let needed = self.work.needs(&name);
-            self.update_need(&name, merge, cx);
+            self.update_need(&name, global, cx);
             let have = cx.store().installed(&name);
             let unseen = have.as_ref().map_or(!needed, Installed::is_set_aside);
             if unseen && self.work.needs(&name) {

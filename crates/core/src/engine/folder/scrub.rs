@@ -233,7 +233,7 @@ impl Scrub {
 
     /// Starts jobs, and ends the scrubs that are complete. Must run after fetches and installs are scheduled.
     pub(in crate::engine) fn settle(&mut self, deps: ScrubDeps<'_>, cx: &mut Context<'_>) {
-        let may_read = deps.state.phase == Phase::Running && !deps.state.rests();
+        let may_read = deps.state.phase == Phase::Running && !deps.state.is_suspended();
 
         self.wake_at = None;
         if may_read && !self.runs.contains_key(&SCHEDULED) {
@@ -271,7 +271,7 @@ impl Scrub {
             self.jobs.push_back(ScrubJob { id, files });
             return false;
         }
-        if id == SCHEDULED || deps.state.rests() || deps.state.phase != Phase::Running {
+        if id == SCHEDULED || deps.state.is_suspended() || deps.state.phase != Phase::Running {
             return true;
         }
         let until = *run

@@ -23,8 +23,8 @@ use crate::encoding::ShapeError;
 use crate::engine::codec;
 use crate::engine::codec::Format;
 use crate::engine::context::{Context, Store};
+use crate::engine::global::GlobalState;
 use crate::engine::io::Recovered;
-use crate::engine::merge::Merge;
 use crate::engine::replica::versions::Want;
 use crate::ids::ShortId;
 use crate::ignore::GROUP_FILE;
@@ -207,7 +207,7 @@ impl Selection {
         path: &RelPath,
         want: &Want,
         have: Option<&Installed>,
-        merge: &Merge,
+        global: &GlobalState,
         store: Store<'_>,
     ) -> bool {
         // A row that is set aside says nothing about the disk until a scan has confirmed or dropped it.
@@ -223,7 +223,7 @@ impl Selection {
         let is_displaced = |at: &RelPath| {
             let node = &want.entry.node;
             store.installed(at).is_some_and(|have| have.entry.node == *node)
-                && merge
+                && global
                     .want(at, store)
                     .is_none_or(|there| there.entry.node != *node)
         };

@@ -10,12 +10,12 @@ use super::work::similar::similar;
 use crate::content::CHUNK_SIZE;
 use crate::engine::context::pending::Pending;
 use crate::engine::context::{Context, Outbox, Random, Store};
+use crate::engine::global::GlobalState;
+use crate::engine::global::draft::Draft;
+use crate::engine::global::locks::Locks;
 use crate::engine::io::{
     EngineConfig, FolderMode, FoundBy, LocalChange, Observed, Recovered, StateView, StoredEvent,
 };
-use crate::engine::merge::Merge;
-use crate::engine::merge::draft::Draft;
-use crate::engine::merge::locks::Locks;
 use crate::engine::replica::Replica;
 use crate::engine::replica::forks::Forks;
 use crate::engine::replica::rollback::OwnLogSize;
@@ -83,7 +83,7 @@ impl StateView for Rows {
 /// The layers up to the folder, with what they get for each input.
 struct Layers {
     folder: Folder,
-    merge: Merge,
+    global: GlobalState,
     pending: Pending,
     outbox: Outbox,
     random: Random,
@@ -118,7 +118,7 @@ impl Layers {
         folder.state.phase = Phase::Running;
         Self {
             folder,
-            merge: Merge {
+            global: GlobalState {
                 replica,
                 locks: Locks::default(),
                 keeps_modes: true,
@@ -129,7 +129,7 @@ impl Layers {
         }
     }
 
-    fn with<T>(&mut self, act: impl FnOnce(&mut Folder, &Merge, &mut Context<'_>) -> T) -> T {
+    fn with<T>(&mut self, act: impl FnOnce(&mut Folder, &GlobalState, &mut Context<'_>) -> T) -> T {
         let mut cx = Context {
             now: Now::default(),
             view: &Rows::default(),
@@ -137,7 +137,7 @@ impl Layers {
             outbox: &mut self.outbox,
             random: &mut self.random,
         };
-        act(&mut self.folder, &self.merge, &mut cx)
+        act(&mut self.folder, &self.global, &mut cx)
     }
 
     /// Has the ledger say that a path holds this, or nothing.
@@ -146,16 +146,16 @@ impl Layers {
             heads: vec![version(entry)],
             ..PathState::default()
         });
-        self.with(|folder, merge, cx| {
+        self.with(|folder, global, cx| {
             cx.pending.set_path_state(&rel(path), state);
-            folder.update_need(&rel(path), merge, cx);
+            folder.update_need(&rel(path), global, cx);
         });
     }
 
     /// Reports what stands at a path, and returns what is published of it.
     fn found(&mut self, path: &str, after: Option<Entry>) -> Vec<Item> {
         let after = after.map(observed);
-        self.with(|folder, merge, cx| {
+        self.with(|folder, global, cx| {
             let change = LocalChange {
                 path: rel(path),
                 seen_at: cx.now.boot,
@@ -170,7 +170,7 @@ impl Layers {
                 .cloned()
                 .expect("it is queued");
             let mut draft = Draft::default();
-            folder.take_change(rel(path), change, &mut draft, merge, cx);
+            folder.take_change(rel(path), change, &mut draft, global, cx);
             draft.items
         })
     }
@@ -230,7 +230,7 @@ fn what_is_wanted_and_not_there_is_needed_until_it_is_found() {
     assert!(layers.folder.work.needs(&rel("a")));
     // Its user put the very file there: nothing is to be published, and nothing needed.
     assert_eq!(layers.found("a", Some(file("text"))), []);
-    layers.with(|folder, merge, cx| folder.update_need(&rel("a"), merge, cx));
+    layers.with(|folder, global, cx| folder.update_need(&rel("a"), global, cx));
     assert!(!layers.folder.work.needs(&rel("a")));
 }
 
@@ -250,7 +250,7 @@ fn a_change_that_the_role_does_not_allow_is_undone_and_counted() {
     layers.found("a", Some(file("old")));
     // Without a group this device has no role.
     assert_eq!(layers.found("a", Some(file("newer"))), []);
-    layers.with(|folder, merge, cx| folder.update_need(&rel("a"), merge, cx));
+    layers.with(|folder, global, cx| folder.update_need(&rel("a"), global, cx));
     assert_eq!(
         (layers.folder.rejected, layers.folder.work.needs(&rel("a"))),
         (1, true)

@@ -18,7 +18,7 @@ use std::ops::{Index, IndexMut};
 
 use self::change::Change;
 use self::gone::MAX_RECORDED;
-use self::guard::Guard;
+use self::guard::DeletionGuard;
 use self::pairs::Pairs;
 use super::work::Work;
 use crate::engine::context::Context;
@@ -77,7 +77,7 @@ impl IndexMut<WaitsFor> for ByReason {
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Unpublished {
     changes: ByReason,
-    guard: Guard,
+    guard: DeletionGuard,
     pairs: Pairs,
     /// Paths that were reported since renames were last detected.
     reported: Vec<RelPath>,
@@ -92,7 +92,7 @@ impl Unpublished {
     /// `delete_guard` is as in [`EngineConfig`](crate::engine::EngineConfig).
     pub(super) fn recover(delete_guard: Option<usize>, settings: &BTreeMap<String, Vec<u8>>) -> Self {
         Self {
-            guard: Guard::recover(delete_guard, settings),
+            guard: DeletionGuard::recover(delete_guard, settings),
             ..Self::default()
         }
     }
@@ -105,7 +105,7 @@ impl Unpublished {
         &self.changes[WaitsFor::Event]
     }
 
-    pub(in crate::engine) const fn guard(&self) -> &Guard {
+    pub(in crate::engine) const fn guard(&self) -> &DeletionGuard {
         &self.guard
     }
 

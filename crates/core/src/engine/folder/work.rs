@@ -6,10 +6,10 @@
 mod backlog;
 mod by_content;
 pub(super) mod dates;
-pub(super) mod dir_renames;
 pub(in crate::engine) mod explain;
 pub(in crate::engine) mod fetching;
 mod file_sets;
+pub(super) mod incoming_moves;
 pub(super) mod origins;
 mod overtaken;
 mod packed;
@@ -29,9 +29,9 @@ use std::time::Duration;
 
 use self::backlog::Backlog;
 use self::by_content::ByContent;
-use self::dir_renames::DirRenames;
 use self::fetching::Fetching;
 use self::file_sets::Ordering;
+use self::incoming_moves::IncomingMoves;
 use self::overtaken::Overtaken;
 use self::ready::ReadyPuts;
 use crate::engine::context::path_map::any_below;
@@ -82,7 +82,7 @@ struct Blocked {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::engine) enum Stage {
+pub(in crate::engine) enum NeedStage {
     Ready,
     Fetching,
     Queued,
@@ -94,7 +94,7 @@ pub(in crate::engine) enum Stage {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct NeedState {
     need: Need,
-    stage: Stage,
+    stage: NeedStage,
     attempts: u32,
     /// How often no peer had the content.
     unsourced: u32,
@@ -140,7 +140,7 @@ pub(in crate::engine) struct Work {
     /// Paths that wait for another path to make room (`waiting`).
     pub(super) waiting: Vec<Queued>,
     ordering: Ordering,
-    pub(in crate::engine) dir_renames: DirRenames,
+    pub(in crate::engine) incoming_moves: IncomingMoves,
     /// Conflict copies that are removed once the file at another path has its new content, by that path.
     resolved_copies: BTreeMap<RelPath, BTreeSet<RelPath>>,
     /// Whether anything has changed since `waiting` was last checked.
@@ -205,7 +205,10 @@ impl Work {
 
     pub(in crate::engine) fn deadline(&self) -> Option<(BootInstant, &'static str)> {
         let retry = self.retry.first().map(|(at, _)| (*at, "try a path again"));
-        let moved = self.dir_renames.deadline().map(|at| (at, "apply part of a move"));
+        let moved = self
+            .incoming_moves
+            .deadline()
+            .map(|at| (at, "apply part of a move"));
         retry.into_iter().chain(moved).min()
     }
 
@@ -224,12 +227,12 @@ impl Work {
 
     /// Returns whether an install is changing a path now.
     pub(in crate::engine) fn is_busy(&self, path: &RelPath) -> bool {
-        self.busy.contains(path) || self.dir_renames.is_renaming(path)
+        self.busy.contains(path) || self.incoming_moves.is_renaming(path)
     }
 
     /// Returns whether an install at a path, successful or not, ended after the path was observed.
     pub(in crate::engine) fn is_outdated(&self, path: &RelPath, seen_at: BootInstant) -> bool {
-        Some(seen_at) <= self.done.last(path).max(self.dir_renames.done_at(path))
+        Some(seen_at) <= self.done.last(path).max(self.incoming_moves.done_at(path))
     }
 
     /// Records the end of an install at a path; it may have created the directories above.
@@ -268,7 +271,7 @@ impl Work {
                     content: Some(content),
                     ..
                 } if self.is_fetching(&content) => true,
-                _ => stage == Stage::Fetching,
+                _ => stage == NeedStage::Fetching,
             });
             if let Some(need) = need {
                 self.ready_puts.note_new(path, need);
@@ -327,7 +330,7 @@ impl Work {
         // A report about the same entry as before changes nothing for a path that was given up.
         let is_given_up = old.is_some_and(|(was, _)| was == need) && self.given_up.contains(path);
         state.need = need;
-        if matches!(state.stage, Stage::Ready | Stage::Parked) && !is_given_up {
+        if matches!(state.stage, NeedStage::Ready | NeedStage::Parked) && !is_given_up {
             self.make_ready(path);
             self.pack(path);
         }
@@ -338,7 +341,7 @@ impl Work {
         let Some(state) = self.state_mut(path) else {
             return;
         };
-        state.stage = Stage::Ready;
+        state.stage = NeedStage::Ready;
         let need = state.need;
         self.unsourced.remove(path);
         self.given_up.remove(path);
@@ -354,7 +357,7 @@ impl Work {
         }
     }
 
-    pub(in crate::engine) fn set_stage(&mut self, path: &RelPath, stage: Stage) {
+    pub(in crate::engine) fn set_stage(&mut self, path: &RelPath, stage: NeedStage) {
         if let Some(state) = self.state_mut(path) {
             state.stage = stage;
         }
@@ -365,7 +368,7 @@ impl Work {
         matches!(need, Some(Need::Remove { .. }))
     }
 
-    pub(in crate::engine) fn stage(&self, path: &RelPath) -> Option<Stage> {
+    pub(in crate::engine) fn stage(&self, path: &RelPath) -> Option<NeedStage> {
         self.state(path).map(|state| state.stage)
     }
 
@@ -374,7 +377,7 @@ impl Work {
         let Some(state) = self.state_mut(path) else {
             return;
         };
-        state.stage = Stage::Parked;
+        state.stage = NeedStage::Parked;
         let wait = timers::INSTALL_RETRY_MIN
             .saturating_mul(1 << state.attempts.min(10))
             .min(timers::INSTALL_RETRY_MAX);
@@ -405,7 +408,7 @@ impl Work {
     /// Retries the paths that were suspended until something changes.
     pub(in crate::engine) fn retry_given_up(&mut self) {
         for path in std::mem::take(&mut self.given_up) {
-            if self.stage(&path) == Some(Stage::Parked) {
+            if self.stage(&path) == Some(NeedStage::Parked) {
                 self.make_ready(&path);
             }
         }
@@ -416,7 +419,7 @@ impl Work {
         let parked = self
             .needs
             .iter()
-            .filter(|(_, state)| state.stage == Stage::Parked);
+            .filter(|(_, state)| state.stage == NeedStage::Parked);
         let parked: Vec<RelPath> = parked.map(|(path, _)| path.clone()).collect();
         parked.iter().for_each(|path| self.make_ready(path));
     }
@@ -424,7 +427,7 @@ impl Work {
     /// Makes the paths ready that waited for a peer with their content.
     pub(in crate::engine) fn sources_changed(&mut self) {
         for path in std::mem::take(&mut self.unsourced) {
-            if self.stage(&path) == Some(Stage::Parked) {
+            if self.stage(&path) == Some(NeedStage::Parked) {
                 self.make_ready(&path);
             }
         }
@@ -446,7 +449,7 @@ impl Work {
     }
 
     pub(in crate::engine) fn enqueue(&mut self, queued: Queued) {
-        self.set_stage(&queued.path, Stage::Queued);
+        self.set_stage(&queued.path, NeedStage::Queued);
         self.queue.push_back(queued);
     }
 
@@ -515,7 +518,7 @@ impl Work {
                 queued,
                 need,
             } = &blocked;
-            let waits = self.stage(&queued.path) == Some(Stage::Queued)
+            let waits = self.stage(&queued.path) == Some(NeedStage::Queued)
                 && self.need(&queued.path) == *need
                 && !replaced.contains(&queued.path);
             if waits && self.must_stay(content, &queued.path) {
@@ -550,7 +553,7 @@ impl Work {
             .clone();
         self.deferred_removes.remove(&path);
         self.ready_removes.remove(&path);
-        self.set_stage(&path, Stage::Queued);
+        self.set_stage(&path, NeedStage::Queued);
         Some(path)
     }
 }

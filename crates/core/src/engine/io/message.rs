@@ -258,7 +258,7 @@ pub enum GossipMessage {
     EventAnnounced {
         /// The author.
         author: DeviceId,
-        /// Its place in the author's log.
+        /// Its position in the author's log.
         seq: u64,
         /// Its id.
         id: EventId,

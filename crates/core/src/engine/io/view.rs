@@ -63,7 +63,7 @@ pub trait StateView {
     /// Returns whether the newest lock on a file was taken by a user. Directory locks are not in the view.
     fn was_locked_by_hand(&self, path: &RelPath) -> bool {
         let item_at = |dot: Dot| self.event(dot.device, dot.seq)?.item(dot.item);
-        was_locked_by_hand(path, |place| self.path_state(place), item_at)
+        was_locked_by_hand(path, |path| self.path_state(path), item_at)
     }
 }
 
@@ -82,7 +82,7 @@ pub(in crate::engine) fn was_locked_by_hand(
     item_at: impl Fn(Dot) -> Option<Item>,
 ) -> bool {
     let places = std::iter::once(path.clone()).chain(path.ancestors());
-    let states = places.filter_map(|place| state_of(&place));
+    let states = places.filter_map(|dot| state_of(&dot));
     let mut grants = states.flat_map(|state| {
         let fences = state.fences.as_slice().iter();
         fences.map(|fence| fence.grant).collect::<Vec<_>>()

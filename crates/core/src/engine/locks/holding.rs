@@ -20,8 +20,8 @@ use crate::engine::context::lock_queries::Grant;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
 use crate::engine::folder::locks::{Granted, LockMove};
+use crate::engine::global::GlobalState;
 use crate::engine::io::{CommandError, CommandId, LockReply, LockReport, LookNo};
-use crate::engine::merge::Merge;
 use crate::engine::peers::Peers;
 use crate::engine::timers;
 use crate::ids::{DeviceId, Dot, ShortId};
@@ -57,7 +57,7 @@ pub(in crate::engine) struct Wish {
     pub(in crate::engine) note: String,
     pub(in crate::engine) granted: Option<Granted>,
     /// The item that recorded it, once it is in the ledger.
-    pub(in crate::engine) place: Option<Dot>,
+    pub(in crate::engine) dot: Option<Dot>,
 }
 
 impl Wish {
@@ -73,7 +73,7 @@ impl Wish {
             until_ms,
             note,
             granted: None,
-            place: None,
+            dot: None,
         }
     }
 }
@@ -148,31 +148,31 @@ impl Holding {
     }
 
     /// Resumes this device's locks after a start.
-    pub(in crate::engine) fn start_holding(&mut self, now: Now, merge: &Merge, store: Store<'_>) {
-        self.meet_voters(now, merge);
-        for grant in merge.held_locks(store) {
-            if grant.holder == merge.replica.me && grant.item.durable {
-                self.resume_lock(&grant, now, merge);
+    pub(in crate::engine) fn start_holding(&mut self, now: Now, global: &GlobalState, store: Store<'_>) {
+        self.meet_voters(now, global);
+        for grant in global.held_locks(store) {
+            if grant.holder == global.replica.me && grant.item.durable {
+                self.resume_lock(&grant, now, global);
             }
         }
     }
 
-    pub(in crate::engine) fn resume_lock(&mut self, grant: &Grant, now: Now, merge: &Merge) {
-        let claim = grant.item.certificate(merge.replica.me).claim;
-        let electorate = merge.electorate();
+    pub(in crate::engine) fn resume_lock(&mut self, grant: &Grant, now: Now, global: &GlobalState) {
+        let claim = grant.item.certificate(global.replica.me).claim;
+        let electorate = global.electorate();
         let lock = self.manager.resume(claim, electorate, now.boot);
-        self.own.insert(grant.place, lock);
-        self.note_expiry(grant.place, grant.item.until_ms, now);
+        self.own.insert(grant.dot, lock);
+        self.note_expiry(grant.dot, grant.item.until_ms, now);
     }
 
     /// Resets the state and fails all waiting commands, because the group is left.
     pub(in crate::engine) fn forget_holding(
         &mut self,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         cx: &mut Context<'_>,
     ) {
-        let left = std::mem::replace(self, Self::new(merge.replica.me));
+        let left = std::mem::replace(self, Self::new(global.replica.me));
         folder.leasing.clear();
         let wishes = left.wishes.into_values().map(|wish| wish.command);
         let ending = left.ending.into_values().filter_map(|ending| ending.command);
@@ -183,13 +183,13 @@ impl Holding {
     }
 
     /// Drops a lock of this device that has ended according to the ledger.
-    pub(in crate::engine) fn forget_lock(&mut self, place: Dot, folder: &mut Folder, cx: &mut Context<'_>) {
-        self.expires.remove(&place);
-        folder.leasing.forget(place);
-        if self.ending.contains_key(&place) {
+    pub(in crate::engine) fn forget_lock(&mut self, dot: Dot, folder: &mut Folder, cx: &mut Context<'_>) {
+        self.expires.remove(&dot);
+        folder.leasing.forget(dot);
+        if self.ending.contains_key(&dot) {
             return;
         }
-        let Some(lock) = self.own.remove(&place) else {
+        let Some(lock) = self.own.remove(&dot) else {
             return;
         };
         self.manager.forget(lock);
@@ -198,12 +198,17 @@ impl Holding {
         }
     }
 
-    pub(in crate::engine) fn reports(&self, now: Now, merge: &Merge, store: Store<'_>) -> Vec<LockReport> {
-        let grants = merge.held_locks(store).into_iter();
+    pub(in crate::engine) fn reports(
+        &self,
+        now: Now,
+        global: &GlobalState,
+        store: Store<'_>,
+    ) -> Vec<LockReport> {
+        let grants = global.held_locks(store).into_iter();
         let report = |grant: Grant| {
-            let own = self.own.get(&grant.place);
+            let own = self.own.get(&grant.dot);
             LockReport {
-                place: grant.place,
+                place: grant.dot,
                 resources: grant.item.resources,
                 holder: grant.holder,
                 token: grant.item.token,
@@ -211,17 +216,17 @@ impl Holding {
                 since_ms: grant.hlc.wall_ms(),
                 until_ms: grant.item.until_ms,
                 note: grant.item.note,
-                is_own: grant.holder == merge.replica.me,
+                is_own: grant.holder == global.replica.me,
                 is_confirmed: own.is_some_and(|lock| self.manager.holds(*lock, now.boot)),
             }
         };
         grants.map(report).collect()
     }
 
-    pub(in crate::engine) fn note_expiry(&mut self, place: Dot, until_ms: Option<u64>, now: Now) {
+    pub(in crate::engine) fn note_expiry(&mut self, dot: Dot, until_ms: Option<u64>, now: Now) {
         if let Some(until) = until_ms {
             let left = Duration::from_millis(until.saturating_sub(now.wall_ms));
-            self.expires.insert(place, now.boot.after(left));
+            self.expires.insert(dot, now.boot.after(left));
         }
     }
 
@@ -239,25 +244,25 @@ impl Holding {
     }
 
     /// Passes a new set of voters to the manager.
-    pub(in crate::engine) fn meet_voters(&mut self, now: Now, merge: &Merge) {
-        let group = merge.replica.group.as_ref();
+    pub(in crate::engine) fn meet_voters(&mut self, now: Now, global: &GlobalState) {
+        let group = global.replica.group.as_ref();
         let voters = group.and_then(|group| group.epoch_at(group.epoch()));
         if let Some(set) = voters.map(|voters| voters.set)
             && std::mem::replace(&mut self.voters, set) != set
         {
-            let electorate = merge.electorate();
+            let electorate = global.electorate();
             self.manager.replace_voters(&electorate, now.boot);
         }
     }
 
-    pub(in crate::engine) fn lock_held(&mut self, lock: LockNo, merge: &Merge, cx: &mut Context<'_>) {
+    pub(in crate::engine) fn lock_held(&mut self, lock: LockNo, global: &GlobalState, cx: &mut Context<'_>) {
         let Some(wish) = self.wishes.remove(&lock) else {
             return;
         };
         let report = self
-            .reports(cx.now, merge, cx.store())
+            .reports(cx.now, global, cx.store())
             .into_iter()
-            .find(|report| Some(report.place) == wish.place);
+            .find(|report| Some(report.place) == wish.dot);
         let reply = report
             .map(LockReply::Held)
             .ok_or(CommandError::Lock(LockError::Lapsed));
@@ -265,11 +270,11 @@ impl Holding {
     }
 
     /// Answers refused commands once the conflicting lock is known: its holder, its start and its note.
-    pub(in crate::engine) fn answer_refused(&mut self, merge: &Merge, cx: &mut Context<'_>) {
+    pub(in crate::engine) fn answer_refused(&mut self, global: &GlobalState, cx: &mut Context<'_>) {
         if self.refused.is_empty() {
             return;
         }
-        let reports = self.reports(cx.now, merge, cx.store());
+        let reports = self.reports(cx.now, global, cx.store());
         for (command, error, until) in std::mem::take(&mut self.refused) {
             let known = match &error {
                 LockError::Busy { token, .. } => reports.iter().find(|lock| lock.token == *token),
@@ -294,16 +299,16 @@ impl Holding {
         folder: &mut Folder,
         cx: &mut Context<'_>,
     ) {
-        let place = self.own.iter().find(|(_, own)| **own == lock);
-        let Some(place) = place.map(|(place, _)| *place) else {
+        let dot = self.own.iter().find(|(_, own)| **own == lock);
+        let Some(dot) = dot.map(|(dot, _)| *dot) else {
             return;
         };
-        self.own.remove(&place);
-        folder.leasing.forget(place);
+        self.own.remove(&dot);
+        folder.leasing.forget(dot);
         if let Some(wish) = self.wishes.remove(&lock) {
             cx.reply_lock(wish.command, Err(CommandError::Lock(LockError::Lapsed)));
         }
-        let Some(ending) = self.ending.remove(&place) else {
+        let Some(ending) = self.ending.remove(&dot) else {
             return;
         };
         if let (Some(id), Some(lock)) = (ending.command, ending.report) {
@@ -316,13 +321,13 @@ impl Holding {
         lock: LockNo,
         certificate: Certificate,
         has: BTreeMap<ShortId, u64>,
-        merge: &Merge,
+        global: &GlobalState,
         peers: &mut Peers,
         cx: &mut Context<'_>,
     ) {
         let until = cx.now.boot.after(timers::LOCK_SYNC_TIMEOUT);
         let until = self.manager.granted_until(lock).map_or(until, |at| at.min(until));
-        peers.catch_up(certificate.votes.iter().map(|vote| vote.voter), &has, merge, cx);
+        peers.catch_up(certificate.votes.iter().map(|vote| vote.voter), &has, global, cx);
         if let Some(wish) = self.wishes.get_mut(&lock) {
             wish.granted = Some(Granted {
                 certificate,
@@ -335,36 +340,36 @@ impl Holding {
     pub(in crate::engine) fn list_locks(
         &self,
         now: Now,
-        merge: &Merge,
+        global: &GlobalState,
         peers: &Peers,
         store: Store<'_>,
     ) -> Result<LockReply, CommandError> {
-        let voters = peers.voters_report(merge)?.voters;
-        let mut locks = self.reports(now, merge, store);
+        let voters = peers.voters_report(global)?.voters;
+        let mut locks = self.reports(now, global, store);
         locks.sort_by(|a, b| a.resources.cmp(&b.resources));
         Ok(LockReply::List { locks, voters })
     }
 
     pub(in crate::engine) fn holding_timeout(
         &mut self,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &Folder,
         cx: &mut Context<'_>,
     ) {
         let (random, manager) = (&mut *cx.random, &mut self.manager);
         manager.handle_timeout(cx.now.boot, &mut || random.bytes16());
-        if folder.state.may_hold(merge).is_err() {
+        if folder.state.may_hold(global).is_err() {
             // Nothing may be published now, so expired locks wait.
             let later = cx.now.boot.after(timers::UNLOCK_PUBLISH_TIMEOUT);
             self.expires.values_mut().for_each(|at| *at = later.max(*at));
             return;
         }
         let over = self.expires.extract_if(.., |_, at| *at <= cx.now.boot);
-        let over: Vec<Dot> = over.map(|(place, _)| place).collect();
+        let over: Vec<Dot> = over.map(|(dot, _)| dot).collect();
         let locks = if over.is_empty() {
             Vec::new()
         } else {
-            self.reports(cx.now, merge, cx.store())
+            self.reports(cx.now, global, cx.store())
         };
         for lock in locks {
             if over.contains(&lock.place) && !self.ending.contains_key(&lock.place) {
@@ -380,7 +385,7 @@ impl Holding {
 
     /// Returns the resources of this device's locks, including automatic ones.
     pub(in crate::engine) fn own_locked(&self, store: Store<'_>) -> BTreeSet<Resource> {
-        let grants = self.own_locks().filter_map(|place| store.read_grant(place));
+        let grants = self.own_locks().filter_map(|dot| store.read_grant(dot));
         grants.flat_map(|grant| grant.item.resources).collect()
     }
 }

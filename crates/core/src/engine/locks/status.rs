@@ -15,7 +15,7 @@ use crate::engine::context::Context;
 use crate::engine::context::lock_queries::Grant;
 use crate::engine::folder::Folder;
 use crate::engine::folder::run_state::Phase;
-use crate::engine::merge::Merge;
+use crate::engine::global::GlobalState;
 use crate::ids::DeviceId;
 use crate::ledger::Item;
 use crate::lock::Resource;
@@ -110,12 +110,12 @@ impl Breaks {
         lock: &Grant,
         by: &DeviceId,
         item: &Item,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &Folder,
         cx: &mut Context<'_>,
     ) {
         let Item::LockBreak(broken) = item else { return };
-        let is_own = lock.holder == merge.replica.me && merge.locks.is_held(lock.place);
+        let is_own = lock.holder == global.replica.me && global.locks.is_held(lock.dot);
         // A device that is catching up replays old events.
         if !is_own || !lock.item.durable || folder.state.phase == Phase::CatchingUp {
             return;
@@ -132,8 +132,13 @@ impl Breaks {
     }
 
     /// Ends the reports about broken locks that this device has taken again.
-    pub(in crate::engine) fn forget_breaks(&mut self, lock: &Grant, merge: &Merge, cx: &mut Context<'_>) {
-        if lock.holder != merge.replica.me || !lock.item.durable {
+    pub(in crate::engine) fn forget_breaks(
+        &mut self,
+        lock: &Grant,
+        global: &GlobalState,
+        cx: &mut Context<'_>,
+    ) {
+        if lock.holder != global.replica.me || !lock.item.durable {
             return;
         }
         let (before, locked) = (self.0.len(), &lock.item.resources);

@@ -14,8 +14,8 @@ use crate::access::Role;
 use crate::engine::codec;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
+use crate::engine::global::GlobalState;
 use crate::engine::io::Recovered;
-use crate::engine::merge::Merge;
 use crate::engine::replica::rollback::OwnLogSize;
 use crate::ids::DeviceId;
 use crate::ledger::{Item, Voters};
@@ -43,30 +43,30 @@ pub(in crate::engine) struct Voting {
 
 /// The voter's view of the ledger.
 struct Ledger<'e> {
-    merge: &'e Merge,
+    global: &'e GlobalState,
     store: Store<'e>,
 }
 
 impl Known for Ledger<'_> {
     fn may_write(&self, device: &DeviceId, resources: &[Resource]) -> bool {
-        self.merge.replica.may_lock(device, resources)
+        self.global.replica.may_lock(device, resources)
     }
 
     fn may_choose_voters(&self, device: &DeviceId) -> bool {
-        let group = self.merge.replica.group.as_ref();
+        let group = self.global.replica.group.as_ref();
         group.is_some_and(|group| group.role(device) == Some(Role::Owner))
     }
 
     fn highest_number(&self, epoch: u64) -> u64 {
-        self.merge.locks.highest(epoch)
+        self.global.locks.highest(epoch)
     }
 
     fn has_grant(&self, claim: &Claim) -> bool {
-        self.merge.held_claim(claim, self.store)
+        self.global.held_claim(claim, self.store)
     }
 
     fn has_log(&self, device: &DeviceId, size: u64) -> bool {
-        let log = self.merge.replica.logs.get(&device.short());
+        let log = self.global.replica.logs.get(&device.short());
         size == 0 || log.is_some_and(|log| log.size() >= size)
     }
 }
@@ -98,14 +98,14 @@ impl Voting {
 
     /// Starts as a voter with the restored state. An old copy of it is not used, because the voter may have granted more
     /// since.
-    pub(in crate::engine) fn start_voting(&mut self, merge: &Merge, cx: &mut Context<'_>) {
-        if merge.replica.own_events_missing() > 0 || self.own_votes_missing(merge) {
+    pub(in crate::engine) fn start_voting(&mut self, global: &GlobalState, cx: &mut Context<'_>) {
+        if global.replica.own_events_missing() > 0 || self.own_votes_missing(global) {
             let mut state = self.recovered.take().unwrap_or_else(first_state);
             state.forgot = true;
             // It may have voted in these sets since.
             state.stands.clear();
             // Otherwise the next start would treat this state as an old copy again.
-            self.votes = self.votes.max(merge.replica.expected_log.votes);
+            self.votes = self.votes.max(global.replica.expected_log.votes);
             self.save_voter(&state, cx);
             self.recovered = Some(state);
         }
@@ -140,18 +140,18 @@ impl Voting {
     }
 
     /// Enters the newest set of voters, if this device belongs to it.
-    fn enter_set(&mut self, voter: &mut Voter, merge: &Merge, cx: &mut Context<'_>) {
-        let Some(group) = &merge.replica.group else {
+    fn enter_set(&mut self, voter: &mut Voter, global: &GlobalState, cx: &mut Context<'_>) {
+        let Some(group) = &global.replica.group else {
             return;
         };
         let number = group.epoch();
         let Some(epoch) = group.epoch_at(number) else {
             return;
         };
-        if epoch.set == voter.state().set || !epoch.voters.contains(&merge.replica.me) {
+        if epoch.set == voter.state().set || !epoch.voters.contains(&global.replica.me) {
             return;
         }
-        let (set, item) = (epoch.set, epoch.place.and_then(|place| group.item(place)));
+        let (set, item) = (epoch.set, epoch.dot.and_then(|dot| group.item(dot)));
         let slots = match item {
             Some(Item::Voters(Voters {
                 seals: Some(seals), ..
@@ -160,13 +160,13 @@ impl Voting {
                 let mut slots = take_over(number, reported).slots;
                 // No later event would remove locks that have since ended, or those of removed devices.
                 slots.retain(|_, Slot { claim, .. }| {
-                    merge.replica.may_lock(&claim.holder, &claim.resources)
-                        && !merge.replica.is_claim_over(claim, cx.store())
+                    global.replica.may_lock(&claim.holder, &claim.resources)
+                        && !global.replica.is_claim_over(claim, cx.store())
                 });
                 slots
             }
             // The previous voters did not report their locks; those in the ledger must not be granted to other devices.
-            _ => merge.slots_in_ledger(cx.store()),
+            _ => global.slots_in_ledger(cx.store()),
         };
         voter.enter(number, set, slots, cx.now.boot);
         self.save_voter(voter.state(), cx);
@@ -198,20 +198,20 @@ impl Voting {
         &mut self,
         from: &DeviceId,
         request: &Request,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &Folder,
         cx: &mut Context<'_>,
     ) -> Voted {
-        if let Some(refusal) = folder.state.why_no_voter(request, merge) {
+        if let Some(refusal) = folder.state.why_no_voter(request, global) {
             return Voted::from(refusal);
         }
         let mut voter = self.take_voter(cx.now);
-        self.enter_set(&mut voter, merge, cx);
+        self.enter_set(&mut voter, global, cx);
         let answer = voter.handle_request(
             from,
             request,
             &Ledger {
-                merge,
+                global,
                 store: cx.store(),
             },
             cx.now.boot,
@@ -223,18 +223,18 @@ impl Voting {
             self.save_voter(voter.state(), cx);
         }
         self.voter = Some(voter);
-        let Some(group) = merge.replica.group.as_ref().map(|group| group.id) else {
+        let Some(group) = global.replica.group.as_ref().map(|group| group.id) else {
             return Voted::from(answer);
         };
         match (request, answer) {
             (Request::Acquire(claim), answer @ Answer::Granted) => Voted {
-                sig: Some(Vote::sign(&merge.replica.key, &group, claim).sig),
-                has: merge.log_sizes_for(&claim.resources, cx.store()),
+                sig: Some(Vote::sign(&global.replica.key, &group, claim).sig),
+                has: global.log_sizes_for(&claim.resources, cx.store()),
                 answer,
             },
             (_, Answer::Reported(report)) => Voted {
-                sig: Some(Seal::sign(&merge.replica.key, &group, report.clone()).sig),
-                has: merge.replica.sizes(),
+                sig: Some(Seal::sign(&global.replica.key, &group, report.clone()).sig),
+                has: global.replica.sizes(),
                 answer: Answer::Reported(report),
             },
             (_, answer) => Voted::from(answer),
@@ -242,18 +242,18 @@ impl Voting {
     }
 
     /// Returns the size of this device's log, including events that are not durable yet.
-    pub(in crate::engine) fn own_log_size(&self, merge: &Merge) -> OwnLogSize {
+    pub(in crate::engine) fn own_log_size(&self, global: &GlobalState) -> OwnLogSize {
         OwnLogSize {
-            events: merge.replica.own_seq(),
-            members: merge.replica.members_count(),
+            events: global.replica.own_seq(),
+            members: global.replica.members_count(),
             votes: self.votes(),
         }
     }
 
     /// Returns whether this device voted more often than its state records; `false` if it has always been the only member, since
     /// no other device can have a lock then.
-    fn own_votes_missing(&self, merge: &Merge) -> bool {
-        merge.replica.expected_log.votes > self.votes() && !merge.replica.was_always_alone()
+    fn own_votes_missing(&self, global: &GlobalState) -> bool {
+        global.replica.expected_log.votes > self.votes() && !global.replica.was_always_alone()
     }
 }
 

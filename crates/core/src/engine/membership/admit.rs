@@ -3,8 +3,8 @@
 use super::{Joining, MAX_NONCES, MAX_PRESENTED};
 use crate::access::Role;
 use crate::engine::context::Context;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{InboundId, Redeem, RefuseReason, Response};
-use crate::engine::merge::Merge;
 use crate::engine::peers::Peers;
 use crate::engine::replica::group::role_changes::nonce_message;
 use crate::engine::replica::proofs::read_chain;
@@ -35,9 +35,9 @@ impl Joining {
         from: DeviceId,
         redeem: &Redeem,
         now: Now,
-        merge: &Merge,
+        global: &GlobalState,
     ) -> Result<Role, RefuseReason> {
-        let group = merge.replica.group.as_ref().ok_or(RefuseReason::Busy)?;
+        let group = global.replica.group.as_ref().ok_or(RefuseReason::Busy)?;
         if group.id != redeem.group {
             return Err(RefuseReason::OtherGroup);
         }
@@ -67,9 +67,9 @@ impl Joining {
         if group.uses(&redeem.invite) >= live.invite.max_uses {
             return Err(RefuseReason::UsedUp);
         }
-        if !group.could_admit(&merge.replica.next_own_log(), &redeem.invite) {
+        if !group.could_admit(&global.replica.next_own_log(), &redeem.invite) {
             let strong = group
-                .role(&merge.replica.me)
+                .role(&global.replica.me)
                 .is_some_and(|mine| mine >= Role::Admin);
             let reason = if strong {
                 RefuseReason::BadInvite
@@ -86,18 +86,18 @@ impl Joining {
         from: DeviceId,
         id: InboundId,
         events: &[SignedEvent],
-        merge: &mut Merge,
+        global: &mut GlobalState,
         peers: &mut Peers,
         cx: &mut Context<'_>,
     ) {
-        let Some(group) = &merge.replica.group else {
+        let Some(group) = &global.replica.group else {
             cx.respond(id, Response::Refused(RefuseReason::Busy));
-            self.shown_other_group(from, events, merge, peers, cx);
+            self.shown_other_group(from, events, global, peers, cx);
             return;
         };
-        if merge.replica.is_member(&from) {
+        if global.replica.is_member(&from) {
             // A removed device's ledger is out of date. Its word would make another removed device a member again.
-            let response = if self.is_removed(merge) {
+            let response = if self.is_removed(global) {
                 Response::Refused(RefuseReason::Busy)
             } else {
                 Response::Accepted { events: Vec::new() }
@@ -106,24 +106,24 @@ impl Joining {
             return;
         }
         let lets_in = |known| read_chain(group.id, known, events).is_some_and(|shown| shown.is_member(&from));
-        let shown = merge.replica.contradicts_nothing(events, cx.store()) && lets_in(Some(group));
+        let shown = global.replica.contradicts_nothing(events, cx.store()) && lets_in(Some(group));
         // A device that was admitted by a removed one may have no Grant here, and must receive the removal that invalidated
         // its own.
         if !shown && (group.was_granted(&from) || lets_in(None)) {
-            let events = merge.replica.removal_of(&from, cx.store());
+            let events = global.replica.removal_of(&from, cx.store());
             cx.respond(id, Response::Removed { events });
             return;
         }
-        if !shown || merge.replica.presented.len() >= MAX_PRESENTED {
+        if !shown || global.replica.presented.len() >= MAX_PRESENTED {
             cx.respond(id, Response::Refused(RefuseReason::NotMember));
             if !shown {
-                self.shown_other_group(from, events, merge, peers, cx);
+                self.shown_other_group(from, events, global, peers, cx);
             }
             return;
         }
-        merge.replica.presented.insert(from);
+        global.replica.presented.insert(from);
         cx.respond(id, Response::Accepted { events: Vec::new() });
-        self.enter_group(merge, cx);
+        self.enter_group(global, cx);
     }
 }
 

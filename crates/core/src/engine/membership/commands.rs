@@ -6,8 +6,8 @@
 use crate::access::Role;
 use crate::engine::context::Store;
 use crate::engine::folder::run_state::RunState;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{CommandError, Membership, Removal};
-use crate::engine::merge::Merge;
 use crate::engine::replica::member_commands::PlannedRemoval;
 use crate::ids::DeviceId;
 use crate::ledger::{Item, MAX_REASON, Person, Policy};
@@ -24,11 +24,11 @@ pub(in crate::engine) fn plan_role(
     device: DeviceId,
     wanted: &Membership,
     at_once: bool,
-    merge: &Merge,
+    global: &GlobalState,
     store: Store<'_>,
 ) -> Result<Vec<Item>, CommandError> {
-    let group = state.group_to_manage(merge)?;
-    merge.replica.role_change(group, device, wanted, at_once, store)
+    let group = state.group_to_manage(global)?;
+    global.replica.role_change(group, device, wanted, at_once, store)
 }
 
 /// Plans the end of the membership of devices.
@@ -36,7 +36,7 @@ pub(in crate::engine) fn plan_removing(
     state: &RunState,
     devices: &[DeviceId],
     how: &Removal,
-    merge: &Merge,
+    global: &GlobalState,
     store: Store<'_>,
 ) -> Result<PlannedRemoval, CommandError> {
     if how.reason.len() > MAX_REASON {
@@ -44,8 +44,8 @@ pub(in crate::engine) fn plan_removing(
             "The reason is too long (at most 1024 bytes)",
         ));
     }
-    let group = state.group_to_manage(merge)?;
-    merge.replica.plan_removal(group, devices, how, store)
+    let group = state.group_to_manage(global)?;
+    global.replica.plan_removal(group, devices, how, store)
 }
 
 /// Plans to set whose device a member is; `None` if that is already known.
@@ -53,11 +53,11 @@ pub(in crate::engine) fn plan_person(
     state: &RunState,
     device: DeviceId,
     person: Option<Person>,
-    merge: &Merge,
+    global: &GlobalState,
     store: Store<'_>,
 ) -> Result<Option<Vec<Item>>, CommandError> {
-    let group = state.group_to_manage(merge)?;
-    merge.replica.person_change(group, device, person, store)
+    let group = state.group_to_manage(global)?;
+    global.replica.person_change(group, device, person, store)
 }
 
 /// Plans to set the policy at and below a path; `None` if it is the present one.
@@ -65,10 +65,10 @@ pub(in crate::engine) fn plan_policy(
     state: &RunState,
     path: Option<RelPath>,
     policy: Policy,
-    merge: &Merge,
+    global: &GlobalState,
 ) -> Result<Option<Item>, CommandError> {
-    let group = state.group_to_change(merge)?;
-    if group.role(&merge.replica.me) != Some(Role::Owner) {
+    let group = state.group_to_change(global)?;
+    if group.role(&global.replica.me) != Some(Role::Owner) {
         return Err(CommandError::NotAllowed);
     }
     Ok((group.policy_set_at(path.as_ref()) != Some(policy)).then_some(Item::Policy { path, policy }))
@@ -78,17 +78,17 @@ pub(in crate::engine) fn plan_policy(
 pub(in crate::engine) fn plan_succession(
     state: &RunState,
     device: DeviceId,
-    merge: &Merge,
+    global: &GlobalState,
     store: Store<'_>,
 ) -> Result<Vec<Item>, CommandError> {
-    let group = state.group_to_change(merge)?;
+    let group = state.group_to_change(global)?;
     let flags = group.current_grants(&device).map(|grant| grant.flags).max();
     let wanted = Membership {
         role: Role::Owner,
         scopes: group
-            .scopes_to_give(&merge.replica.me, Role::Owner)
+            .scopes_to_give(&global.replica.me, Role::Owner)
             .unwrap_or_default(),
         flags: flags.unwrap_or_default(),
     };
-    plan_role(state, device, &wanted, false, merge, store)
+    plan_role(state, device, &wanted, false, global, store)
 }

@@ -20,8 +20,8 @@ use crate::access::Role;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
 use crate::engine::folder::run_state::Phase;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{CommandError, CommandId, CopyDepth, LeaveError, LeaveReport, Output, Reply};
-use crate::engine::merge::Merge;
 use crate::engine::peers::Peers;
 use crate::engine::peers::holders::{Scope, VerifiedFiles};
 use crate::engine::timers;
@@ -38,11 +38,11 @@ impl Leaving {
         command: CommandId,
         successor: Option<DeviceId>,
         is_joining: bool,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         cx: &mut Context<'_>,
     ) -> Result<Option<LeaveReport>, LeaveError> {
-        let replica = &merge.replica;
+        let replica = &global.replica;
         let group = replica.group.as_ref().ok_or(CommandError::NoGroup)?;
         if self.is_active() {
             return Err(CommandError::Invalid("This device is already leaving the group").into());
@@ -53,19 +53,19 @@ impl Leaving {
         let report = LeaveReport::new(group.id);
         let has_others = group.members().any(|(device, ..)| *device != replica.me);
         let is_unconfirmed =
-            merge.replica.has_departed() && folder.state.phase == Phase::Removed && has_others;
+            global.replica.has_departed() && folder.state.phase == Phase::Removed && has_others;
         if !is_unconfirmed {
             // A departure from a forked log would also remove the other machine with this key.
             let can_record =
-                folder.state.group_to_change(merge).is_ok() && !replica.forks.forked(replica.me.short());
+                folder.state.group_to_change(global).is_ok() && !replica.forks.forked(replica.me.short());
             if successor.is_some() {
-                folder.state.group_to_change(merge)?;
+                folder.state.group_to_change(global)?;
                 if !can_record {
                     let text =
                         "Cannot hand over: another machine may have this device's key; see: syncctl status";
                     return Err(CommandError::Invalid(text).into());
                 }
-                merge.replica.successor(group, successor)?;
+                global.replica.successor(group, successor)?;
             }
             if !can_record || !has_others {
                 let is_still_listed = has_others && folder.state.phase != Phase::Removed;
@@ -76,7 +76,7 @@ impl Leaving {
                 };
                 return Ok(Some(report));
             }
-            merge.replica.successor(group, successor)?;
+            global.replica.successor(group, successor)?;
         }
         let is_scanning = replica.my_role().is_some_and(Role::may_write);
         if is_scanning {
@@ -101,21 +101,21 @@ impl Leaving {
     pub(in crate::engine) fn next_step(
         &mut self,
         is_choosing: bool,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &Folder,
         peers: &mut Peers,
         cx: &mut Context<'_>,
     ) -> Option<(Attempt, Result<Step, LeaveError>)> {
-        self.note_delivery(merge, peers);
+        self.note_delivery(global, peers);
         let mut attempt = self.attempt.take()?;
         let is_due = attempt.poll_at <= cx.now.boot;
         if is_due {
             attempt.poll_at = cx.now.boot.after(timers::LEAVE_POLL);
         }
-        let step = if merge.replica.has_departed() {
-            Ok(attempt.await_confirmation(is_due, merge, peers, cx))
+        let step = if global.replica.has_departed() {
+            Ok(attempt.await_confirmation(is_due, global, peers, cx))
         } else {
-            self.prepare_departure(&mut attempt, is_choosing, merge, folder, peers, cx)
+            self.prepare_departure(&mut attempt, is_choosing, global, folder, peers, cx)
         };
         Some((attempt, step))
     }
@@ -134,7 +134,7 @@ impl Leaving {
         &self,
         attempt: &mut Attempt,
         is_choosing: bool,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &Folder,
         peers: &mut Peers,
         cx: &mut Context<'_>,
@@ -143,10 +143,10 @@ impl Leaving {
             attempt.report.unverified = Some(NOT_ASKED.to_owned());
             return Ok(Step::Done);
         }
-        let successor = merge
+        let successor = global
             .replica
-            .successor(folder.state.group_to_change(merge)?, attempt.successor)?;
-        let online = peers.online_members(merge);
+            .successor(folder.state.group_to_change(global)?, attempt.successor)?;
+        let online = peers.online_members(global);
         let lacks = online.iter().filter_map(|device| peers.lacked_by(device));
         let backlog = lacks.fold(folder.unpublished.queue().len() as u64, |sum, lacks| {
             sum.saturating_add(lacks.bytes).saturating_add(lacks.paths)
@@ -159,19 +159,19 @@ impl Leaving {
         if attempt.is_scanning || peers.connect_deadline.is_some() && online.is_empty() {
             return Ok(Step::Wait(LeaveError::Unpublished));
         }
-        let may_write = merge.replica.my_role().is_some_and(Role::may_write);
+        let may_write = global.replica.my_role().is_some_and(Role::may_write);
         if may_write && folder.has_unpublished_changes() {
             if folder.state.paused {
                 return Err(LeaveError::Paused);
             }
             return Ok(Step::Wait(LeaveError::Unpublished));
         }
-        let is_delivered = self.delivered == Some(merge.replica.own_seq()) || !may_write;
+        let is_delivered = self.delivered == Some(global.replica.own_seq()) || !may_write;
         if online.is_empty() {
-            if let Some(duty) = merge.duty(is_delivered, cx) {
+            if let Some(duty) = global.duty(is_delivered, cx) {
                 return Err(LeaveError::Alone(duty));
             }
-            attempt.report.is_still_listed = attempt.has_copies(merge, folder, peers, cx)?;
+            attempt.report.is_still_listed = attempt.has_copies(global, folder, peers, cx)?;
             return Ok(if attempt.report.is_still_listed {
                 Step::Done
             } else {
@@ -179,29 +179,29 @@ impl Leaving {
             });
         }
         if let Some(device) = successor.filter(|device| !online.contains(device)) {
-            return Err(LeaveError::SuccessorOffline(merge.replica.display_name(&device)));
+            return Err(LeaveError::SuccessorOffline(global.replica.display_name(&device)));
         }
         if !is_delivered {
             return Ok(Step::Wait(LeaveError::Undelivered(
-                merge.replica.display_names(&online),
+                global.replica.display_names(&online),
             )));
         }
         if is_choosing {
             return Ok(Step::Wait(LeaveError::StillVoter));
         }
-        if !attempt.has_copies(merge, folder, peers, cx)? {
+        if !attempt.has_copies(global, folder, peers, cx)? {
             return Ok(Step::Wait(LeaveError::Undelivered(
-                merge.replica.display_names(&online),
+                global.replica.display_names(&online),
             )));
         }
-        if attempt.must_hand_over(merge, peers)? {
+        if attempt.must_hand_over(global, peers)? {
             return Ok(Step::HandOver(successor.or(attempt.successor)));
         }
         // Connections that keep changing must not delay the departure until the command fails.
         let is_patient = cx.now.boot.after(timers::LEAVE_INTRODUCTIONS) < attempt.until;
         if online.len() > 1 && cx.now.boot < self.introduced_at && is_patient {
             return Ok(Step::Wait(LeaveError::Undelivered(
-                merge.replica.display_names(&online),
+                global.replica.display_names(&online),
             )));
         }
         Ok(Step::Depart(successor))
@@ -213,12 +213,12 @@ impl Attempt {
     /// device the check is repeated for the files that are not verified yet.
     fn has_copies(
         &mut self,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &Folder,
         peers: &mut Peers,
         cx: &mut Context<'_>,
     ) -> Result<bool, LeaveError> {
-        let size = Some(merge.replica.own_seq());
+        let size = Some(global.replica.own_seq());
         loop {
             if let Some((Scope::Folder(verified), report)) = peers.take_check(self.command) {
                 if let Some(files) = report.describe_lacking() {
@@ -227,7 +227,7 @@ impl Attempt {
                 self.verified = verified;
                 self.until = cx.now.boot.after(timers::LEAVE_TIMEOUT);
                 let older: Vec<DeviceId> = report.unverified_on.into_iter().collect();
-                let older = merge.replica.display_names(&older).join(", ");
+                let older = global.replica.display_names(&older).join(", ");
                 self.report.unverified = if !folder.local_only.entries().is_empty() {
                     Some("this device may not publish some of its files".to_owned())
                 } else if folder.ignoring.withheld().next().is_some() {
@@ -245,31 +245,31 @@ impl Attempt {
             };
             self.checked = size;
             let scope = Scope::Folder(Some(verified));
-            peers.start_check(self.command, scope, CopyDepth::Bytes, merge, folder, cx);
+            peers.start_check(self.command, scope, CopyDepth::Bytes, global, folder, cx);
         }
     }
 
     /// Returns whether the voters must be changed before locks can be granted without this device.
-    fn must_hand_over(&mut self, merge: &Merge, peers: &Peers) -> Result<bool, LeaveError> {
-        let (me, voters) = (merge.replica.me, merge.electorate().voters);
+    fn must_hand_over(&mut self, global: &GlobalState, peers: &Peers) -> Result<bool, LeaveError> {
+        let (me, voters) = (global.replica.me, global.electorate().voters);
 
         if !voters.contains(&me) {
             if self.has_tried_handover {
-                self.report.new_voters = merge.replica.display_names(&voters);
+                self.report.new_voters = global.replica.display_names(&voters);
             }
             return Ok(false);
         }
         // Only an owner can change the voters. For any other device an owner does so later, which the others must suffice for.
-        let is_owner = merge.replica.my_role() == Some(Role::Owner);
-        let counts = |voter: &&DeviceId| peers.is_online(voter, merge) && (is_owner || **voter != me);
+        let is_owner = global.replica.my_role() == Some(Role::Owner);
+        let counts = |voter: &&DeviceId| peers.is_online(voter, global) && (is_owner || **voter != me);
         if voters.iter().filter(counts).count() < quorum(voters.len()) {
             let is_offline =
-                |voter: &DeviceId| merge.replica.is_member(voter) && !peers.is_online(voter, merge);
+                |voter: &DeviceId| global.replica.is_member(voter) && !peers.is_online(voter, global);
             let offline: Vec<DeviceId> = voters.into_iter().filter(is_offline).collect();
             return Err(if offline.is_empty() {
                 LeaveError::StillVoter
             } else {
-                LeaveError::VotersOffline(merge.replica.display_names(&offline))
+                LeaveError::VotersOffline(global.replica.display_names(&offline))
             });
         }
         if !is_owner {
@@ -284,7 +284,7 @@ impl Attempt {
     fn await_confirmation(
         &self,
         is_due: bool,
-        merge: &Merge,
+        global: &GlobalState,
         peers: &mut Peers,
         cx: &mut Context<'_>,
     ) -> Step {
@@ -294,27 +294,27 @@ impl Attempt {
         if is_due {
             let connected = peers.connected().map(|(device, _)| *device);
             let members: Vec<DeviceId> = connected
-                .filter(|device| merge.replica.is_member(device))
+                .filter(|device| global.replica.is_member(device))
                 .collect();
             for device in members {
-                peers.ask_heads(device, merge, cx);
+                peers.ask_heads(device, global, cx);
             }
         }
         Step::Wait(LeaveError::Unconfirmed)
     }
 
     /// Returns this device's locks, which it releases as it departs.
-    pub(in crate::engine) fn locks_to_release(&mut self, merge: &Merge, store: Store<'_>) -> Vec<Dot> {
-        let mut locks = merge.held_locks(store);
-        locks.retain(|lock| lock.holder == merge.replica.me);
+    pub(in crate::engine) fn locks_to_release(&mut self, global: &GlobalState, store: Store<'_>) -> Vec<Dot> {
+        let mut locks = global.held_locks(store);
+        locks.retain(|lock| lock.holder == global.replica.me);
         self.report.released_locks = locks.iter().filter(|lock| lock.item.durable).count() as u64;
-        locks.iter().map(|lock| lock.place).collect()
+        locks.iter().map(|lock| lock.dot).collect()
     }
 
     /// Starts to wait for a confirmation of the departure.
-    pub(in crate::engine) fn departed(&mut self, merge: &Merge, peers: &mut Peers, cx: &Context<'_>) {
+    pub(in crate::engine) fn departed(&mut self, global: &GlobalState, peers: &mut Peers, cx: &Context<'_>) {
         // Answers to earlier requests say nothing about the departure.
-        peers.compare_again(merge, cx.now.boot);
+        peers.compare_again(global, cx.now.boot);
         self.until = cx.now.boot.after(timers::LEAVE_TIMEOUT);
     }
 }
@@ -322,30 +322,34 @@ impl Attempt {
 impl Joining {
     /// Returns the item that withdraws this device's departure after it has joined again through an older release, which issued
     /// no new Grant.
-    pub(in crate::engine) fn departure_withdrawal(&self, merge: &Merge, peers: &Peers) -> Option<Item> {
-        let replica = &merge.replica;
+    pub(in crate::engine) fn departure_withdrawal(
+        &self,
+        global: &GlobalState,
+        peers: &Peers,
+    ) -> Option<Item> {
+        let replica = &global.replica;
         let has_authority = (replica.group.as_ref()).is_some_and(|group| group.has_authority(&replica.me));
-        let is_due = has_authority && replica.has_departed() && !peers.awaits_lost_events(merge);
+        let is_due = has_authority && replica.has_departed() && !peers.awaits_lost_events(global);
         is_due.then(|| Item::Name(self.name.clone()))
     }
 
     /// Ends this device's membership of its group, and returns the group. Breaks with the reply if it is the only member.
     pub(in crate::engine) fn quit(
         &mut self,
-        merge: &mut Merge,
+        global: &mut GlobalState,
         cx: &mut Context<'_>,
     ) -> Result<ControlFlow<Reply, GroupId>, CommandError> {
-        let group = merge.replica.group.as_ref().ok_or(CommandError::NoGroup)?;
+        let group = global.replica.group.as_ref().ok_or(CommandError::NoGroup)?;
         if self.is_joining() {
             return Err(CommandError::Busy);
         }
-        if group.members().all(|(device, ..)| *device == merge.replica.me)
+        if group.members().all(|(device, ..)| *device == global.replica.me)
             && !self.must_compare
-            && !merge.replica.has_departed()
+            && !global.replica.has_departed()
         {
             let alone =
                 CommandError::Invalid("Nothing to leave: this device is the only member of its group");
-            return self.leave_former(merge, cx).map(ControlFlow::Break).ok_or(alone);
+            return self.leave_former(global, cx).map(ControlFlow::Break).ok_or(alone);
         }
         let left = group.id;
         let former = std::mem::take(self);
@@ -361,7 +365,7 @@ impl Joining {
             left: Some(left),
             ..Self::default()
         };
-        merge.replica.presented.clear();
+        global.replica.presented.clear();
         Ok(ControlFlow::Continue(left))
     }
 

@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use super::{Joining, LEFT};
 use crate::engine::context::Context;
 use crate::engine::context::pending::Pending;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{CommandError, Recovered, Reply};
-use crate::engine::merge::Merge;
 use crate::engine::replica::group::Group;
 use crate::engine::replica::{COMPARE, GROUP};
 use crate::ids::GroupId;
@@ -69,9 +69,9 @@ impl Joining {
     }
 
     /// Returns whether the device is alone because its ticket was refused.
-    pub(in crate::engine) fn is_turned_away(&self, merge: &Merge) -> bool {
+    pub(in crate::engine) fn is_turned_away(&self, global: &GlobalState) -> bool {
         let alone = |group: &Group| group.members().count() <= 1;
-        self.refused().is_some() && merge.replica.group.as_ref().is_none_or(alone)
+        self.refused().is_some() && global.replica.group.as_ref().is_none_or(alone)
     }
 
     /// Records that the user confirmed the present group.
@@ -83,12 +83,16 @@ impl Joining {
     }
 
     /// Gives up the group that the user of a lone device had intended; `None` if there is none.
-    pub(in crate::engine) fn leave_former(&mut self, merge: &Merge, cx: &mut Context<'_>) -> Option<Reply> {
+    pub(in crate::engine) fn leave_former(
+        &mut self,
+        global: &GlobalState,
+        cx: &mut Context<'_>,
+    ) -> Option<Reply> {
         let elsewhere = &self.elsewhere;
         if elsewhere.former.is_none() && elsewhere.refused.is_none() {
             return None;
         }
-        let group = merge.replica.group.as_ref()?.id;
+        let group = global.replica.group.as_ref()?.id;
         self.is_meant_to_be_here(cx);
         Some(Reply::Left { group })
     }
@@ -100,12 +104,12 @@ impl Joining {
     pub(in crate::engine) fn return_to_group(
         &mut self,
         group: GroupId,
-        merge: &mut Merge,
+        global: &mut GlobalState,
         pending: &mut Pending,
     ) {
-        merge.replica.group = Some(Group::new(group));
+        global.replica.group = Some(Group::new(group));
         self.must_compare = true;
-        self.keep_join_settings(pending, merge);
+        self.keep_join_settings(pending, global);
     }
 
     /// Records that the folder belonged to a group of which this device has never been a member, because it has a new key.

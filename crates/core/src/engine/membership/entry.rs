@@ -11,11 +11,11 @@ use crate::access::Role;
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::folder::run_state::Phase;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{
     CommandError, CommandId, LanDevice, Output, PairError, PairReply, RefuseReason, Reply, RequestFailed,
     Response,
 };
-use crate::engine::merge::Merge;
 use crate::engine::peers::{Asked, Peers};
 use crate::engine::replica::group::Group;
 use crate::engine::replica::proofs::read_chain;
@@ -56,7 +56,7 @@ impl Joining {
     /// Repeats or fails the joins that are due; returns whether this device is to found a group on the local network.
     pub(in crate::engine) fn join_timeout(
         &mut self,
-        merge: &mut Merge,
+        global: &mut GlobalState,
         peers: &mut Peers,
         cx: &mut Context<'_>,
     ) -> bool {
@@ -79,23 +79,23 @@ impl Joining {
         {
             join.retry(peers, cx);
         }
-        self.pair_timeout(merge, peers, cx);
-        self.lan_found_at.is_some_and(|at| at <= cx.now.boot) && self.lan_is_quiet(merge, peers, cx)
+        self.pair_timeout(global, peers, cx);
+        self.lan_found_at.is_some_and(|at| at <= cx.now.boot) && self.lan_is_quiet(global, peers, cx)
     }
 
     /// Returns whether to found a group: no smaller device id is on the local network, and the other devices wait for it.
-    fn lan_is_quiet(&mut self, merge: &Merge, peers: &mut Peers, cx: &mut Context<'_>) -> bool {
+    fn lan_is_quiet(&mut self, global: &GlobalState, peers: &mut Peers, cx: &mut Context<'_>) -> bool {
         let connected = |device: &DeviceId| peers.get(device).is_some();
         self.lan.retain(|device, (_, seen_at)| {
             connected(device) || cx.now.boot.since(*seen_at) < timers::LAN_WAIT
         });
         self.lan_asked = false;
-        if merge.replica.group.is_some() {
-            self.look_for_earlier_group(merge, peers, cx);
+        if global.replica.group.is_some() {
+            self.look_for_earlier_group(global, peers, cx);
             return false;
         }
         let grouped = self.grouped(|_, _| true);
-        let smaller = self.lan.keys().any(|device| *device < merge.replica.me);
+        let smaller = self.lan.keys().any(|device| *device < global.replica.me);
         if grouped.is_empty() && !smaller {
             return true;
         }
@@ -115,18 +115,18 @@ impl Joining {
         &mut self,
         from: DeviceId,
         exchange: (Asked, Result<Response, RequestFailed>),
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         peers: &mut Peers,
         cx: &mut Context<'_>,
     ) -> Option<JoinOutcome> {
         match exchange {
             (Asked::Hello, Ok(Response::Challenge { nonce })) => {
-                self.redeem(from, &nonce, merge, peers, cx);
+                self.redeem(from, &nonce, global, peers, cx);
             }
             (Asked::Redeem, Ok(Response::Accepted { events })) => {
                 // A device that cannot refuse must not end the join with an invalid proof either.
-                let me = merge.replica.me;
+                let me = global.replica.me;
                 let is_valid =
                     |group| read_chain(group, None, &events).is_some_and(|shown| shown.is_member(&me));
                 let ends = |join: &mut ActiveJoin| join.may_refuse(&from) || is_valid(join.ticket.group);
@@ -143,7 +143,7 @@ impl Joining {
                 self.join_refused(&from, reason, cx);
             }
             (Asked::TrustLan, result) => {
-                let admission = self.lan_answered(from, result, merge)?;
+                let admission = self.lan_answered(from, result, global)?;
                 return Some(JoinOutcome::Admitted(Box::new(admission)));
             }
             (Asked::Present, Ok(Response::Refused(RefuseReason::NotMember))) => {
@@ -151,13 +151,13 @@ impl Joining {
             }
             (Asked::Present, Ok(Response::Removed { events })) => {
                 return self
-                    .shown_removal(from, &events, merge, folder, peers, cx)
+                    .shown_removal(from, &events, global, folder, peers, cx)
                     .then_some(JoinOutcome::Removed);
             }
             (Asked::Present, Ok(Response::Accepted { .. })) => {
                 // A member that has not received this device's departure yet still accepts it.
-                if folder.state.phase == Phase::Removed && !merge.replica.has_departed() {
-                    self.admitted_again(merge, folder, cx);
+                if folder.state.phase == Phase::Removed && !global.replica.has_departed() {
+                    self.admitted_again(global, folder, cx);
                 }
                 peers.ask_at(&from, cx.now.boot.after(timers::HEADS_AFTER_WELCOME));
             }
@@ -171,16 +171,16 @@ impl Joining {
         &mut self,
         from: DeviceId,
         result: Result<Response, RequestFailed>,
-        merge: &Merge,
+        global: &GlobalState,
     ) -> Option<Admission> {
         self.lan_asked = false;
         let Ok(Response::Accepted { events }) = result else {
             return None;
         };
         let group = founded_by(&events);
-        let ours = merge.replica.group.as_ref().map(|group| group.id);
+        let ours = global.replica.group.as_ref().map(|group| group.id);
         let other = |group: &GroupId| Some(*group) != ours && Some(*group) != self.left;
-        let group = group.filter(|group| other(group) && self.is_alone(merge))?;
+        let group = group.filter(|group| other(group) && self.is_alone(global))?;
         let ticket = Ticket::new(group, [0; 32], []);
         Some(Admission {
             from,
@@ -196,11 +196,11 @@ impl Joining {
         from: DeviceId,
         asked: Asked,
         result: Result<Response, RequestFailed>,
-        merge: &mut Merge,
+        global: &mut GlobalState,
         peers: &mut Peers,
         cx: &mut Context<'_>,
     ) -> Option<Admission> {
-        let me = merge.replica.me;
+        let me = global.replica.me;
         let asking = self.asking.as_mut()?;
         match (asked, result) {
             (Asked::Who, Ok(Response::Here(here))) => asking.add_found(LanDevice { device: from, here }),
@@ -208,7 +208,7 @@ impl Joining {
             (Asked::PairAsk | Asked::PairReveal, Err(RequestFailed)) => asking.unanswered(),
             (Asked::PairAsk, Ok(Response::Challenge { nonce })) => {
                 asking.challenged(me, &nonce);
-                self.ask_on(None, merge, peers, cx);
+                self.ask_on(None, global, peers, cx);
             }
             (Asked::PairReveal, Ok(answer @ (Response::Ack | Response::Accepted { .. }))) => {
                 let id = asking.reply;
@@ -218,14 +218,14 @@ impl Joining {
                         cx.reply(id, Ok(Reply::Pair(PairReply::Code { asked, code })));
                     }
                     (None, Response::Accepted { events }) => {
-                        return self.pair_accepted(from, events, merge, cx);
+                        return self.pair_accepted(from, events, global, cx);
                     }
                     (None, _) => {}
                 }
             }
             (Asked::PairAsk | Asked::PairReveal, Ok(Response::Refused(reason))) => {
                 let decision = asking.refused(reason);
-                self.decided(decision, merge, peers, cx);
+                self.decided(decision, global, peers, cx);
             }
             _ => {}
         }
@@ -238,13 +238,13 @@ impl Joining {
         &mut self,
         from: DeviceId,
         events: Vec<SignedEvent>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) -> Option<Admission> {
         let asking = self.asking.as_ref()?;
         let (id, group) = (asking.reply, asking.accepted(&from)?);
         self.asking = None;
-        if !read_chain(group, None, &events).is_some_and(|shown| shown.is_member(&merge.replica.me)) {
+        if !read_chain(group, None, &events).is_some_and(|shown| shown.is_member(&global.replica.me)) {
             cx.pair_failed(id, PairError::BadAnswer);
             return None;
         }
@@ -274,22 +274,22 @@ impl Joining {
         &mut self,
         from: DeviceId,
         events: &[SignedEvent],
-        merge: &Merge,
+        global: &GlobalState,
         folder: &Folder,
         peers: &mut Peers,
         cx: &mut Context<'_>,
     ) -> bool {
         peers.leave_alone(&from, cx.now);
-        if folder.state.phase == Phase::Removed || !merge.replica.contradicts_nothing(events, cx.store()) {
+        if folder.state.phase == Phase::Removed || !global.replica.contradicts_nothing(events, cx.store()) {
             return false;
         }
-        let Some(group) = &merge.replica.group else {
+        let Some(group) = &global.replica.group else {
             return false;
         };
         // A device that was admitted again gets its old removal from members that have not received the new Grant, and must
         // ignore it; but not if its state is an old copy, from before it was removed.
-        let is_settled = !self.must_compare || merge.replica.own_events_missing() > 0;
-        if group.is_member(&merge.replica.me) && is_settled && merge.replica.ends_membership(events) {
+        let is_settled = !self.must_compare || global.replica.own_events_missing() > 0;
+        if group.is_member(&global.replica.me) && is_settled && global.replica.ends_membership(events) {
             self.removed = Some(events.to_vec());
             cx.pending.set_setting(REMOVED, Some(write(events)));
             return true;
@@ -301,7 +301,7 @@ impl Joining {
     pub(in crate::engine) fn check_admission(
         &mut self,
         admission: &Admission,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         cx: &mut Context<'_>,
     ) -> Option<Entry> {
@@ -311,7 +311,8 @@ impl Joining {
             ref events,
             reply,
         } = *admission;
-        let shown = read_chain(ticket.group, None, events).filter(|shown| shown.is_member(&merge.replica.me));
+        let shown =
+            read_chain(ticket.group, None, events).filter(|shown| shown.is_member(&global.replica.me));
         let Some(shown) = shown else {
             if let Some(id) = reply {
                 let reply = Err(CommandError::Refused(RefuseReason::BadInvite));
@@ -319,14 +320,14 @@ impl Joining {
             }
             return None;
         };
-        let me = &merge.replica.me;
+        let me = &global.replica.me;
         let role = newest_role(events, me)
             .or_else(|| shown.role(me))
             .unwrap_or(Role::Viewer);
         let mut members: BTreeSet<DeviceId> = shown.members().map(|(device, ..)| *device).collect();
         members.insert(from);
-        members.remove(&merge.replica.me);
-        let here = merge
+        members.remove(&global.replica.me);
+        let here = global
             .replica
             .group
             .as_ref()
@@ -335,12 +336,12 @@ impl Joining {
         let is_other_group = here.is_none();
         self.is_resumed = false;
         if removed && !is_other_group {
-            self.admitted_again(merge, folder, cx);
+            self.admitted_again(global, folder, cx);
         }
         if !is_other_group {
-            folder.rejoined(merge, cx);
+            folder.rejoined(global, cx);
         }
-        if here.is_some_and(|group| group.is_member(&merge.replica.me)) && !removed {
+        if here.is_some_and(|group| group.is_member(&global.replica.me)) && !removed {
             // The ledger has meanwhile arrived from another member, and the comparison of the folder is done or in progress.
             if let Some(id) = reply {
                 let group = ticket.group;
@@ -361,7 +362,7 @@ impl Joining {
         &mut self,
         admission: &Admission,
         entry: Entry,
-        merge: &mut Merge,
+        global: &mut GlobalState,
         folder: &mut Folder,
         peers: &mut Peers,
         cx: &mut Context<'_>,
@@ -378,17 +379,17 @@ impl Joining {
             is_other_group,
         } = entry;
         if is_other_group {
-            merge.replica.group = Some(Group::new(ticket.group));
+            global.replica.group = Some(Group::new(ticket.group));
             self.must_compare = true;
             self.left = None;
             self.lan_found_at = None;
             folder.state.phase = Phase::CatchingUp;
         }
-        merge.replica.presented = members;
+        global.replica.presented = members;
         self.dial = ticket.addresses.iter().take(MAX_DIAL).cloned().collect();
-        self.keep_join_settings(cx.pending, merge);
+        self.keep_join_settings(cx.pending, global);
 
-        self.enter_group(merge, cx);
+        self.enter_group(global, cx);
         if let Some(id) = reply {
             cx.emit(Output::Reply {
                 id,

@@ -4,8 +4,8 @@ use super::Joining;
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::folder::unpublished::WaitsFor;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{CommandError, CommandId, JoinChoice, Output, RecoveredInstall, Reply};
-use crate::engine::merge::Merge;
 use crate::ids::Dot;
 use crate::rel_path::RelPath;
 use crate::tree::Installed;
@@ -15,7 +15,7 @@ impl Joining {
     pub(in crate::engine) fn release_held(
         &mut self,
         choice: JoinChoice,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         cx: &mut Context<'_>,
     ) {
@@ -26,7 +26,7 @@ impl Joining {
                     let Some(after) = change.after else { continue };
                     cx.keep_manifest(&after);
                     folder.record_unversioned(&path, &after, cx);
-                    folder.update_need(&path, merge, cx);
+                    folder.update_need(&path, global, cx);
                 }
             }
         }
@@ -40,7 +40,7 @@ impl Joining {
         &mut self,
         id: CommandId,
         choice: JoinChoice,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         cx: &mut Context<'_>,
     ) {
@@ -49,7 +49,7 @@ impl Joining {
                 "No files await a choice between the local and the group's version",
             ))
         } else {
-            self.release_held(choice, merge, folder, cx);
+            self.release_held(choice, global, folder, cx);
             Ok(Reply::Done)
         };
         cx.emit(Output::Reply { id, reply });
@@ -59,7 +59,7 @@ impl Joining {
     pub(in crate::engine) fn recover_install(
         &self,
         install: RecoveredInstall,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         cx: &mut Context<'_>,
     ) {
@@ -72,9 +72,9 @@ impl Joining {
         if let (Some(from), Some((entry, fingerprint))) = (&moved_from, &there)
             && entry.node.is_dir()
         {
-            return folder.recover_dir_rename(from, &path, (entry, fingerprint.ino), merge, cx);
+            return folder.recover_dir_rename(from, &path, (entry, fingerprint.ino), global, cx);
         }
-        if merge.is_newer_than_recovery(
+        if global.is_newer_than_recovery(
             &path,
             before,
             there.as_ref().map(|(entry, _)| &entry.node),
@@ -83,7 +83,7 @@ impl Joining {
             return;
         }
         let installed = there.map(|(entry, fingerprint)| {
-            let want = merge
+            let want = global
                 .want(&path, cx.store())
                 .filter(|want| want.entry.node == entry.node);
             let (dots, copy_of) = match want {
@@ -100,7 +100,7 @@ impl Joining {
             }
         });
         if let Some(Installed { entry, dots, .. }) = &installed
-            && merge.replica.was_gone(&path, &entry.node, dots, cx.store())
+            && global.replica.was_gone(&path, &entry.node, dots, cx.store())
         {
             return;
         }
@@ -111,9 +111,9 @@ impl Joining {
             return;
         }
         if installed.is_some() && !self.must_compare {
-            folder.recover_made_dirs(&path, merge, cx);
+            folder.recover_made_dirs(&path, global, cx);
         }
-        folder.replace_row(&path, installed, merge, cx);
+        folder.replace_row(&path, installed, global, cx);
     }
 
     /// Before the folder is compared with the group's, drops the installed row of a path if none of its versions counts: this
@@ -122,7 +122,7 @@ impl Joining {
     pub(in crate::engine) fn doubt_own(
         &mut self,
         path: &RelPath,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         cx: &mut Context<'_>,
     ) {
@@ -134,7 +134,7 @@ impl Joining {
             cx.store().version(origin, *dot).is_some()
         };
         let is_own =
-            have.dots.iter().any(|dot| merge.replica.is_own(dot.device)) && !have.dots.iter().any(counts);
+            have.dots.iter().any(|dot| global.replica.is_own(dot.device)) && !have.dots.iter().any(counts);
         if self.is_about_to_compare(folder) && is_own {
             folder.record_installed(path, None, cx);
         } else if is_own && !have.entry.node.is_dir() && folder.state.takes_changes() {

@@ -3,9 +3,9 @@
 use crate::access::Role;
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{CommandError, JoinRequest, Redeem, RefuseReason};
 use crate::engine::membership::Joining;
-use crate::engine::merge::Merge;
 use crate::engine::peers::Peers;
 use crate::engine::replica::member_commands::NewMember;
 use crate::ids::DeviceId;
@@ -17,10 +17,10 @@ impl Joining {
         &mut self,
         from: DeviceId,
         redeem: &Redeem,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &Context<'_>,
     ) -> Result<NewMember, RefuseReason> {
-        let role = self.check_redeem(from, redeem, cx.now, merge)?;
+        let role = self.check_redeem(from, redeem, cx.now, global)?;
         let via = GrantVia::Invite {
             key: redeem.invite,
             sig: redeem.grant_sig,
@@ -38,20 +38,20 @@ impl Joining {
         &self,
         from: DeviceId,
         name: String,
-        merge: &Merge,
+        global: &GlobalState,
         peers: &Peers,
     ) -> Result<NewMember, RefuseReason> {
         let local = peers.get(&from).is_some_and(|peer| peer.local);
-        let may = merge
+        let may = global
             .replica
             .my_role()
             .is_some_and(|mine| mine.may_give(Role::Editor));
-        let known = merge
+        let known = global
             .replica
             .group
             .as_ref()
             .is_some_and(|group| group.is_member(&from));
-        if self.gives_way(&from, merge) {
+        if self.gives_way(&from, global) {
             Err(RefuseReason::Busy)
         } else if self.trust_lan && local && (may || known) {
             Ok(NewMember {
@@ -70,10 +70,10 @@ impl Joining {
         &mut self,
         (device, code): (&str, &str),
         (role, person): (Role, Option<Person>),
-        merge: &Merge,
+        global: &GlobalState,
         cx: &Context<'_>,
     ) -> Result<(DeviceId, NewMember), CommandError> {
-        merge.replica.check_approval(role)?;
+        global.replica.check_approval(role)?;
         let request = self
             .requests
             .approve(device, code, cx.now)
@@ -95,10 +95,10 @@ impl Joining {
         &mut self,
         device: DeviceId,
         member: NewMember,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) -> Result<Option<Item>, RefuseReason> {
-        if merge
+        if global
             .replica
             .group
             .as_ref()
@@ -106,10 +106,10 @@ impl Joining {
         {
             return Ok(None);
         }
-        if merge.replica.own_events_missing() > 0 {
+        if global.replica.own_events_missing() > 0 {
             return Err(RefuseReason::Busy);
         }
-        let grant = merge.replica.grant_for(device, member);
+        let grant = global.replica.grant_for(device, member);
         self.is_meant_to_be_here(cx);
         Ok(Some(grant))
     }
@@ -118,17 +118,17 @@ impl Joining {
     pub(in crate::engine) fn rename_device(
         &mut self,
         name: &str,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &Folder,
         cx: &mut Context<'_>,
     ) -> Result<Item, CommandError> {
-        let group = folder.state.group_to_change(merge)?;
+        let group = folder.state.group_to_change(global)?;
         if name.is_empty() || name.len() > MAX_NAME || name.chars().any(char::is_control) {
             return Err(CommandError::Invalid(
                 "The name must be 1 to 256 bytes long, without control characters",
             ));
         }
-        if !group.is_member(&merge.replica.me) {
+        if !group.is_member(&global.replica.me) {
             return Err(CommandError::NotAllowed);
         }
         name.clone_into(&mut self.name);

@@ -10,8 +10,8 @@ use super::Joining;
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::folder::run_state::Phase;
+use crate::engine::global::GlobalState;
 use crate::engine::io::Request;
-use crate::engine::merge::Merge;
 use crate::engine::peers::{Asked, Peers};
 use crate::engine::replica::group::Group;
 use crate::engine::timers;
@@ -23,9 +23,9 @@ const MAX_LAN: usize = 256;
 
 impl Joining {
     /// Returns whether this device is in no group with others, and is not joining one.
-    pub(in crate::engine) fn is_alone(&self, merge: &Merge) -> bool {
-        let alone = |group: &Group| group.members().count() == 1 && group.is_member(&merge.replica.me);
-        !self.is_joining() && merge.replica.group.as_ref().is_none_or(alone)
+    pub(in crate::engine) fn is_alone(&self, global: &GlobalState) -> bool {
+        let alone = |group: &Group| group.members().count() == 1 && group.is_member(&global.replica.me);
+        !self.is_joining() && global.replica.group.as_ref().is_none_or(alone)
     }
 
     /// Handles the announcement of a device of the local network.
@@ -33,7 +33,7 @@ impl Joining {
         &mut self,
         device: DeviceId,
         group: Option<GroupId>,
-        merge: &mut Merge,
+        global: &mut GlobalState,
         folder: &Folder,
         peers: &mut Peers,
         cx: &mut Context<'_>,
@@ -42,33 +42,33 @@ impl Joining {
             return;
         }
         let known = self.lan.insert(device, (group, cx.now.boot));
-        if folder.state.phase != Phase::NoGroup || merge.replica.group.is_some() {
+        if folder.state.phase != Phase::NoGroup || global.replica.group.is_some() {
             return;
         }
         if known.map(|(group, _)| group) != Some(group) {
             self.lan_found_at = Some(cx.now.boot.after(timers::LAN_QUIET));
         }
-        self.ask_lan(device, merge, peers, cx);
+        self.ask_lan(device, global, peers, cx);
     }
 
     /// Asks a device of the local network for admission, if it has a group and this device has none.
     pub(super) fn ask_lan(
         &mut self,
         device: DeviceId,
-        merge: &Merge,
+        global: &GlobalState,
         peers: &mut Peers,
         cx: &mut Context<'_>,
     ) {
         let has_group = self.lan.get(&device).is_some_and(|(group, _)| group.is_some());
-        if has_group && merge.replica.group.is_none() {
+        if has_group && global.replica.group.is_none() {
             self.ask_admission(device, peers, cx);
         }
     }
 
     /// Returns whether this device refuses another one because it is itself asking to leave the group that it has just founded.
     /// Of two that ask each other, the one with the smaller id admits.
-    pub(in crate::engine) fn gives_way(&self, from: &DeviceId, merge: &Merge) -> bool {
-        self.lan_asked && *from < merge.replica.me && self.is_alone(merge)
+    pub(in crate::engine) fn gives_way(&self, from: &DeviceId, global: &GlobalState) -> bool {
+        self.lan_asked && *from < global.replica.me && self.is_alone(global)
     }
 
     /// Returns the devices of the local network that are in a group which passes the test.
@@ -114,7 +114,7 @@ impl Joining {
         &mut self,
         from: DeviceId,
         events: &[SignedEvent],
-        merge: &Merge,
+        global: &GlobalState,
         peers: &mut Peers,
         cx: &mut Context<'_>,
     ) {
@@ -122,7 +122,7 @@ impl Joining {
             return;
         }
         let local = peers.get(&from).is_some_and(|peer| peer.local);
-        if local && self.is_alone(merge) {
+        if local && self.is_alone(global) {
             self.ask_admission(from, peers, cx);
         }
     }
@@ -132,17 +132,17 @@ impl Joining {
     /// if that has not helped, since a group with several members does not give way.
     pub(in crate::engine) fn look_for_earlier_group(
         &mut self,
-        merge: &Merge,
+        global: &GlobalState,
         peers: &mut Peers,
         cx: &mut Context<'_>,
     ) {
         let since = self.lan_founded_at.map(|at| cx.now.boot.since(at));
-        let Some(since) = since.filter(|since| *since < timers::LAN_WAIT && self.is_alone(merge)) else {
+        let Some(since) = since.filter(|since| *since < timers::LAN_WAIT && self.is_alone(global)) else {
             self.lan_found_at = None;
             return;
         };
-        let me = merge.replica.me;
-        let ours = merge.replica.group.as_ref().map(|group| group.id);
+        let me = global.replica.me;
+        let ours = global.replica.group.as_ref().map(|group| group.id);
         let left = self.left;
         let others = self.grouped(|device, group| {
             let is_other = Some(group) != ours && Some(group) != left;

@@ -1,10 +1,10 @@
 //! The progress of an attempt to leave the group. `membership::departure` describes the steps.
 
 use crate::engine::context::Context;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{
     CommandError, CommandId, LeaveError, LeaveReport, Output, Reply, RequestFailed, Response,
 };
-use crate::engine::merge::Merge;
 use crate::engine::peers::holders::VerifiedFiles;
 use crate::engine::peers::{Asked, Peers};
 use crate::engine::timers;
@@ -97,15 +97,16 @@ impl Leaving {
     }
 
     /// Records that a member is in sync with this device.
-    pub(in crate::engine) fn note_delivery(&mut self, merge: &Merge, peers: &mut Peers) {
-        let size = Some(merge.replica.own_seq());
+    pub(in crate::engine) fn note_delivery(&mut self, global: &GlobalState, peers: &mut Peers) {
+        let size = Some(global.replica.own_seq());
         if self.delivered == size {
             return;
         }
         if self.is_active() {
-            peers.digest(merge);
+            peers.digest(global);
         }
-        if (peers.connected()).any(|(device, peer)| peers.holds_all(peer) && peers.is_online(device, merge)) {
+        if (peers.connected()).any(|(device, peer)| peers.holds_all(peer) && peers.is_online(device, global))
+        {
             self.delivered = size;
         }
     }
@@ -117,12 +118,12 @@ impl Leaving {
         from: DeviceId,
         asked: Asked,
         result: &Result<Response, RequestFailed>,
-        merge: &Merge,
+        global: &GlobalState,
     ) {
-        if !self.is_active() || !merge.replica.has_departed() || !merge.replica.is_member(&from) {
+        if !self.is_active() || !global.replica.has_departed() || !global.replica.is_member(&from) {
             return;
         }
-        let replica = &merge.replica;
+        let replica = &global.replica;
         let confirms = match (asked, result) {
             (Asked::Heads, Ok(Response::Same)) | (Asked::Present, Ok(Response::Removed { .. })) => true,
             (Asked::Heads, Ok(Response::Heads(heads))) => {

@@ -10,8 +10,8 @@ use crate::engine::codec;
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::folder::run_state::Phase;
+use crate::engine::global::GlobalState;
 use crate::engine::io::MAX_PRESENT_BYTES;
-use crate::engine::merge::Merge;
 use crate::engine::replica::group::Group;
 use crate::ledger::SignedEvent;
 
@@ -27,18 +27,20 @@ codec::fields! { SignedEvent { header: Arc<[u8]>, signature: [u8; 64], body: Arc
 
 impl Joining {
     /// Returns whether this device is no longer a member, as far as it knows.
-    pub(in crate::engine) fn is_removed(&self, merge: &Merge) -> bool {
+    pub(in crate::engine) fn is_removed(&self, global: &GlobalState) -> bool {
         let ended = |group: &Group| {
-            group.was_granted(&merge.replica.me) && !group.is_member(&merge.replica.me) && !self.must_compare
+            group.was_granted(&global.replica.me)
+                && !group.is_member(&global.replica.me)
+                && !self.must_compare
         };
-        self.removed.is_some() || merge.replica.group.as_ref().is_some_and(ended)
+        self.removed.is_some() || global.replica.group.as_ref().is_some_and(ended)
     }
 
     /// Returns to the group after other devices accepted this device as a member again: it fetches the group's ledger, and
     /// compares its folder as a joiner does.
     pub(in crate::engine) fn admitted_again(
         &mut self,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         cx: &mut Context<'_>,
     ) {
@@ -46,7 +48,7 @@ impl Joining {
         self.must_compare = true;
         cx.pending.set_setting(REMOVED, None);
         folder.state.phase = Phase::CatchingUp;
-        self.keep_join_settings(cx.pending, merge);
+        self.keep_join_settings(cx.pending, global);
         // These observations refer to the earlier state of the ledger, and may include held deletions.
         folder.unpublished.forget_seen();
         folder.renames.forget_seen();

@@ -7,10 +7,10 @@ use crate::access::{GrantFlags, Role, Scopes};
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::folder::run_state::Phase;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{Output, RecoveredInstall, RecoverySecret};
-use crate::engine::merge::Merge;
 use crate::engine::peers::Peers;
-use crate::engine::replica::group::Change;
+use crate::engine::replica::group::GroupEffects;
 use crate::engine::replica::members::notify_member_changes;
 use crate::engine::timers;
 use crate::ids::DeviceId;
@@ -32,7 +32,7 @@ impl Joining {
     pub(in crate::engine) fn start_up(
         &mut self,
         installs: Vec<RecoveredInstall>,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         peers: &mut Peers,
         cx: &mut Context<'_>,
@@ -40,7 +40,7 @@ impl Joining {
         for address in self.dial.clone() {
             cx.emit(Output::Dial { address });
         }
-        if merge.replica.group.is_none() {
+        if global.replica.group.is_none() {
             if !self.trust_lan {
                 return Startup::Found;
             }
@@ -49,32 +49,37 @@ impl Joining {
             return Startup::Wait;
         }
         for install in installs {
-            self.recover_install(install, merge, folder, cx);
+            self.recover_install(install, global, folder, cx);
         }
         peers.meet(cx.now.boot);
-        self.enter_group(merge, cx);
+        self.enter_group(global, cx);
         Startup::Resume
     }
 
     /// Scans the folder after a start, unless the ledger must be completed first.
-    pub(in crate::engine) fn resume_folder(&self, merge: &Merge, folder: &mut Folder, cx: &mut Context<'_>) {
+    pub(in crate::engine) fn resume_folder(
+        &self,
+        global: &GlobalState,
+        folder: &mut Folder,
+        cx: &mut Context<'_>,
+    ) {
         // An old copy of the state may even lack this device's own Grant; changes found before that is back could not be
         // published.
-        let is_member = merge
+        let is_member = global
             .replica
             .group
             .as_ref()
-            .is_some_and(|group| group.is_member(&merge.replica.me));
+            .is_some_and(|group| group.is_member(&global.replica.me));
         if self.must_compare && !(self.compare_now && is_member) {
             folder.state.phase = Phase::CatchingUp;
         } else {
-            folder.recover_needs(merge, cx);
-            folder.scan(self.must_compare, merge, cx);
+            folder.recover_needs(global, cx);
+            folder.scan(self.must_compare, global, cx);
         }
     }
 
     /// Creates the recovery key, and returns the items that found a group with only this device.
-    pub(in crate::engine) fn genesis(&mut self, merge: &Merge, cx: &mut Context<'_>) -> Vec<Item> {
+    pub(in crate::engine) fn genesis(&mut self, global: &GlobalState, cx: &mut Context<'_>) -> Vec<Item> {
         let secret = cx.random.bytes32();
         let recovery = signature::key_pair(&secret).verifying_key().to_bytes();
         let items = vec![
@@ -83,7 +88,7 @@ impl Joining {
                 recovery,
             }),
             Item::Grant(Grant {
-                device: merge.replica.me,
+                device: global.replica.me,
                 role: Role::Owner,
                 name: self.name.clone(),
                 via: GrantVia::Author,
@@ -102,44 +107,44 @@ impl Joining {
     /// Reports added and removed members to the user and the network service.
     pub(in crate::engine) fn membership_changed(
         &self,
-        change: &Change,
-        merge: &mut Merge,
+        change: &GroupEffects,
+        global: &mut GlobalState,
         folder: &Folder,
         cx: &mut Context<'_>,
     ) {
-        let Some(group) = &merge.replica.group else {
+        let Some(group) = &global.replica.group else {
             return;
         };
         notify_member_changes(group, change, cx);
         let unknown =
-            |device: &DeviceId| *device != merge.replica.me && !merge.replica.presented.contains(device);
+            |device: &DeviceId| *device != global.replica.me && !global.replica.presented.contains(device);
         let moved = change.added.iter().any(unknown) || !change.removed.is_empty();
         for device in change.added.iter().chain(&change.removed) {
-            merge.replica.presented.remove(device);
+            global.replica.presented.remove(device);
         }
         // A removal may invalidate grants with which other devices proved their membership; those devices can present their
         // grants again. But a device that is catching up knows the group only from such proofs, and must not discard them.
         if !change.removed.is_empty() && folder.state.phase != Phase::CatchingUp {
-            merge.replica.presented.clear();
+            global.replica.presented.clear();
         }
         if moved {
-            self.enter_group(merge, cx);
+            self.enter_group(global, cx);
         }
     }
 
     /// Handles that the ledger may have ended or restored this device's membership; returns whether it has ended it.
     pub(in crate::engine) fn has_just_been_removed(
         &mut self,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         cx: &mut Context<'_>,
     ) -> bool {
         // The events that proved a removal may since have become invalid.
         let shown = self.removed.take();
-        self.removed = shown.filter(|events| merge.replica.ends_membership(events));
-        let (was_removed, is_removed) = (folder.state.phase == Phase::Removed, self.is_removed(merge));
+        self.removed = shown.filter(|events| global.replica.ends_membership(events));
+        let (was_removed, is_removed) = (folder.state.phase == Phase::Removed, self.is_removed(global));
         if was_removed && !is_removed {
-            self.admitted_again(merge, folder, cx);
+            self.admitted_again(global, folder, cx);
         }
         is_removed && !was_removed
     }
@@ -148,18 +153,18 @@ impl Joining {
     pub(in crate::engine) fn judge_paths(
         &mut self,
         paths: BTreeSet<RelPath>,
-        merge: &mut Merge,
+        global: &mut GlobalState,
         folder: &mut Folder,
         cx: &mut Context<'_>,
     ) {
         let mut touched = Vec::new();
         for path in paths {
             let was_live = cx.store().is_live(&path);
-            if merge.judge_path(&path, cx) {
-                self.doubt_own(&path, merge, folder, cx);
+            if global.judge_path(&path, cx) {
+                self.doubt_own(&path, global, folder, cx);
                 touched.push((path, was_live));
             }
         }
-        folder.refresh_touched(touched, merge, cx);
+        folder.refresh_touched(touched, global, cx);
     }
 }

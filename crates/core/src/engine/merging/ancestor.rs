@@ -100,7 +100,7 @@ fn find(
 }
 
 /// One rename in the past of a side.
-struct Departure {
+struct PastRename {
     from: RelPath,
     /// The version that was moved.
     source: Dot,
@@ -148,7 +148,7 @@ fn before_rename(
 }
 
 /// Follows a side back through its renames, newest first, for as long as it is the only file that each path has had.
-fn departures(view: &dyn StateView, path: &RelPath, side: &[Version]) -> Vec<Departure> {
+fn departures(view: &dyn StateView, path: &RelPath, side: &[Version]) -> Vec<PastRename> {
     let steps = std::iter::successors(departure(view, path, side.to_vec()), |step| {
         let side = diverge(view, &step.from, &[step.source], &[])?.ours;
         let files = view
@@ -167,7 +167,7 @@ fn departures(view: &dyn StateView, path: &RelPath, side: &[Version]) -> Vec<Dep
 }
 
 /// Returns the rename that brought a side to a path, if it has had only plain edits there.
-fn departure(view: &dyn StateView, path: &RelPath, side: Vec<Version>) -> Option<Departure> {
+fn departure(view: &dyn StateView, path: &RelPath, side: Vec<Version>) -> Option<PastRename> {
     let (first, later) = side.split_last()?;
     let is_edit = |version: &Version| {
         !version.base.is_empty()
@@ -181,7 +181,7 @@ fn departure(view: &dyn StateView, path: &RelPath, side: Vec<Version>) -> Option
     let (from, source) = unchanged.or_else(|| {
         edited_while_moved(view, path, first).filter(|(from, _)| named.is_none_or(|named| named == from))
     })?;
-    (from != *path && first.base.is_empty() && later.iter().all(is_edit)).then(|| Departure {
+    (from != *path && first.base.is_empty() && later.iter().all(is_edit)).then(|| PastRename {
         from,
         source,
         is_unchanged,

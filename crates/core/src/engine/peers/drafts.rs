@@ -6,7 +6,7 @@ use super::Peers;
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::folder::run_state::Phase;
-use crate::engine::merge::Merge;
+use crate::engine::global::GlobalState;
 use crate::ledger::{EndReason, Item, LockEnd};
 use crate::rel_path::RelPath;
 
@@ -19,12 +19,12 @@ impl Peers {
     /// Releases the local changes that have waited long enough; returns whether an event is due.
     pub(in crate::engine) fn prepare_publishing(
         &mut self,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         cx: &mut Context<'_>,
     ) -> bool {
-        for lease in folder.release_renames(self, merge, cx) {
-            self.request_release(&lease.holder, lease.item.resources, merge, cx);
+        for lease in folder.release_renames(self, global, cx) {
+            self.request_release(&lease.holder, lease.item.resources, global, cx);
         }
         folder.release_changes(cx)
     }
@@ -34,17 +34,17 @@ impl Peers {
     pub(in crate::engine) fn end_leases_of_others<'p>(
         &mut self,
         paths: impl Iterator<Item = &'p RelPath>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) -> Vec<Item> {
-        let grants = paths.filter_map(|path| merge.open_lock_of_other(path, cx.store()));
+        let grants = paths.filter_map(|path| global.open_lock_of_other(path, cx.store()));
         let leases: BTreeMap<_, _> = grants
             .filter(|grant| !grant.item.durable)
-            .map(|grant| (grant.place, grant))
+            .map(|grant| (grant.dot, grant))
             .collect();
         let mut ends = Vec::new();
         for (grant, lease) in leases {
-            self.request_release(&lease.holder, lease.item.resources, merge, cx);
+            self.request_release(&lease.holder, lease.item.resources, global, cx);
             let reason = EndReason::Lapsed;
             ends.push(Item::LockEnd(LockEnd { grant, reason }));
         }
@@ -54,13 +54,13 @@ impl Peers {
     /// Returns this release's capabilities if they are to be published now.
     pub(in crate::engine) fn due_advertisement(
         &self,
-        merge: &mut Merge,
+        global: &mut GlobalState,
         folder: &Folder,
         cx: &Context<'_>,
     ) -> Option<Vec<Vec<u8>>> {
-        let newcomers = &mut merge.replica.upgrades.newcomers;
+        let newcomers = &mut global.replica.upgrades.newcomers;
         newcomers.retain(|_, until| cx.now.boot < *until);
-        let replica = &merge.replica;
+        let replica = &global.replica;
         let upgrades = &replica.upgrades;
         if upgrades.has_advertised || upgrades.advertised_by(&replica.me) == Some(&upgrades.supported) {
             return None;
@@ -72,7 +72,7 @@ impl Peers {
             return None;
         }
         let annotations = upgrades.advertisement();
-        merge.replica.upgrades.has_advertised = true;
+        global.replica.upgrades.has_advertised = true;
         (!annotations.is_empty()).then_some(annotations)
     }
 }

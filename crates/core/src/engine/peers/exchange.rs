@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use super::pace::PageSize;
 use super::summaries::Confirmations;
-use super::{Peer, Peers, Place};
+use super::{Locality, Peer, Peers};
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::folder::run_state::Phase;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{InboundId, RequestFailed, Response};
-use crate::engine::merge::Merge;
 use crate::engine::replica::accept::Refused;
 use crate::engine::replica::rollback::OwnLogSize;
 use crate::engine::timers;
@@ -57,13 +57,13 @@ impl Peers {
         &mut self,
         device: DeviceId,
         address: String,
-        place: Place,
+        locality: Locality,
         now: BootInstant,
     ) {
         let peer = Peer {
             address,
-            local: place.local,
-            near: place.near,
+            local: locality.local,
+            near: locality.near,
             pulling: false,
             page: PageSize::default(),
             pushes: 0,
@@ -85,9 +85,14 @@ impl Peers {
     }
 
     /// Sends an event of this device to the members once it is durable.
-    pub(in crate::engine) fn spread(&mut self, event: &VerifiedEvent, merge: &Merge, cx: &mut Context<'_>) {
+    pub(in crate::engine) fn spread(
+        &mut self,
+        event: &VerifiedEvent,
+        global: &GlobalState,
+        cx: &mut Context<'_>,
+    ) {
         self.quiet = Some(cx.now.boot.after(timers::HEADS_QUIET));
-        self.broadcast(&event.signed, &event.header, event.id, merge, cx);
+        self.broadcast(&event.signed, &event.header, event.id, global, cx);
     }
 
     pub(in crate::engine) fn answer_heads(
@@ -95,13 +100,13 @@ impl Peers {
         from: DeviceId,
         id: InboundId,
         digest: [u8; 32],
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
-        if digest == self.digest(merge) {
+        if digest == self.digest(global) {
             cx.respond(id, Response::Same);
         } else {
-            let heads = merge.replica.heads();
+            let heads = global.replica.heads();
             cx.respond(id, Response::Heads(heads));
             self.ask_at(&from, cx.now.boot.after(timers::HEADS_AFTER_MISMATCH));
         }
@@ -113,9 +118,9 @@ impl Peers {
         from: DeviceId,
         digest: [u8; 32],
         leaves_out: bool,
-        merge: &Merge,
+        global: &GlobalState,
     ) {
-        let same = digest == self.digest(merge);
+        let same = digest == self.digest(global);
         if let Some(peer) = self.map.get_mut(&from) {
             peer.received_digest = Some(digest);
             peer.in_sync = same;
@@ -146,7 +151,7 @@ impl Peers {
         &mut self,
         from: DeviceId,
         result: Result<Response, RequestFailed>,
-        merge: &mut Merge,
+        global: &mut GlobalState,
         folder: &Folder,
         cx: &mut Context<'_>,
     ) -> bool {
@@ -155,19 +160,19 @@ impl Peers {
             Ok(Response::Heads(heads)) => {
                 let lacking = heads
                     .iter()
-                    .filter(|head| merge.replica.lacks(head, cx.store()))
+                    .filter(|head| global.replica.lacks(head, cx.store()))
                     .count();
-                if self.push_own_branches(from, &heads, merge, cx) {
+                if self.push_own_branches(from, &heads, global, cx) {
                     self.ask_at(&from, cx.now.boot.after(timers::HEADS_RETRY));
                 }
                 if lacking == 0 {
                     return true;
                 }
-                self.pull(from, merge, cx);
+                self.pull(from, global, cx);
             }
             Ok(Response::Refused(_)) | Err(RequestFailed) => {
                 let removed = folder.state.phase == Phase::Removed;
-                self.present(from, merge, cx);
+                self.present(from, global, cx);
                 self.ask_at(
                     &from,
                     cx.now.boot.after(if removed {
@@ -187,7 +192,7 @@ impl Peers {
         &mut self,
         from: DeviceId,
         result: Result<Response, RequestFailed>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) -> Option<(Vec<SignedEvent>, Page)> {
         if let Some(peer) = self.map.get_mut(&from) {
@@ -199,7 +204,7 @@ impl Peers {
         }
         match result {
             Ok(Response::Events { events, more, forked }) => {
-                let (digest, doubts) = (self.digest(merge), merge.replica.forks.doubts());
+                let (digest, doubts) = (self.digest(global), global.replica.forks.doubts());
                 return Some((
                     events,
                     Page {
@@ -224,7 +229,7 @@ impl Peers {
         from: DeviceId,
         page: Page,
         good: bool,
-        merge: &mut Merge,
+        global: &mut GlobalState,
         cx: &mut Context<'_>,
     ) -> bool {
         let Page {
@@ -234,11 +239,11 @@ impl Peers {
             doubts,
         } = page;
         for device in forked {
-            merge.replica.forks.suspect(device);
+            global.replica.forks.suspect(device);
         }
-        let moved = digest != self.digest(merge);
-        if good && (doubts != merge.replica.forks.doubts() || (more && moved)) {
-            self.pull(from, merge, cx);
+        let moved = digest != self.digest(global);
+        if good && (doubts != global.replica.forks.doubts() || (more && moved)) {
+            self.pull(from, global, cx);
         } else if good && !more {
             return true;
         } else {
@@ -248,8 +253,13 @@ impl Peers {
     }
 
     /// Keeps asking a peer while this device's log is forked.
-    pub(in crate::engine) fn ask_again_if_forked(&mut self, from: DeviceId, merge: &Merge, cx: &Context<'_>) {
-        if merge.replica.forks.forked(merge.replica.me.short()) {
+    pub(in crate::engine) fn ask_again_if_forked(
+        &mut self,
+        from: DeviceId,
+        global: &GlobalState,
+        cx: &Context<'_>,
+    ) {
+        if global.replica.forks.forked(global.replica.me.short()) {
             // The peer may request the events that it lacks from another machine with this device's key.
             self.ask_at(&from, cx.now.boot.after(timers::HEADS_RETRY));
         }
@@ -261,7 +271,7 @@ impl Peers {
         intake: &mut Intake,
         event: &SignedEvent,
         result: Result<(), Refused>,
-        merge: &mut Merge,
+        global: &mut GlobalState,
         cx: &mut Context<'_>,
     ) -> ControlFlow<bool> {
         let Intake { from, is_pull, .. } = *intake;
@@ -269,24 +279,24 @@ impl Peers {
             Ok(()) => {
                 self.quiet = Some(cx.now.boot.after(timers::HEADS_QUIET));
                 self.pulled |= is_pull;
-                self.ask_all_of_branches(event, cx.now, merge);
+                self.ask_all_of_branches(event, cx.now, global);
             }
             Err(Refused::Known) => {}
             Err(Refused::Stranger) => intake.strangers = true,
             Err(Refused::Gap) => {
                 if !self.is_paused(&from, cx.now) {
-                    self.pull(from, merge, cx);
+                    self.pull(from, global, cx);
                 }
                 return ControlFlow::Break(true);
             }
             Err(Refused::Fork(device)) => {
                 // Once it has received earlier heads, a peer sends branches before the events that depend on them.
-                if !merge.replica.forks.suspect(device) && is_pull {
+                if !global.replica.forks.suspect(device) && is_pull {
                     self.misbehaved(from, "an event on an unknown branch of a log", cx);
                     return ControlFlow::Break(false);
                 }
                 if !self.is_paused(&from, cx.now) {
-                    self.pull(from, merge, cx);
+                    self.pull(from, global, cx);
                 }
                 return ControlFlow::Break(true);
             }
@@ -299,9 +309,14 @@ impl Peers {
     }
 
     /// Pulls the grants of unknown authors whose events were pushed.
-    pub(in crate::engine) fn end_intake(&mut self, intake: &Intake, merge: &Merge, cx: &mut Context<'_>) {
+    pub(in crate::engine) fn end_intake(
+        &mut self,
+        intake: &Intake,
+        global: &GlobalState,
+        cx: &mut Context<'_>,
+    ) {
         if intake.strangers && !intake.is_pull && !self.is_paused(&intake.from, cx.now) {
-            self.pull(intake.from, merge, cx);
+            self.pull(intake.from, global, cx);
         }
     }
 
@@ -316,7 +331,7 @@ impl Peers {
     pub(in crate::engine) fn sync_timeout(
         &mut self,
         is_about_to_compare: bool,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &Folder,
         cx: &mut Context<'_>,
     ) {
@@ -327,22 +342,22 @@ impl Peers {
             .map(|(device, _)| *device)
             .collect();
         for device in due {
-            if merge.replica.is_member(&device) {
-                self.ask_heads(device, merge, cx);
+            if global.replica.is_member(&device) {
+                self.ask_heads(device, global, cx);
             } else if let Some(peer) = self.map.get_mut(&device) {
                 peer.ask_at = None;
             }
         }
-        self.send_lacking(merge, folder, cx);
+        self.send_lacking(global, folder, cx);
         if self.quiet.is_some_and(|at| at <= cx.now.boot) {
             self.quiet = None;
             let pulled = std::mem::take(&mut self.pulled);
-            self.ask_neighbours(if pulled { SPREAD } else { 1 }, merge, cx);
+            self.ask_neighbours(if pulled { SPREAD } else { 1 }, global, cx);
         }
         if self.round.is_some_and(|at| at <= cx.now.boot) {
             let jitter = Duration::from_millis(cx.random.below(2 * ROUND_JITTER_MS));
             let next = timers::HEADS_ROUND - Duration::from_millis(ROUND_JITTER_MS) + jitter;
-            let forked = merge.replica.forks.forked(merge.replica.me.short());
+            let forked = global.replica.forks.forked(global.replica.me.short());
             self.round = Some(
                 cx.now
                     .boot
@@ -350,27 +365,27 @@ impl Peers {
             );
             // A device that waits for the group's ledger may have neighbours that refuse to send it.
             let count = if is_about_to_compare { SPREAD } else { 1 };
-            self.ask_neighbours(count, merge, cx);
+            self.ask_neighbours(count, global, cx);
         }
     }
 
     /// Starts to compare the folder with the group's ledger, if that is complete.
     pub(in crate::engine) fn compare_folder(
         &self,
-        merge: &mut Merge,
+        global: &mut GlobalState,
         folder: &mut Folder,
         cx: &mut Context<'_>,
     ) {
-        let granted = merge
+        let granted = global
             .replica
             .group
             .as_ref()
-            .is_some_and(|group| group.is_member(&merge.replica.me));
-        if granted && !self.awaits_lost_events(merge) {
-            merge.replica.expected_log = OwnLogSize::default();
-            merge.replica.end_rebuild(cx.pending);
-            folder.recover_needs(merge, cx);
-            folder.scan(true, merge, cx);
+            .is_some_and(|group| group.is_member(&global.replica.me));
+        if granted && !self.awaits_lost_events(global) {
+            global.replica.expected_log = OwnLogSize::default();
+            global.replica.end_rebuild(cx.pending);
+            folder.recover_needs(global, cx);
+            folder.scan(true, global, cx);
         }
     }
 }

@@ -7,9 +7,9 @@ use crate::engine::folder::reconcile::waits_for_answer;
 use crate::engine::folder::run_state::Phase;
 use crate::engine::folder::work::ready::Class;
 use crate::engine::folder::work::similar::similar;
-use crate::engine::folder::work::{MAX_QUEUED, Queued, Stage};
+use crate::engine::folder::work::{MAX_QUEUED, NeedStage, Queued};
+use crate::engine::global::GlobalState;
 use crate::engine::io::{FetchJob, Output, SEND_ONLY_DIFFERS};
-use crate::engine::merge::Merge;
 use crate::engine::replica::versions::Want;
 use crate::file_set::IN_USE;
 use crate::ids::{ContentHash, DeviceId};
@@ -19,26 +19,34 @@ use crate::tree::{Installed, Node};
 
 impl Peers {
     /// Starts all fetches and installs that are possible now.
-    pub(in crate::engine) fn schedule_work(&self, merge: &Merge, folder: &mut Folder, cx: &mut Context<'_>) {
+    pub(in crate::engine) fn schedule_work(
+        &self,
+        global: &GlobalState,
+        folder: &mut Folder,
+        cx: &mut Context<'_>,
+    ) {
         if folder.state.paused || folder.state.halted || folder.state.phase == Phase::Removed {
             folder.work.fetching.cancel_all();
         }
-        if folder.state.phase != Phase::Running || folder.state.rests() || folder.waits_for_late_changes() {
+        if folder.state.phase != Phase::Running
+            || folder.state.is_suspended()
+            || folder.waits_for_late_changes()
+        {
             return;
         }
         folder.work.unblock();
         folder.work.look_again();
         folder.work.release_sets(cx.store());
-        folder.work.try_what_appeared(cx.now);
-        folder.start_dir_renames(merge, cx);
-        self.schedule_puts(merge, folder, cx);
+        folder.work.retry_appeared(cx.now);
+        folder.start_incoming_moves(global, cx);
+        self.schedule_puts(global, folder, cx);
         // A move may have waited for a parent that cannot be installed now.
-        if folder.work.queue.is_empty() && folder.work.dir_renames.has_complete() {
-            folder.start_dir_renames(merge, cx);
-            self.schedule_puts(merge, folder, cx);
+        if folder.work.queue.is_empty() && folder.work.incoming_moves.has_complete() {
+            folder.start_incoming_moves(global, cx);
+            self.schedule_puts(global, folder, cx);
         }
         folder.work.cancel_unneeded();
-        folder.schedule_removes(merge, cx.store());
+        folder.schedule_removes(global, cx.store());
         if folder.work.is_empty() && !folder.work.failed.is_empty() {
             let failed = std::mem::take(&mut folder.work.failed);
             folder.work.unused.extend(failed);
@@ -46,13 +54,13 @@ impl Peers {
         folder.work.drop_unused(cx);
         // Files installed before the comparison has ended durably would be taken for another group's after a crash.
         if folder.work.installing.is_empty() && !folder.join.is_releasing() {
-            folder.start_installs(merge, cx);
+            folder.start_installs(global, cx);
             folder.work.drop_unused(cx);
         }
     }
 
     /// Starts puts of every class, each as far as its window allows.
-    fn schedule_puts(&self, merge: &Merge, folder: &mut Folder, cx: &mut Context<'_>) {
+    fn schedule_puts(&self, global: &GlobalState, folder: &mut Folder, cx: &mut Context<'_>) {
         let mut jobs = Vec::new();
         folder.work.classify_recent();
         let may_fetch = folder.work.queue.len() < MAX_QUEUED;
@@ -60,9 +68,9 @@ impl Peers {
             while let Some(path) = folder.work.next_put(class, may_fetch) {
                 // A directory gets its mode before a file overtakes the queue and is installed in it.
                 for dir in folder.work.take_ready_ancestors(&path) {
-                    self.start_put(dir, Class::Local, &mut jobs, merge, folder, cx);
+                    self.start_put(dir, Class::Local, &mut jobs, global, folder, cx);
                 }
-                self.start_put(path.clone(), class, &mut jobs, merge, folder, cx);
+                self.start_put(path.clone(), class, &mut jobs, global, folder, cx);
                 if folder.work.ready_puts.contains(class, &path) {
                     break;
                 }
@@ -78,24 +86,24 @@ impl Peers {
         path: RelPath,
         class: Class,
         jobs: &mut Vec<FetchJob>,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         cx: &mut Context<'_>,
     ) {
         // The file of a removal may have been moved here while the path waited for its window.
-        if folder.work.stage(&path) == Some(Stage::Installing) {
+        if folder.work.stage(&path) == Some(NeedStage::Installing) {
             return;
         }
         if folder.awaits_rename(&path) || folder.ignoring.holds(&path) {
-            return folder.work.set_stage(&path, Stage::Parked);
+            return folder.work.set_stage(&path, NeedStage::Parked);
         }
         if let Some(reason) = waits_for_answer(&folder.unpublished, &path) {
             return folder.work.wait_for_answer(path, reason);
         }
-        let Some(want) = merge.want(&path, cx.store()) else {
-            return folder.update_need(&path, merge, cx);
+        let Some(want) = global.want(&path, cx.store()) else {
+            return folder.update_need(&path, global, cx);
         };
-        if !merge.may_install(&path, cx.store()) {
+        if !global.may_install(&path, cx.store()) {
             return folder.work.wait_for_answer(path, SEND_ONLY_DIFFERS);
         }
         let have = cx.store().installed(&path);
@@ -108,23 +116,23 @@ impl Peers {
         ) {
             return;
         }
-        if merge.has_busy_writer(&path, have.as_ref(), cx.now, cx.store()) {
+        if global.has_busy_writer(&path, have.as_ref(), cx.now, cx.store()) {
             return folder.work.park(&path, Some(IN_USE.to_owned()), cx.now);
         }
         if !folder.work.waits_for_set(&path, cx.store()) {
-            jobs.extend(self.schedule_put(path, class, (&want, have.as_ref()), merge, folder, cx.store()));
+            jobs.extend(self.schedule_put(path, class, (&want, have.as_ref()), global, folder, cx.store()));
         }
     }
 
     /// Makes the paths ready whose retry is due.
     pub(in crate::engine) fn work_timeout(&self, now: Now, folder: &mut Folder) {
-        folder.work.dir_renames.timeout(now.boot);
+        folder.work.incoming_moves.timeout(now.boot);
         while let Some((at, path)) = folder.work.retry.first().cloned() {
             if at > now.boot {
                 break;
             }
             folder.work.retry.pop_first();
-            let parked = folder.work.stage(&path) == Some(Stage::Parked);
+            let parked = folder.work.stage(&path) == Some(NeedStage::Parked);
             let alone = folder.work.unsourced.contains(&path) && self.connected().next().is_none();
             // The retry may have been scheduled for another reason, before the path was suspended.
             if parked && !alone && !folder.work.given_up.contains(&path) {
@@ -135,11 +143,11 @@ impl Peers {
 
     /// Returns the connected members to ask for a content: its author first, then the members that are in sync, then the others;
     /// and the number of those in the first two kinds.
-    pub(in crate::engine) fn sources(&self, want: &Want, merge: &Merge) -> (Vec<DeviceId>, usize) {
-        let author = merge.replica.author_device(want);
+    pub(in crate::engine) fn sources(&self, want: &Want, global: &GlobalState) -> (Vec<DeviceId>, usize) {
+        let author = global.replica.author_device(want);
         let mut peers: Vec<(bool, bool, DeviceId)> = self
             .connected()
-            .filter(|(device, _)| merge.replica.is_member(device))
+            .filter(|(device, _)| global.replica.is_member(device))
             .map(|(device, peer)| (Some(*device) != author, !peer.in_sync, *device))
             .collect();
         peers.sort();
@@ -156,7 +164,7 @@ impl Peers {
         path: RelPath,
         class: Class,
         (want, have): (&Want, Option<&Installed>),
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         store: Store<'_>,
     ) -> Option<FetchJob> {
@@ -205,12 +213,12 @@ impl Peers {
         let installed = have.and_then(|have| have.entry.node.content());
         let bases: Vec<ContentHash> = overtaken.into_iter().chain(installed).collect();
         let similar = bases.is_empty().then(|| similar(&path, size, store)).flatten();
-        folder.work.set_stage(&path, Stage::Fetching);
+        folder.work.set_stage(&path, NeedStage::Fetching);
         folder.work.fetching.add(content, size, class, Some(path));
         if !is_new {
             return None;
         }
-        let (from, sure) = self.sources(want, merge);
+        let (from, sure) = self.sources(want, global);
         Some(FetchJob {
             content,
             size,

@@ -6,8 +6,8 @@ use sha2::{Digest, Sha256};
 
 use super::{Asked, MAX_PUSHES, Peers};
 use crate::engine::context::Context;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{GossipMessage, Head, MAX_PUSH_BYTES, Output, Request};
-use crate::engine::merge::Merge;
 use crate::engine::replica::heads::COMPLETE;
 use crate::engine::timers;
 use crate::ids::{DeviceId, EventId, ShortId};
@@ -26,15 +26,15 @@ impl Head {
 
 impl Peers {
     /// Returns the digest of all heads, cached until one changes.
-    pub(in crate::engine) fn digest(&mut self, merge: &Merge) -> [u8; 32] {
+    pub(in crate::engine) fn digest(&mut self, global: &GlobalState) -> [u8; 32] {
         if let Some(digest) = self.digest {
             return digest;
         }
-        let mut heads: Vec<(ShortId, u64, [u8; 16])> = merge
+        let mut heads: Vec<(ShortId, u64, [u8; 16])> = global
             .replica
             .logs
             .values()
-            .filter_map(|log| merge.replica.head_that_counts(log))
+            .filter_map(|log| global.replica.head_that_counts(log))
             .collect();
         heads.sort_unstable();
         let mut hasher = Sha256::new();
@@ -52,20 +52,20 @@ impl Peers {
         &mut self,
         to: DeviceId,
         heads: &[Head],
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) -> bool {
-        let own = merge.replica.me.short();
+        let own = global.replica.me.short();
         let busy = self.get(&to).is_none_or(|peer| peer.pushes >= MAX_PUSHES);
-        if !merge.replica.forks.forked(own) || busy {
+        if !global.replica.forks.forked(own) || busy {
             return false;
         }
         let heads: Vec<Head> = heads.iter().filter(|head| head.device == own).copied().collect();
-        let (mut held, _) = merge.replica.held_by(&heads, cx.store());
-        for log in merge.replica.logs.values() {
+        let (mut held, _) = global.replica.held_by(&heads, cx.store());
+        for log in global.replica.logs.values() {
             // Logs of other devices are not pushed. Nor is anything pushed to a peer whose head is unknown here, until that
             // head has arrived.
-            let unknown = if log.author == merge.replica.me {
+            let unknown = if log.author == global.replica.me {
                 0
             } else {
                 COMPLETE
@@ -86,15 +86,20 @@ impl Peers {
     }
 
     /// Schedules a comparison of heads with all peers after an event of a device whose log forked.
-    pub(in crate::engine) fn ask_all_of_branches(&mut self, event: &SignedEvent, now: Now, merge: &Merge) {
-        if merge.replica.forks.is_empty() {
+    pub(in crate::engine) fn ask_all_of_branches(
+        &mut self,
+        event: &SignedEvent,
+        now: Now,
+        global: &GlobalState,
+    ) {
+        if global.replica.forks.is_empty() {
             return;
         }
         let author = Header::from_bytes(&event.header).map(|header| header.author.short());
-        if !author.is_ok_and(|author| merge.replica.forks.forked(author)) {
+        if !author.is_ok_and(|author| global.replica.forks.forked(author)) {
             return;
         }
-        if merge.replica.forks.forked(merge.replica.me.short()) {
+        if global.replica.forks.forked(global.replica.me.short()) {
             let soon = now.boot.after(timers::FORKED_ROUND);
             self.round = self.round.map(|round| round.min(soon));
         }
@@ -105,20 +110,21 @@ impl Peers {
     }
 
     /// Returns whether own events, or those of a damaged database, are missing and not all members have been asked.
-    pub(in crate::engine) fn awaits_lost_events(&self, merge: &Merge) -> bool {
+    pub(in crate::engine) fn awaits_lost_events(&self, global: &GlobalState) -> bool {
         let everybody = || {
-            let mut members = merge.replica.group.iter().flat_map(|group| group.members());
-            let asked = members.all(|(device, ..)| *device == merge.replica.me || self.has_caught_up(device));
-            asked && merge.replica.members_count() >= merge.replica.expected_log.members
+            let mut members = global.replica.group.iter().flat_map(|group| group.members());
+            let asked =
+                members.all(|(device, ..)| *device == global.replica.me || self.has_caught_up(device));
+            asked && global.replica.members_count() >= global.replica.expected_log.members
         };
-        (merge.replica.own_events_missing() > 0 || merge.replica.lacks_former_events()) && !everybody()
+        (global.replica.own_events_missing() > 0 || global.replica.lacks_former_events()) && !everybody()
     }
 
     /// Returns the connected members that have not confirmed that they have all events known here.
-    pub(in crate::engine) fn behind(&self, merge: &Merge) -> Vec<DeviceId> {
+    pub(in crate::engine) fn behind(&self, global: &GlobalState) -> Vec<DeviceId> {
         let members = self
             .connected()
-            .filter(|(device, _)| merge.replica.is_member(device));
+            .filter(|(device, _)| global.replica.is_member(device));
         let behind = members.filter(|(_, peer)| !self.holds_all(peer));
         behind.map(|(device, _)| *device).collect()
     }
@@ -128,13 +134,13 @@ impl Peers {
         &mut self,
         voters: impl IntoIterator<Item = DeviceId>,
         has: &BTreeMap<ShortId, u64>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
-        if merge.replica.missing(has).is_some() {
+        if global.replica.missing(has).is_some() {
             voters
                 .into_iter()
-                .for_each(|voter| self.ask_heads(voter, merge, cx));
+                .for_each(|voter| self.ask_heads(voter, global, cx));
         }
     }
 
@@ -143,13 +149,13 @@ impl Peers {
         event: &SignedEvent,
         header: &Header,
         id: EventId,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
         let members: Vec<DeviceId> = self
             .map
             .iter()
-            .filter(|(device, peer)| merge.replica.is_member(device) && peer.pushes < MAX_PUSHES)
+            .filter(|(device, peer)| global.replica.is_member(device) && peer.pushes < MAX_PUSHES)
             .map(|(device, _)| *device)
             .collect();
         if members.is_empty() {
@@ -172,7 +178,7 @@ impl Peers {
         }
         // Gossip repeats each announcement several times per member, which is wasted if all of them got the event itself.
         let reaches_all = event.len() <= MAX_PUSH_BYTES
-            && (merge.replica.other_members()).all(|device| members.binary_search(&device).is_ok());
+            && (global.replica.other_members()).all(|device| members.binary_search(&device).is_ok());
         if reaches_all && self.is_large_group() {
             return;
         }

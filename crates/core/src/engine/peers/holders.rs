@@ -19,11 +19,11 @@ pub(in crate::engine) use self::check::{Scope, VerifiedFiles};
 use super::{Asked, Peers};
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{
     CommandId, CopyDepth, CopyReport, CopyState, FileAt, Holders, RefuseReason, Reply, Request,
     RequestFailed, Response,
 };
-use crate::engine::merge::Merge;
 use crate::ids::DeviceId;
 use crate::time::BootInstant;
 
@@ -49,11 +49,11 @@ impl Peers {
         id: CommandId,
         scope: Scope,
         depth: CopyDepth,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &Folder,
         cx: &mut Context<'_>,
     ) {
-        self.advance_check(id, CopyCheck::new(scope, depth, folder, cx), merge, folder, cx);
+        self.advance_check(id, CopyCheck::new(scope, depth, folder, cx), global, folder, cx);
     }
 
     /// Returns what a check has found so far; `None` if there is no such check.
@@ -81,12 +81,12 @@ impl Peers {
         &mut self,
         id: CommandId,
         mut check: CopyCheck,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &Folder,
         cx: &mut Context<'_>,
     ) {
         let members = || {
-            let mut members = self.online_members(merge);
+            let mut members = self.online_members(global);
             members.sort_by_key(|device| {
                 (self.get(device)).map(|peer| (self.holds_all(peer), !peer.leaves_out, peer.near))
             });
@@ -141,25 +141,25 @@ impl Peers {
         &mut self,
         id: CommandId,
         files: Vec<FileAt>,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &Folder,
         cx: &mut Context<'_>,
     ) {
         let scope = Scope::Poll(files.iter().map(|file| (file.clone(), 0)).collect());
-        self.start_check(id, scope, CopyDepth::Bytes, merge, folder, cx);
+        self.start_check(id, scope, CopyDepth::Bytes, global, folder, cx);
         self.checks.who_holds.insert(id, files);
     }
 
     /// Advances this device's checks, and its answers to those of the members.
     pub(in crate::engine) fn settle_copies(
         &mut self,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         cx: &mut Context<'_>,
     ) {
-        self.answers.settle(merge, folder, cx);
+        self.answers.settle(global, folder, cx);
         for (id, check) in std::mem::take(&mut self.checks.running) {
-            self.advance_check(id, check, merge, folder, cx);
+            self.advance_check(id, check, global, folder, cx);
         }
         for (id, files) in std::mem::take(&mut self.checks.who_holds) {
             let Some((_, report)) = self.take_check(id) else {
@@ -167,17 +167,17 @@ impl Peers {
                 continue;
             };
             let holders = Holders {
-                here: (files.iter().map(|file| folder.own_copy(file, merge, cx).is_ok())).collect(),
+                here: (files.iter().map(|file| folder.own_copy(file, global, cx).is_ok())).collect(),
                 elsewhere: (files.iter().map(|file| !report.lacking.contains_key(&file.path))).collect(),
                 asked: report.devices.len(),
             };
             cx.reply(id, Ok(Reply::Holders(holders)));
         }
-        self.evict(merge, folder, cx);
+        self.evict(global, folder, cx);
     }
 
     /// Advances the eviction in progress. It runs between two groups of installs, so that it sees every downloaded file.
-    fn evict(&mut self, merge: &Merge, folder: &mut Folder, cx: &mut Context<'_>) {
+    fn evict(&mut self, global: &GlobalState, folder: &mut Folder, cx: &mut Context<'_>) {
         while !folder.work.is_installing()
             && !folder.state.stopping
             && let Some(id) = folder.selection.eviction.as_ref().map(|eviction| eviction.id)
@@ -191,7 +191,7 @@ impl Peers {
             let Some(mut eviction) = folder.selection.eviction.take_if(|_| !is_asking) else {
                 return;
             };
-            let files = folder.check_evictable(&mut eviction, merge, cx);
+            let files = folder.check_evictable(&mut eviction, global, cx);
             let is_refused = !folder.selection.report.obstacles.is_empty();
             if !files.is_empty() {
                 folder.selection.eviction = Some(eviction);
@@ -201,7 +201,7 @@ impl Peers {
                 } else {
                     (Scope::Removal(files), CopyDepth::Bytes)
                 };
-                self.start_check(id, scope, depth, merge, folder, cx);
+                self.start_check(id, scope, depth, global, folder, cx);
             } else if !is_refused
                 && folder
                     .selection

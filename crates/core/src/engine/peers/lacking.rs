@@ -7,8 +7,8 @@ use super::{Asked, Peers};
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::folder::run_state::Phase;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{Lacks, Request};
-use crate::engine::merge::Merge;
 use crate::engine::timers;
 use crate::ids::DeviceId;
 use crate::time::{BootInstant, Now};
@@ -61,17 +61,22 @@ impl Peers {
     }
 
     /// Sends a report to the connected members, if one is due.
-    pub(in crate::engine) fn send_lacking(&mut self, merge: &Merge, folder: &Folder, cx: &mut Context<'_>) {
+    pub(in crate::engine) fn send_lacking(
+        &mut self,
+        global: &GlobalState,
+        folder: &Folder,
+        cx: &mut Context<'_>,
+    ) {
         if self.lack_reports.at.is_none_or(|at| at > cx.now.boot) {
             return;
         }
         self.lack_reports.at = None;
         self.lack_reports.sent = Some(folder.work.amount());
-        let (digest, lacks) = (self.digest(merge), folder.work.lacking());
+        let (digest, lacks) = (self.digest(global), folder.work.lacking());
         // A report that withdraws a confirmation goes to all members, since a summary may have passed that on.
         let withdraws = self.summaries.has_announced(digest);
         let members = self.connected().filter(|(device, peer)| {
-            merge.replica.is_member(device) && (withdraws || self.reports_to(device, peer, merge))
+            global.replica.is_member(device) && (withdraws || self.reports_to(device, peer, global))
         });
         let members: Vec<DeviceId> = members.map(|(device, _)| *device).collect();
         for device in members {

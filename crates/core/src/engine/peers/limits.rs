@@ -14,8 +14,8 @@ use std::collections::BTreeMap;
 
 use super::Peers;
 use crate::engine::context::Context;
+use crate::engine::global::GlobalState;
 use crate::engine::io::Notification;
-use crate::engine::merge::Merge;
 use crate::engine::timers;
 use crate::ids::DeviceId;
 use crate::ledger::SignedEvent;
@@ -153,8 +153,13 @@ impl Peers {
     }
 
     /// Returns whether an announcement is within the rate of the neighbour that forwarded it.
-    pub(super) fn may_announce(&mut self, from: DeviceId, merge: &Merge, cx: &mut Context<'_>) -> bool {
-        if !merge.replica.is_member(&from) {
+    pub(super) fn may_announce(
+        &mut self,
+        from: DeviceId,
+        global: &GlobalState,
+        cx: &mut Context<'_>,
+    ) -> bool {
+        if !global.replica.is_member(&from) {
             return false;
         }
         let allowance = self.limits.of(from, cx.now.boot);

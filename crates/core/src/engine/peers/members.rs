@@ -2,8 +2,8 @@
 
 use super::{Asked, Peers};
 use crate::engine::context::Context;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{CommandError, MAX_PRESENT_BYTES, Request, VoterReport, VotersReport};
-use crate::engine::merge::Merge;
 use crate::ids::DeviceId;
 use crate::ledger::{Item, SignedEvent};
 use crate::time::Now;
@@ -14,41 +14,46 @@ pub(in crate::engine) struct ChoiceNo(pub(in crate::engine) u64);
 
 impl Peers {
     /// Returns whether a device is this one, or a connected member that does not refuse this one's requests.
-    pub(in crate::engine) fn is_online(&self, device: &DeviceId, merge: &Merge) -> bool {
+    pub(in crate::engine) fn is_online(&self, device: &DeviceId, global: &GlobalState) -> bool {
         let peer = self.get(device);
         let answers = peer.is_some_and(|peer| peer.caught_up || peer.refusals == 0);
-        (answers || *device == merge.replica.me) && merge.replica.is_member(device)
+        (answers || *device == global.replica.me) && global.replica.is_member(device)
     }
 
     /// Returns the other members that are online.
-    pub(in crate::engine) fn online_members(&self, merge: &Merge) -> Vec<DeviceId> {
+    pub(in crate::engine) fn online_members(&self, global: &GlobalState) -> Vec<DeviceId> {
         let connected = self.connected().map(|(device, _)| *device);
-        connected.filter(|device| self.is_online(device, merge)).collect()
+        connected
+            .filter(|device| self.is_online(device, global))
+            .collect()
     }
 
     /// Returns the voters.
-    pub(in crate::engine) fn voters_report(&self, merge: &Merge) -> Result<VotersReport, CommandError> {
-        let group = merge.replica.group.as_ref().ok_or(CommandError::NoGroup)?;
+    pub(in crate::engine) fn voters_report(
+        &self,
+        global: &GlobalState,
+    ) -> Result<VotersReport, CommandError> {
+        let group = global.replica.group.as_ref().ok_or(CommandError::NoGroup)?;
         let number = group.epoch();
         let epoch = group.epoch_at(number).ok_or(CommandError::CatchingUp)?;
-        let item = epoch.place.and_then(|place| group.item(place));
+        let item = epoch.dot.and_then(|dot| group.item(dot));
         let report = |voter: &DeviceId| VoterReport {
             device: *voter,
-            is_reached: self.is_online(voter, merge),
+            is_reached: self.is_online(voter, global),
             is_member: group.is_member(voter),
         };
         Ok(VotersReport {
             epoch: number,
             voters: epoch.voters.iter().map(report).collect(),
-            chosen_by: epoch.place.and_then(|place| group.device(place.device)),
+            chosen_by: epoch.dot.and_then(|dot| group.device(dot.device)),
             is_forced: matches!(item, Some(Item::Voters(voters)) if voters.seals.is_none()),
         })
     }
 
     /// Sends the events that prove this device's membership to a member that does not know of it.
-    pub(in crate::engine) fn present(&mut self, to: DeviceId, merge: &Merge, cx: &mut Context<'_>) {
-        let me = merge.replica.me;
-        let events = merge.replica.chain_of(&me, cx.store());
+    pub(in crate::engine) fn present(&mut self, to: DeviceId, global: &GlobalState, cx: &mut Context<'_>) {
+        let me = global.replica.me;
+        let events = global.replica.chain_of(&me, cx.store());
         let size: usize = events.iter().map(SignedEvent::len).sum();
         if !events.is_empty() && size <= MAX_PRESENT_BYTES {
             self.ask(to, Asked::Present, Request::Present { events }, cx);

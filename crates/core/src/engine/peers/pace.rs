@@ -6,8 +6,8 @@
 
 use super::{Peer, Peers};
 use crate::engine::context::Context;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{MAX_PAGE_BYTES, Notification};
-use crate::engine::merge::Merge;
 use crate::engine::timers;
 use crate::ids::DeviceId;
 use crate::time::{BootInstant, Now};
@@ -104,12 +104,12 @@ impl Peers {
 
     /// Counts a comparison of heads that is due, and returns whether it can be skipped. A peer with further events has no
     /// confirmation of its heads from this device, so it skips none of its own comparisons.
-    fn skips_round(&mut self, merge: &Merge) -> bool {
+    fn skips_round(&mut self, global: &GlobalState) -> bool {
         let is_idle = |(device, peer): (&DeviceId, &Peer)| {
-            !merge.replica.is_member(device) || (peer.caught_up && self.holds_all(peer))
+            !global.replica.is_member(device) || (peer.caught_up && self.holds_all(peer))
         };
         // A confirmation from a device whose log forked speaks for only one of the machines that share its key.
-        if !merge.replica.forks.is_empty() || !self.connected().all(is_idle) {
+        if !global.replica.forks.is_empty() || !self.connected().all(is_idle) {
             self.idle_rounds = 0;
             return false;
         }
@@ -119,12 +119,18 @@ impl Peers {
     }
 
     /// Compares heads with `count` members, chosen at random; with fewer if fewer can be asked, and rarely in an idle group.
-    pub(in crate::engine) fn ask_neighbours(&mut self, count: usize, merge: &Merge, cx: &mut Context<'_>) {
-        if self.skips_round(merge) {
+    pub(in crate::engine) fn ask_neighbours(
+        &mut self,
+        count: usize,
+        global: &GlobalState,
+        cx: &mut Context<'_>,
+    ) {
+        if self.skips_round(global) {
             return;
         }
         let devices = self.map.keys();
-        let may_ask = |device: &&DeviceId| merge.replica.is_member(device) && !self.is_paused(device, cx.now);
+        let may_ask =
+            |device: &&DeviceId| global.replica.is_member(device) && !self.is_paused(device, cx.now);
         let mut members: Vec<DeviceId> = devices.filter(may_ask).copied().collect();
         for _ in 0..count.min(members.len()) {
             let chosen = cx.random.below(members.len() as u64);
@@ -132,7 +138,7 @@ impl Peers {
                 return;
             };
             let device = members.swap_remove(chosen);
-            self.ask_heads(device, merge, cx);
+            self.ask_heads(device, global, cx);
         }
     }
 

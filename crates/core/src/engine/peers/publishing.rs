@@ -6,12 +6,12 @@ use super::{Asked, Peers};
 use crate::engine::context::lock_queries::Grant;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
-use crate::engine::folder::leases::{Stage, is_on_head};
+use crate::engine::folder::leases::{LeaseStage, is_on_head};
 use crate::engine::folder::locks::Granted;
 use crate::engine::folder::unpublished::change::{Change, entry_over};
+use crate::engine::global::GlobalState;
+use crate::engine::global::draft::Draft;
 use crate::engine::io::Request;
-use crate::engine::merge::Merge;
-use crate::engine::merge::draft::Draft;
 use crate::ids::{DeviceId, ShortId};
 use crate::ledger::{EndReason, Item, LockEnd, Policy};
 use crate::lock::{Certificate, LockError, LockNo, Resource, quorum};
@@ -21,15 +21,15 @@ use crate::tree::Node;
 
 impl Peers {
     /// Returns whether both this device and another connected one may change a path.
-    fn has_editors(&self, path: &RelPath, merge: &Merge) -> bool {
+    fn has_editors(&self, path: &RelPath, global: &GlobalState) -> bool {
         let Ok(resource) = Resource::file(path.clone()) else {
             return false;
         };
         let one = std::slice::from_ref(&resource);
         let mut others = self.connected();
-        merge.replica.mode.sends()
-            && merge.replica.may_lock(&merge.replica.me, one)
-            && others.any(|(device, _)| merge.replica.may_lock(device, one))
+        global.replica.mode.sends()
+            && global.replica.may_lock(&global.replica.me, one)
+            && others.any(|(device, _)| global.replica.may_lock(device, one))
     }
 
     /// Returns the voters for which saves wait, without this device, and how many of them are needed; `None`: too few for a
@@ -37,14 +37,14 @@ impl Peers {
     pub(in crate::engine) fn reachable_voters(
         &self,
         now: Now,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &Folder,
     ) -> Option<(usize, Vec<DeviceId>)> {
-        let voters = merge.electorate().voters;
+        let voters = global.electorate().voters;
         let is_there =
             |voter: &&DeviceId| self.get(voter).is_some() && folder.leasing.is_prompt(voter, now.boot);
         let there: Vec<DeviceId> = voters.iter().filter(is_there).copied().collect();
-        let own = usize::from(voters.contains(&merge.replica.me));
+        let own = usize::from(voters.contains(&global.replica.me));
         let needed = quorum(voters.len()).saturating_sub(own);
         (!voters.is_empty() && there.len() >= needed).then_some((needed, there))
     }
@@ -54,10 +54,10 @@ impl Peers {
         &mut self,
         holder: &DeviceId,
         resources: Vec<Resource>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
-        if *holder != merge.replica.me && self.get(holder).is_some() {
+        if *holder != global.replica.me && self.get(holder).is_some() {
             self.ask(*holder, Asked::Recall, Request::Recall { resources }, cx);
         }
     }
@@ -66,32 +66,32 @@ impl Peers {
     pub(in crate::engine) fn end_waits(
         &self,
         now: Now,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         store: Store<'_>,
     ) -> Vec<Item> {
         let waiting = folder.leasing.waiting.iter();
-        let taken = waiting.filter(|(_, wait)| matches!(wait.stage, Stage::Taken { .. }));
+        let taken = waiting.filter(|(_, wait)| matches!(wait.stage, LeaseStage::Taken { .. }));
         let taken: Vec<(RelPath, bool)> = taken
             .map(|(path, wait)| (path.clone(), wait.is_unanswered))
             .collect();
-        let has_voters = self.reachable_voters(now, merge, folder).is_some();
+        let has_voters = self.reachable_voters(now, global, folder).is_some();
         let mut ends = BTreeMap::new();
         for (path, is_unanswered) in taken {
             let is_stale = !is_on_head(&folder.work, &path, store);
             // If enough voters can be reached, their answer decides whether the other device's lease has ended.
             let is_over = folder.leasing.is_wait_over(&path, now.boot) && (is_unanswered || !has_voters);
-            if !is_over && !is_stale && folder.state.takes_leases(merge) {
+            if !is_over && !is_stale && folder.state.takes_leases(global) {
                 continue;
             }
-            folder.leasing.set_stage(&path, Stage::Free);
-            let grant = merge
+            folder.leasing.set_stage(&path, LeaseStage::Free);
+            let grant = global
                 .open_lock_of_other(&path, store)
                 .filter(|_| is_over && !is_stale);
             if let Some(grant) =
                 grant.filter(|grant| !grant.item.durable && self.get(&grant.holder).is_none())
             {
-                ends.insert(grant.place, lapsed(&grant));
+                ends.insert(grant.dot, lapsed(&grant));
             }
         }
         ends.into_values().collect()
@@ -105,7 +105,7 @@ impl Peers {
         path: &RelPath,
         change: &Change,
         draft: &Draft,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &Folder,
         store: Store<'_>,
     ) -> bool {
@@ -120,10 +120,10 @@ impl Peers {
         if change.is_outdated(path, &folder.work, store) {
             return false;
         }
-        let other = merge.open_lock_of_other(path, store);
+        let other = global.open_lock_of_other(path, store);
         // Only the mode or name of a suspect file is published, and a lease would let its bytes win afterwards.
         let is_automatic = folder.leasing.is_automatic
-            && merge.replica.policy(path) == Policy::Auto
+            && global.replica.policy(path) == Policy::Auto
             && !folder.scrub.is_suspect(path);
         if other.is_none() && !is_automatic || other.as_ref().is_some_and(|grant| grant.item.durable) {
             return false;
@@ -131,7 +131,7 @@ impl Peers {
         let (have, after) = (store.installed(path), change.after());
         let is_file = (have.as_ref()).is_some_and(|have| !matches!(have.entry.node, Node::Dir));
         // The checks below read more from the store, and most entries that change in large numbers are new.
-        if other.is_none() && !(is_file && self.has_editors(path, merge)) {
+        if other.is_none() && !(is_file && self.has_editors(path, global)) {
             return false;
         }
         let is_copy = have.as_ref().is_some_and(|have| have.copy_of.is_some());
@@ -146,7 +146,7 @@ impl Peers {
         let Some((after, found)) = after.zip(found) else {
             return other.is_some();
         };
-        let want = merge.want(path, store);
+        let want = global.want(path, store);
         if want.is_some_and(|want| want.is_met_by(&found)) {
             return false;
         }
@@ -157,20 +157,20 @@ impl Peers {
     pub(in crate::engine) fn wait_for_others(
         &mut self,
         paths: impl IntoIterator<Item = RelPath>,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         cx: &mut Context<'_>,
     ) {
         let mut asked = BTreeMap::new();
         for path in paths {
-            let grant = merge.open_lock_of_other(&path, cx.store());
+            let grant = global.open_lock_of_other(&path, cx.store());
             if let Some(grant) = grant.filter(|grant| !grant.item.durable) {
                 folder.leasing.wait_for(path, Some(&grant), cx.now);
-                asked.insert(grant.place, grant);
+                asked.insert(grant.dot, grant);
             }
         }
         for grant in asked.into_values() {
-            self.request_release(&grant.holder, grant.item.resources, merge, cx);
+            self.request_release(&grant.holder, grant.item.resources, global, cx);
         }
     }
 
@@ -179,15 +179,15 @@ impl Peers {
     pub(in crate::engine) fn publish_without_lease(
         &mut self,
         lock: LockNo,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         cx: &mut Context<'_>,
     ) {
         let paths = folder.leasing.give_up(lock);
-        if !folder.state.takes_leases(merge) {
+        if !folder.state.takes_leases(global) {
             return;
         }
-        self.wait_for_others(paths.iter().cloned(), merge, folder, cx);
+        self.wait_for_others(paths.iter().cloned(), global, folder, cx);
         for path in paths {
             folder.leasing.note_unanswered(&path, cx.now.boot);
         }
@@ -199,11 +199,11 @@ impl Peers {
         lock: LockNo,
         certificate: Certificate,
         has: BTreeMap<ShortId, u64>,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         cx: &mut Context<'_>,
     ) {
-        self.catch_up(certificate.votes.iter().map(|vote| vote.voter), &has, merge, cx);
+        self.catch_up(certificate.votes.iter().map(|vote| vote.voter), &has, global, cx);
         if let Some(tried) = folder.leasing.tries.get_mut(&lock) {
             tried.granted = Some(Granted {
                 certificate,
@@ -211,7 +211,7 @@ impl Peers {
                 until: tried.until,
             });
         }
-        folder.leasing.complete_tries(&merge.replica);
+        folder.leasing.complete_requests(&global.replica);
     }
 
     /// Handles that the voters refused a lease.
@@ -219,7 +219,7 @@ impl Peers {
         &mut self,
         lock: LockNo,
         error: &LockError,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         cx: &mut Context<'_>,
     ) {
@@ -227,7 +227,7 @@ impl Peers {
             holder, resources, ..
         } = error
         else {
-            self.publish_without_lease(lock, merge, folder, cx);
+            self.publish_without_lease(lock, global, folder, cx);
             return;
         };
         let Some(tried) = folder.leasing.tries.remove(&lock) else {
@@ -240,12 +240,12 @@ impl Peers {
                 folder.leasing.waiting.remove(&path);
                 continue;
             }
-            match merge.open_lock_of_other(&path, cx.store()) {
+            match global.open_lock_of_other(&path, cx.store()) {
                 // The previous run requested the lease and crashed, so no other device can have it.
-                None if *holder == merge.replica.me => folder.leasing.set_stage(&path, Stage::Free),
-                Some(grant) if grant.item.durable => folder.leasing.set_stage(&path, Stage::Free),
+                None if *holder == global.replica.me => folder.leasing.set_stage(&path, LeaseStage::Free),
+                Some(grant) if grant.item.durable => folder.leasing.set_stage(&path, LeaseStage::Free),
                 _ if folder.leasing.is_wait_over(&path, cx.now.boot) => {
-                    folder.leasing.set_stage(&path, Stage::Free);
+                    folder.leasing.set_stage(&path, LeaseStage::Free);
                 }
                 grant => {
                     taken.insert(path.clone());
@@ -254,7 +254,7 @@ impl Peers {
             }
         }
         if !taken.is_empty() {
-            self.request_release(holder, resources.clone(), merge, cx);
+            self.request_release(holder, resources.clone(), global, cx);
         }
     }
 }
@@ -262,7 +262,7 @@ impl Peers {
 /// Returns the item that ends another device's lease that was not renewed.
 pub(in crate::engine) fn lapsed(grant: &Grant) -> Item {
     Item::LockEnd(LockEnd {
-        grant: grant.place,
+        grant: grant.dot,
         reason: EndReason::Lapsed,
     })
 }

@@ -5,8 +5,8 @@ use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::folder::connections::Connections;
 use crate::engine::folder::run_state::Phase;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{Cause, FolderState, LockReport, WhyReport};
-use crate::engine::merge::Merge;
 use crate::engine::replica::versions::author_of;
 use crate::ids::DeviceId;
 use crate::rel_path::RelPath;
@@ -16,7 +16,7 @@ impl Peers {
     pub(in crate::engine) fn folder_state(
         &self,
         is_outside: bool,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &Folder,
     ) -> FolderState {
         match folder.state.phase {
@@ -34,7 +34,7 @@ impl Peers {
                 FolderState::Syncing
             }
             Phase::Running if is_outside => FolderState::Starting,
-            Phase::Running if self.waits_for_members(merge) => FolderState::Syncing,
+            Phase::Running if self.waits_for_members(global) => FolderState::Syncing,
             Phase::Running => FolderState::InSync,
         }
     }
@@ -44,22 +44,22 @@ impl Peers {
         &self,
         path: RelPath,
         mut locks: Vec<LockReport>,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &Folder,
         cx: &Context<'_>,
     ) -> WhyReport {
-        let want = merge.want(&path, cx.store());
+        let want = global.want(&path, cx.store());
         let have = cx.store().installed(&path);
         let state = cx.store().path_state(&path).unwrap_or_default();
         let author = want.as_ref().and_then(|want| author_of(want.dot));
         let author = author.or_else(|| Some(state.heads.first()?.dot.device));
-        let known_author = author.and_then(|short| merge.replica.group.as_ref()?.device(short));
-        let cause = folder.cause_of(&path, cx.now, merge, cx.store());
+        let known_author = author.and_then(|short| global.replica.group.as_ref()?.device(short));
+        let cause = folder.cause_of(&path, cx.now, global, cx.store());
         let cause = match cause {
             Cause::Fetching { size, .. } => {
                 let from = want
                     .as_ref()
-                    .map(|want| self.sources(want, merge).0)
+                    .map(|want| self.sources(want, global).0)
                     .unwrap_or_default();
                 Cause::Fetching { size, from }
             }
@@ -70,13 +70,13 @@ impl Peers {
         locks.retain(|lock| lock.resources.iter().any(|resource| resource.covers(&path)));
         WhyReport {
             locks,
-            needs_lock: merge.lacks_lock(&path, &state),
+            needs_lock: global.lacks_lock(&path, &state),
             removal: folder.work.removes(&path),
             copy_of: want.as_ref().and_then(|want| want.copy_of.clone()),
             present: have.is_some(),
             paused: folder.state.paused,
             author: known_author,
-            behind: self.behind(merge),
+            behind: self.behind(global),
             cause,
             copies,
             path,
@@ -97,13 +97,13 @@ impl Connections for Peers {
         self.map.values().any(|peer| peer.pulling)
     }
 
-    fn waits_for_members(&self, merge: &Merge) -> bool {
+    fn waits_for_members(&self, global: &GlobalState) -> bool {
         let mut connected = self.connected();
         if connected.any(|(_, peer)| peer.answer_deadline.is_some()) {
             return true;
         }
-        let mut members = merge.replica.group.iter().flat_map(|group| group.members());
-        let has_answered = |device: &DeviceId| *device == merge.replica.me || self.has_caught_up(device);
+        let mut members = global.replica.group.iter().flat_map(|group| group.members());
+        let has_answered = |device: &DeviceId| *device == global.replica.me || self.has_caught_up(device);
         self.connect_deadline.is_some() && !members.all(|(device, ..)| has_answered(device))
     }
 }

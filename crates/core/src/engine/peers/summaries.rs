@@ -10,8 +10,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Peer, Peers};
+use crate::engine::global::GlobalState;
 use crate::engine::io::Summary;
-use crate::engine::merge::Merge;
 use crate::engine::timers;
 use crate::ids::{DeviceId, ShortId};
 use crate::time::BootInstant;
@@ -91,27 +91,27 @@ impl Peers {
     }
 
     /// Returns whether a peer gets this device's `InSync` and `Lacking` reports directly.
-    pub(super) fn reports_to(&self, device: &DeviceId, peer: &Peer, merge: &Merge) -> bool {
+    pub(super) fn reports_to(&self, device: &DeviceId, peer: &Peer, global: &GlobalState) -> bool {
         let Some(collection) = &self.summaries.collection else {
             return true;
         };
         let is_with_collector =
-            (collection.collector).is_none_or(|it| it == *device || it == merge.replica.me);
+            (collection.collector).is_none_or(|it| it == *device || it == global.replica.me);
         is_with_collector
             || !self.summaries.readers.contains(device)
             || peer.sent_digest.is_none()
             || peer.received_digest == Some(collection.digest)
-            || peer.confirmations.own_events != Some(merge.replica.own_seq())
+            || peer.confirmations.own_events != Some(global.replica.own_seq())
             || (collection.has_fallen_back && !self.holds_all(peer))
     }
 
     /// Chooses the collector for the current heads, and acts on the deadlines that have passed.
-    pub(super) fn collect_confirmations(&mut self, merge: &Merge, now: BootInstant) {
+    pub(super) fn collect_confirmations(&mut self, global: &GlobalState, now: BootInstant) {
         if !self.is_large_group() {
             self.summaries.collection = None;
             return;
         }
-        let (digest, own_seq) = (self.digest(merge), merge.replica.own_seq());
+        let (digest, own_seq) = (self.digest(global), global.replica.own_seq());
         for (device, peer) in &mut self.map {
             if peer.received_digest == Some(digest) {
                 peer.confirmations.own_events = Some(own_seq);
@@ -125,34 +125,38 @@ impl Peers {
             digest,
             ..Collection::default()
         });
-        collection.collector = self.collector(merge);
-        if collection.collector == Some(merge.replica.me) && !collection.is_complete {
-            self.summarize(&mut collection, merge, now);
+        collection.collector = self.collector(global);
+        if collection.collector == Some(global.replica.me) && !collection.is_complete {
+            self.summarize(&mut collection, global, now);
         } else {
             collection.send_at = None;
         }
         if collection.fallback_at.take_if(|at| *at <= now).is_some() {
             collection.has_fallen_back = true;
-            self.ask_unconfirmed(merge, now);
+            self.ask_unconfirmed(global, now);
         }
         self.summaries.collection = Some(collection);
     }
 
-    fn collector(&self, merge: &Merge) -> Option<DeviceId> {
+    fn collector(&self, global: &GlobalState) -> Option<DeviceId> {
         let can_collect = |device: &DeviceId| {
             let is_reader = self.summaries.readers.contains(device) && self.has_caught_up(device);
-            (is_reader || *device == merge.replica.me) && merge.replica.is_member(device)
+            (is_reader || *device == global.replica.me) && global.replica.is_member(device)
         };
-        let logs = merge.replica.logs.values().filter(|log| can_collect(&log.author));
+        let logs = global
+            .replica
+            .logs
+            .values()
+            .filter(|log| can_collect(&log.author));
         logs.max_by_key(|log| (log.hlc, log.author)).map(|log| log.author)
     }
 
     /// Sends the list of confirmed peers to these peers, at once if it is complete.
-    fn summarize(&mut self, collection: &mut Collection, merge: &Merge, now: BootInstant) {
+    fn summarize(&mut self, collection: &mut Collection, global: &GlobalState, now: BootInstant) {
         let members = self
             .map
             .iter()
-            .filter(|(device, _)| merge.replica.is_member(device));
+            .filter(|(device, _)| global.replica.is_member(device));
         let confirmed = (members.clone()).filter(|(_, peer)| peer.received_digest == Some(collection.digest));
         let count = confirmed.clone().count();
         if count <= collection.sent {
@@ -180,8 +184,8 @@ impl Peers {
 
     /// Compares heads with silent peers that may have no other source: a push of this device's was lost, or they have few
     /// connections.
-    fn ask_unconfirmed(&mut self, merge: &Merge, now: BootInstant) {
-        let own_events = Some(merge.replica.own_seq());
+    fn ask_unconfirmed(&mut self, global: &GlobalState, now: BootInstant) {
+        let own_events = Some(global.replica.own_seq());
         let silent = self.map.iter().filter(|(device, peer)| {
             let depends =
                 peer.confirmations.own_events != own_events || !self.summaries.readers.contains(device);
@@ -198,18 +202,18 @@ impl Peers {
         &mut self,
         from: DeviceId,
         summary: &Summary,
-        merge: &Merge,
+        global: &GlobalState,
         now: BootInstant,
     ) -> bool {
-        if !merge.replica.is_member(&from) {
+        if !global.replica.is_member(&from) {
             return false;
         }
         self.summaries.readers.insert(from);
-        if summary.devices.is_empty() || summary.digest != self.digest(merge) {
+        if summary.devices.is_empty() || summary.digest != self.digest(global) {
             return false;
         }
         let listed: BTreeSet<ShortId> = summary.devices.iter().copied().collect();
-        let (digest, own_events) = (Some(summary.digest), Some(merge.replica.own_seq()));
+        let (digest, own_events) = (Some(summary.digest), Some(global.replica.own_seq()));
         let mut is_news = false;
         for (device, peer) in &mut self.map {
             // A peer that has reported a backlog also reports its end; the summary may be older than that report.

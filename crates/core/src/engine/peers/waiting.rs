@@ -7,7 +7,7 @@
 
 use super::{Asked, Peers};
 use crate::engine::context::Context;
-use crate::engine::merge::Merge;
+use crate::engine::global::GlobalState;
 use crate::engine::timers;
 use crate::ids::DeviceId;
 use crate::time::BootInstant;
@@ -26,13 +26,13 @@ impl Peers {
     }
 
     /// Compares heads with the connected members, and waits for their answers.
-    pub(in crate::engine) fn compare_now(&mut self, merge: &Merge, cx: &mut Context<'_>) {
-        for device in self.online_members(merge) {
+    pub(in crate::engine) fn compare_now(&mut self, global: &GlobalState, cx: &mut Context<'_>) {
+        for device in self.online_members(global) {
             // The answer to an earlier request may predate the member's latest event.
             self.requests
                 .retain(|_, request| *request != (device, Asked::Heads));
             self.wait_for(&device, cx.now.boot);
-            self.ask_heads(device, merge, cx);
+            self.ask_heads(device, global, cx);
         }
     }
 

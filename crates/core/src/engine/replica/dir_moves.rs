@@ -64,7 +64,7 @@ impl DirMoves {
     }
 
     /// Returns the durable moves, oldest first. A move that fills several events is listed once.
-    pub(in crate::engine) fn stored(view: &dyn StateView) -> Vec<Rename> {
+    pub(in crate::engine) fn stored(view: &dyn StateView) -> Vec<DatedMove> {
         let stored = view.setting(DIR_MOVES);
         let moves = stored.and_then(|bytes| Self::from_bytes(&bytes).ok());
         let mut renames = Vec::new();
@@ -352,7 +352,7 @@ impl Recorded {
 }
 
 /// A directory rename: the old path, the new path, and the clock of its event.
-pub(in crate::engine) type Rename = (RelPath, RelPath, Hlc);
+pub(in crate::engine) type DatedMove = (RelPath, RelPath, Hlc);
 
 impl Replica {
     /// Returns the directory moves that the last event of a log records and that its author was allowed to make.

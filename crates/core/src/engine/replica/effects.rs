@@ -10,7 +10,7 @@ use crate::engine::replica::Replica;
 use crate::engine::replica::forks::Forks;
 use crate::engine::replica::group::departures::LEFT_THE_GROUP;
 use crate::engine::replica::group::role_changes::heads_in;
-use crate::engine::replica::group::{Change, Group};
+use crate::engine::replica::group::{Group, GroupEffects};
 use crate::engine::replica::rollback::OwnLogSize;
 use crate::ids::{DeviceId, Dot, ShortId};
 use crate::ledger::{EventKind, Item, LogHead, LogState, VerifiedEvent};
@@ -23,7 +23,7 @@ impl Replica {
         event: &VerifiedEvent,
         log: &LogState,
         cx: &mut Context<'_>,
-    ) -> Option<Change> {
+    ) -> Option<GroupEffects> {
         if event.header.kind == EventKind::Genesis && self.group.is_none() {
             self.group = Some(Group::new(event.id.as_group()));
         }
@@ -46,7 +46,7 @@ impl Replica {
     /// Returns the ranges of logs that must be evaluated again after an event has changed the group.
     pub(in crate::engine) fn ranges_to_judge(
         &self,
-        change: &Change,
+        change: &GroupEffects,
         event: &VerifiedEvent,
         log: &LogState,
     ) -> Vec<(ShortId, u64, u64)> {
@@ -93,13 +93,13 @@ impl Replica {
                 };
                 paths.extend(event.body.items.iter().filter_map(Item::path).cloned());
                 for (item, number) in event.body.items.iter().zip(0..) {
-                    let place = Dot {
+                    let dot = Dot {
                         device: *log,
                         seq,
                         item: number,
                     };
                     if matches!(item, Item::LockGrant(_)) || item.ended_lock().is_some() {
-                        locks.push((place, item.clone()));
+                        locks.push((dot, item.clone()));
                     }
                 }
             }

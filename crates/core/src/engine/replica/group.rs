@@ -44,7 +44,7 @@ struct KnownItem {
 
 /// The effects of an event on the group.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(in crate::engine) struct Change {
+pub(in crate::engine) struct GroupEffects {
     /// Devices that became members.
     pub(in crate::engine) added: Vec<DeviceId>,
     /// Devices that are no longer members.
@@ -135,9 +135,9 @@ impl Group {
     /// Returns the name of a device; empty if unknown.
     pub(in crate::engine) fn name_of(&self, device: &DeviceId) -> &str {
         let own = self.renamed(device);
-        let places = self.rights.grants(device).iter().filter_map(|grant| grant.place);
-        let given = places
-            .filter_map(|place| match &self.items.get(&place)?.item {
+        let dots = self.rights.grants(device).iter().filter_map(|grant| grant.place);
+        let given = dots
+            .filter_map(|dot| match &self.items.get(&dot)?.item {
                 Item::Grant(grant) => Some(&grant.name),
                 _ => None,
             })
@@ -265,9 +265,9 @@ impl Group {
         all.flat_map(|grant| grant.ended_by.iter().copied()).collect()
     }
 
-    /// Returns the item at a place, if it affects the group.
-    pub(in crate::engine) fn item(&self, place: Dot) -> Option<&Item> {
-        self.items.get(&place).map(|known| &known.item)
+    /// Returns the item at a dot, if it affects the group.
+    pub(in crate::engine) fn item(&self, dot: Dot) -> Option<&Item> {
+        self.items.get(&dot).map(|known| &known.item)
     }
 
     /// Returns the group as it would be if the author of a log, having seen all events, published these items next.
@@ -278,14 +278,14 @@ impl Group {
         find: impl Fn(&DeviceId, &LogHead) -> Option<LogPoint>,
     ) -> Self {
         let mut imagined = self.clone();
-        let place = |item| Dot {
+        let dot = |item| Dot {
             device: log.name,
             seq: log.size().saturating_sub(1),
             item,
         };
         let known = (0..).zip(items);
         let known = known
-            .map(|(i, item)| (place(i), KnownItem::new(item.clone(), &find)))
+            .map(|(i, item)| (dot(i), KnownItem::new(item.clone(), &find)))
             .collect();
         imagined.record_seen(log, log.size().saturating_sub(1));
         imagined.add(IMAGINED, Hlc::from_bits(u64::MAX), log, known);
@@ -379,7 +379,7 @@ impl Group {
         event: &VerifiedEvent,
         log: &LogState,
         find: impl Fn(&DeviceId, &LogHead) -> Option<LogPoint>,
-    ) -> Option<Change> {
+    ) -> Option<GroupEffects> {
         if event.header.kind == EventKind::Genesis && !self.found(event) {
             return None;
         }
@@ -389,13 +389,13 @@ impl Group {
             return None;
         }
         if is_admin {
-            let place = |item| Dot {
+            let dot = |item| Dot {
                 device: log.name,
                 seq: event.header.seq,
                 item,
             };
             let items = (0..).zip(&event.body.items);
-            let known = items.map(|(i, item)| (place(i), KnownItem::new(item.clone(), &find)));
+            let known = items.map(|(i, item)| (dot(i), KnownItem::new(item.clone(), &find)));
             self.add(event.id, event.header.hlc, log, known.collect());
         }
         self.history.as_ref()?;
@@ -411,13 +411,13 @@ impl Group {
         change.cuts = moved
             .map(|(log, old)| (log, old.min(self.log_limit(log))))
             .collect();
-        let is_here = |place: Dot| (place.device, place.seq) == (log.name, event.header.seq);
-        let begins = |epoch: &Epoch| epoch.place.is_none_or(is_here);
+        let is_here = |dot: Dot| (dot.device, dot.seq) == (log.name, event.header.seq);
+        let begins = |epoch: &Epoch| epoch.dot.is_none_or(is_here);
         // Locks granted by voters that this event appoints come after it.
         let follow = self.epochs.strip_prefix(epochs.as_slice());
         change.other_voters = !follow.is_some_and(|new| new.iter().all(begins));
         // No existing write has seen a rule that this event sets.
-        change.other_rules = !self.rules.iter().filter(|rule| !is_here(rule.place)).eq(&rules);
+        change.other_rules = !self.rules.iter().filter(|rule| !is_here(rule.dot)).eq(&rules);
         let added = self.rules.iter().filter(|rule| !rules.contains(rule));
         let removed = rules.iter().filter(|rule| !self.rules.contains(rule));
         change.ruled = added.chain(removed).map(|rule| rule.path.clone()).collect();
@@ -439,20 +439,20 @@ impl Group {
     /// Adds an admin event.
     fn add(&mut self, id: EventId, hlc: Hlc, log: &LogState, items: Vec<(Dot, KnownItem)>) {
         let mut role_changes = Vec::new();
-        for (place, known) in items {
-            self.record_names(place, &log.author, hlc, &known.item);
+        for (dot, known) in items {
+            self.record_names(dot, &log.author, hlc, &known.item);
             if let Some(role_change) = known.role_change(&self.id) {
                 if let RoleChange::Grant(grant) = &role_change {
                     self.granted.insert(grant.device);
                 }
-                self.watch(place, &role_change);
-                role_changes.push((place.item, role_change));
-                self.items.insert(place, known);
+                self.watch(dot, &role_change);
+                role_changes.push((dot.item, role_change));
+                self.items.insert(dot, known);
             } else if matches!(
                 known.item,
                 Item::Person { .. } | Item::Voters(_) | Item::Policy { .. }
             ) {
-                self.items.insert(place, known);
+                self.items.insert(dot, known);
             }
         }
         if let Some(history) = &mut self.history {
@@ -474,7 +474,7 @@ impl Group {
     }
 
     /// Records the names and invites that an item contains.
-    fn record_names(&mut self, place: Dot, author: &DeviceId, hlc: Hlc, item: &Item) {
+    fn record_names(&mut self, item_dot: Dot, author: &DeviceId, hlc: Hlc, item: &Item) {
         match item {
             Item::Name(name) => {
                 let known = self.names.get(author);
@@ -484,7 +484,7 @@ impl Group {
             }
             Item::Invite(invite) => {
                 self.invites.entry(invite.key).or_insert(KnownInvite {
-                    dot: place,
+                    dot: item_dot,
                     by: *author,
                     invite: invite.clone(),
                 });
@@ -494,7 +494,7 @@ impl Group {
     }
 
     /// Records that a role change takes effect when the device that it concerns has seen it.
-    fn watch(&mut self, place: Dot, role_change: &RoleChange) {
+    fn watch(&mut self, dot: Dot, role_change: &RoleChange) {
         let device = match role_change {
             RoleChange::Grant(grant) => grant.device,
             RoleChange::Revoke {
@@ -503,7 +503,7 @@ impl Group {
             } => *device,
             _ => return,
         };
-        self.watched.entry(device).or_default().push(place);
+        self.watched.entry(device).or_default().push(dot);
     }
 
     /// Records the watched items that the last event of a log has in its past for the first time; returns whether there are
@@ -514,11 +514,11 @@ impl Group {
         };
         let key = log.name;
         let mut any = false;
-        for place in self.watched.get(&log.author).into_iter().flatten() {
-            let seen = place.device != key && log.has_seen(place.device, place.seq);
-            if seen && !self.met.contains_key(&(key, *place)) {
-                self.met.insert((key, *place), seq);
-                history.note_seen(key, *place, seq);
+        for dot in self.watched.get(&log.author).into_iter().flatten() {
+            let seen = dot.device != key && log.has_seen(dot.device, dot.seq);
+            if seen && !self.met.contains_key(&(key, *dot)) {
+                self.met.insert((key, *dot), seq);
+                history.note_seen(key, *dot, seq);
                 any = true;
             }
         }
@@ -526,8 +526,8 @@ impl Group {
     }
 
     /// Returns how the rights differ from those before.
-    fn change_since(&self, before: &Rights, departed: &Departures) -> Change {
-        let mut change = Change::default();
+    fn change_since(&self, before: &Rights, departed: &Departures) -> GroupEffects {
+        let mut change = GroupEffects::default();
         let devices: BTreeSet<&DeviceId> = before.devices().chain(self.rights.devices()).collect();
         for device in devices {
             let former = || current_grants(before, departed, device);

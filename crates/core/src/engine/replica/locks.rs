@@ -10,6 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Replica;
+use super::dir_moves::At;
 use super::group::Group;
 use super::group::policies::Rule;
 use crate::access::Role;
@@ -29,15 +30,15 @@ const MAX_CONCURRENT: u64 = 16;
 /// The past of an item in the last event of a log.
 pub(in crate::engine) struct Before<'l> {
     pub(in crate::engine) log: &'l LogState,
-    pub(in crate::engine) place: Dot,
+    pub(in crate::engine) dot: Dot,
 }
 
 impl Past for Before<'_> {
-    fn has(&self, place: Dot) -> bool {
-        if place.device == self.log.name {
-            (place.seq, place.item) < (self.place.seq, self.place.item)
+    fn has(&self, dot: Dot) -> bool {
+        if dot.device == self.log.name {
+            (dot.seq, dot.item) < (self.dot.seq, self.dot.item)
         } else {
-            self.log.has_seen(place.device, place.seq)
+            self.log.has_seen(dot.device, dot.seq)
         }
     }
 }
@@ -47,15 +48,12 @@ impl Before<'_> {
     /// because a removal may keep that one from reaching every member.
     pub(in crate::engine) fn end(&self, fences: &mut Fences, grant: Dot) {
         let mut same = fences.as_slice().iter().filter(|fence| fence.grant == grant);
-        let is_earlier = |end: &Dot| end.device == self.place.device && self.has(*end);
+        let is_earlier = |end: &Dot| end.device == self.dot.device && self.has(*end);
         if !same.any(|fence| fence.ends.iter().any(is_earlier)) {
-            fences.end(grant, self.place);
+            fences.end(grant, self.dot);
         }
     }
 }
-
-/// The place of an item, and its event's clock.
-pub(in crate::engine) type At = (Dot, Hlc);
 
 /// A valid lock.
 pub(in crate::engine) struct Fact {
@@ -89,7 +87,7 @@ impl Replica {
     /// Returns `true` if a lock's holder had certainly seen all versions of a path. This reads only the events that are concurrent
     /// with the lock. Reading all versions for each lock would make a join quadratic in the number of a file's saves.
     fn had_seen_all(&self, path: &RelPath, before: &Before<'_>, store: Store<'_>) -> bool {
-        let is_last = |log: &LogState| log.size() == before.place.seq + 1;
+        let is_last = |log: &LogState| log.size() == before.dot.seq + 1;
         let unseen = self.unseen_by(before.log);
         let count: u64 = unseen.iter().map(|(_, from, to)| to - from).sum();
         if count > MAX_CONCURRENT || !self.logs.get(&before.log.name).is_some_and(is_last) {
@@ -105,7 +103,7 @@ impl Replica {
     /// Returns whether a grant proves a lock: its author may write there, and a majority of the voters granted it.
     pub(in crate::engine) fn counts_as_grant(&self, grant: &Grant) -> bool {
         let Some(group) = &self.group else { return false };
-        let Dot { device: log, seq, .. } = grant.place;
+        let Dot { device: log, seq, .. } = grant.dot;
         let writable = group.writable_at(&grant.holder, log, seq);
         let mut all = grant.item.resources.iter();
         let may = all.all(|resource| writable.covers(resource.path()));
@@ -118,14 +116,14 @@ impl Replica {
     pub(super) fn unauthorized_locks(&self, log: ShortId, event: &VerifiedEvent) -> Vec<u32> {
         let author = event.header.author;
         let is_unauthorized = |number: u32, item: &Item| {
-            let place = Dot {
+            let dot = Dot {
                 device: log,
                 seq: event.header.seq,
                 item: number,
             };
             match item {
                 Item::LockGrant(item) => !self.counts_as_grant(&Grant {
-                    place,
+                    dot,
                     hlc: event.header.hlc,
                     holder: author,
                     item: item.clone(),
@@ -134,7 +132,7 @@ impl Replica {
                     let role = self
                         .group
                         .as_ref()
-                        .and_then(|group| group.role_at(&author, log, place.seq));
+                        .and_then(|group| group.role_at(&author, log, dot.seq));
                     item.is_of_lock() && role.is_none()
                 }
             }
@@ -150,12 +148,12 @@ impl Replica {
         &self,
         grant: &Grant,
         author: &DeviceId,
-        place: Dot,
+        dot: Dot,
         hlc: Hlc,
         item: &Item,
     ) -> bool {
         let Some(group) = &self.group else { return false };
-        let writable = group.writable_at(author, place.device, place.seq);
+        let writable = group.writable_at(author, dot.device, dot.seq);
         let covers = |resource: &Resource| writable.covers(resource.path());
         let resources = &grant.item.resources;
         match item {
@@ -165,7 +163,7 @@ impl Replica {
             }
             Item::LockBreak(_) => {
                 let is_over = grant.item.until_ms.is_some_and(|until| hlc.wall_ms() >= until);
-                let role = group.role_at(author, place.device, place.seq);
+                let role = group.role_at(author, dot.device, dot.seq);
                 let may = is_over || role.is_some_and(|role| role >= Role::Admin);
                 may && resources.iter().all(covers)
             }
@@ -203,7 +201,7 @@ impl Replica {
                 let Ok(header) = Header::from_bytes(&event.event.header) else {
                     break;
                 };
-                if self.is_before((dot(from - 1), header.hlc), (grant.place, grant.hlc), store) {
+                if self.is_before((dot(from - 1), header.hlc), (grant.dot, grant.hlc), store) {
                     break;
                 }
                 from -= 1;
@@ -217,18 +215,18 @@ impl Replica {
     pub(in crate::engine) fn facts_at(&self, path: &RelPath, store: Store<'_>) -> Vec<Fact> {
         let mut facts: Vec<Fact> = Vec::new();
         let mut ends = Vec::new();
-        for place in store.mentions(path) {
-            if let Some(grant) = store.read_grant(place) {
+        for dot in store.mentions(path) {
+            if let Some(grant) = store.read_grant(dot) {
                 if self.counts_as_grant(&grant) {
                     let ends = Vec::new();
                     facts.push(Fact { grant, ends });
                 }
-            } else if let Some(end) = self.read_end(place, store) {
+            } else if let Some(end) = self.read_end(dot, store) {
                 ends.push(end);
             }
         }
         for (of, at, author, item) in ends {
-            let fact = facts.iter_mut().find(|fact| fact.grant.place == of);
+            let fact = facts.iter_mut().find(|fact| fact.grant.dot == of);
             if let Some(fact) = fact
                 && self.counts_as_end(&fact.grant, &author, at.0, at.1, &item)
             {
@@ -241,7 +239,7 @@ impl Replica {
     /// Returns the valid items that end a lock.
     fn ends_of(&self, grant: &Grant, store: Store<'_>) -> Vec<Dot> {
         let facts = self.facts_at(grant.item.resources[0].path(), store);
-        let same = facts.into_iter().filter(|fact| fact.grant.place == grant.place);
+        let same = facts.into_iter().filter(|fact| fact.grant.dot == grant.dot);
         same.flat_map(|fact| fact.ends).map(|(end, _)| end).collect()
     }
 
@@ -258,22 +256,22 @@ impl Replica {
             None => {
                 let places = store.mentions(path).into_iter();
                 places
-                    .filter_map(|place| store.read_grant(place))
+                    .filter_map(|dot| store.read_grant(dot))
                     .any(|grant| is_same(&grant))
             }
         }
     }
 
-    /// Returns an item that ends a lock: the lock, the item's place and clock, its author, and the item.
-    fn read_end(&self, place: Dot, store: Store<'_>) -> Option<(Dot, At, DeviceId, Item)> {
-        let stored = store.event(place.device, place.seq)?;
+    /// Returns an item that ends a lock: the lock, the item's dot and clock, its author, and the item.
+    fn read_end(&self, dot: Dot, store: Store<'_>) -> Option<(Dot, At, DeviceId, Item)> {
+        let stored = store.event(dot.device, dot.seq)?;
         let event = stored.event.read_stored().ok()?;
-        let item = event.body.items.get(usize::try_from(place.item).ok()?)?;
-        let log = self.past_of(place.device, place.seq, store)?;
-        let ended = self.lock_named(item.ended_lock()?, &log, place.seq, store)?;
-        let at = (place, event.header.hlc);
-        let is_known = self.is_before((ended.place, ended.hlc), at, store);
-        is_known.then(|| (ended.place, at, event.header.author, item.clone()))
+        let item = event.body.items.get(usize::try_from(dot.item).ok()?)?;
+        let log = self.past_of(dot.device, dot.seq, store)?;
+        let ended = self.lock_named(item.ended_lock()?, &log, dot.seq, store)?;
+        let at = (dot, event.header.hlc);
+        let is_known = self.is_before((ended.dot, ended.hlc), at, store);
+        is_known.then(|| (ended.dot, at, event.header.author, item.clone()))
     }
 
     /// Returns the lock to which an item in event `seq` of a log refers.
@@ -301,21 +299,21 @@ impl Replica {
         };
         let mut known = Fences::default();
         for fact in facts {
-            let grant = (fact.grant.place, fact.grant.hlc);
+            let grant = (fact.grant.dot, fact.grant.hlc);
             if self.is_before(grant, here, store) {
                 let mut cuts = self.cuts_after(&fact.grant);
                 // The event beyond a cut may be missing here; the grant's clock is a lower bound for its clock.
                 cuts.retain(|cut| self.is_before((*cut, fact.grant.hlc), here, store));
                 known.add(fact.grant.fence(cuts));
                 let met = fact.ends.iter().filter(|end| self.is_before(**end, here, store));
-                met.for_each(|(end, _)| known.end(fact.grant.place, *end));
+                met.for_each(|(end, _)| known.end(fact.grant.dot, *end));
             }
         }
         let mut standing = Standing::judge(&author, &|_: Dot| true, [&known]);
         for fact in facts {
             let token = fact.grant.item.token;
             if !standing.fenced && standing.knew < token {
-                let had_seen = self.is_before(here, (fact.grant.place, fact.grant.hlc), store);
+                let had_seen = self.is_before(here, (fact.grant.dot, fact.grant.hlc), store);
                 standing.meet(token, had_seen);
             }
         }
@@ -369,14 +367,14 @@ impl Replica {
 
     /// Returns whether a write that arrives needed a lock under the rules that its author had seen; `log` is its author's
     /// log, with its event as the last.
-    pub(in crate::engine) fn needed_lock(&self, place: Dot, log: &LogState, path: &RelPath) -> bool {
-        let before = Before { log, place };
-        self.policy_for(path, |rule| before.has(rule.place)) == Policy::Required
+    pub(in crate::engine) fn needed_lock(&self, dot: Dot, log: &LogState, path: &RelPath) -> bool {
+        let before = Before { log, dot };
+        self.policy_for(path, |rule| before.has(rule.dot)) == Policy::Required
     }
 
-    /// As [`Self::needed_lock`], for a write that was applied before, by its place and its event's clock.
+    /// As [`Self::needed_lock`], for a write that was applied before, by its dot and its event's clock.
     pub(super) fn needed_lock_then(&self, write: (Dot, Hlc), path: &RelPath, store: Store<'_>) -> bool {
-        let seen = |rule: &Rule| self.is_before((rule.place, rule.hlc), write, store);
+        let seen = |rule: &Rule| self.is_before((rule.dot, rule.hlc), write, store);
         self.policy_for(path, seen) == Policy::Required
     }
 
@@ -385,7 +383,7 @@ impl Replica {
         let cuts = self.logs_of(grant.holder.short()).filter_map(|log| {
             let seq = self.log_limit(log.name);
             let device = self.holder(log.name, seq);
-            (grant.place.seq < seq && seq < u64::MAX).then_some(Dot { device, seq, item: 0 })
+            (grant.dot.seq < seq && seq < u64::MAX).then_some(Dot { device, seq, item: 0 })
         });
         cuts.collect()
     }
@@ -406,7 +404,7 @@ impl Replica {
             !ends.is_empty() && ends.iter().all(|end| end.seq >= outcome.log_limit(end.device))
         };
         places
-            .filter_map(|place| store.read_grant(place))
+            .filter_map(|dot| store.read_grant(dot))
             .filter(is_reopened)
             .collect()
     }

@@ -281,7 +281,7 @@ impl Replica {
 fn add_admitted(group: &Group, removed: &mut BTreeSet<DeviceId>) {
     loop {
         let by_removed = |grant: &LiveGrant| {
-            let giver = grant.place.and_then(|place| group.device(place.device));
+            let giver = grant.place.and_then(|dot| group.device(dot.device));
             giver.is_some_and(|giver| removed.contains(&giver) && giver != grant.device)
         };
         let more: Vec<DeviceId> = group

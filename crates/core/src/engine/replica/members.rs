@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::group::{Change, Group, KnownInvite};
+use super::group::{Group, GroupEffects, KnownInvite};
 use super::{GROUP, Replica};
 use crate::access::{LiveGrant, LogPoint, Role};
 use crate::engine::context::{Context, Store};
@@ -70,7 +70,7 @@ impl Replica {
                 let grants = group.grants(device);
                 let current: Vec<&LiveGrant> = group.current_grants(device).collect();
                 let strongest = current.iter().max_by_key(|grant| grant.role);
-                let by = strongest.and_then(|grant| grant.place).map(|place| place.device);
+                let by = strongest.and_then(|grant| grant.place).map(|dot| dot.device);
                 let ended_by = grants
                     .iter()
                     .flat_map(|grant| grant.ended_by.iter().copied())
@@ -250,7 +250,7 @@ fn reason_of(group: &Group, end: Dot) -> String {
 }
 
 /// Notifies the user of the members that a change added and removed.
-pub(in crate::engine) fn notify_member_changes(group: &Group, change: &Change, cx: &mut Context<'_>) {
+pub(in crate::engine) fn notify_member_changes(group: &Group, change: &GroupEffects, cx: &mut Context<'_>) {
     let mut notifications = Vec::new();
     for device in &change.added {
         let name = group.name_of(device).to_owned();

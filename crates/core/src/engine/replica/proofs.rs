@@ -56,7 +56,7 @@ impl Replica {
         chain.into_values().collect()
     }
 
-    /// Returns whether none of these events conflicts with a known event at the same place in the log of a device that lost
+    /// Returns whether none of these events conflicts with a known event at the same position in the log of a device that lost
     /// rights: such a device could sign an event for a time when it still had them. If it lost none, both events count,
     /// because its log forked.
     pub(in crate::engine) fn contradicts_nothing(&self, events: &[SignedEvent], store: Store<'_>) -> bool {

@@ -11,7 +11,7 @@ pub(in crate::engine) mod replay;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use self::record::Record;
+use self::record::UpgradeRecord;
 use super::Replica;
 use crate::access::Role;
 use crate::engine::context::{Context, Store};
@@ -22,7 +22,7 @@ use crate::ledger::{Header, Item, LogState, VerifiedEvent};
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
 
-/// Setting: the [`Record`].
+/// Setting: the [`UpgradeRecord`].
 const RECORD: &str = "upgrades";
 /// The maximum number of skipped events that are tracked for each log and role. One is enough to stop the folder.
 const MAX_SKIPPED: usize = 16;
@@ -31,7 +31,7 @@ const MAX_SKIPPED: usize = 16;
 #[derive(Debug)]
 pub(in crate::engine) struct Upgrades {
     pub(in crate::engine) supported: Capabilities,
-    pub(in crate::engine) record: Record,
+    pub(in crate::engine) record: UpgradeRecord,
     /// Bytes of the events applied since the record was saved.
     pub(in crate::engine) unsaved_bytes: usize,
     /// Whether this run has advertised. Two releases that share a cloned key would otherwise correct each other forever.
@@ -44,7 +44,7 @@ impl Default for Upgrades {
     fn default() -> Self {
         Self {
             supported: Capabilities::current(),
-            record: Record::default(),
+            record: UpgradeRecord::default(),
             unsaved_bytes: 0,
             has_advertised: false,
             newcomers: BTreeMap::new(),
@@ -57,7 +57,7 @@ impl Upgrades {
     pub(in crate::engine) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Self {
         let record = settings
             .get(RECORD)
-            .and_then(|bytes| Record::from_bytes(bytes).ok());
+            .and_then(|bytes| UpgradeRecord::from_bytes(bytes).ok());
         Self {
             record: record.unwrap_or_default(),
             ..Self::default()
@@ -66,7 +66,7 @@ impl Upgrades {
 
     /// Drops everything known about the group that this device leaves.
     pub(in crate::engine) fn forget_group(&mut self) {
-        self.record = Record::default();
+        self.record = UpgradeRecord::default();
         self.has_advertised = false;
     }
 }

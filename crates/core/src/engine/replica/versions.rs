@@ -154,7 +154,7 @@ impl Replica {
     }
 
     /// Returns whether this device has published the deletion of the installed entry, which exists again. Either its user
-    /// moved it to a place that was not scanned yet and moved it back, or a power cut undid the deletion. In both cases it
+    /// moved it to a path that was not scanned yet and moved it back, or a power cut undid the deletion. In both cases it
     /// counts as the user's file, and the scan finds it. That may bring back a file that the user deleted; but to treat it as
     /// deleted by the group might delete their only copy.
     pub(in crate::engine) fn was_gone(

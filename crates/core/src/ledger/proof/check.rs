@@ -50,7 +50,7 @@ pub fn check(bytes: &[u8], genesis: GroupId) -> Result<Statement, ProofError> {
 }
 
 /// An event with the index of one of its items.
-pub(super) type Place<'a> = (&'a Header, EventId, Option<u32>);
+pub(super) type EventItem<'a> = (&'a Header, EventId, Option<u32>);
 
 /// The verified links.
 #[derive(Debug)]
@@ -158,7 +158,7 @@ impl Chain {
         grant: &Grant,
         by: &Member,
         invite: Option<&Power>,
-        at: Place<'_>,
+        at: EventItem<'_>,
     ) -> Result<bool, ProofError> {
         let (key, sig) = match (&grant.via, invite) {
             (GrantVia::Author, None) => return Ok(may_give(by, grant)),
@@ -198,7 +198,7 @@ impl Chain {
     }
 
     /// Returns the link on which a permission is based; it must precede `at`.
-    pub(super) fn reach(&mut self, power: Option<&Power>, at: Place<'_>) -> Result<&Done, ProofError> {
+    pub(super) fn reach(&mut self, power: Option<&Power>, at: EventItem<'_>) -> Result<&Done, ProofError> {
         let power = power.ok_or(ProofError::Power)?;
         let number = usize::try_from(power.link).map_err(|_| ProofError::Power)?;
         let link = self.links.get_mut(number).ok_or(ProofError::Power)?;
@@ -290,7 +290,7 @@ fn may_give(by: &Member, grant: &Grant) -> bool {
 }
 
 /// Returns whether `past` proves that a link precedes an event, or an item of it.
-fn is_past(past: &Past, (header, id, index): Place<'_>, link: &Done) -> bool {
+fn is_past(past: &Past, (header, id, index): EventItem<'_>, link: &Done) -> bool {
     let own = link.header.author == header.author;
     match past {
         Past::Own(path) if own && link.id == id => {

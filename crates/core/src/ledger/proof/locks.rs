@@ -1,6 +1,6 @@
 //! Verification of locks in a proof: the voters and their votes, and the permission to end a lock.
 
-use super::check::{Chain, Place};
+use super::check::{Chain, EventItem};
 use super::wire::Power;
 use super::{Member, ProofError};
 use crate::access::Role;
@@ -19,7 +19,7 @@ impl Chain {
         grant: &LockGrant,
         by: &Member,
         rests_on: Option<&Power>,
-        at: Place<'_>,
+        at: EventItem<'_>,
     ) -> Result<bool, ProofError> {
         let voters = match (grant.token.epoch, rests_on) {
             (0, None) => vec![self.founder().ok_or(ProofError::Power)?],
@@ -42,7 +42,7 @@ impl Chain {
         item: &Item,
         by: &Member,
         rests_on: Option<&Power>,
-        at: Place<'_>,
+        at: EventItem<'_>,
     ) -> Result<bool, ProofError> {
         let now_ms = at.0.hlc.wall_ms();
         let granted = self.reach(rests_on, at)?;

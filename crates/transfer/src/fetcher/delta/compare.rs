@@ -7,9 +7,9 @@ use p2p_sync_core::content::{CHUNK_SIZE, chunk_len};
 use p2p_sync_core::delta::{Grain, Piece, PieceIndex, Segment, locate, unused};
 
 use super::super::super::wire::delta::{MAX_FINE, Request, Want, max_listed};
-use super::line::{Line, LineError};
+use super::line::{DeltaStream, DeltaStreamError};
 use super::old::OldVersions;
-use super::{Completion, Left, MIN_OLD_PART};
+use super::{Completion, FallbackReason, MIN_OLD_PART};
 
 /// Bytes of older versions whose coarse pieces are listed: they are all read before anything is asked for.
 const MAX_OLD: u64 = 16 << 30;
@@ -26,9 +26,9 @@ impl Completion {
     /// not, and are not read whole for nothing.
     pub(super) async fn begins_alike(
         &self,
-        line: &mut Line<'_>,
+        line: &mut DeltaStream<'_>,
         old: &Arc<OldVersions>,
-    ) -> Result<bool, Left> {
+    ) -> Result<bool, FallbackReason> {
         let end = old.ranges.first().map_or(0, |range| range.end);
         let beginning = 0..end.min(2 * SAMPLE);
         let index = self.index(old, vec![beginning], Grain::Fine, u64::MAX).await?;
@@ -42,9 +42,9 @@ impl Completion {
     /// Finds out where the older versions have the missing chunks' bytes.
     pub(super) async fn compare(
         &self,
-        line: &mut Line<'_>,
+        line: &mut DeltaStream<'_>,
         old: &Arc<OldVersions>,
-    ) -> Result<Vec<Segment>, Left> {
+    ) -> Result<Vec<Segment>, FallbackReason> {
         let missing = self.missing();
         let total: u64 = missing.iter().map(|range| range.end - range.start).sum();
         // A list of fine pieces is short for few chunks, and spares a round trip.
@@ -83,12 +83,12 @@ impl Completion {
     /// Compares parts of the new version until some of them turn out to be new for the most part: so is the rest, most likely.
     async fn compare_finely(
         &self,
-        line: &mut Line<'_>,
+        line: &mut DeltaStream<'_>,
         old: &Arc<OldVersions>,
         new_ranges: &[Range<u64>],
         old_ranges: Vec<Range<u64>>,
         limit: u64,
-    ) -> Result<Vec<Segment>, Left> {
+    ) -> Result<Vec<Segment>, FallbackReason> {
         let index = self.index(old, old_ranges, Grain::Fine, limit).await?;
         let requests = self.requests(new_ranges, Grain::Fine);
         let mut segments = Vec::new();
@@ -125,7 +125,7 @@ impl Completion {
         ranges: Vec<Range<u64>>,
         grain: Grain,
         limit: u64,
-    ) -> Result<PieceIndex, Left> {
+    ) -> Result<PieceIndex, FallbackReason> {
         let (old, cancelled) = (Arc::clone(old), Arc::clone(&self.cancelled));
         let indexing = tokio::task::spawn_blocking(move || old.index(&ranges, grain, limit, &cancelled));
         Ok(indexing.await?)
@@ -147,13 +147,17 @@ impl Completion {
     }
 
     /// Has the member cut parts of the new version. Of what it has no more there is nothing in the list.
-    async fn list(&self, line: &mut Line<'_>, requests: &[Request]) -> Result<Vec<Vec<Piece>>, Left> {
+    async fn list(
+        &self,
+        line: &mut DeltaStream<'_>,
+        requests: &[Request],
+    ) -> Result<Vec<Vec<Piece>>, FallbackReason> {
         let mut lists = Vec::with_capacity(requests.len());
         line.ask(requests);
         for request in requests {
             let payload = line.answer(request).await?;
             let pieces = payload.map(|payload| request.read_pieces(payload)).transpose();
-            lists.push(pieces.map_err(LineError::Wire)?.unwrap_or_default());
+            lists.push(pieces.map_err(DeltaStreamError::Wire)?.unwrap_or_default());
             self.go_on()?;
         }
         Ok(lists)

@@ -19,7 +19,7 @@ use super::super::Shared;
 
 /// Why nothing more can be asked.
 #[derive(Debug, thiserror::Error)]
-pub(in crate::fetcher) enum LineError {
+pub(in crate::fetcher) enum DeltaStreamError {
     #[error("Cannot open a stream")]
     Open(#[from] OpenError),
     /// Older daemons have no such streams.
@@ -33,7 +33,7 @@ pub(in crate::fetcher) enum LineError {
     Wire(#[from] WireError),
 }
 
-impl From<ReadError> for LineError {
+impl From<ReadError> for DeltaStreamError {
     fn from(error: ReadError) -> Self {
         match error {
             ReadError::Stream(error) => Self::Stream(error),
@@ -42,7 +42,7 @@ impl From<ReadError> for LineError {
     }
 }
 
-pub(in crate::fetcher) struct Line<'a> {
+pub(in crate::fetcher) struct DeltaStream<'a> {
     shared: &'a Arc<Shared>,
     reader: AnswerReader<ReadHalf<BoxStream>>,
     /// Whether the member said that it speaks this version.
@@ -54,22 +54,22 @@ pub(in crate::fetcher) struct Line<'a> {
     cancelled: Arc<AtomicBool>,
 }
 
-impl Drop for Line<'_> {
+impl Drop for DeltaStream<'_> {
     /// Resets the stream; after an orderly close the member would go on sending the answers that it owes.
     fn drop(&mut self) {
         self.writer.abort();
     }
 }
 
-impl<'a> Line<'a> {
+impl<'a> DeltaStream<'a> {
     /// Opens a stream. Whether the member knows this protocol shows at the first answer, which spares a round trip.
     pub(in crate::fetcher) async fn open(
         shared: &'a Arc<Shared>,
         device: DeviceId,
         cancelled: Arc<AtomicBool>,
-    ) -> Result<Self, LineError> {
+    ) -> Result<Self, DeltaStreamError> {
         let opening = tokio::time::timeout(shared.timing.hello, shared.streams.open_delta(device));
-        let (reader, writer) = opening.await.map_err(|_| LineError::Stalled)??.split();
+        let (reader, writer) = opening.await.map_err(|_| DeltaStreamError::Stalled)??.split();
         let (asked, requests) = mpsc::unbounded_channel();
         let writer = tokio::spawn(write(writer, requests)).abort_handle();
         // The receiver is in use, so this cannot fail.
@@ -94,7 +94,10 @@ impl<'a> Line<'a> {
     }
 
     /// Returns the payload of the next answer; `None` if the member does not have that.
-    pub(in crate::fetcher) async fn answer(&mut self, request: &Request) -> Result<Option<&[u8]>, LineError> {
+    pub(in crate::fetcher) async fn answer(
+        &mut self,
+        request: &Request,
+    ) -> Result<Option<&[u8]>, DeltaStreamError> {
         if !self.is_greeted {
             let mut hello = [0];
             self.read(&mut hello, self.shared.timing.hello).await?;
@@ -122,13 +125,13 @@ impl<'a> Line<'a> {
     }
 
     /// Fills `out`; fails if no byte comes for as long as `stall`.
-    async fn read(&mut self, mut out: &mut [u8], stall: Duration) -> Result<(), LineError> {
+    async fn read(&mut self, mut out: &mut [u8], stall: Duration) -> Result<(), DeltaStreamError> {
         while !out.is_empty() {
             if self.cancelled.load(Ordering::Relaxed) {
-                return Err(LineError::Cancelled);
+                return Err(DeltaStreamError::Cancelled);
             }
             let reading = tokio::time::timeout(stall, self.reader.step(out));
-            let count = reading.await.map_err(|_| LineError::Stalled)??;
+            let count = reading.await.map_err(|_| DeltaStreamError::Stalled)??;
             out = &mut out[count..];
         }
         Ok(())

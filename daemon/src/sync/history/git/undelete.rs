@@ -10,7 +10,7 @@ use tokio::runtime::Handle;
 
 use super::CheckError;
 use crate::sync::api::ControlError;
-use crate::sync::history::{Held, History};
+use crate::sync::history::{History, PinnedContent};
 
 /// The number of files that are fetched before they are written.
 const BATCH: usize = 128;
@@ -54,7 +54,10 @@ impl History {
     }
 
     /// Returns the first entry whose content is available.
-    fn fetch_any(self: &Arc<Self>, entries: &[Entry]) -> Result<Option<(Entry, Option<Held>)>, ControlError> {
+    fn fetch_any(
+        self: &Arc<Self>,
+        entries: &[Entry],
+    ) -> Result<Option<(Entry, Option<PinnedContent>)>, ControlError> {
         for entry in entries {
             let Node::File {
                 content,

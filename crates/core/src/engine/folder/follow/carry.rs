@@ -10,8 +10,8 @@ use crate::engine::folder::pace::Pace;
 use crate::engine::folder::run_state::{Phase, RunState};
 use crate::engine::folder::unpublished::WaitsFor;
 use crate::engine::folder::work::waiting::missing_copy;
-use crate::engine::merge::Merge;
-use crate::engine::merge::draft::Draft;
+use crate::engine::global::GlobalState;
+use crate::engine::global::draft::Draft;
 use crate::engine::replica::Replica;
 use crate::engine::timers;
 use crate::fold::Version;
@@ -40,15 +40,15 @@ impl Followers {
         &self,
         path: &RelPath,
         deps: FollowDeps<'_>,
-        merge: &Merge,
+        global: &GlobalState,
         store: Store<'_>,
     ) -> Option<Carry> {
-        let (replica, router) = (&merge.replica, self.router(deps.dir_moves));
+        let (replica, router) = (&global.replica, self.router(deps.dir_moves));
         // A send-only device could not follow the move that it published.
         let may_carry = replica.mode.receives() && replica.may_write(path);
         let state = store.path_state(path).filter(|_| may_carry)?;
         let winner = state.winner().filter(|winner| winner.entry.is_some());
-        let is_holder = merge
+        let is_holder = global
             .open_fences(path, store)
             .iter()
             .any(|(_, holder)| *holder == replica.me);
@@ -88,16 +88,16 @@ impl Followers {
         path: &RelPath,
         is_settled: bool,
         deps: FollowDeps<'_>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
-        self.check_carry(path, is_settled, deps, merge, cx);
+        self.check_carry(path, is_settled, deps, global, cx);
         // The path may be a conflict copy whose content a carry waited for.
         if is_settled
             && !self.unchecked.is_empty()
             && let Some(origin) = cx.store().copy_origin(path)
         {
-            self.check_carry(&origin, !deps.work.needs(&origin), deps, merge, cx);
+            self.check_carry(&origin, !deps.work.needs(&origin), deps, global, cx);
         }
     }
 
@@ -107,7 +107,7 @@ impl Followers {
         path: &RelPath,
         is_settled: bool,
         deps: FollowDeps<'_>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) -> Option<Carry> {
         let since = self.ready.remove(path);
@@ -118,7 +118,7 @@ impl Followers {
         }
         let is_settled = is_settled && missing_copy(deps.work, path, cx.store()).is_none();
         let carry = is_settled
-            .then(|| self.next_carry(path, deps, merge, cx.store()))
+            .then(|| self.next_carry(path, deps, global, cx.store()))
             .flatten();
         cx.pending.set_need(path, !is_settled || carry.is_some());
         if !is_settled {
@@ -133,12 +133,12 @@ impl Followers {
         }
         if let Some(why) = [path, to]
             .into_iter()
-            .find_map(|end| merge.why_locked(end, cx.store()))
+            .find_map(|end| global.why_locked(end, cx.store()))
             .or_else(|| {
                 // Carried under this device's lock, another device's write would replace the holder's file.
-                let is_foreign = !merge.replica.is_own(carry.version.dot.device);
-                let fences = merge.open_fences(to, cx.store()).into_iter();
-                let mut locks = fences.filter_map(|(place, _)| cx.store().read_grant(place));
+                let is_foreign = !global.replica.is_own(carry.version.dot.device);
+                let fences = global.open_fences(to, cx.store()).into_iter();
+                let mut locks = fences.filter_map(|(dot, _)| cx.store().read_grant(dot));
                 (is_foreign && locks.any(|lock| lock.item.durable))
                     .then(|| "it is another device's change, and you have locked that path".to_owned())
             })
@@ -159,7 +159,7 @@ impl Followers {
     pub(in crate::engine) fn retry_deferred(
         &mut self,
         deps: FollowDeps<'_>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
         // A large rename has many inputs, and may defer many versions.
@@ -169,7 +169,7 @@ impl Followers {
         let deferred = self.deferred.iter();
         let free = deferred.filter(|(path, to)| !defers_carry(deps, path, to));
         for path in free.map(|(path, _)| path.clone()).collect::<Vec<_>>() {
-            self.check(&path, !deps.work.needs(&path), deps, merge, cx);
+            self.check(&path, !deps.work.needs(&path), deps, global, cx);
         }
     }
 
@@ -177,16 +177,16 @@ impl Followers {
     pub(in crate::engine) fn retry_blocked(
         &mut self,
         deps: FollowDeps<'_>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
-        if self.blocked.is_empty() || self.checked_at == merge.rights_version() {
+        if self.blocked.is_empty() || self.checked_at == global.rights_version() {
             return;
         }
-        self.checked_at = merge.rights_version();
+        self.checked_at = global.rights_version();
         let blocked: Vec<RelPath> = self.blocked.keys().cloned().collect();
         for path in blocked {
-            self.check(&path, !deps.work.needs(&path), deps, merge, cx);
+            self.check(&path, !deps.work.needs(&path), deps, global, cx);
         }
     }
 
@@ -196,8 +196,10 @@ impl Followers {
         state: &RunState,
         pace: &Pace,
     ) -> Option<(BootInstant, &'static str)> {
-        let is_due =
-            pace.may_publish() && !state.rests() && state.phase == Phase::Running && !self.ready.is_empty();
+        let is_due = pace.may_publish()
+            && !state.is_suspended()
+            && state.phase == Phase::Running
+            && !self.ready.is_empty();
         is_due.then(|| {
             (
                 pace.next_at().max(self.not_before),
@@ -211,16 +213,16 @@ impl Followers {
         &mut self,
         peers: &impl Connections,
         deps: FollowDeps<'_>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) -> Option<Draft> {
-        self.retry_deferred(deps, merge, cx);
-        self.retry_blocked(deps, merge, cx);
+        self.retry_deferred(deps, global, cx);
+        self.retry_blocked(deps, global, cx);
         self.deadline(deps.state, deps.pace)
             .filter(|(at, _)| *at <= cx.now.boot)?;
 
         let mut draft = Draft {
-            seq: merge.replica.own_log().size(),
+            seq: global.replica.own_log().size(),
             ..Draft::default()
         };
         let is_receiving = peers.is_pulling() || !deps.work.is_empty();
@@ -229,12 +231,12 @@ impl Followers {
             if draft.is_full() || (is_receiving && waited < timers::CARRY_BATCH) {
                 continue;
             }
-            if let Some(carry) = self.check_carry(&path, !deps.work.needs(&path), deps, merge, cx)
-                && waited >= carry.delay(peers, merge)
+            if let Some(carry) = self.check_carry(&path, !deps.work.needs(&path), deps, global, cx)
+                && waited >= carry.delay(peers, global)
                 && [&path, &carry.route.to]
                     .iter()
                     .all(|end| !draft.written.contains(*end))
-                && carry.credit_author(&merge.replica, &mut draft, cx.store())
+                && carry.credit_author(&global.replica, &mut draft, cx.store())
             {
                 carry.add_to(path, &mut draft, cx.store());
             }
@@ -358,8 +360,8 @@ impl Carry {
     }
 
     /// Returns how long to leave the version to the device that made the move.
-    fn delay(&self, peers: &impl Connections, merge: &Merge) -> Duration {
-        match merge.replica.logs.get(&self.route.moved.0.device) {
+    fn delay(&self, peers: &impl Connections, global: &GlobalState) -> Duration {
+        match global.replica.logs.get(&self.route.moved.0.device) {
             _ if !self.is_fallback => Duration::ZERO,
             Some(mover) if peers.is_connected(&mover.author) => timers::CARRY_FALLBACK,
             _ => timers::CARRY_BATCH,

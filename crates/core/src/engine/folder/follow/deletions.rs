@@ -12,8 +12,8 @@ use crate::engine::context::Store;
 use crate::engine::context::path_map::below;
 use crate::engine::folder::run_state::Phase;
 use crate::engine::folder::unpublished::change::Change;
-use crate::engine::merge::Merge;
-use crate::engine::merge::draft::Draft;
+use crate::engine::global::GlobalState;
+use crate::engine::global::draft::Draft;
 use crate::fold::{PathState, Version};
 use crate::ids::Dot;
 use crate::ledger::Item;
@@ -35,7 +35,7 @@ impl Followers {
         &self,
         path: &RelPath,
         deps: FollowDeps<'_>,
-        merge: &Merge,
+        global: &GlobalState,
         store: Store<'_>,
     ) -> Option<(RelPath, Dot)> {
         let deletions = |path: &RelPath| {
@@ -50,7 +50,7 @@ impl Followers {
                 _ => None,
             })
         };
-        let is_own = |version: &Version| merge.replica.is_own(version.dot.device);
+        let is_own = |version: &Version| global.replica.is_own(version.dot.device);
         let own_move = |from: &RelPath| {
             deletions(from).find_map(|(head, to)| Some((head.dot, to.filter(|_| is_own(&head))?)))
         };
@@ -85,22 +85,23 @@ impl Followers {
                     && is_lost(&head, to)
                     && self.router(deps.dir_moves).has_replaced(path, &head, node, store)
             });
-        (is_in_vain && merge.replica.may_write(&to) && merge.is_free(&to, store)).then_some((to, carried.dot))
+        (is_in_vain && global.replica.may_write(&to) && global.is_free(&to, store))
+            .then_some((to, carried.dot))
     }
 
     /// Takes the recorded deletions, and returns the versions at which they must be repeated.
     pub(in crate::engine) fn take_revived(
         &mut self,
         deps: FollowDeps<'_>,
-        merge: &Merge,
+        global: &GlobalState,
         store: Store<'_>,
     ) -> BTreeMap<RelPath, Dot> {
         let paths = std::mem::take(&mut self.deleted);
         let mut revived = BTreeMap::new();
         // Entries come before their directory, which is deleted only if it ends up empty.
         for path in paths.iter().rev() {
-            if let Some((to, dot)) = revived_by_move(deps, path, merge, store)
-                && may_repeat_deletion(deps, path, &to, merge, store)
+            if let Some((to, dot)) = revived_by_move(deps, path, global, store)
+                && may_repeat_deletion(deps, path, &to, global, store)
                 && (store.installed(&to).is_none() || below(&revived, &to).next().is_some())
                 && store
                     .live_within(&to)
@@ -109,7 +110,7 @@ impl Followers {
             {
                 revived.insert(to, dot);
             }
-            revived.extend(self.carried_in_vain(path, deps, merge, store));
+            revived.extend(self.carried_in_vain(path, deps, global, store));
         }
         revived
     }
@@ -118,13 +119,13 @@ impl Followers {
     pub(in crate::engine) fn repeated_deletions(
         &mut self,
         deps: FollowDeps<'_>,
-        merge: &Merge,
+        global: &GlobalState,
         store: Store<'_>,
     ) -> Vec<Draft> {
-        if deps.state.phase != Phase::Running || deps.state.rests() {
+        if deps.state.phase != Phase::Running || deps.state.is_suspended() {
             return Vec::new();
         }
-        let revived = self.take_revived(deps, merge, store).into_iter();
+        let revived = self.take_revived(deps, global, store).into_iter();
         Draft::split(
             revived.map(|(path, dot)| Item::Del {
                 path,
@@ -140,10 +141,10 @@ impl Followers {
 fn revived_by_move(
     deps: FollowDeps<'_>,
     path: &RelPath,
-    merge: &Merge,
+    global: &GlobalState,
     store: Store<'_>,
 ) -> Option<(RelPath, Dot)> {
-    let (replica, moves) = (&merge.replica, deps.dir_moves);
+    let (replica, moves) = (&global.replica, deps.dir_moves);
     let state = store.path_state(path)?;
     let deletions = || state.heads.iter().filter(|head| head.entry.is_none());
     let moved_dir = |deletion: &Version| moves.move_in_event(path, deletion.dot).map(|moved| &moved.from);
@@ -193,7 +194,7 @@ pub(in crate::engine::folder) fn withdraw_carried(
     path: &RelPath,
     (have, is_edit): (&Installed, bool),
     draft: &mut Draft,
-    merge: &Merge,
+    global: &GlobalState,
     store: Store<'_>,
 ) {
     let is_overwritten = (draft.moved_nodes.get(path)).is_some_and(|node| *node != have.entry.node);
@@ -203,7 +204,7 @@ pub(in crate::engine::folder) fn withdraw_carried(
     let deletions = store.path_state(path).unwrap_or_default().heads_with(None);
     for carry in deletions
         .into_iter()
-        .filter(|dot| merge.replica.is_own(dot.device))
+        .filter(|dot| global.replica.is_own(dot.device))
     {
         let Some(Item::Del {
             moved_to: Some(to), ..
@@ -227,7 +228,7 @@ pub(in crate::engine::folder) fn withdraw_carried(
                 .map(|(name, _)| name)
                 .chain([&to])
                 .any(has_arrived)
-            && may_repeat_deletion(deps, path, &to, merge, store)
+            && may_repeat_deletion(deps, path, &to, global, store)
         {
             let has_rival =
                 || (there.heads.iter()).any(|head| head.entry.is_some() && !base.contains(&head.dot));
@@ -245,15 +246,15 @@ fn may_repeat_deletion(
     deps: FollowDeps<'_>,
     from: &RelPath,
     to: &RelPath,
-    merge: &Merge,
+    global: &GlobalState,
     store: Store<'_>,
 ) -> bool {
     let is_changing = |path: &RelPath| {
         let is_news = |change: &Change| change.after.is_some() || store.installed(path).is_some();
         deps.unpublished.report(path).is_some_and(is_news) || deps.renames.covers(path)
     };
-    merge.replica.may_write(to)
-        && merge.is_free(to, store)
+    global.replica.may_write(to)
+        && global.is_free(to, store)
         && !deps.mass.is_unanswered(from)
         && !deps.ignoring.is_ignored(to, None, None)
         && !is_changing(from)

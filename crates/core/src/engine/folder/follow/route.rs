@@ -157,7 +157,7 @@ impl Route {
 
 /// The new end of a file's move.
 #[derive(Debug, Clone)]
-pub(in crate::engine) struct Target {
+pub(in crate::engine) struct MoveTarget {
     pub(super) path: RelPath,
     /// The item that put the file there.
     pub(super) put: Dot,
@@ -169,7 +169,7 @@ pub(in crate::engine) struct Target {
 pub(in crate::engine) struct Router<'a> {
     dir_moves: &'a DirMoves,
     /// The targets of moves that this device recorded only at the new path.
-    moved: &'a BTreeMap<RelPath, Target>,
+    moved: &'a BTreeMap<RelPath, MoveTarget>,
 }
 
 impl Followers {
@@ -366,7 +366,7 @@ impl Router<'_> {
         from: &RelPath,
         history: &History,
         store: Store<'_>,
-    ) -> Option<Target> {
+    ) -> Option<MoveTarget> {
         let stored = store.event(end.dot.device, end.dot.seq)?;
         let items = Body::from_bytes(&stored.event.body).ok()?.items;
         let path = match items.get(usize::try_from(end.dot.item).ok()?)? {
@@ -374,7 +374,7 @@ impl Router<'_> {
                 moved_to: Some(path), ..
             } => path,
             Item::Del { .. } => {
-                let had = |target: &&Target| {
+                let had = |target: &&MoveTarget| {
                     target.put.device == end.dot.device && history.has_node(&end.base, &target.node)
                 };
                 let noted = self.moved.get(from).filter(had).cloned();
@@ -383,7 +383,7 @@ impl Router<'_> {
             _ => return self.target_in_moved_dir(end, from, history, store),
         };
         items.iter().zip(0..).find_map(|(there, item)| match there {
-            Item::Put(put) if put.path == *path => Some(Target {
+            Item::Put(put) if put.path == *path => Some(MoveTarget {
                 path: path.clone(),
                 put: Dot { item, ..end.dot },
                 node: put.entry.node.clone(),
@@ -400,7 +400,7 @@ impl Router<'_> {
         from: &RelPath,
         history: &History,
         store: Store<'_>,
-    ) -> Option<Target> {
+    ) -> Option<MoveTarget> {
         let path = self.dir_moves.move_in_event(from, end.dot)?.new_path(from)?;
         let distance = |put: &Version| put.dot.seq.abs_diff(end.dot.seq);
         let is_it = |put: &Version| {
@@ -411,7 +411,7 @@ impl Router<'_> {
         };
         let puts = store.versions_of(&path).into_values().filter(is_it);
         let put = puts.min_by_key(distance)?;
-        Some(Target {
+        Some(MoveTarget {
             path,
             put: put.dot,
             node: put.entry?.node,

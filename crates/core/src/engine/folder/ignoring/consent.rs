@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::Ignoring;
-use super::record::Kind;
+use super::record::KeptKind;
 use crate::engine::context::Context;
 use crate::ids::ContentHash;
 use crate::ignore::{IgnoreRules, OwnVerdict};
@@ -136,7 +136,7 @@ impl Ignoring {
         let stays = |dir: RelPath| self.is_withheld(&dir) && !is_within_any(&dir, paths);
         let ended = paths.iter().filter(|path| !path.ancestors().any(stays));
         let rows = self.record.paths.rows().iter();
-        let renamed = rows.filter(|(_, row)| row.value.kind == Kind::Renamed);
+        let renamed = rows.filter(|(_, row)| row.value.kind == KeptKind::Renamed);
         let renamed = renamed.map(|(path, _)| path.clone()).collect();
         self.release_except(&ended.cloned().collect(), &renamed, cx);
     }
@@ -161,7 +161,7 @@ impl Ignoring {
         let record = &mut self.record;
         record.paths.retain(|path, kept| !is_released(path, kept.is_dir));
         (record.inodes)
-            .retain(|_, inode| inode.kind == Kind::Anchor || !is_released(&inode.path, inode.is_dir));
+            .retain(|_, inode| inode.kind == KeptKind::Anchor || !is_released(&inode.path, inode.is_dir));
         let released = record
             .withheld
             .extract_if(.., |path| record.paths.get(path).is_none());

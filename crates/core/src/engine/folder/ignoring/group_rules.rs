@@ -9,7 +9,7 @@
 use super::Ignoring;
 use crate::engine::context::Store;
 use crate::engine::folder::run_state::RunState;
-use crate::engine::merge::Merge;
+use crate::engine::global::GlobalState;
 use crate::ids::ContentHash;
 use crate::ignore::{FILE_MAX, GROUP_FILE};
 use crate::rel_path::RelPath;
@@ -43,7 +43,12 @@ pub(in crate::engine) struct GroupRules {
 
 impl Ignoring {
     /// Looks up the versions again if `path` is the group's ignore file.
-    pub(in crate::engine::folder) fn note_path(&mut self, path: &RelPath, merge: &Merge, store: Store<'_>) {
+    pub(in crate::engine::folder) fn note_path(
+        &mut self,
+        path: &RelPath,
+        global: &GlobalState,
+        store: Store<'_>,
+    ) {
         if !self.group.is_tracked || path.as_bytes() != GROUP_FILE.as_bytes() {
             return;
         }
@@ -78,7 +83,7 @@ impl Ignoring {
             // These rules were written after the renames that arrived so far.
             self.anchors.early.clear();
         }
-        let foreign = files.iter().filter(|(.., log)| !merge.replica.is_own(*log));
+        let foreign = files.iter().filter(|(.., log)| !global.replica.is_own(*log));
         self.group.foreign = foreign.map(|(content, ..)| *content).collect();
         self.group.versions = files.iter().map(|(content, size, _)| (*content, *size)).collect();
         if self.pending_group_file().is_none() {
@@ -96,9 +101,9 @@ impl Ignoring {
     }
 
     /// Looks up the versions before the first scan.
-    pub(in crate::engine::folder) fn load_group_versions(&mut self, merge: &Merge, store: Store<'_>) {
+    pub(in crate::engine::folder) fn load_group_versions(&mut self, global: &GlobalState, store: Store<'_>) {
         if let Ok(path) = RelPath::parse(GROUP_FILE) {
-            self.note_path(&path, merge, store);
+            self.note_path(&path, global, store);
         }
     }
 

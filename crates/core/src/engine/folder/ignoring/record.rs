@@ -43,12 +43,12 @@ const VERDICTS: [Option<OwnVerdict>; 4] = [
 ];
 
 #[derive(Debug, Default)]
-pub(in crate::engine) struct Record {
+pub(in crate::engine) struct KeptBack {
     pub(super) paths: Table<RelPath, Kept>,
     pub(super) inodes: Table<u64, Identity>,
     /// Those of `paths` at which the scanner has found something that no rule ignores.
     pub(super) withheld: BTreeSet<RelPath>,
-    /// Those of `paths` that are or were [`Kind::Hidden`].
+    /// Those of `paths` that are or were [`KeptKind::Hidden`].
     pub(super) hidden: BTreeSet<RelPath>,
     /// Whether a stored page was damaged, and no full scan has ended since.
     pub(super) is_incomplete: bool,
@@ -66,14 +66,14 @@ pub(in crate::engine) struct Record {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Kept {
     pub(super) is_dir: bool,
-    pub(super) kind: Kind,
+    pub(super) kind: KeptKind,
     /// The last verdict of this device's own patterns; `None` if the entry only waits for the group's rules.
     pub(super) verdict: Option<OwnVerdict>,
 }
 
 /// Why a path or an inode is recorded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum KeptKind {
     /// A pattern has ignored it under this name.
     Matched,
     /// It was private under another name, so the patterns for this one say nothing about it.
@@ -95,7 +95,7 @@ pub(super) enum Kind {
 pub(super) struct Identity {
     pub(super) path: RelPath,
     pub(super) is_dir: bool,
-    pub(super) kind: Kind,
+    pub(super) kind: KeptKind,
     pub(super) size: u64,
     pub(super) mtime_ns: i64,
     /// Its creation time or, for an anchor, a later time; 0 if unknown.
@@ -104,13 +104,13 @@ pub(super) struct Identity {
     names: u64,
 }
 
-type Stored = (Format<2>, u64, bool, Vec<PathRow<Kind>>, Vec<(u64, Identity)>);
+type Stored = (Format<2>, u64, bool, Vec<PathRow<KeptKind>>, Vec<(u64, Identity)>);
 
 type StoredV1 = (Format<1>, u64, bool, Vec<PathRow<u64>>, Vec<(u64, Identity)>);
 type PathRow<Last> = (RelPath, bool, bool, u32, Last);
 
 codec::numbered! {
-    Kind {
+    KeptKind {
         Renamed = 0,
         Matched = 1,
         Anchor = 2,
@@ -124,7 +124,7 @@ codec::fields! {
     Identity {
         path: RelPath,
         is_dir: bool,
-        kind: Kind,
+        kind: KeptKind,
         size: u64,
         mtime_ns: i64,
         existed_ns: i64,
@@ -144,7 +144,7 @@ impl PartialEq for Identity {
 }
 
 impl Identity {
-    pub(super) fn new(found: &Sighting, kind: Kind) -> Self {
+    pub(super) fn new(found: &Sighting, kind: KeptKind) -> Self {
         let names = found.names.iter().map(|name| u64::from(*name));
         Self {
             path: found.path.clone(),
@@ -160,7 +160,7 @@ impl Identity {
     /// Returns whether an entry with the same inode number is this one. File systems reuse the numbers at once, and some assign
     /// them anew at each mount.
     pub(super) fn is(&self, found: &Sighting) -> bool {
-        let is_anchor = self.kind == Kind::Anchor && found.keeps_inodes;
+        let is_anchor = self.kind == KeptKind::Anchor && found.keeps_inodes;
         let names = [self.names >> 32, self.names & u64::from(u32::MAX)];
         let is_same = match found.born_ns.filter(|_| self.existed_ns != 0) {
             Some(born) => born == self.existed_ns || (is_anchor && born < self.existed_ns),
@@ -176,7 +176,7 @@ impl Identity {
     }
 }
 
-impl Record {
+impl KeptBack {
     pub(super) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Self {
         let mut record = Self::default();
         SETTINGS
@@ -292,15 +292,15 @@ impl Record {
         let (_, _, is_incomplete, paths, inodes) = codec::decode_checked::<StoredV1>(page)?;
         self.is_incomplete |= is_incomplete;
         for (path, is_dir, is_withheld, verdict, _scans) in paths {
-            self.add_path((path, is_dir, is_withheld, verdict, Kind::Matched))?;
+            self.add_path((path, is_dir, is_withheld, verdict, KeptKind::Matched))?;
         }
         for (ino, mut identity) in inodes {
             identity.names = 0;
-            if identity.kind != Kind::Anchor {
+            if identity.kind != KeptKind::Anchor {
                 if self.paths.get(&identity.path).is_none() {
                     continue;
                 }
-                identity.kind = Kind::Matched;
+                identity.kind = KeptKind::Matched;
             }
             self.inodes.add(ino, identity);
         }
@@ -309,11 +309,12 @@ impl Record {
 
     fn add_path(
         &mut self,
-        (path, is_dir, is_withheld, verdict, kind): PathRow<Kind>,
+        (path, is_dir, is_withheld, verdict, kind): PathRow<KeptKind>,
     ) -> Result<(), ShapeError> {
         self.withheld.extend(is_withheld.then(|| path.clone()));
         let verdict = *VERDICTS.get(verdict as usize).ok_or_else(ShapeError::new)?;
-        self.hidden.extend((kind == Kind::Hidden).then(|| path.clone()));
+        self.hidden
+            .extend((kind == KeptKind::Hidden).then(|| path.clone()));
         self.paths.add(
             path,
             Kept {
@@ -340,8 +341,8 @@ mod tests {
         [body, blake3::hash(body).as_bytes()].concat()
     }
 
-    fn loaded(page: &[u8]) -> Record {
-        Record::recover(&[("kept_back".to_owned(), page.to_vec())].into())
+    fn loaded(page: &[u8]) -> KeptBack {
+        KeptBack::recover(&[("kept_back".to_owned(), page.to_vec())].into())
     }
 
     #[test]

@@ -9,7 +9,7 @@
 //! not stop downloads into it.
 
 use super::Ignoring;
-use super::record::{Identity, Kept, Kind};
+use super::record::{Identity, Kept, KeptKind};
 use crate::engine::context::path_map::{any_below, below};
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::births::{last_change_ns, now_ns};
@@ -61,14 +61,14 @@ impl Ignoring {
             .collect()
     }
 
-    fn kind_at(&self, path: &RelPath) -> Option<Kind> {
+    fn kind_at(&self, path: &RelPath) -> Option<KeptKind> {
         self.record.paths.get(path).map(|kept| kept.kind)
     }
 
     /// Returns the paths to which synced files were renamed although a built-in pattern ignores them.
     pub(in crate::engine) fn hidden(&self) -> impl Iterator<Item = &RelPath> {
         let hidden = self.record.hidden.iter();
-        hidden.filter(|path| self.kind_at(path) == Some(Kind::Hidden) && self.has_built_in_name(path))
+        hidden.filter(|path| self.kind_at(path) == Some(KeptKind::Hidden) && self.has_built_in_name(path))
     }
 
     fn has_built_in_name(&self, path: &RelPath) -> bool {
@@ -108,18 +108,19 @@ impl Ignoring {
             let found = Sighting::new(dir.clone(), true, row.fingerprint, Some(existed_ns));
             self.record
                 .inodes
-                .see(found.ino, Identity::new(&found, Kind::Anchor));
+                .see(found.ino, Identity::new(&found, KeptKind::Anchor));
         }
     }
 
     /// Records the paths below a renamed directory under its new name, too.
     pub(super) fn copy_paths(&mut self, from: &RelPath, to: &RelPath, store: Store<'_>) {
-        let rows = below(self.record.paths.rows(), from).filter(|(_, row)| row.value.kind != Kind::Former);
+        let rows =
+            below(self.record.paths.rows(), from).filter(|(_, row)| row.value.kind != KeptKind::Former);
         let moved = rows.filter_map(|(path, row)| Some((path.rebased(from, to)?, row.value)));
         for (path, kept) in moved.collect::<Vec<_>>() {
             if !self.consent.released.contains(&path) && synced_row(&path, store).is_none() {
                 let verdict = kept.verdict.map(|_| self.rules.own_verdict(&path, kept.is_dir));
-                if self.kind_at(&path) == Some(Kind::Former) {
+                if self.kind_at(&path) == Some(KeptKind::Former) {
                     self.record.paths.remove(&path);
                 }
                 self.record.paths.add(path, Kept { verdict, ..kept });
@@ -151,7 +152,7 @@ impl Ignoring {
                     .paths
                     .touch(old)
                     .into_iter()
-                    .for_each(|kept| kept.kind = Kind::Former);
+                    .for_each(|kept| kept.kind = KeptKind::Former);
             }
         }
         let carried = known
@@ -166,7 +167,7 @@ impl Ignoring {
         };
         let is_anchor =
             || found.is_dir && carried.is_none() && (known.is_some() || self.rules.is_anchor(path));
-        if let Some(kind) = kind.or_else(|| is_anchor().then_some(Kind::Anchor)) {
+        if let Some(kind) = kind.or_else(|| is_anchor().then_some(KeptKind::Anchor)) {
             self.record.inodes.see(found.ino, Identity::new(found, kind));
         }
     }
@@ -180,14 +181,15 @@ impl Ignoring {
     }
 
     /// Returns the kind that a recorded inode brings to the path at which it was found; `None` if it is not private there.
-    fn carry(&mut self, known: &Identity, found: &Sighting, store: Store<'_>) -> Option<Kind> {
+    fn carry(&mut self, known: &Identity, found: &Sighting, store: Store<'_>) -> Option<KeptKind> {
         let (from, to, is_dir, rules) = (&known.path, &found.path, found.is_dir, &self.rules);
         let is_ignored = rules.is_ignored(to, is_dir);
         let row = if is_ignored { None } else { synced_row(to, store) };
-        if known.kind == Kind::Anchor || row.as_ref().is_some_and(|row| row.fingerprint.ino == found.ino) {
+        if known.kind == KeptKind::Anchor || row.as_ref().is_some_and(|row| row.fingerprint.ino == found.ino)
+        {
             return None;
         }
-        if from == to || known.kind == Kind::Renamed {
+        if from == to || known.kind == KeptKind::Renamed {
             return Some(known.kind);
         }
         let is_save = !is_dir && row.is_some_and(|row| !row.entry.node.is_dir());
@@ -197,10 +199,14 @@ impl Ignoring {
             return None;
         }
         let is_same_name = from.file_name() == to.file_name() && (is_ignored || !is_dir);
-        Some(if is_same_name { known.kind } else { Kind::Renamed })
+        Some(if is_same_name {
+            known.kind
+        } else {
+            KeptKind::Renamed
+        })
     }
 
-    fn record_path(&mut self, path: &RelPath, is_dir: bool, kind: Kind) {
+    fn record_path(&mut self, path: &RelPath, is_dir: bool, kind: KeptKind) {
         let verdict = Some(self.rules.own_verdict(path, is_dir));
         self.record.paths.see(
             path.clone(),
@@ -213,7 +219,7 @@ impl Ignoring {
     }
 
     /// Records the path of an ignored entry, and returns the kind of its inode if a pattern names it.
-    fn record_ignored(&mut self, found: &Sighting, carried: Option<Kind>) -> Option<Kind> {
+    fn record_ignored(&mut self, found: &Sighting, carried: Option<KeptKind>) -> Option<KeptKind> {
         let path = &found.path;
         self.consent.released.remove(path);
         let kind = match self.rules.naming(path, found.is_dir) {
@@ -221,12 +227,12 @@ impl Ignoring {
                 let is_topmost = path.parent().is_none_or(|dir| !self.rules.is_ignored(&dir, true));
                 let all = path.with_file_name(b"*").ok()?;
                 if is_topmost && self.rules.is_ignored(&all, false) {
-                    self.record_path(&all, false, Kind::Contents);
+                    self.record_path(&all, false, KeptKind::Contents);
                 }
                 return None;
             }
-            Naming::Private => Kind::Matched,
-            _ => carried.unwrap_or(Kind::Matched),
+            Naming::Private => KeptKind::Matched,
+            _ => carried.unwrap_or(KeptKind::Matched),
         };
         self.record_path(path, found.is_dir, kind);
         Some(kind)
@@ -236,16 +242,20 @@ impl Ignoring {
     fn record_unignored(
         &mut self,
         found: &Sighting,
-        carried: Option<Kind>,
+        carried: Option<KeptKind>,
         cx: &mut Context<'_>,
-    ) -> Option<Kind> {
+    ) -> Option<KeptKind> {
         let (path, is_dir) = (&found.path, found.is_dir);
-        if self.kind_at(path) == Some(Kind::Absent) && is_shared_dir(path, cx.store()) {
+        if self.kind_at(path) == Some(KeptKind::Absent) && is_shared_dir(path, cx.store()) {
             self.record.paths.remove(path);
         }
         let recorded = self.record.paths.get(path).copied();
-        let is_renamed = [carried, self.kind_at(path)].contains(&Some(Kind::Renamed));
-        let kind = if is_renamed { Kind::Renamed } else { Kind::Matched };
+        let is_renamed = [carried, self.kind_at(path)].contains(&Some(KeptKind::Renamed));
+        let kind = if is_renamed {
+            KeptKind::Renamed
+        } else {
+            KeptKind::Matched
+        };
         let own_verdict = || Some(self.rules.own_verdict(path, is_dir));
         let is_new = || synced_row(path, cx.store()).is_none();
         let verdict = if let Some(recorded) = recorded {
@@ -286,10 +296,12 @@ impl Ignoring {
         let by_dir = |dir: RelPath| {
             let kept = self.record.paths.get(&dir).filter(|kept| kept.is_dir);
             // The files of a renamed directory can take the place of synced ones.
-            kept.is_some_and(|kept| kept.kind == Kind::Renamed || (kept.kind != Kind::Absent && is_new()))
+            kept.is_some_and(|kept| {
+                kept.kind == KeptKind::Renamed || (kept.kind != KeptKind::Absent && is_new())
+            })
         };
         let by_contents = |all: RelPath| {
-            self.kind_at(&all) == Some(Kind::Contents) && !self.rules.is_ignored(&all, false) && is_new()
+            self.kind_at(&all) == Some(KeptKind::Contents) && !self.rules.is_ignored(&all, false) && is_new()
         };
         let is_recorded = || path.ancestors().any(by_dir) || path.with_file_name(b"*").is_ok_and(by_contents);
         (self.record.is_incomplete && is_new()) || (!self.record.is_empty() && is_recorded())
@@ -334,8 +346,8 @@ impl Ignoring {
         let known = self.record.inodes.get(&file.ino)?;
         if (known.size, known.mtime_ns) == (file.size, file.mtime_ns) && self.has_built_in_name(&known.path) {
             self.record.hidden.insert(known.path.clone());
-            self.record.paths.touch(&known.path)?.kind = Kind::Hidden;
-            self.record.inodes.touch(&file.ino)?.kind = Kind::Hidden;
+            self.record.paths.touch(&known.path)?.kind = KeptKind::Hidden;
+            self.record.inodes.touch(&file.ino)?.kind = KeptKind::Hidden;
         }
         Some(())
     }
@@ -354,15 +366,15 @@ impl Ignoring {
         record.hidden.retain(|path| record.paths.was_seen(path));
         record.paths.retain(|path, kept| {
             let has_withheld = || record.withheld.contains(path) || any_below(&record.withheld, path);
-            if kept.kind == Kind::Former {
+            if kept.kind == KeptKind::Former {
                 has_withheld()
             } else if self.rules.is_ignored(path, kept.is_dir) || has_withheld() {
                 true
             } else if kept.is_dir {
-                kept.kind = Kind::Absent;
+                kept.kind = KeptKind::Absent;
                 !is_shared_dir(path, store)
             } else {
-                kept.kind != Kind::Contents && synced_row(path, store).is_none()
+                kept.kind != KeptKind::Contents && synced_row(path, store).is_none()
             }
         });
         record.paths.end_scan();

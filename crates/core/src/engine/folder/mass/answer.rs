@@ -7,8 +7,8 @@ use super::{Env, MassChanges, MassDeps};
 use crate::access::Role;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::run_state::RunState;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{CommandError, CommandId};
-use crate::engine::merge::Merge;
 use crate::engine::replica::dir_moves::DirMoves;
 use crate::ids::{DeviceId, ShortId};
 use crate::ledger::{Annotation as _, Item, Restore, VerifiedEvent};
@@ -18,9 +18,9 @@ impl MassChanges {
     pub(in crate::engine) fn check_pending(
         &self,
         device: DeviceId,
-        merge: &Merge,
+        global: &GlobalState,
     ) -> Result<(), CommandError> {
-        let first = self.held.pending_of(device, merge).next();
+        let first = self.held.pending_of(device, global).next();
         first.map(drop).ok_or(CommandError::Invalid(
             "No changes from that device await confirmation here",
         ))
@@ -31,20 +31,20 @@ impl MassChanges {
         &self,
         (device, seq): (DeviceId, u64),
         dir_moves: &DirMoves,
-        merge: &Merge,
+        global: &GlobalState,
         store: Store<'_>,
     ) -> Result<Losses, CommandError> {
         let mut losses = Losses::default();
         for (log, listings) in &self.listings {
             if let Some(at) = listings
                 .find(seq)
-                .filter(|_| merge.replica.logs.get(log).is_some_and(|it| it.author == device))
+                .filter(|_| global.replica.logs.get(log).is_some_and(|it| it.author == device))
             {
                 losses.trackers.entry(*log).or_default().open =
-                    listings.load(at, *log, Env::new(self.limit, merge, store));
+                    listings.load(at, *log, Env::new(self.limit, global, store));
             }
         }
-        losses.rebuild(dir_moves, merge, store);
+        losses.rebuild(dir_moves, global, store);
         let unknown =
             CommandError::Invalid("No such change of that device is listed here; see syncctl status");
         Some(losses).filter(|it| !it.trackers.is_empty()).ok_or(unknown)
@@ -58,12 +58,12 @@ impl MassChanges {
         device: DeviceId,
         restore: bool,
         state: &RunState,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &Context<'_>,
     ) -> Result<Option<Item>, CommandError> {
         // Other members may hold changes that this device does not: an older release holds more, and near the limit the count
         // depends on the order of concurrent events. A viewer cannot answer for itself.
-        let replica = &merge.replica;
+        let replica = &global.replica;
         let has_viewer = replica
             .group
             .iter()
@@ -76,15 +76,15 @@ impl MassChanges {
         let asked = if !restore && (may_be_for_others || listed.any(|it| it.unexpected > 0)) {
             Ok(())
         } else {
-            self.check_pending(device, merge)
+            self.check_pending(device, global)
         };
         asked?;
-        self.check_is_free(restore, state, merge)?;
+        self.check_is_free(restore, state, global)?;
         if restore {
             self.restoring = Some(Restoring::new(Some(id), device, u64::MAX, None, cx.now.boot));
             return Ok(None);
         }
-        Ok(Some(confirmation(device, merge.replica.log_size(device))))
+        Ok(Some(confirmation(device, global.replica.log_size(device))))
     }
 
     /// Begins to undo a device's held changes, or the listed change that contains one of its events, in the whole folder or in
@@ -95,23 +95,28 @@ impl MassChanges {
         (device, listed): (DeviceId, Option<u64>),
         within: Option<RelPath>,
         deps: &MassDeps<'_>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) -> Result<(), CommandError> {
-        self.check_is_free(true, deps.state, merge)?;
-        self.evaluate(merge, cx);
+        self.check_is_free(true, deps.state, global)?;
+        self.evaluate(global, cx);
         match listed {
             Some(seq) => {
-                self.undoing = Some(self.listed((device, seq), deps.dir_moves, merge, cx.store())?)
+                self.undoing = Some(self.listed((device, seq), deps.dir_moves, global, cx.store())?)
             }
-            None => self.check_pending(device, merge)?,
+            None => self.check_pending(device, global)?,
         }
         self.restoring = Some(Restoring::new(Some(id), device, u64::MAX, within, cx.now.boot));
         Ok(())
     }
 
-    fn check_is_free(&self, restore: bool, state: &RunState, merge: &Merge) -> Result<(), CommandError> {
-        state.check_may_answer(restore, merge)?;
+    fn check_is_free(
+        &self,
+        restore: bool,
+        state: &RunState,
+        global: &GlobalState,
+    ) -> Result<(), CommandError> {
+        state.check_may_answer(restore, global)?;
         let busy = CommandError::Invalid("A restore is in progress; answer again when it has finished");
         self.restoring.as_ref().map_or(Ok(()), |_| Err(busy))
     }
@@ -120,13 +125,13 @@ impl MassChanges {
     pub(in crate::engine) fn forwarded_confirmation(
         &mut self,
         state: &RunState,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &Context<'_>,
     ) -> Option<Item> {
-        let me = merge.replica.me;
+        let me = global.replica.me;
         self.confirmed.take_if(|(_, until)| *until < cx.now.boot);
         let (confirmed, _) = self.confirmed.as_ref()?;
-        let covers_all = self.held.pending_of(me, merge).all(|(log, path, _)| {
+        let covers_all = self.held.pending_of(me, global).all(|(log, path, _)| {
             // The file's directory may have been renamed while its deletion was held.
             let change = || self.held.current(log, path, cx.store());
             confirmed.contains(path) || change().is_some_and(|change| confirmed.contains(&change.before_path))
@@ -134,9 +139,9 @@ impl MassChanges {
         let is_evaluated = self.is_evaluated();
         let is_due = covers_all
             && is_evaluated
-            && self.check_pending(me, merge).is_ok()
-            && state.check_may_answer(false, merge).is_ok();
-        is_due.then(|| confirmation(me, merge.replica.log_size(me)))
+            && self.check_pending(me, global).is_ok()
+            && state.check_may_answer(false, global).is_ok();
+        is_due.then(|| confirmation(me, global.replica.log_size(me)))
     }
 
     /// Applies the answers in an event of `log`.
@@ -144,11 +149,11 @@ impl MassChanges {
         &mut self,
         event: &VerifiedEvent,
         log: ShortId,
-        merge: &Merge,
+        global: &GlobalState,
         store: Store<'_>,
     ) {
-        let (replica, restore) = (&merge.replica, event.restore());
-        let env = Env::new(self.limit, merge, store);
+        let (replica, restore) = (&global.replica, event.restore());
+        let env = Env::new(self.limit, global, store);
         let logs_of = |device| replica.logs.values().filter(move |log| log.author == device);
         if !replica
             .role_at(log, event.header.seq)

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::Env;
-use super::change::{Change, Kind, content_of};
+use super::change::{LossKind, Replacement, content_of};
 use super::excuse::{Excuse, Excuses};
 use super::selection::select;
 use crate::engine::context::Store;
@@ -40,7 +40,7 @@ struct Written {
 pub(in crate::engine) struct Burst {
     /// Whether every change counts, as for a listing.
     pub(super) counts_all: bool,
-    pub(super) changes: BTreeMap<RelPath, Change>,
+    pub(super) changes: BTreeMap<RelPath, Replacement>,
     /// The paths of the changes that form a mass change.
     pub(super) selected: BTreeSet<RelPath>,
     /// The time and event of the last selected change.
@@ -107,7 +107,7 @@ impl Burst {
         self.written.get(path).is_some_and(|written| written.is_new)
     }
 
-    pub(super) fn selection(&self) -> impl Iterator<Item = &Change> {
+    pub(super) fn selection(&self) -> impl Iterator<Item = &Replacement> {
         self.selected.iter().filter_map(|path| self.changes.get(path))
     }
 
@@ -198,7 +198,7 @@ impl Burst {
             let change = self.changes.get_mut(path).filter(|change| change.last == dot);
             // A file that is overwritten and then renamed is published either in two steps or as one deletion.
             if let Some(change) = change.filter(|_| !is_in_moved_dir(path)) {
-                change.kind = Kind::Deletion;
+                change.kind = LossKind::Deletion;
                 change.set_keep_both(false);
                 self.unevaluated.insert(path.clone());
             } else if self
@@ -212,7 +212,7 @@ impl Burst {
         if !dir_moves.is_empty() {
             let ended: BTreeSet<&RelPath> = sources.values().map(|(_, from)| *from).collect();
             for (path, change) in self.changes.iter_mut().filter(|(path, _)| is_in_moved_dir(path)) {
-                change.has_left |= change.kind == Kind::Deletion || ended.contains(path);
+                change.has_left |= change.kind == LossKind::Deletion || ended.contains(path);
             }
         }
         for (dot, put) in puts.iter().filter(|(_, put)| !put.flags.metadata) {
@@ -320,10 +320,10 @@ impl Burst {
                     .and_then(Node::content)
                     .is_some_and(|it| self.tainted.contains(&it));
             let excuse = excuses.find(path, before, &version).filter(|_| !is_counted);
-            let change = Change::new(&version, (path, before), excuse);
+            let change = Replacement::new(&version, (path, before), excuse);
             self.insert(
                 path,
-                change.map(|change| Change {
+                change.map(|change| Replacement {
                     keep_both: moved_here,
                     was_new: old.is_some_and(|old| old.is_new),
                     ..change
@@ -352,8 +352,8 @@ impl Burst {
             .filter(|(end, _)| end.dot == *del && end.entry.is_none())
             .and_then(|(end, base)| {
                 let original = base.iter().find(|base| base.node() == before.node())?;
-                let change = Change::new(&end, (from, original), excuses.find(from, original, version))?;
-                Some(Change {
+                let change = Replacement::new(&end, (from, original), excuses.find(from, original, version))?;
+                Some(Replacement {
                     hlc: version.hlc,
                     seq: version.dot.seq,
                     lost_at: Some(path.clone()),
@@ -396,11 +396,11 @@ impl Burst {
             .filter(|before| before.node().is_some_and(|node| !node.is_dir()));
         let before = files.max_by_key(|before| before.order())?;
         let excuse = excuses.find(from, before, &version);
-        self.insert(&put.path, Change::new(&version, (from, before), excuse))
+        self.insert(&put.path, Replacement::new(&version, (from, before), excuse))
             .then_some(())
     }
 
-    fn insert(&mut self, path: &RelPath, change: Option<Change>) -> bool {
+    fn insert(&mut self, path: &RelPath, change: Option<Replacement>) -> bool {
         let Some(mut change) = change else { return false };
         let earlier = self.changes.remove(path).filter(|earlier| {
             let is_result = earlier.written.as_ref() == Some(&change.before.node) && !earlier.has_left;

@@ -19,15 +19,15 @@ const STEP_MS: u64 = 1_000;
 const FILL_MS: u64 = 10_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::engine) enum Kind {
+pub(in crate::engine) enum LossKind {
     Deletion,
     Rewrite,
 }
 
 /// A version that replaced an existing entry, and the versions with which its author continued it.
 #[derive(Debug, Clone)]
-pub(in crate::engine) struct Change {
-    pub(super) kind: Kind,
+pub(in crate::engine) struct Replacement {
+    pub(super) kind: LossKind,
     pub(super) first: Dot,
     pub(super) last: Dot,
     /// The time and event at which the content was lost.
@@ -71,7 +71,7 @@ pub(super) enum Effect {
     Superseded,
 }
 
-impl Change {
+impl Replacement {
     /// Returns the change by which a version replaced the entry `before`, which was at `path`.
     pub(super) fn new(
         version: &Version,
@@ -79,7 +79,7 @@ impl Change {
         excuse: Option<Excuse>,
     ) -> Option<Self> {
         Some(Self {
-            kind: version.node().map_or(Kind::Deletion, |_| Kind::Rewrite),
+            kind: version.node().map_or(LossKind::Deletion, |_| LossKind::Rewrite),
             first: version.dot,
             last: version.dot,
             hlc: version.hlc,
@@ -165,7 +165,7 @@ impl Change {
             return Effect::Reverted;
         }
         // A deletion has no version at its directory's new path.
-        if self.kind == Kind::Deletion && self.has_left && *path != self.before_path {
+        if self.kind == LossKind::Deletion && self.has_left && *path != self.before_path {
             let mut versions = store.versions_of(path).into_values();
             let was_restored = versions.any(|version| version.hlc >= self.hlc && is_before(&version));
             return if was_restored {
@@ -258,8 +258,8 @@ impl Change {
     pub(in crate::engine) fn report_restored(&self, path: &RelPath, report: &mut RestoreReport) {
         let outcome = match self.kind {
             _ if self.keep_both => RestoreOutcome::KeptBoth,
-            Kind::Deletion => RestoreOutcome::Undeleted,
-            Kind::Rewrite => RestoreOutcome::Reverted,
+            LossKind::Deletion => RestoreOutcome::Undeleted,
+            LossKind::Rewrite => RestoreOutcome::Reverted,
         };
         let copy = self
             .lost_copy
@@ -272,7 +272,7 @@ impl Change {
     /// A file that replaces nothing is written like a joiner's file, which loses every conflict. An edit made on an offline
     /// device therefore keeps the path.
     pub(in crate::engine) fn inverse(&self, path: &RelPath, store: Store<'_>) -> Put {
-        let is_plain_deletion = self.kind == Kind::Deletion && self.first == self.last;
+        let is_plain_deletion = self.kind == LossKind::Deletion && self.first == self.last;
         let import = self.keep_both || (is_plain_deletion && !self.before.node.is_dir());
         let state = store.path_state(path).unwrap_or_default();
         let replaced = state.heads.iter().filter(|head| !import && self.led_to(head));

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::burst::{HOUR_MS, WINDOW_MS, elapsed_ms};
 use super::{Env, MassChanges};
 use crate::engine::folder::run_state::RunState;
-use crate::engine::merge::Merge;
-use crate::engine::merge::draft::Draft;
+use crate::engine::global::GlobalState;
+use crate::engine::global::draft::Draft;
 use crate::file_set::git::GitDir;
 use crate::fold::Version;
 use crate::ledger::annotation::Circumstances;
@@ -159,7 +159,7 @@ impl MassChanges {
         &mut self,
         draft: &mut Draft,
         state: &RunState,
-        merge: &Merge,
+        global: &GlobalState,
     ) {
         let mut facts = Circumstances::default();
         for (item, number) in draft.items.iter().zip(0..) {
@@ -168,7 +168,7 @@ impl MassChanges {
                 continue;
             };
             facts.is_joining = state.is_joining();
-            facts.is_send_only |= matches!(item, Item::Del { .. }) && !merge.replica.mode.receives();
+            facts.is_send_only |= matches!(item, Item::Del { .. }) && !global.replica.mode.receives();
             if self.tracked.remove(path) && !base.is_empty() {
                 facts.dispensable.insert(number);
             }

@@ -1,11 +1,11 @@
 //! Holds back the installs that would apply an unanswered mass change.
 
-use super::change::Kind;
+use super::change::LossKind;
 use super::{MassChanges, MassDeps};
 use crate::engine::context::path_map::below;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::work::Work;
-use crate::engine::merge::Merge;
+use crate::engine::global::GlobalState;
 use crate::engine::replica::dir_moves::DirMoves;
 use crate::fold::Version;
 use crate::rel_path::RelPath;
@@ -13,24 +13,29 @@ use crate::tree::Installed;
 
 impl MassChanges {
     /// Brings the guard up to date.
-    pub(in crate::engine) fn update(&mut self, deps: &mut MassDeps<'_>, merge: &Merge, cx: &mut Context<'_>) {
+    pub(in crate::engine) fn update(
+        &mut self,
+        deps: &mut MassDeps<'_>,
+        global: &GlobalState,
+        cx: &mut Context<'_>,
+    ) {
         if self.evaluate_at.is_some_and(|at| at <= cx.now.boot) {
-            self.evaluate(merge, cx);
+            self.evaluate(global, cx);
         }
-        self.update_holds(deps, merge, cx);
+        self.update_holds(deps, global, cx);
     }
 
     /// Updates the pending changes, and resumes the installs that are no longer held.
     pub(in crate::engine) fn update_holds(
         &mut self,
         deps: &mut MassDeps<'_>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
         let (dirty, questions) = (std::mem::take(&mut self.dirty), self.held.pending.len());
         if std::mem::take(&mut self.selection_changed) {
             self.held.trackers.retain(|_, _| self.limit.is_some());
-            self.held.rebuild(deps.dir_moves, merge, cx.store());
+            self.held.rebuild(deps.dir_moves, global, cx.store());
             // A restore in progress still needs the directories of its bursts.
             for (log, tracker) in self.held.trackers.iter_mut().filter(|_| self.restoring.is_none()) {
                 let is_pending = |path| self.held.pending.get(log).is_some_and(|it| it.contains_key(path));
@@ -47,7 +52,7 @@ impl MassChanges {
                 self.held.update(&path, cx.store());
                 if self.is_waiting(&path) {
                     for path in self.stop_waiting(&path).into_iter().chain([path]) {
-                        deps.work.let_go(&path);
+                        deps.work.resume(&path);
                     }
                 }
             }
@@ -57,7 +62,7 @@ impl MassChanges {
         }
         // The scheduler holds again whatever is still pending.
         for path in std::mem::take(&mut self.waiting).into_keys() {
-            deps.work.let_go(&path);
+            deps.work.resume(&path);
         }
     }
 
@@ -136,7 +141,7 @@ impl MassChanges {
     pub(in crate::engine::folder) fn is_rewrite_pending(&self, path: &RelPath, store: Store<'_>) -> bool {
         let logs = self.held.trackers.keys();
         let mut changes = logs.filter_map(|log| self.held.current(*log, path, store));
-        changes.any(|change| change.kind == Kind::Rewrite && !change.before.node.is_dir())
+        changes.any(|change| change.kind == LossKind::Rewrite && !change.before.node.is_dir())
     }
 
     /// Returns whether the change of a path is part of a mass change that no user has answered, or may turn out to be.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use super::Env;
 use super::burst::{Burst, HOUR_MS, WINDOW_MS, elapsed_ms};
-use super::change::Kind;
+use super::change::LossKind;
 use super::tracker::{decode_rows, encode_rows, work_events};
 use crate::ids::ShortId;
 use crate::ledger::{Item, VerifiedEvent};
@@ -157,8 +157,8 @@ impl Listings {
             );
             times.push(change.hlc);
             if !change.before.node.is_dir() && change.written.as_ref() != Some(&change.before.node) {
-                new.deletions += u64::from(change.kind == Kind::Deletion);
-                new.rewrites += u64::from(change.kind == Kind::Rewrite);
+                new.deletions += u64::from(change.kind == LossKind::Deletion);
+                new.rewrites += u64::from(change.kind == LossKind::Rewrite);
                 new.unexpected += u64::from(change.excuse.is_none());
             }
         }

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::change::{Change, Effect, Kind, content_of};
+use super::change::{Effect, LossKind, Replacement, content_of};
 use super::relocation::relocate;
 use super::tracker::Tracker;
 use crate::engine::context::Store;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{RestoreOutcome, RestoreReport};
-use crate::engine::merge::Merge;
 use crate::engine::replica::dir_moves::DirMoves;
 use crate::ids::{ContentHash, DeviceId, Dot, ShortId};
 use crate::rel_path::RelPath;
@@ -15,10 +15,10 @@ use crate::rel_path::RelPath;
 /// A file with a pending change.
 #[derive(Debug)]
 pub(in crate::engine) struct Lost {
-    pub(super) kind: Kind,
+    pub(super) kind: LossKind,
     pub(super) seq: u64,
     pub(super) content: Option<ContentHash>,
-    /// See [`Change::lost_at`].
+    /// See [`Replacement::lost_at`].
     pub(super) at: Option<RelPath>,
 }
 
@@ -44,7 +44,7 @@ impl Losses {
         log: ShortId,
         path: &RelPath,
         store: Store<'_>,
-    ) -> Option<Change> {
+    ) -> Option<Replacement> {
         let is_mass = |dot| self.is_mass(path, dot);
         let change = self.trackers.get(&log)?.change(path);
         let mut change = change.filter(|change| change.effect(path, is_mass, store) == Effect::Current)?;
@@ -57,9 +57,9 @@ impl Losses {
     pub(in crate::engine) fn trackers_of(
         &self,
         device: DeviceId,
-        merge: &Merge,
+        global: &GlobalState,
     ) -> impl Iterator<Item = (ShortId, &Tracker)> {
-        let logs = merge
+        let logs = global
             .replica
             .logs
             .values()
@@ -70,9 +70,9 @@ impl Losses {
     pub(in crate::engine) fn pending_of(
         &self,
         device: DeviceId,
-        merge: &Merge,
+        global: &GlobalState,
     ) -> impl Iterator<Item = (ShortId, &RelPath, &Lost)> {
-        self.trackers_of(device, merge).flat_map(|(log, _)| {
+        self.trackers_of(device, global).flat_map(|(log, _)| {
             let files = self.pending.get(&log).into_iter().flatten();
             files.map(move |(path, lost)| (log, path, lost))
         })
@@ -87,7 +87,7 @@ impl Losses {
             if let Some(content) = files.remove(path).and_then(|old| old.content) {
                 self.contents.remove(&content);
             }
-            if let Some(Change {
+            if let Some(Replacement {
                 kind,
                 seq,
                 before,
@@ -111,8 +111,8 @@ impl Losses {
         self.pending.retain(|_, files| !files.is_empty());
     }
 
-    pub(super) fn rebuild(&mut self, moves: &DirMoves, merge: &Merge, store: Store<'_>) {
-        relocate(&mut self.trackers, moves, &merge.replica, store);
+    pub(super) fn rebuild(&mut self, moves: &DirMoves, global: &GlobalState, store: Store<'_>) {
+        relocate(&mut self.trackers, moves, &global.replica, store);
         (self.pending, self.contents) = Default::default();
         let paths: Vec<RelPath> = self.trackers.values().flat_map(Tracker::paths).cloned().collect();
         paths.iter().for_each(|path| self.update(path, store));
@@ -122,11 +122,11 @@ impl Losses {
     pub(in crate::engine) fn left_alone(
         &self,
         device: DeviceId,
-        merge: &Merge,
+        global: &GlobalState,
         store: Store<'_>,
     ) -> RestoreReport {
         let mut report = BTreeMap::new();
-        for (_, tracker) in self.trackers_of(device, merge) {
+        for (_, tracker) in self.trackers_of(device, global) {
             let changes = tracker.bursts().flat_map(|burst| &burst.changes);
             for (path, _) in changes.filter(|(_, it)| it.seq >= tracker.answered && !it.before.node.is_dir())
             {

@@ -5,8 +5,8 @@
 use super::{MassChanges, MassDeps};
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::work::Work;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{CommandId, RestoreFailure, RestoreOutcome};
-use crate::engine::merge::Merge;
 use crate::engine::replica::dir_moves::DirMoves;
 use crate::engine::timers;
 use crate::rel_path::RelPath;
@@ -27,7 +27,7 @@ impl MassChanges {
     pub(in crate::engine) fn finish_refetches(
         &mut self,
         deps: &MassDeps<'_>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
         for mut run in std::mem::take(&mut self.refetches) {
@@ -36,7 +36,7 @@ impl MassChanges {
                 .take_while(|path| {
                     !deps
                         .work
-                        .needs(&carried_to(deps.dir_moves, path, merge, cx.store()))
+                        .needs(&carried_to(deps.dir_moves, path, global, cx.store()))
                 })
                 .count();
             let due = run
@@ -50,7 +50,7 @@ impl MassChanges {
             let outcomes = run
                 .files
                 .iter()
-                .map(|path| carried_to(deps.dir_moves, path, merge, cx.store()))
+                .map(|path| carried_to(deps.dir_moves, path, global, cx.store()))
                 .map(|path| (path.clone(), refetch_outcome(deps.work, &path, cx.store())));
             let report = outcomes.collect();
             self.reply_with_report(run.command, report, cx);
@@ -69,8 +69,8 @@ impl MassChanges {
 }
 
 /// Returns the path of a restored file, which follows a directory that was renamed while the file was missing.
-fn carried_to(dir_moves: &DirMoves, path: &RelPath, merge: &Merge, store: Store<'_>) -> RelPath {
-    let route = || dir_moves.route(path, None, &merge.replica, store);
+fn carried_to(dir_moves: &DirMoves, path: &RelPath, global: &GlobalState, store: Store<'_>) -> RelPath {
+    let route = || dir_moves.route(path, None, &global.replica, store);
     let moved = (!store.is_live(path)).then(route).flatten();
     moved.map_or_else(|| path.clone(), |(to, _)| to)
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::change::{Change, Effect, Kind};
+use super::change::{Effect, LossKind, Replacement};
 use super::tracker::Tracker;
 use crate::engine::context::Store;
 use crate::engine::replica::Replica;
@@ -16,7 +16,7 @@ use crate::rel_path::RelPath;
 pub(super) struct Relocated {
     pub(super) old_paths: BTreeSet<RelPath>,
     /// The changes by new path. A rewrite ends with the version that the move wrote.
-    pub(super) changes: BTreeMap<RelPath, Change>,
+    pub(super) changes: BTreeMap<RelPath, Replacement>,
 }
 
 /// Finds the relocated changes of all logs.
@@ -35,9 +35,9 @@ pub(super) fn relocate(
                 return None;
             }
             let moved = match change.kind {
-                Kind::Rewrite => follow_rewrite(path, change, moves, replica, store)
+                LossKind::Rewrite => follow_rewrite(path, change, moves, replica, store)
                     .filter(|(to, _)| store.is_live(to) || tracker.change(to).is_some()),
-                Kind::Deletion => follow_deletion(path, change, moves, replica, store),
+                LossKind::Deletion => follow_deletion(path, change, moves, replica, store),
             };
             Some((path.clone(), moved?))
         };
@@ -53,11 +53,11 @@ pub(super) fn relocate(
 /// Follows the result of a rewrite, whichever device moved it.
 fn follow_rewrite(
     path: &RelPath,
-    change: Change,
+    change: Replacement,
     moves: &DirMoves,
     replica: &Replica,
     store: Store<'_>,
-) -> Option<(RelPath, Change)> {
+) -> Option<(RelPath, Replacement)> {
     let written = (change.first, change.hlc);
     let to = moves.route(path, Some(written), replica, store).map(|(to, _)| to);
     let to = to.or_else(|| moves.route_after(path, written, replica, store))?;
@@ -69,17 +69,17 @@ fn follow_rewrite(
         .is_empty();
     let results = store.versions_of(&to).into_values().filter(is_result);
     let last = results.max_by_key(Version::order)?.dot;
-    has_left.then_some((to, Change { last, ..change }))
+    has_left.then_some((to, Replacement { last, ..change }))
 }
 
 /// Follows a deletion through its author's moves. Another device moves the files that it holds along with the directory.
 fn follow_deletion(
     path: &RelPath,
-    change: Change,
+    change: Replacement,
     moves: &DirMoves,
     replica: &Replica,
     store: Store<'_>,
-) -> Option<(RelPath, Change)> {
+) -> Option<(RelPath, Replacement)> {
     if !change.has_left || change.effect(path, |_| false, store) == Effect::Reverted {
         return None;
     }
@@ -92,7 +92,7 @@ fn follow_deletion(
     let (last, before_path) = (change.first, path.clone());
     Some((
         to,
-        Change {
+        Replacement {
             last,
             before_path,
             keep_both,

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use super::MassChanges;
-use super::change::{Kind, content_of};
+use super::change::{LossKind, content_of};
 use super::losses::Losses;
 use crate::engine::context::Store;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{CommandId, DELETE_GUARD, MassChange, MassCounts, RestoreOutcome, RestoreReport};
-use crate::engine::merge::Merge;
 use crate::ids::{ContentHash, DeviceId, ShortId};
 use crate::rel_path::RelPath;
 use crate::tree::Entry;
@@ -40,10 +40,10 @@ pub type RestorePreview = (RestoreReport, BTreeMap<RelPath, (ContentHash, u64)>)
 
 impl MassChanges {
     /// Returns the mass changes that await an answer.
-    pub(in crate::engine) fn questions(&self, merge: &Merge) -> Vec<MassChange> {
+    pub(in crate::engine) fn questions(&self, global: &GlobalState) -> Vec<MassChange> {
         let changes = self.held.pending.iter().filter_map(|(log, files)| {
             Some(MassChange {
-                device: merge.replica.logs.get(log)?.author,
+                device: global.replica.logs.get(log)?.author,
                 count: files.len() as u64,
                 examples: files.keys().take(MAX_EXAMPLES).cloned().collect(),
             })
@@ -51,20 +51,20 @@ impl MassChanges {
         changes.collect()
     }
 
-    pub(in crate::engine) fn counts(&self, device: &DeviceId, merge: &Merge) -> MassCounts {
+    pub(in crate::engine) fn counts(&self, device: &DeviceId, global: &GlobalState) -> MassCounts {
         let mut counts = MassCounts::default();
-        for (_, _, lost) in self.held.pending_of(*device, merge) {
-            counts.deletions += u64::from(lost.kind == Kind::Deletion);
-            counts.rewrites += u64::from(lost.kind == Kind::Rewrite);
+        for (_, _, lost) in self.held.pending_of(*device, global) {
+            counts.deletions += u64::from(lost.kind == LossKind::Deletion);
+            counts.rewrites += u64::from(lost.kind == LossKind::Rewrite);
         }
         counts
     }
 
     /// Returns the changes that await an answer, and then the listed ones, newest first.
-    pub(in crate::engine) fn reports(&self, wall_ms: u64, merge: &Merge) -> Vec<MassReport> {
+    pub(in crate::engine) fn reports(&self, wall_ms: u64, global: &GlobalState) -> Vec<MassReport> {
         let mut reports = Vec::new();
         let limit = self.limit.unwrap_or(DELETE_GUARD) as u64;
-        for log in merge.replica.logs.values() {
+        for log in global.replica.logs.values() {
             let report = MassReport {
                 device: log.author,
                 listed: None,
@@ -86,7 +86,7 @@ impl MassChanges {
                     .zip(last)
                     .and_then(|(first, last)| first.ancestors().find(|dir| last.is_below(dir)));
                 MassReport {
-                    counts: self.counts(&log.author, merge),
+                    counts: self.counts(&log.author, global),
                     held: held.count() as u64,
                     directory,
                     ..report.clone()
@@ -130,11 +130,11 @@ impl MassChanges {
 
     pub(in crate::engine) fn own_held_deletions(
         &self,
-        merge: &Merge,
+        global: &GlobalState,
     ) -> impl Iterator<Item = (&RelPath, Option<ContentHash>)> {
-        let (me, held) = (merge.replica.me, &self.held);
-        let are_deletions = self.counts(&me, merge).rewrites == 0;
-        let files = held.pending_of(me, merge).filter(move |_| are_deletions);
+        let (me, held) = (global.replica.me, &self.held);
+        let are_deletions = self.counts(&me, global).rewrites == 0;
+        let files = held.pending_of(me, global).filter(move |_| are_deletions);
         files.map(|(_, path, lost)| (path, lost.content))
     }
 
@@ -146,10 +146,10 @@ impl MassChanges {
     pub(in crate::engine) fn preview_held(
         &self,
         device: DeviceId,
-        merge: &Merge,
+        global: &GlobalState,
         store: Store<'_>,
     ) -> RestorePreview {
-        self.held.preview(device, merge, store)
+        self.held.preview(device, global, store)
     }
 }
 
@@ -158,14 +158,14 @@ impl Losses {
     pub(in crate::engine) fn preview(
         &self,
         device: DeviceId,
-        merge: &Merge,
+        global: &GlobalState,
         store: Store<'_>,
     ) -> RestorePreview {
-        let (mut report, mut contents) = (self.left_alone(device, merge, store), BTreeMap::new());
-        for (log, path, _) in self.pending_of(device, merge) {
+        let (mut report, mut contents) = (self.left_alone(device, global, store), BTreeMap::new());
+        for (log, path, _) in self.pending_of(device, global) {
             if let Some(change) = self.current(log, path, store) {
                 contents.extend(needed_content(path, &change.before));
-                match merge.restore_obstacle(&change.inverse(path, store), store) {
+                match global.restore_obstacle(&change.inverse(path, store), store) {
                     Some(failure) => report.push((path.clone(), RestoreOutcome::Failed(failure))),
                     None => change.report_restored(path, &mut report),
                 }

@@ -24,7 +24,7 @@ use crate::time::BootInstant;
 const MAX_REPORTS: usize = 4;
 
 /// A path, and the log that changed it.
-pub(in crate::engine) type Target = (ShortId, RelPath);
+pub(in crate::engine) type RestoreFile = (ShortId, RelPath);
 
 /// A restore in progress.
 #[derive(Debug)]
@@ -37,10 +37,10 @@ pub(in crate::engine) struct Restoring {
     wait_until: BootInstant,
     wake_at: Option<BootInstant>,
     is_planned: bool,
-    queue: BTreeSet<Target>,
+    queue: BTreeSet<RestoreFile>,
     /// Files under another device's lease, which are tried again.
-    leased: BTreeSet<Target>,
-    batch: Vec<Target>,
+    leased: BTreeSet<RestoreFile>,
+    batch: Vec<RestoreFile>,
     fetching: BTreeSet<ContentHash>,
     /// The contents of the batch that have yet to be made durable, with their sizes.
     unflushed: BTreeMap<ContentHash, u64>,

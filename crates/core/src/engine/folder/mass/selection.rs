@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Env;
 use super::burst::{Burst, PAUSE_MS, WINDOW_MS, elapsed_ms};
-use super::change::{Change, Kind};
+use super::change::{LossKind, Replacement};
 use super::excuse::{Excuse, destroyed_repository};
 use crate::engine::context::Store;
 use crate::file_set::Role;
@@ -20,7 +20,7 @@ const ADJACENT_MS: u64 = 2_000;
 /// A program that rewrites files is at least this fast, so a large file explains the gap before its change.
 const BYTES_PER_MS: u64 = 5_000;
 
-type Changed<'c> = (&'c RelPath, &'c Change);
+type Changed<'c> = (&'c RelPath, &'c Replacement);
 
 /// Returns the paths of the changes that form a mass change. `copied` are paths whose former content exists elsewhere, and
 /// `writes` are the times at which files were written.
@@ -31,7 +31,7 @@ pub(super) fn select(
     env: Env<'_>,
 ) -> BTreeSet<RelPath> {
     let (changes, limit) = (&burst.changes, env.limit);
-    let is_deleted = |path: &RelPath| changes.get(path).is_some_and(|it| it.kind == Kind::Deletion);
+    let is_deleted = |path: &RelPath| changes.get(path).is_some_and(|it| it.kind == LossKind::Deletion);
     let destroyed = changes
         .keys()
         .filter_map(|path| destroyed_repository(path, is_deleted(path), env));
@@ -74,7 +74,7 @@ pub(super) fn select(
         .filter(|(_, changes, untouched)| *untouched < changes.len())
         .collect();
     let mut selected = BTreeSet::<&RelPath>::new();
-    for kind in [Kind::Deletion, Kind::Rewrite] {
+    for kind in [LossKind::Deletion, LossKind::Rewrite] {
         // A few edits beside a mass deletion are unrelated, and so are a few deletions beside a mass rewrite.
         let count = counted.iter().filter(|(_, change)| change.kind == kind).count();
         if count <= limit && count * 4 < counted.len() {
@@ -111,7 +111,7 @@ pub(super) fn select(
         );
     }
     // `rm -r photos notes.txt` is one operation: deletions in the same event belong together.
-    counted.retain(|(_, change)| change.kind == Kind::Deletion);
+    counted.retain(|(_, change)| change.kind == LossKind::Deletion);
     let events: BTreeSet<Hlc> = counted
         .iter()
         .filter(|(path, _)| selected.contains(path))
@@ -163,7 +163,7 @@ pub(super) fn select(
 /// Returns the few rewrites that are apart from all runs of more than `limit` changes, both in time and in the tree.
 fn separate_edits<'c>(counted: &[Changed<'c>], limit: usize) -> BTreeSet<&'c RelPath> {
     let mut changes = counted.to_vec();
-    let writing_ms = |change: &Change| change.written.as_ref().map_or(0, Node::size) / BYTES_PER_MS;
+    let writing_ms = |change: &Replacement| change.written.as_ref().map_or(0, Node::size) / BYTES_PER_MS;
     changes.sort_by_key(|(_, change)| (change.hlc, Reverse(writing_ms(change))));
     let runs = changes.chunk_by(|(_, a), (_, b)| elapsed_ms(a.hlc, b.hlc) <= PAUSE_MS + writing_ms(b));
     let (bulk, rest): (Vec<_>, Vec<_>) = runs.partition(|run| run.len() > limit);
@@ -184,7 +184,7 @@ fn separate_edits<'c>(counted: &[Changed<'c>], limit: usize) -> BTreeSet<&'c Rel
     };
     let top = bulk[0][0].0.ancestors().find(contains_all);
     let is_apart = |(path, change): &Changed<'_>| {
-        change.kind == Kind::Rewrite
+        change.kind == LossKind::Rewrite
             && !parents.contains(&path.parent())
             && !top.as_ref().is_some_and(|top| path.is_below(top))
     };
@@ -248,7 +248,7 @@ fn without_replacements(
     changes: &[Changed<'_>],
     burst: &Burst,
 ) -> impl Iterator<Item = RelPath> {
-    let is_original = |(_, change): &&Changed<'_>| change.kind == Kind::Deletion && !change.was_new;
+    let is_original = |(_, change): &&Changed<'_>| change.kind == LossKind::Deletion && !change.was_new;
     let mut originals = changes.iter().filter(is_original);
     files.filter(move |path| !burst.has_created(path) || originals.next().is_none())
 }

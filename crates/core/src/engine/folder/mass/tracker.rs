@@ -2,7 +2,7 @@
 
 use super::Env;
 use super::burst::{Burst, PAUSE_MS, WINDOW_MS, elapsed_ms};
-use super::change::Change;
+use super::change::Replacement;
 use super::relocation::Relocated;
 use crate::ids::ShortId;
 use crate::ledger::{EventKind, LogState, VerifiedEvent};
@@ -85,7 +85,7 @@ impl Tracker {
     }
 
     /// Returns the unanswered mass change of a path. Consecutive ones, such as a rewrite and a later deletion, count as one.
-    pub(super) fn change(&self, path: &RelPath) -> Option<Change> {
+    pub(super) fn change(&self, path: &RelPath) -> Option<Replacement> {
         let moved_here = self.relocated.changes.get(path);
         let is_here = !self.relocated.old_paths.contains(path);
         let bursts = self.bursts().filter(|it| is_here && it.selected.contains(path));

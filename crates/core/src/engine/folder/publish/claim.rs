@@ -6,9 +6,9 @@
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::folder::unpublished::change::Change;
+use crate::engine::global::GlobalState;
+use crate::engine::global::draft::Draft;
 use crate::engine::io::Observed;
-use crate::engine::merge::Merge;
-use crate::engine::merge::draft::Draft;
 use crate::ledger::{Item, Put, PutFlags};
 use crate::rel_path::RelPath;
 use crate::tree::Installed;
@@ -38,19 +38,25 @@ impl Folder {
         cx.pending.set_need(path, true);
     }
 
-    pub(super) fn claim(&mut self, path: RelPath, draft: &mut Draft, merge: &Merge, cx: &mut Context<'_>) {
+    pub(super) fn claim(
+        &mut self,
+        path: RelPath,
+        draft: &mut Draft,
+        global: &GlobalState,
+        cx: &mut Context<'_>,
+    ) {
         if !self.work.needs(&path) {
             cx.pending.set_need(&path, false);
         }
         draft.adopted.push(path.clone());
         let have = cx.store().installed(&path);
-        let Some(have) = have.filter(|have| merge.may_claim(&path, Some(have), cx.store())) else {
+        let Some(have) = have.filter(|have| global.may_claim(&path, Some(have), cx.store())) else {
             return;
         };
         let state = cx.store().path_state(&path).unwrap_or_default();
-        let base = merge.base_of(&path, Some(&have), Vec::new(), &state, cx.store());
-        let entry = merge.published_entry(&path, Some(&have), &have.entry, cx.store());
-        let dots = vec![draft.next_dot(merge.replica.own_log().name)];
+        let base = global.base_of(&path, Some(&have), Vec::new(), &state, cx.store());
+        let entry = global.published_entry(&path, Some(&have), &have.entry, cx.store());
+        let dots = vec![draft.next_dot(global.replica.own_log().name)];
         self.record_installed(&path, Some(Installed { dots, ..have }), cx);
         draft.written.insert(path.clone());
         draft.add(Item::Put(Put {

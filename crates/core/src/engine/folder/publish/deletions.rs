@@ -3,25 +3,25 @@
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::folder::run_state::Phase;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{CommandError, Reply};
-use crate::engine::merge::Merge;
 
 impl Folder {
     /// Handles the user's answer about held deletions.
     pub(in crate::engine) fn confirm_deletes(
         &mut self,
         restore: bool,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) -> Result<Reply, CommandError> {
         if restore {
-            merge.replica.mode.check_receives()?;
+            global.replica.mode.check_receives()?;
         }
         let held = self.unpublished.answer(restore, cx)?;
         if restore {
             for path in held {
                 self.unpublished.forget_missing(&path);
-                self.replace_row(&path, None, merge, cx);
+                self.replace_row(&path, None, global, cx);
             }
             self.unpublished.release_in_place(cx.now);
         } else {
@@ -32,18 +32,22 @@ impl Folder {
     }
 
     /// Handles a join of the folder's own group.
-    pub(in crate::engine) fn rejoined(&mut self, merge: &Merge, cx: &mut Context<'_>) {
+    pub(in crate::engine) fn rejoined(&mut self, global: &GlobalState, cx: &mut Context<'_>) {
         self.unpublished.note_rejoined(cx);
         // Otherwise the first scan may find more, and downloads all of them when it ends.
         if self.state.phase == Phase::Running {
-            self.download_after_gap(merge, cx);
+            self.download_after_gap(global, cx);
         }
     }
 
     /// Downloads the held entries if the user has asked for that by joining. A send-only folder keeps holding them.
-    pub(in crate::engine::folder) fn download_after_gap(&mut self, merge: &Merge, cx: &mut Context<'_>) {
+    pub(in crate::engine::folder) fn download_after_gap(
+        &mut self,
+        global: &GlobalState,
+        cx: &mut Context<'_>,
+    ) {
         if self.unpublished.guard().wants_download() {
-            let _nothing_to_download = self.confirm_deletes(true, merge, cx);
+            let _nothing_to_download = self.confirm_deletes(true, global, cx);
         }
     }
 }

@@ -3,9 +3,9 @@
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::folder::unpublished::change::Change;
+use crate::engine::global::GlobalState;
+use crate::engine::global::draft::Draft;
 use crate::engine::io::Observed;
-use crate::engine::merge::Merge;
-use crate::engine::merge::draft::Draft;
 use crate::rel_path::RelPath;
 use crate::tree::Installed;
 
@@ -17,7 +17,7 @@ impl Folder {
         have: Option<Installed>,
         after: Observed,
         draft: &mut Draft,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
         let Some(have) = have else { return };
@@ -29,7 +29,7 @@ impl Folder {
             };
             self.record_installed(path, Some(installed), cx);
         } else {
-            merge.discard_copy(Some(&have), draft, cx.store());
+            global.discard_copy(Some(&have), draft, cx.store());
             self.record_installed(path, None, cx);
         }
         draft.adopted.push(path.clone());
@@ -37,15 +37,15 @@ impl Folder {
 
     /// Handles an unknown entry at the path of a conflict copy in the daemon's own directory. It makes way for the copy: names pass
     /// from one copy to the next, so nothing shows that the user has seen the version that is wanted there.
-    pub(super) fn hidden_place_taken(
+    pub(super) fn hidden_path_taken(
         &mut self,
         path: RelPath,
         change: Change,
         draft: &mut Draft,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
-        let want = merge
+        let want = global
             .want(&path, cx.store())
             .filter(|want| want.copy_of.is_some());
         let (Some(after), Some(want)) = (change.after, want) else {
@@ -59,7 +59,7 @@ impl Folder {
             && want
                 .copy_of
                 .as_ref()
-                .is_some_and(|origin| !merge.replica.may_write(origin))
+                .is_some_and(|origin| !global.replica.may_write(origin))
         {
             // This device may not change the path, so the entry is a refused change.
             self.record_refused(&path, &after, cx);

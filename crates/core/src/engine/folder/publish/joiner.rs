@@ -7,9 +7,9 @@ use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
 use crate::engine::folder::unpublished::change::Change;
 use crate::engine::folder::unpublished::{Unpublished, WaitsFor};
+use crate::engine::global::GlobalState;
+use crate::engine::global::draft::Draft;
 use crate::engine::io::Observed;
-use crate::engine::merge::Merge;
-use crate::engine::merge::draft::Draft;
 use crate::fold::names::origin_by_name;
 use crate::rel_path::RelPath;
 use crate::tree::{Installed, Node};
@@ -19,8 +19,13 @@ const SAMPLE: usize = 256;
 
 /// Returns whether a recorded file was moved to a path where the group has nothing. It may equal an old version there, but is no
 /// old copy: removed as one, it would be gone from both paths.
-pub(super) fn is_moved_back(path: &RelPath, after: &Observed, merge: &Merge, store: Store<'_>) -> bool {
-    merge.want(path, store).is_none() && store.recorded_elsewhere(path, after).is_some()
+pub(super) fn is_moved_back(
+    path: &RelPath,
+    after: &Observed,
+    global: &GlobalState,
+    store: Store<'_>,
+) -> bool {
+    global.want(path, store).is_none() && store.recorded_elsewhere(path, after).is_some()
 }
 
 /// Returns whether this very file is recorded at another path: its user has moved it, so its directory is no old copy.
@@ -53,10 +58,10 @@ impl Folder {
         after: Observed,
         joining: bool,
         draft: &mut Draft,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
-        let want = merge.want(&path, cx.store());
+        let want = global.want(&path, cx.store());
         let same = want.as_ref().filter(|want| want.entry.node == after.entry.node);
         let (dots, copy_of) = match same {
             Some(want) => (want.dots.clone(), want.copy_of.clone()),
@@ -90,7 +95,7 @@ impl Folder {
             draft.adopted.push(path);
         } else if want.is_none() && !cx.store().has_history(&path) {
             self.join.counts.new += u64::from(!after.entry.node.is_dir());
-            self.changed(path, None, (after, false), draft, merge, cx);
+            self.changed(path, None, (after, false), draft, global, cx);
         } else if after.entry.node.is_dir() {
             // A directory of any origin counts as the wanted directory there, or is removed if it is empty.
             self.record_unversioned(&path, &after, cx);
@@ -101,7 +106,7 @@ impl Folder {
             self.unpublished
                 .insert(WaitsFor::JoinChoice, path, Change::import(after));
         } else {
-            self.changed(path, None, (after, true), draft, merge, cx);
+            self.changed(path, None, (after, true), draft, global, cx);
         }
     }
 }

@@ -9,9 +9,9 @@ use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
 use crate::engine::folder::run_state::Phase;
 use crate::engine::folder::work::Work;
+use crate::engine::global::GlobalState;
+use crate::engine::global::draft::Draft;
 use crate::engine::io::CommandError;
-use crate::engine::merge::Merge;
-use crate::engine::merge::draft::Draft;
 use crate::ids::Dot;
 use crate::ledger::{Item, MAX_DOTS, Put, PutFlags};
 use crate::rel_path::RelPath;
@@ -36,8 +36,8 @@ pub type OverrideReport = BTreeMap<RelPath, OverrideOutcome>;
 
 impl Folder {
     /// Returns what an override does at a path that differs.
-    fn override_outcome(&self, path: &RelPath, merge: &Merge, store: Store<'_>) -> OverrideOutcome {
-        let (want, have) = (merge.want(path, store), store.installed(path));
+    fn override_outcome(&self, path: &RelPath, global: &GlobalState, store: Store<'_>) -> OverrideOutcome {
+        let (want, have) = (global.want(path, store), store.installed(path));
         let origin = want.as_ref().and_then(|want| want.copy_of.as_ref());
         let is_copy = origin.is_some() && (have.is_none() || path.is_own());
         let target = origin.filter(|_| is_copy).unwrap_or(path);
@@ -48,7 +48,7 @@ impl Folder {
             || have.as_ref().is_some_and(Installed::is_set_aside);
         let content = have.as_ref().and_then(|have| have.entry.node.content());
 
-        if !merge.replica.may_write(target) {
+        if !global.replica.may_write(target) {
             OverrideOutcome::Skipped("this device has no write access to it")
         } else if self.unpublished.awaits_join_choice(path) || self.unpublished.guard().covers(path) {
             OverrideOutcome::Skipped("it awaits confirmation; see syncctl status")
@@ -56,13 +56,13 @@ impl Folder {
             OverrideOutcome::Skipped("it may be damaged; see syncctl scrub")
         } else if is_changing {
             OverrideOutcome::Skipped("a local change is not published yet; try again")
-        } else if merge
+        } else if global
             .open_lock_of_other(target, store)
             .is_some_and(|lock| lock.item.durable)
         {
             OverrideOutcome::Skipped("another device has locked it")
         } else if store.is_live(target)
-            && merge.lacks_lock(target, &store.path_state(target).unwrap_or_default())
+            && global.lacks_lock(target, &store.path_state(target).unwrap_or_default())
         {
             OverrideOutcome::Skipped("it requires a lock; run syncctl lock")
         } else if is_copy || have.is_none() {
@@ -75,11 +75,11 @@ impl Folder {
     }
 
     /// Returns the paths at which a send-only folder differs from the group, and what an override does there.
-    pub(in crate::engine) fn differences(&self, merge: &Merge, store: Store<'_>) -> OverrideReport {
+    pub(in crate::engine) fn differences(&self, global: &GlobalState, store: Store<'_>) -> OverrideReport {
         let differing = self.work.all_needed();
         differing
-            .filter(|path| !merge.may_install(path, store))
-            .map(|path| (path.clone(), self.override_outcome(&path, merge, store)))
+            .filter(|path| !global.may_install(path, store))
+            .map(|path| (path.clone(), self.override_outcome(&path, global, store)))
             .collect()
     }
 
@@ -88,19 +88,19 @@ impl Folder {
         &mut self,
         path: RelPath,
         draft: &mut Draft,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
         let have = cx.store().installed(&path).filter(|_| !path.is_own());
-        let copy = merge
+        let copy = global
             .want(&path, cx.store())
             .and_then(|want| Some((want.copy_of?, want.dots)));
         let base = override_base(&self.work, &path, cx.store());
         match (have, copy) {
             (Some(have), _) => {
-                let entry = merge.published_entry(&path, Some(&have), &have.entry, cx.store());
+                let entry = global.published_entry(&path, Some(&have), &have.entry, cx.store());
                 let installed = Installed {
-                    dots: vec![draft.next_dot(merge.replica.own_log().name)],
+                    dots: vec![draft.next_dot(global.replica.own_log().name)],
                     copy_of: None,
                     ..have
                 };
@@ -129,14 +129,14 @@ impl Folder {
         }
     }
 
-    pub(in crate::engine) fn check_may_override(&self, merge: &Merge) -> Result<(), CommandError> {
-        if merge.replica.mode.receives() {
+    pub(in crate::engine) fn check_may_override(&self, global: &GlobalState) -> Result<(), CommandError> {
+        if global.replica.mode.receives() {
             return Err(CommandError::Invalid(
                 "Only a send-only folder can override the changes of other devices",
             ));
         }
-        self.state.check_may_answer(false, merge)?;
-        if self.state.rests() {
+        self.state.check_may_answer(false, global)?;
+        if self.state.is_suspended() {
             return Err(CommandError::Invalid(
                 "Cannot override while sync is paused or stopping; run syncctl resume",
             ));

@@ -8,8 +8,8 @@ use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::folder::run_state::Phase;
 use crate::engine::folder::unpublished::change::Change;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{Notification, Observed};
-use crate::engine::merge::Merge;
 use crate::rel_path::RelPath;
 use crate::tree::Installed;
 
@@ -20,17 +20,18 @@ impl Folder {
         path: &RelPath,
         change: &Change,
         have: Option<&Installed>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) -> bool {
         let origin = have.and_then(|have| have.copy_of.as_ref());
         // Giving up a copy is a change of its origin only, not of the path where the copy is shown.
         let is_of_origin = origin.is_some() && (path.is_own() || change.after.is_none());
-        if merge.replica.may_write(origin.unwrap_or(path)) && (is_of_origin || merge.replica.may_write(path))
+        if global.replica.may_write(origin.unwrap_or(path))
+            && (is_of_origin || global.replica.may_write(path))
         {
             return false;
         }
-        let wanted = merge.want(path, cx.store()).is_some();
+        let wanted = global.want(path, cx.store()).is_some();
         let known = change.after.as_ref().map(|after| after.fingerprint);
         // A file that was left alone may have become the group's in the meantime, and have been deleted from it again.
         let is_news = wanted || have.is_some();

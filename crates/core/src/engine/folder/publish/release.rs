@@ -8,7 +8,7 @@ use crate::engine::folder::renames::release::{OldPath, Release};
 use crate::engine::folder::renames::within;
 use crate::engine::folder::run_state::Phase;
 use crate::engine::folder::unpublished::WaitsFor;
-use crate::engine::merge::Merge;
+use crate::engine::global::GlobalState;
 use crate::rel_path::RelPath;
 
 impl Folder {
@@ -17,37 +17,42 @@ impl Folder {
     pub(in crate::engine) fn release_renames(
         &mut self,
         peers: &impl Connections,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) -> Vec<Grant> {
         self.vanished.expire(cx.now.boot);
         let (renames, mut deps) = self.split_renames();
-        renames.detect(&mut deps, merge, cx);
-        let ready = match renames.next_release(peers, &mut deps, merge, cx) {
+        renames.detect(&mut deps, global, cx);
+        let ready = match renames.next_release(peers, &mut deps, global, cx) {
             Release::Wait => return Vec::new(),
             Release::Recall(leases) => return leases,
             Release::Ready(ready) => ready,
         };
         for (from, to) in ready {
             let (renames, mut deps) = self.split_renames();
-            match renames.close(&from, &mut deps, &merge.replica, cx.store()) {
+            match renames.close(&from, &mut deps, &global.replica, cx.store()) {
                 None => continue,
                 Some(OldPath::Vacated) => {}
-                Some(OldPath::Reused) => self.followers.note_reused(&from, &merge.replica, cx.store()),
-                Some(OldPath::ToRestore) => self.restore_source(&from, merge, cx),
+                Some(OldPath::Reused) => self.followers.note_reused(&from, &global.replica, cx.store()),
+                Some(OldPath::ToRestore) => self.restore_source(&from, global, cx),
             }
-            self.work.let_go_within([&from, &to]);
+            self.work.resume_within([&from, &to]);
         }
         self.renames.unpark(&mut self.unpublished, cx.now.boot);
         Vec::new()
     }
 
     /// Restores the source of a rename whose target this device may not write. The target stays as a local file.
-    pub(in crate::engine) fn restore_source(&mut self, from: &RelPath, merge: &Merge, cx: &mut Context<'_>) {
+    pub(in crate::engine) fn restore_source(
+        &mut self,
+        from: &RelPath,
+        global: &GlobalState,
+        cx: &mut Context<'_>,
+    ) {
         for path in within(self.unpublished.waiting(WaitsFor::Rename), from) {
             if self.unpublished.observed(&path).is_none() {
                 self.unpublished.remove(WaitsFor::Rename, &path);
-                self.replace_row(&path, None, merge, cx);
+                self.replace_row(&path, None, global, cx);
             }
         }
     }
@@ -62,7 +67,7 @@ impl Folder {
         if has_dates && !self.state.is_joining() && !self.has_publishable() {
             self.unpublished.release_dates(|dir| self.renames.covers(dir));
         }
-        !self.state.rests()
+        !self.state.is_suspended()
             && self.state.phase != Phase::Removed
             && !self.unpublished.queue().is_empty()
             && self.pace.may_publish()

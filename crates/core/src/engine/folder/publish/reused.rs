@@ -4,9 +4,9 @@ use super::joiner::{has_inode_elsewhere, is_old_copy_of_moved};
 use crate::engine::context::Store;
 use crate::engine::folder::follow::FollowDeps;
 use crate::engine::folder::unpublished::Unpublished;
+use crate::engine::global::draft::Draft;
+use crate::engine::global::{GlobalState, IMPLIED_DIR};
 use crate::engine::io::Observed;
-use crate::engine::merge::draft::Draft;
-use crate::engine::merge::{IMPLIED_DIR, Merge};
 use crate::fold::PathState;
 use crate::ids::Dot;
 use crate::ledger::{Item, Put, PutFlags};
@@ -20,7 +20,7 @@ pub(super) fn publish_reused_dirs(
     path: &RelPath,
     after: &Observed,
     draft: &mut Draft,
-    merge: &Merge,
+    global: &GlobalState,
     store: Store<'_>,
 ) {
     let is_joining = deps.state.is_joining();
@@ -37,7 +37,7 @@ pub(super) fn publish_reused_dirs(
         let row = store.installed(&dir);
         let is_new = if dir == *path {
             // If the directory is not implied by its entries, it is published like any other.
-            let is_implied = merge.want(path, store).is_some_and(|want| want.dot.is_none());
+            let is_implied = global.want(path, store).is_some_and(|want| want.dot.is_none());
             is_implied
                 && after.entry.node.is_dir()
                 && row.is_none_or(|row| {
@@ -57,7 +57,7 @@ pub(super) fn publish_reused_dirs(
                     row.is_none()
                 }
         };
-        if is_new && !draft.is_full() && merge.replica.may_write(&dir) && draft.written.insert(dir.clone()) {
+        if is_new && !draft.is_full() && global.replica.may_write(&dir) && draft.written.insert(dir.clone()) {
             let entry = match store.installed(&dir).filter(|row| row.entry.node.is_dir()) {
                 _ if dir == *path => after.entry.clone(),
                 row => row.map_or(IMPLIED_DIR, |row| row.entry),

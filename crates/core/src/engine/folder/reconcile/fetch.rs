@@ -2,9 +2,9 @@
 
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
-use crate::engine::folder::work::{Queued, Stage};
+use crate::engine::folder::work::{NeedStage, Queued};
+use crate::engine::global::GlobalState;
 use crate::engine::io::{FetchFailure, Notification};
-use crate::engine::merge::Merge;
 use crate::file_set::IN_USE;
 use crate::ids::ContentHash;
 use crate::rel_path::RelPath;
@@ -24,7 +24,7 @@ impl Folder {
     pub(in crate::engine) fn fetched(
         &mut self,
         contents: &[ContentHash],
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
         for content in contents {
@@ -36,11 +36,11 @@ impl Folder {
             let takers: Vec<RelPath> = fetch
                 .waiters
                 .into_iter()
-                .filter(|path| self.work.stage(path) == Some(Stage::Fetching))
+                .filter(|path| self.work.stage(path) == Some(NeedStage::Fetching))
                 .collect();
             let mut count = 0;
             for path in takers {
-                if merge
+                if global
                     .want_with(&path, Some(*content), cx.store())
                     .and_then(|want| want.content())
                     == Some(*content)
@@ -60,8 +60,8 @@ impl Folder {
                         move_from: None,
                     });
                 } else {
-                    self.work.set_stage(&path, Stage::Parked);
-                    self.update_need(&path, merge, cx);
+                    self.work.set_stage(&path, NeedStage::Parked);
+                    self.update_need(&path, global, cx);
                 }
             }
             if count > 0 {
@@ -77,7 +77,7 @@ impl Folder {
         &mut self,
         content: ContentHash,
         reason: FetchFailure,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
         let Some(fetch) = self.work.fetching.remove(&content) else {
@@ -91,19 +91,19 @@ impl Folder {
             self.work.failed.insert(content);
         }
         for path in fetch.waiters {
-            if self.work.stage(&path) != Some(Stage::Fetching) {
+            if self.work.stage(&path) != Some(NeedStage::Fetching) {
                 continue;
             }
-            self.work.set_stage(&path, Stage::Parked);
-            if is_cancelled || merge.want(&path, cx.store()).and_then(|want| want.content()) != Some(content)
+            self.work.set_stage(&path, NeedStage::Parked);
+            if is_cancelled || global.want(&path, cx.store()).and_then(|want| want.content()) != Some(content)
             {
-                self.update_need(&path, merge, cx);
+                self.update_need(&path, global, cx);
                 continue;
             }
             match &reason {
                 FetchFailure::NoSource => {
                     self.work
-                        .has_no_source(&path, !merge.replica.forks.is_empty(), cx.now);
+                        .has_no_source(&path, !global.replica.forks.is_empty(), cx.now);
                 }
                 FetchFailure::Disk(text) => {
                     cx.notify(Notification::PathStuck {

@@ -8,11 +8,11 @@ use crate::engine::folder::work::dates::with_date_in_time;
 use crate::engine::folder::work::origins::origins;
 use crate::engine::folder::work::prefetch::temporary_content;
 use crate::engine::folder::work::waiting::must_wait;
-use crate::engine::folder::work::{INSTALL_GROUP, Installing, Queued, Stage, Work, content_of};
+use crate::engine::folder::work::{INSTALL_GROUP, Installing, NeedStage, Queued, Work, content_of};
+use crate::engine::global::{GlobalState, IMPLIED_DIR};
 use crate::engine::io::{
     InstallAction, InstallContext, InstallJob, InstallOutcome, InstallResult, Notification, Output,
 };
-use crate::engine::merge::{IMPLIED_DIR, Merge};
 use crate::engine::replica::versions::{Want, author_of};
 use crate::file_set::IN_USE;
 use crate::ids::ContentHash;
@@ -24,7 +24,7 @@ use crate::tree::{Fingerprint, Installed};
 const BLOCKED: &str = "the directory contains files that this device is not allowed to publish";
 
 impl Folder {
-    pub(in crate::engine) fn start_installs(&mut self, merge: &Merge, cx: &mut Context<'_>) {
+    pub(in crate::engine) fn start_installs(&mut self, global: &GlobalState, cx: &mut Context<'_>) {
         let count = self.work.queue.len().min(INSTALL_GROUP);
         let group: Vec<Queued> = self.work.queue.drain(..count).collect();
         let removes = |queued: &Queued| self.work.removes(&queued.path);
@@ -35,7 +35,7 @@ impl Folder {
         let (first, last): (Vec<Queued>, Vec<Queued>) = removals.into_iter().partition(inside);
         let mut jobs = Vec::new();
         for queued in first.into_iter().chain(put).chain(last) {
-            jobs.extend(self.install_job(queued, merge, cx));
+            jobs.extend(self.install_job(queued, global, cx));
         }
         if !jobs.is_empty() {
             self.renames.note_install_dirs(&jobs, cx.store());
@@ -44,7 +44,7 @@ impl Folder {
             self.work
                 .context
                 .reverted
-                .retain(|path| !merge.replica.may_write(path));
+                .retain(|path| !global.replica.may_write(path));
             cx.emit(Output::Install(jobs));
         }
     }
@@ -107,16 +107,21 @@ impl Folder {
     }
 
     /// Turns a queued path into a job for the entry that is wanted now.
-    fn install_job(&mut self, queued: Queued, merge: &Merge, cx: &mut Context<'_>) -> Option<InstallJob> {
-        let wanted = self.work.stage(&queued.path) == Some(Stage::Queued)
+    fn install_job(
+        &mut self,
+        queued: Queued,
+        global: &GlobalState,
+        cx: &mut Context<'_>,
+    ) -> Option<InstallJob> {
+        let wanted = self.work.stage(&queued.path) == Some(NeedStage::Queued)
             && !self.awaits_rename(&queued.path)
             && !self.ignoring.pins(&queued.path)
-            && merge.may_install(&queued.path, cx.store());
+            && global.may_install(&queued.path, cx.store());
         let have = cx.store().installed(&queued.path);
         let wanted = wanted
             && (queued.fetched.is_none()
-                || !merge.has_busy_writer(&queued.path, have.as_ref(), cx.now, cx.store()));
-        let want = merge
+                || !global.has_busy_writer(&queued.path, have.as_ref(), cx.now, cx.store()));
+        let want = global
             .want_with(&queued.path, queued.fetched, cx.store())
             .filter(|_| wanted);
         let want = want.map(|want| with_date_in_time(&self.work, &queued.path, want, have.as_ref()));
@@ -156,7 +161,7 @@ impl Folder {
         let gets_file = want.as_ref().is_some_and(|want| !want.entry.node.is_dir());
         let taker = endangered
             .filter(|content| !self.work.held.contains_key(content))
-            .and_then(|content| self.taker_of(&content, &queued.path, merge, cx.store()))
+            .and_then(|content| self.taker_of(&content, &queued.path, global, cx.store()))
             .filter(|taker| !gets_file || self.work.is_stuck(taker));
         if let Some(content) = endangered
             && usable
@@ -184,8 +189,8 @@ impl Folder {
                 if self.work.is_busy(&again) {
                     continue;
                 }
-                self.work.set_stage(&again, Stage::Parked);
-                self.update_need(&again, merge, cx);
+                self.work.set_stage(&again, NeedStage::Parked);
+                self.update_need(&again, global, cx);
             }
             return None;
         }
@@ -193,8 +198,8 @@ impl Folder {
             .as_ref()
             .filter(|from| !movable && !self.work.is_busy(from))
         {
-            self.work.set_stage(unused, Stage::Parked);
-            self.update_need(unused, merge, cx);
+            self.work.set_stage(unused, NeedStage::Parked);
+            self.update_need(unused, global, cx);
         }
         if let Some(taker) = taker
             && let Some(have) = &have
@@ -202,7 +207,7 @@ impl Folder {
             if let Some(content) = released.filter(|content| content_of(&want) == Some(*content)) {
                 self.work.unused.insert(content);
             }
-            return rescue(&mut self.work, &path, have, taker, merge, cx.store());
+            return rescue(&mut self.work, &path, have, taker, global, cx.store());
         }
         let move_from = move_from.filter(|_| movable);
         let expect = have.as_ref().map(|have| have.fingerprint);
@@ -223,7 +228,7 @@ impl Folder {
         };
         for busy in [Some(&path), move_from.as_ref()].into_iter().flatten() {
             self.work.busy.insert(busy.clone());
-            self.work.set_stage(busy, Stage::Installing);
+            self.work.set_stage(busy, NeedStage::Installing);
         }
         self.work.installing.push(Installing {
             path: path.clone(),
@@ -239,14 +244,14 @@ impl Folder {
         &self,
         content: &ContentHash,
         from: &RelPath,
-        merge: &Merge,
+        global: &GlobalState,
         store: Store<'_>,
     ) -> Option<RelPath> {
         self.work.in_want_of(content, from).filter(|taker| {
             store.installed(taker).is_none()
                 && !self.awaits_rename(taker)
                 && !store.is_below_file(taker)
-                && merge.want(taker, store).and_then(|want| want.content()) == Some(*content)
+                && global.want(taker, store).and_then(|want| want.content()) == Some(*content)
         })
     }
 
@@ -254,7 +259,7 @@ impl Folder {
     pub(in crate::engine) fn installs_done(
         &mut self,
         results: Vec<InstallResult>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
         let installing = std::mem::take(&mut self.work.installing);
@@ -273,14 +278,14 @@ impl Folder {
             if !job.is_unrecorded {
                 std::mem::take(&mut result.made)
                     .into_iter()
-                    .for_each(|(dir, fingerprint)| self.made_dir(&dir, fingerprint, merge, cx));
+                    .for_each(|(dir, fingerprint)| self.made_dir(&dir, fingerprint, global, cx));
             }
-            if let Some(from) = job.move_from.take_if(|_| self.work.dir_renames.is_busy()) {
-                self.dir_renamed(&from, &result, merge, cx);
+            if let Some(from) = job.move_from.take_if(|_| self.work.incoming_moves.is_busy()) {
+                self.dir_renamed(&from, &result, global, cx);
                 rescan.extend([from, job.path]);
                 continue;
             }
-            self.install_done(job, result.outcome, &mut rescan, merge, cx);
+            self.install_done(job, result.outcome, &mut rescan, global, cx);
         }
         if !rescan.is_empty() {
             cx.emit(Output::Rescan(rescan.into_iter().collect()));
@@ -293,7 +298,7 @@ impl Folder {
         job: Installing,
         outcome: InstallOutcome,
         rescan: &mut BTreeSet<RelPath>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
         let Installing {
@@ -341,13 +346,13 @@ impl Folder {
             }
             InstallOutcome::ContentMissing => Some(None),
             InstallOutcome::NotEmpty(holds) => {
-                self.move_untracked(&holds, merge, cx.store());
+                self.move_untracked(&holds, global, cx.store());
                 let origin = want.as_ref().and_then(|want| want.copy_of.as_ref());
                 let may_not_discard =
-                    path.is_own() && origin.is_some_and(|origin| !merge.replica.may_write(origin));
+                    path.is_own() && origin.is_some_and(|origin| !global.replica.may_write(origin));
                 blocked = may_not_discard || self.local_only.is_any_within(&holds);
                 if self.work.note_not_empty(&path, blocked) {
-                    self.look_at_dates_above(&path, merge, cx);
+                    self.update_dirs_above(&path, global, cx);
                 }
                 rescan.insert(path.clone());
                 Some(Some(self.ignoring.why_not_empty(&holds)))
@@ -366,9 +371,9 @@ impl Folder {
             }
         };
         for path in [Some(path), move_from].into_iter().flatten() {
-            self.work.set_stage(&path, Stage::Parked);
+            self.work.set_stage(&path, NeedStage::Parked);
             match &reason {
-                None => self.update_need(&path, merge, cx),
+                None => self.update_need(&path, global, cx),
                 Some(_) if blocked => self.work.give_up_for_now(&path, BLOCKED),
                 Some(reason) => self.work.park(&path, reason.clone(), cx.now),
             }
@@ -386,9 +391,17 @@ impl Folder {
 
     /// Records a directory that an install created only for its entries, so that it is removed with them: if a scan found it
     /// empty, it would be taken for a new directory of the user.
-    fn made_dir(&mut self, dir: &RelPath, fingerprint: Fingerprint, merge: &Merge, cx: &mut Context<'_>) {
+    fn made_dir(
+        &mut self,
+        dir: &RelPath,
+        fingerprint: Fingerprint,
+        global: &GlobalState,
+        cx: &mut Context<'_>,
+    ) {
         let have = cx.store().installed(dir);
-        let is_described = merge.want(dir, cx.store()).is_some_and(|want| want.dot.is_some());
+        let is_described = global
+            .want(dir, cx.store())
+            .is_some_and(|want| want.dot.is_some());
         match have {
             // Its deletion awaits confirmation.
             Some(have) if have.entry.node.is_dir() => {}
@@ -402,14 +415,14 @@ impl Folder {
             copy_of: None,
         };
         self.unpublished.forget_date(dir);
-        self.replace_row(dir, Some(installed), merge, cx);
+        self.replace_row(dir, Some(installed), global, cx);
     }
 
     /// Like `made_dir`, for the unrecorded directories above an install that a crash interrupted. The scan adds their inodes.
     pub(in crate::engine) fn recover_made_dirs(
         &mut self,
         path: &RelPath,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
         const S_IFDIR: u32 = 0o040_000;
@@ -419,7 +432,7 @@ impl Folder {
         });
         for dir in path.ancestors().filter(|dir| !dir.is_own()) {
             if cx.store().installed(&dir).is_none() {
-                self.made_dir(&dir, fingerprint, merge, cx);
+                self.made_dir(&dir, fingerprint, global, cx);
             }
         }
     }
@@ -466,10 +479,10 @@ fn rescue(
     path: &RelPath,
     have: &Installed,
     taker: RelPath,
-    merge: &Merge,
+    global: &GlobalState,
     store: Store<'_>,
 ) -> Option<InstallJob> {
-    let want = merge.want(&taker, store)?;
+    let want = global.want(&taker, store)?;
     let action = InstallAction::Move {
         from: path.clone(),
         from_expect: have.fingerprint,
@@ -477,7 +490,7 @@ fn rescue(
     };
     for busy in [&taker, path] {
         work.busy.insert(busy.clone());
-        work.set_stage(busy, Stage::Installing);
+        work.set_stage(busy, NeedStage::Installing);
     }
     work.installing.push(Installing {
         path: taker.clone(),

@@ -2,8 +2,8 @@
 
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
+use crate::engine::global::{GlobalState, IMPLIED_DIR};
 use crate::engine::io::{InstallAction, InstallJob, Observed};
-use crate::engine::merge::{IMPLIED_DIR, Merge};
 use crate::rel_path::RelPath;
 use crate::tree::Installed;
 use crate::tree::stat::Stat;
@@ -70,7 +70,7 @@ impl Folder {
 
     /// Queues the moves of the untracked entries that remain in a directory that was moved. An entry stays if it would be
     /// published at its new path.
-    pub(super) fn move_untracked(&mut self, entries: &[RelPath], merge: &Merge, store: Store<'_>) {
+    pub(super) fn move_untracked(&mut self, entries: &[RelPath], global: &GlobalState, store: Store<'_>) {
         let as_dir = Observed {
             entry: IMPLIED_DIR,
             fingerprint: Stat::default().into(),
@@ -78,7 +78,7 @@ impl Folder {
         };
         for from in entries {
             let is_tracked = store.installed(from).is_some_and(|row| !row.is_set_aside());
-            let route = || self.dir_moves.route(from, None, &merge.replica, store);
+            let route = || self.dir_moves.route(from, None, &global.replica, store);
             let Some((to, _)) = (!is_tracked).then(route).flatten() else {
                 continue;
             };
@@ -88,9 +88,9 @@ impl Folder {
             });
             let stays_ignored =
                 before.contains(&true) && before.iter().zip(after).all(|(was, is)| is || !was);
-            let stays_refused = !merge.replica.may_write(from)
-                && !merge.replica.may_write(&to)
-                && merge.want(&to, store).is_none();
+            let stays_refused = !global.replica.may_write(from)
+                && !global.replica.may_write(&to)
+                && global.want(&to, store).is_none();
             if stays_ignored || stays_refused || self.ignoring.is_withheld(from) {
                 self.work
                     .unrecorded

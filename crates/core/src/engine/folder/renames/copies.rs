@@ -5,8 +5,8 @@
 
 use super::{RenameDeps, Renames};
 use crate::engine::context::Store;
+use crate::engine::global::draft::{Draft, MovedCopy};
 use crate::engine::io::Observed;
-use crate::engine::merge::draft::{Draft, MovedCopy};
 use crate::rel_path::RelPath;
 
 impl Renames {

@@ -12,8 +12,8 @@ use super::{Rename, RenameDeps, Renames, drop_reports, within};
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::unpublished::{Unpublished, WaitsFor};
 use crate::engine::folder::vanished::Vanished;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{InstallJob, Output};
-use crate::engine::merge::Merge;
 use crate::engine::replica::Replica;
 use crate::engine::timers;
 use crate::rel_path::RelPath;
@@ -30,7 +30,7 @@ impl Renames {
     pub(in crate::engine) fn detect(
         &mut self,
         deps: &mut RenameDeps<'_>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
         let mut reported = deps.unpublished.take_reported();
@@ -48,7 +48,7 @@ impl Renames {
             deps.unpublished,
             deps.vanished,
             &reported,
-            &merge.replica,
+            &global.replica,
             cx.store(),
         );
         let mut dirs = self.moved_dirs(&reported, deps.unpublished, cx.store());
@@ -64,7 +64,7 @@ impl Renames {
             }
         }
         if !files.is_empty() {
-            self.open_obstructed(&files, deps, merge, cx);
+            self.open_obstructed(&files, deps, global, cx);
         }
         if self.is_empty() {
             return;
@@ -248,15 +248,15 @@ impl Renames {
         &mut self,
         files: &[(RelPath, RelPath)],
         deps: &mut RenameDeps<'_>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
-        let locks = merge.locks_of_others(cx.store());
+        let locks = global.locks_of_others(cx.store());
         for (from, to) in files {
             let enters_held = self.why_held(to).is_some() && self.why_held(from).is_none();
             let is_part = self.covers(from) && self.covers(to) && !enters_held;
             let has_left = deps.unpublished.observed(from).is_none() && cx.store().installed(from).is_some();
-            if !is_part && has_left && self.obstacle(from, to, &locks, merge, cx.store()).is_some() {
+            if !is_part && has_left && self.obstacle(from, to, &locks, global, cx.store()).is_some() {
                 self.open_rename(from.clone(), to.clone(), None, deps, cx);
             }
         }
@@ -331,7 +331,7 @@ impl Renames {
             drop_reports(deps.unpublished, [from, &to]);
             // Other renames may have been held for this one.
             self.checked_at = 0;
-            deps.work.let_go_within([from, &to]);
+            deps.work.resume_within([from, &to]);
             cx.emit_now(Output::Rescan(vec![to, from.clone()]));
         }
     }

@@ -3,7 +3,7 @@
 use super::Renames;
 use crate::engine::context::Store;
 use crate::engine::context::lock_queries::Grant;
-use crate::engine::merge::Merge;
+use crate::engine::global::GlobalState;
 use crate::lock::Resource;
 use crate::rel_path::RelPath;
 
@@ -44,14 +44,14 @@ impl Renames {
         from: &RelPath,
         to: &RelPath,
         locks: &[Grant],
-        merge: &Merge,
+        global: &GlobalState,
         store: Store<'_>,
     ) -> Option<Obstacle> {
-        if !merge.replica.may_write(from) {
+        if !global.replica.may_write(from) {
             // The source is restored like any other deletion that the role forbids.
             return None;
         }
-        if !merge.replica.may_write(to) {
+        if !global.replica.may_write(to) {
             return Some(Obstacle::Role);
         }
         let held = |why: String| Some(Obstacle::Held(not_synced(from, &why)));
@@ -60,12 +60,12 @@ impl Renames {
             .filter_map(|lock| Some((lock, locked(lock, from, to)?)));
         let in_the_way = in_the_way.max_by_key(|(lock, _)| lock.item.durable);
         if let Some((lock, resource)) = in_the_way.filter(|(lock, _)| lock.item.durable) {
-            let holder = merge.holder_name(lock);
+            let holder = global.holder_name(lock);
             return held(format!(
                 "{holder} has locked {resource}; wait for the lock to end, or move it back"
             ));
         }
-        if merge.requires_lock(from, store) {
+        if global.requires_lock(from, store) {
             let is_dir = store.installed(from).is_some_and(|row| row.entry.node.is_dir());
             let slash = if is_dir { "/" } else { "" };
             return held(format!(

@@ -11,8 +11,8 @@ use crate::engine::folder::connections::Connections;
 use crate::engine::folder::unpublished::change::Change;
 use crate::engine::folder::unpublished::{Unpublished, WaitsFor};
 use crate::engine::folder::work::Work;
+use crate::engine::global::GlobalState;
 use crate::engine::io::Output;
-use crate::engine::merge::Merge;
 use crate::engine::replica::Replica;
 use crate::engine::timers;
 use crate::ledger::DirMove;
@@ -46,7 +46,7 @@ impl Renames {
         &mut self,
         peers: &impl Connections,
         deps: &mut RenameDeps<'_>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) -> Release {
         let (now, unpublished) = (cx.now.boot, &mut *deps.unpublished);
@@ -55,10 +55,14 @@ impl Renames {
             self.parts.clear();
             self.copies.clear();
         }
-        if self.is_empty() || deps.state.rests() || !deps.state.takes_changes() || !deps.pace.may_publish() {
+        if self.is_empty()
+            || deps.state.is_suspended()
+            || !deps.state.takes_changes()
+            || !deps.pace.may_publish()
+        {
             return Release::Wait;
         }
-        self.retry_held(unpublished, merge, cx);
+        self.retry_held(unpublished, global, cx);
         let open = self.gathering();
         if open.is_empty() {
             return Release::Wait;
@@ -75,9 +79,9 @@ impl Renames {
             return Release::Wait;
         }
         let mut allowed: Vec<_> = open.into_iter().map(|(from, rename)| (from, rename.to)).collect();
-        self.hold_forbidden(&mut allowed, unpublished, merge, cx.store());
+        self.hold_forbidden(&mut allowed, unpublished, global, cx.store());
 
-        let mut leases = merge.locks_of_others(cx.store());
+        let mut leases = global.locks_of_others(cx.store());
         leases.retain(|lease| {
             peers.is_connected(&lease.holder)
                 && allowed.iter().any(|(from, to)| locked(lease, from, to).is_some())
@@ -206,10 +210,10 @@ impl Renames {
     pub(in crate::engine) fn retry_held(
         &mut self,
         unpublished: &mut Unpublished,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
-        let version = merge.rights_version();
+        let version = global.rights_version();
         if std::mem::replace(&mut self.checked_at, version) == version {
             return;
         }
@@ -217,7 +221,7 @@ impl Renames {
         for (from, rename) in &mut self.open {
             held.extend(rename.held.take().map(|_| (from.clone(), rename.to.clone())));
         }
-        self.hold_forbidden(&mut held, unpublished, merge, cx.store());
+        self.hold_forbidden(&mut held, unpublished, global, cx.store());
         if !held.is_empty() {
             self.last_report_at = cx.now.boot;
             cx.emit(Output::Rescan(
@@ -231,14 +235,14 @@ impl Renames {
         &mut self,
         renames: &mut Vec<(RelPath, RelPath)>,
         unpublished: &mut Unpublished,
-        merge: &Merge,
+        global: &GlobalState,
         store: Store<'_>,
     ) {
-        let locks = merge.locks_of_others(store);
+        let locks = global.locks_of_others(store);
         loop {
             let before = renames.len();
             renames.retain(|(from, to)| {
-                let Some(Obstacle::Held(reason)) = self.obstacle(from, to, &locks, merge, store) else {
+                let Some(Obstacle::Held(reason)) = self.obstacle(from, to, &locks, global, store) else {
                     return true;
                 };
                 self.hold(from, to, reason, unpublished, store);

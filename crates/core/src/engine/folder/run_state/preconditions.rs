@@ -2,8 +2,8 @@
 
 use super::{Phase, RunState};
 use crate::access::Role;
+use crate::engine::global::GlobalState;
 use crate::engine::io::CommandError;
-use crate::engine::merge::Merge;
 use crate::engine::replica::Replica;
 use crate::engine::replica::group::Group;
 use crate::engine::scrub::ScrubError;
@@ -11,9 +11,12 @@ use crate::lock::{Answer, Request};
 
 impl RunState {
     /// Returns the group, if this device may publish anything about it now.
-    pub(in crate::engine) fn group_to_change<'m>(&self, merge: &'m Merge) -> Result<&'m Group, CommandError> {
-        let group = merge.replica.group.as_ref().ok_or(CommandError::NoGroup)?;
-        if merge.replica.own_events_missing() > 0 {
+    pub(in crate::engine) fn group_to_change<'m>(
+        &self,
+        global: &'m GlobalState,
+    ) -> Result<&'m Group, CommandError> {
+        let group = global.replica.group.as_ref().ok_or(CommandError::NoGroup)?;
+        if global.replica.own_events_missing() > 0 {
             return Err(CommandError::OwnEventsMissing);
         }
         match self.phase {
@@ -25,17 +28,20 @@ impl RunState {
     }
 
     /// Returns the group, if this device may publish anything about other members now.
-    pub(in crate::engine) fn group_to_manage<'m>(&self, merge: &'m Merge) -> Result<&'m Group, CommandError> {
-        let group = self.group_to_change(merge)?;
-        if group.role(&merge.replica.me) < Some(Role::Admin) {
+    pub(in crate::engine) fn group_to_manage<'m>(
+        &self,
+        global: &'m GlobalState,
+    ) -> Result<&'m Group, CommandError> {
+        let group = self.group_to_change(global)?;
+        if group.role(&global.replica.me) < Some(Role::Admin) {
             return Err(CommandError::NotAllowed);
         }
         Ok(group)
     }
 
     /// Returns an error if this device can hold no locks now.
-    pub(in crate::engine) fn may_hold(&self, merge: &Merge) -> Result<(), CommandError> {
-        if merge.replica.group.is_none() || self.phase == Phase::Removed {
+    pub(in crate::engine) fn may_hold(&self, global: &GlobalState) -> Result<(), CommandError> {
+        if global.replica.group.is_none() || self.phase == Phase::Removed {
             return Err(CommandError::NoGroup);
         }
         if self.phase == Phase::CatchingUp {
@@ -46,15 +52,15 @@ impl RunState {
                 "Sync is stopped until this device is upgraded; see: syncctl status",
             ));
         }
-        if merge.replica.own_events_missing() > 0 {
+        if global.replica.own_events_missing() > 0 {
             return Err(CommandError::OwnEventsMissing);
         }
         Ok(())
     }
 
     /// Returns the answer to a request if this device is not a voter now.
-    pub(in crate::engine) fn why_no_voter(&self, request: &Request, merge: &Merge) -> Option<Answer> {
-        let group = merge.replica.group.as_ref();
+    pub(in crate::engine) fn why_no_voter(&self, request: &Request, global: &GlobalState) -> Option<Answer> {
+        let group = global.replica.group.as_ref();
         let epoch = group.map_or(0, |group| group.epoch());
         let voters = group.and_then(|group| group.voters(epoch)).unwrap_or_default();
         let asked = match request {
@@ -68,7 +74,7 @@ impl RunState {
         if self.phase == Phase::Removed {
             // It receives no further events, and so could only ever answer that the requester must wait.
             Some(Answer::Forgot)
-        } else if voters.contains(&merge.replica.me) {
+        } else if voters.contains(&global.replica.me) {
             None
         } else if asked != epoch {
             Some(Answer::WrongEpoch { epoch })
@@ -78,8 +84,8 @@ impl RunState {
     }
 
     /// Returns whether this device takes leases now.
-    pub(in crate::engine) fn takes_leases(&self, merge: &Merge) -> bool {
-        !self.rests() && self.may_hold(merge).is_ok()
+    pub(in crate::engine) fn takes_leases(&self, global: &GlobalState) -> bool {
+        !self.is_suspended() && self.may_hold(global).is_ok()
     }
 
     pub(in crate::engine::folder) fn writes_anywhere(&self, replica: &Replica) -> bool {
@@ -90,21 +96,21 @@ impl RunState {
     pub(in crate::engine) fn check_may_answer(
         &self,
         restore: bool,
-        merge: &Merge,
+        global: &GlobalState,
     ) -> Result<(), CommandError> {
-        let role = self.group_to_change(merge)?.role(&merge.replica.me);
+        let role = self.group_to_change(global)?.role(&global.replica.me);
         if !role.is_some_and(Role::may_write) {
             return Err(CommandError::NotAllowed);
         }
         if restore {
-            merge.replica.mode.check_sends()?;
+            global.replica.mode.check_sends()?;
             self.check_may_restore()?;
         }
         Ok(())
     }
 
     pub(in crate::engine) const fn check_may_restore(&self) -> Result<(), CommandError> {
-        if self.rests() {
+        if self.is_suspended() {
             return Err(CommandError::Invalid(
                 "Cannot restore while sync is paused or stopping; run syncctl resume",
             ));
@@ -115,7 +121,7 @@ impl RunState {
     pub(in crate::engine) fn check_may_scrub(&self) -> Result<(), ScrubError> {
         if !self.takes_changes() {
             Err(ScrubError::NotReady)
-        } else if self.rests() {
+        } else if self.is_suspended() {
             Err(ScrubError::Paused)
         } else {
             Ok(())

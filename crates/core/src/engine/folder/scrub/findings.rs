@@ -4,7 +4,7 @@
 //! [version = 2, [[path bstr, kind, stage, expected bstr32, found bstr32, size, inode, found at ms] …]]
 //! ```
 //!
-//! Version 1 lacks the stage [`Stage::Published`].
+//! Version 1 lacks the stage [`FindingStage::Published`].
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -28,7 +28,7 @@ const MAX_FINDINGS: usize = 4_096;
 const REPORT_MS: u64 = 30 * 24 * 3_600_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::engine) enum Stage {
+pub(in crate::engine) enum FindingStage {
     /// The path's installed row has the suspect content, so the path needs the intact one.
     Pending,
     Repaired,
@@ -44,7 +44,7 @@ pub(in crate::engine) enum Stage {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::engine) struct Finding {
     pub(super) kind: DamageKind,
-    pub(super) stage: Stage,
+    pub(super) stage: FindingStage,
     pub(super) expected: ContentHash,
     pub(super) found: ContentHash,
     pub(super) size: u64,
@@ -55,11 +55,11 @@ pub(in crate::engine) struct Finding {
 type Stored = (Format<2, 1>, BTreeMap<RelPath, Finding>);
 
 codec::numbered! { DamageKind { Corrupt = 0, Unreadable = 1, Uncertain = 2 } }
-codec::numbered! { Stage { Pending = 0, Repaired = 1, Shown = 2, KeptBoth = 3, Gone = 4, Published = 5 } }
+codec::numbered! { FindingStage { Pending = 0, Repaired = 1, Shown = 2, KeptBoth = 3, Gone = 4, Published = 5 } }
 codec::fields! {
     Finding {
         kind: DamageKind,
-        stage: Stage,
+        stage: FindingStage,
         expected: ContentHash,
         found: ContentHash,
         size: u64,
@@ -80,10 +80,10 @@ impl Finding {
             path: path.clone(),
             kind: self.kind,
             state: match self.stage {
-                Stage::Pending | Stage::Gone => DamageState::AwaitingRepair,
-                Stage::Repaired | Stage::Shown => DamageState::Repaired,
-                Stage::KeptBoth => DamageState::KeptBoth,
-                Stage::Published => DamageState::Published,
+                FindingStage::Pending | FindingStage::Gone => DamageState::AwaitingRepair,
+                FindingStage::Repaired | FindingStage::Shown => DamageState::Repaired,
+                FindingStage::KeptBoth => DamageState::KeptBoth,
+                FindingStage::Published => DamageState::Published,
             },
             found_at_ms: self.at_ms,
         }
@@ -123,7 +123,8 @@ impl Findings {
 
     /// Returns the finding of a file that awaits repair.
     pub(in crate::engine::folder) fn pending(&self, path: &RelPath) -> Option<&Finding> {
-        self.get(path).filter(|finding| finding.stage == Stage::Pending)
+        self.get(path)
+            .filter(|finding| finding.stage == FindingStage::Pending)
     }
 
     /// Returns the finding of an unrepaired file with this inode and content, whatever its path was. `is_in_place` tells
@@ -139,9 +140,9 @@ impl Findings {
             .iter()
             .filter(|(_, it)| (it.ino, it.found) == (ino, content));
         let (_, finding) = same.find(|(path, finding)| match finding.stage {
-            Stage::Pending | Stage::Gone => true,
-            Stage::KeptBoth => is_in_place(path),
-            Stage::Repaired | Stage::Shown | Stage::Published => false,
+            FindingStage::Pending | FindingStage::Gone => true,
+            FindingStage::KeptBoth => is_in_place(path),
+            FindingStage::Repaired | FindingStage::Shown | FindingStage::Published => false,
         })?;
         Some(finding)
     }
@@ -155,8 +156,8 @@ impl Findings {
         let has_moved = |_: &RelPath, finding: &mut Finding| {
             row.entry.node.content() == Some(finding.found)
                 && match finding.stage {
-                    Stage::KeptBoth => row.copy_of.is_some(),
-                    Stage::Published => row.fingerprint.ino == finding.ino,
+                    FindingStage::KeptBoth => row.copy_of.is_some(),
+                    FindingStage::Published => row.fingerprint.ino == finding.ino,
                     _ => false,
                 }
         };
@@ -170,7 +171,10 @@ impl Findings {
     /// Adds a finding; returns `false` if the list is full of files that await repair.
     pub(in crate::engine) fn insert(&mut self, path: &RelPath, finding: Finding) -> bool {
         if self.by_path.len() >= MAX_FINDINGS && !self.by_path.contains_key(path) {
-            let closed = self.by_path.iter().filter(|(_, old)| old.stage != Stage::Pending);
+            let closed = self
+                .by_path
+                .iter()
+                .filter(|(_, old)| old.stage != FindingStage::Pending);
             let Some(oldest) = closed
                 .min_by_key(|(_, old)| old.at_ms)
                 .map(|(path, _)| path.clone())
@@ -192,12 +196,12 @@ impl Findings {
     /// Notes the content that is now recorded as installed at a path.
     pub(in crate::engine) fn installed(&mut self, path: &RelPath, content: Option<ContentHash>) {
         let is_over =
-            |finding: &&mut Finding| finding.stage == Stage::Pending && content != Some(finding.found);
+            |finding: &&mut Finding| finding.stage == FindingStage::Pending && content != Some(finding.found);
         let Some(finding) = self.by_path.get_mut(path).filter(is_over) else {
             return;
         };
         self.is_unsaved = true;
-        finding.stage = content.map_or(Stage::Gone, |_| Stage::Repaired);
+        finding.stage = content.map_or(FindingStage::Gone, |_| FindingStage::Repaired);
         if content.is_some() {
             let damage = finding.damage(path);
             self.announce(damage);
@@ -210,8 +214,8 @@ impl Findings {
                 self.remove(&damage.path);
             }
             let finding = self.by_path.get_mut(&damage.path);
-            if let Some(finding) = finding.filter(|finding| finding.stage == Stage::Repaired) {
-                (finding.stage, self.is_unsaved) = (Stage::Shown, true);
+            if let Some(finding) = finding.filter(|finding| finding.stage == FindingStage::Repaired) {
+                (finding.stage, self.is_unsaved) = (FindingStage::Shown, true);
             }
         }
     }
@@ -219,7 +223,7 @@ impl Findings {
     pub(in crate::engine) fn dismiss_shown(&mut self, is_selected: impl Fn(&RelPath) -> bool) {
         let before = self.by_path.len();
         self.by_path
-            .retain(|path, finding| finding.stage != Stage::Shown || !is_selected(path));
+            .retain(|path, finding| finding.stage != FindingStage::Shown || !is_selected(path));
         self.is_unsaved |= self.by_path.len() != before;
     }
 
@@ -236,22 +240,24 @@ impl Scrub {
     /// Returns the damage that users should know of, by path.
     pub(in crate::engine) fn damage(&self, now: Now, deps: ScrubDeps<'_>, store: Store<'_>) -> Vec<Damage> {
         let is_open = |(path, finding): &(&RelPath, &Finding)| match finding.stage {
-            Stage::Pending => deps.work.needs(path) || deps.state.phase != Phase::Running,
-            Stage::Repaired | Stage::Shown => now.wall_ms < finding.at_ms.saturating_add(REPORT_MS),
-            Stage::KeptBoth => {
+            FindingStage::Pending => deps.work.needs(path) || deps.state.phase != Phase::Running,
+            FindingStage::Repaired | FindingStage::Shown => {
+                now.wall_ms < finding.at_ms.saturating_add(REPORT_MS)
+            }
+            FindingStage::KeptBoth => {
                 let state = store.path_state(path).unwrap_or_default();
                 let found = finding.node(finding.found);
                 let is_conflict = !state.shown.is_empty() && !state.heads_with(Some(&found)).is_empty();
                 is_conflict || deps.unpublished.is_waiting(path) || deps.unpublished.awaits_join_choice(path)
             }
-            Stage::Published => {
+            FindingStage::Published => {
                 let is_current = |row: Installed| {
                     row.entry.node.content() == Some(finding.found) && !deps.work.needs(path)
                 };
                 now.wall_ms < finding.at_ms.saturating_add(REPORT_MS)
                     && store.installed(path).is_some_and(is_current)
             }
-            Stage::Gone => false,
+            FindingStage::Gone => false,
         };
         let suspects = self
             .suspects
@@ -320,7 +326,7 @@ mod tests {
         .concat();
         let finding = Finding {
             kind: DamageKind::Unreadable,
-            stage: Stage::KeptBoth,
+            stage: FindingStage::KeptBoth,
             expected: ContentHash::new([1; 32]),
             found: ContentHash::new([2; 32]),
             size: 5,

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 
 use self::evidence::{Evidence, classify, has_unexplained_change_time, may_hide_write, unmatched};
 use self::identity::{former_fingerprint, recorded_file};
-use super::findings::{Finding, Stage};
+use super::findings::{Finding, FindingStage};
 use super::{Scrub, ScrubDeps};
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::run_state::Phase;
@@ -87,7 +87,7 @@ impl Scrub {
         });
         if let Some(finding) = finding
             .clone()
-            .filter(|finding| finding.stage == Stage::Published)
+            .filter(|finding| finding.stage == FindingStage::Published)
         {
             self.findings.insert(path, finding);
             return;
@@ -143,7 +143,7 @@ impl Scrub {
             .or_else(|| findings.pending(path).filter(|finding| finding.found == content))
             .or_else(|| findings.of_inode(ino, content, is_in_place))?;
         Some(Finding {
-            stage: Stage::Pending,
+            stage: FindingStage::Pending,
             ino,
             ..known.clone()
         })
@@ -192,9 +192,9 @@ impl Scrub {
         Some(Finding {
             kind: classify((&before, &after.fingerprint), timestamps, now_ns, written_at)?,
             stage: if shows_write {
-                Stage::Published
+                FindingStage::Published
             } else {
-                Stage::Pending
+                FindingStage::Pending
             },
             expected,
             found,

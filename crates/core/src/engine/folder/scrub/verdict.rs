@@ -1,16 +1,16 @@
 //! Decides what becomes of suspect bytes: the second step of the [screen](super::screen).
 
 use super::Scrub;
-use super::findings::{Finding, Stage};
+use super::findings::{Finding, FindingStage};
 use super::screen::Suspect;
 use super::screen::evidence::unmatched;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::unpublished::Unpublished;
 use crate::engine::folder::unpublished::change::Change;
 use crate::engine::folder::work::Work;
+use crate::engine::global::GlobalState;
+use crate::engine::global::draft::Draft;
 use crate::engine::io::Observed;
-use crate::engine::merge::Merge;
-use crate::engine::merge::draft::Draft;
 use crate::engine::replica::versions::Want;
 use crate::engine::scrub::{DamageKind, ScrubError};
 use crate::fold::Origin;
@@ -43,7 +43,7 @@ impl Scrub {
         &mut self,
         path: &RelPath,
         suspect: Suspect,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) -> Option<Remedy> {
         let Suspect {
@@ -52,13 +52,13 @@ impl Scrub {
         } = suspect;
         let row = cx.store().installed(path);
         let row = row.filter(|row| row.fingerprint == unmatched(observed.fingerprint))?;
-        if finding.kind != DamageKind::Uncertain || !may_keep_both(path, &row, merge, cx.store()) {
+        if finding.kind != DamageKind::Uncertain || !may_keep_both(path, &row, global, cx.store()) {
             cx.keep_manifest(&observed);
             return self
                 .mark_damaged(path, row, finding, observed.fingerprint)
                 .map(Remedy::Repair);
         }
-        finding.stage = Stage::KeptBoth;
+        finding.stage = FindingStage::KeptBoth;
         self.findings.insert(path, finding);
         Some(Remedy::KeepBoth(observed))
     }
@@ -70,7 +70,7 @@ impl Scrub {
         path: &RelPath,
         change: &Change,
         draft: &Draft,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) -> Option<Installed> {
         let finding = self.findings.get(path).filter(|_| change.import).cloned();
@@ -80,10 +80,10 @@ impl Scrub {
         let is_locking = draft.items.iter().any(|item| {
             matches!(item, Item::LockGrant(lock) if lock.resources.iter().any(|resource| resource.covers(path)))
         });
-        if !is_locking && may_keep_both(path, &row, merge, cx.store()) {
+        if !is_locking && may_keep_both(path, &row, global, cx.store()) {
             return None;
         }
-        finding.stage = Stage::Pending;
+        finding.stage = FindingStage::Pending;
         cx.keep_manifest(after);
         self.mark_damaged(path, row, finding, after.fingerprint)
     }
@@ -118,7 +118,7 @@ impl Scrub {
         let expected = earlier.map_or(recorded, |earlier| earlier.expected);
         let finding = Finding {
             kind: DamageKind::Unreadable,
-            stage: Stage::Pending,
+            stage: FindingStage::Pending,
             expected,
             // Stands for the unknown bytes; no version has it.
             found: ContentHash::of(&[b"unreadable ".as_slice(), expected.as_bytes()].concat()),
@@ -146,7 +146,7 @@ impl Scrub {
         {
             let finding = Finding {
                 kind: DamageKind::Uncertain,
-                stage: Stage::KeptBoth,
+                stage: FindingStage::KeptBoth,
                 expected,
                 found,
                 size,
@@ -162,7 +162,7 @@ impl Scrub {
         &mut self,
         path: &RelPath,
         work: &Work,
-        merge: &Merge,
+        global: &GlobalState,
         store: Store<'_>,
     ) -> Result<Installed, ScrubError> {
         let found = self.findings.get(path).cloned().zip(store.installed(path));
@@ -172,11 +172,11 @@ impl Scrub {
         }) else {
             return Err(ScrubError::NotDamaged(path.clone()));
         };
-        if !merge.replica.may_write(path) {
+        if !global.replica.may_write(path) {
             return Err(ScrubError::NotAllowed(path.clone()));
         }
         row.entry.node = finding.node(finding.expected);
-        if let Some(want) = merge
+        if let Some(want) = global
             .want(path, store)
             .filter(|want| want.entry.node == row.entry.node)
         {
@@ -193,8 +193,8 @@ impl Scrub {
 
 /// Returns whether suspect bytes can become a conflict copy: this device may write the path, another can supply the intact
 /// version, and an import would lose. It would win under this device's own lock, and against a deletion or an older import.
-fn may_keep_both(path: &RelPath, row: &Installed, merge: &Merge, store: Store<'_>) -> bool {
-    let replica = &merge.replica;
+fn may_keep_both(path: &RelPath, row: &Installed, global: &GlobalState, store: Store<'_>) -> bool {
+    let replica = &global.replica;
     let mut members = replica.group.iter().flat_map(|group| group.members());
     let state = store.path_state(path).unwrap_or_default();
     let would_win = state.winner().is_some_and(|winner| {
@@ -208,6 +208,6 @@ fn may_keep_both(path: &RelPath, row: &Installed, merge: &Merge, store: Store<'_
         && !would_win
         && row.copy_of.is_none()
         && replica.may_write(path)
-        && merge.open_fences(path, store).is_empty()
-        && !merge.lacks_lock(path, &state)
+        && global.open_fences(path, store).is_empty()
+        && !global.lacks_lock(path, &state)
 }

@@ -14,8 +14,8 @@ use super::{MAX_EXCLUDED, Selection, SelectionError};
 use crate::engine::context::Context;
 use crate::engine::folder::unpublished::Unpublished;
 use crate::engine::folder::work::Work;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{CommandError, CommandId, CopyState, FileAt, Output};
-use crate::engine::merge::Merge;
 use crate::rel_path::RelPath;
 use crate::tree::{Fingerprint, Node};
 
@@ -141,7 +141,7 @@ impl Selection {
         id: CommandId,
         request: ExcludeRequest,
         unpublished: Vec<RelPath>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) -> Result<(), SelectionError> {
         let ExcludeRequest {
@@ -153,7 +153,7 @@ impl Selection {
         if self.eviction.is_some() {
             return Err(SelectionError::Busy);
         }
-        if let Some(dir) = dirs.iter().find(|dir| !merge.wants_dir(dir, cx.store())) {
+        if let Some(dir) = dirs.iter().find(|dir| !global.wants_dir(dir, cx.store())) {
             return Err(SelectionError::NoDirectory(dir.clone()));
         }
         let added = dirs.iter().filter(|dir| !self.excluded.dirs.contains(dir));

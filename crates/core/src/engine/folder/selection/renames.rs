@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use super::{DirSet, MAX_EXCLUDED, Selection};
 use crate::engine::context::{Context, Store};
-use crate::engine::merge::Merge;
+use crate::engine::global::GlobalState;
 use crate::fold::Version;
 use crate::ids::ShortId;
 use crate::ledger::{DirMove, Item, LogState, VerifiedEvent};
@@ -34,13 +34,13 @@ impl Selection {
         event: &VerifiedEvent,
         log: &LogState,
         mut moves: Vec<DirMove>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) -> Option<NewNames> {
         if moves.is_empty() && self.is_empty() {
             return None;
         }
-        let group = merge.replica.group.as_ref()?;
+        let group = global.replica.group.as_ref()?;
         let writable = group.writable_at(&event.header.author, log.name, event.header.seq);
         let files = event.body.items.iter().filter_map(|item| match item {
             Item::Put(put) if writable.covers(&put.path) => Some((put.moved_from.as_ref()?, &put.path)),
@@ -50,7 +50,7 @@ impl Selection {
         self.admit_present(&files, cx.store());
         self.drop_repeated(&mut moves, log.name, event.header.seq);
         let (renames, store) = (
-            Renames {
+            EventMoves {
                 event,
                 log,
                 moves,
@@ -96,7 +96,7 @@ impl Selection {
 }
 
 /// What the newest event of a log says about renames.
-struct Renames<'a> {
+struct EventMoves<'a> {
     event: &'a VerifiedEvent,
     log: &'a LogState,
     moves: Vec<DirMove>,
@@ -139,7 +139,7 @@ impl DirSet {
     /// a rename to a directory can be inferred.
     fn follow(
         &mut self,
-        event: &Renames<'_>,
+        event: &EventMoves<'_>,
         may_be_target: impl Fn(&RelPath) -> bool,
         store: Store<'_>,
     ) -> bool {

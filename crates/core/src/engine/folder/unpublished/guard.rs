@@ -25,8 +25,8 @@ use super::{Unpublished, WaitsFor};
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::run_state::{Phase, RunState};
 use crate::engine::folder::work::Work;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{CommandError, FoundBy, Observed, Output};
-use crate::engine::merge::Merge;
 use crate::fold::Version;
 use crate::rel_path::RelPath;
 use crate::time::{BootInstant, Now};
@@ -58,7 +58,7 @@ impl Mark {
 
 /// The state of the guard. `found` and `held` contain installed paths only, so they are bounded by the size of the folder.
 #[derive(Debug, Default)]
-pub(in crate::engine) struct Guard {
+pub(in crate::engine) struct DeletionGuard {
     /// The number of deletions that is always allowed; `None` allows all.
     limit: Option<usize>,
     /// Whether held deletions wait for an answer; durable.
@@ -87,7 +87,7 @@ pub(in crate::engine::folder) struct GuardDeps<'a> {
     pub(in crate::engine::folder) installed_count: u64,
 }
 
-impl Guard {
+impl DeletionGuard {
     pub(super) fn recover(limit: Option<usize>, settings: &BTreeMap<String, Vec<u8>>) -> Self {
         let gap = Gap::recover(settings);
         // The question after a gap stays open even if the guard is disabled.
@@ -297,7 +297,7 @@ impl Unpublished {
     pub(in crate::engine::folder) fn judge_deletions(
         &mut self,
         deps: &mut GuardDeps<'_>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) -> BTreeSet<RelPath> {
         let guard = &mut self.guard;
@@ -308,7 +308,7 @@ impl Unpublished {
         let was_held = std::mem::take(&mut guard.held);
         guard.unsettled.clear();
         guard.moved.clear();
-        let (limit, may_write) = (guard.limit, deps.state.writes_anywhere(&merge.replica));
+        let (limit, may_write) = (guard.limit, deps.state.writes_anywhere(&global.replica));
         let mut marks: BTreeMap<Mark, u32> = BTreeMap::new();
         for mark in arrived.into_values() {
             *marks.entry(mark).or_default() += 1;
@@ -336,7 +336,7 @@ impl Unpublished {
         // While any deletion is unsettled, a question that was asked stays open.
         let any = count > 0 || !unsettled.is_empty();
         // Without other members there are no copies to protect, and none to download.
-        let is_after_gap = self.guard.gap.is_some() && merge.replica.other_members().next().is_some();
+        let is_after_gap = self.guard.gap.is_some() && global.replica.other_members().next().is_some();
         let hold = (count > 0 && many) || (any && (self.guard.unanswered || is_after_gap));
         if hold {
             // A rescan by name would count as an observed deletion, so these paths are marked as unsettled.

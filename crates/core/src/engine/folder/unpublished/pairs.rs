@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use super::change::Change;
 use super::{Unpublished, WaitsFor};
-use crate::engine::merge::draft::Draft;
+use crate::engine::global::draft::Draft;
 use crate::engine::timers;
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;

@@ -1,11 +1,11 @@
 //! Keeps the small files that only wait for their turn in packed form, so that a join with millions of files fits in memory.
 //!
-//! A path in the backlog is in [`Stage::Ready`] and has never been tried. Queries by path include it; any change unpacks it first.
+//! A path in the backlog is in [`NeedStage::Ready`] and has never been tried. Queries by path include it; any change unpacks it first.
 //! The backlog has no index by content, so it is searched before an installed file is removed or replaced.
 
 use super::packed::{Content, Packed};
 use super::ready::Class;
-use super::{Need, NeedState, Stage, Work};
+use super::{Need, NeedStage, NeedState, Work};
 use crate::engine::context::path_map::below;
 use crate::ids::ContentHash;
 use crate::rel_path::RelPath;
@@ -132,7 +132,7 @@ impl NeedState {
     pub(super) const fn new(need: Need) -> Self {
         Self {
             need,
-            stage: Stage::Ready,
+            stage: NeedStage::Ready,
             attempts: 0,
             unsourced: 0,
             is_urgent: false,

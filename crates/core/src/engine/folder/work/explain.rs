@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::{Need, Stage, Work};
+use super::{Need, NeedStage, Work};
 use crate::engine::io::{Cause, RestoreFailure};
 use crate::engine::timers;
 use crate::ids::ContentHash;
@@ -46,18 +46,18 @@ impl Work {
 
     /// Suspends a path until the user has answered.
     pub(in crate::engine) fn wait_for_answer(&mut self, path: RelPath, reason: &'static str) {
-        self.set_stage(&path, Stage::Parked);
+        self.set_stage(&path, NeedStage::Parked);
         self.reasons.insert(path, Cow::Borrowed(reason));
     }
 
     /// Suspends a path until its need is looked at again.
     pub(in crate::engine::folder) fn hold_back(&mut self, path: &RelPath) {
-        self.set_stage(path, Stage::Parked);
+        self.set_stage(path, NeedStage::Parked);
     }
 
     /// Ends [`Work::hold_back`].
-    pub(in crate::engine::folder) fn let_go(&mut self, path: &RelPath) {
-        if self.stage(path) == Some(Stage::Parked) {
+    pub(in crate::engine::folder) fn resume(&mut self, path: &RelPath) {
+        if self.stage(path) == Some(NeedStage::Parked) {
             self.make_ready(path);
         }
     }
@@ -66,7 +66,7 @@ impl Work {
     /// that have waited long are retried together. `forked`: two machines have one key, and the other one may answer the next
     /// request.
     pub(in crate::engine::folder) fn has_no_source(&mut self, path: &RelPath, forked: bool, now: Now) {
-        self.set_stage(path, Stage::Parked);
+        self.set_stage(path, NeedStage::Parked);
         let Some(state) = self.state_mut(path) else {
             return;
         };
@@ -98,7 +98,7 @@ impl Work {
 
     /// Schedules a retry of paths without a source whose content may now be available locally. The delay lets a replaced file
     /// become an old version first.
-    pub(in crate::engine) fn try_what_appeared(&mut self, now: Now) {
+    pub(in crate::engine) fn retry_appeared(&mut self, now: Now) {
         for content in std::mem::take(&mut self.appeared) {
             let paths: Vec<RelPath> = self.paths_lacking(&content).cloned().collect();
             for path in paths.into_iter().filter(|path| self.unsourced.remove(path)) {
@@ -117,15 +117,15 @@ impl Work {
         let retries = self.retry.iter().filter(|(_, waiting)| waiting == path);
         let retry_in = retries.map(|(at, _)| at.since(now)).min();
         Some(match state.stage {
-            Stage::Ready => Cause::Waiting,
-            Stage::Fetching => Cause::Fetching {
+            NeedStage::Ready => Cause::Waiting,
+            NeedStage::Fetching => Cause::Fetching {
                 size,
                 from: Vec::new(),
             },
-            Stage::Queued => Cause::Queued,
-            Stage::Installing => Cause::Installing,
-            Stage::Parked if self.unsourced.contains(path) => Cause::NoSource { size, retry_in },
-            Stage::Parked => {
+            NeedStage::Queued => Cause::Queued,
+            NeedStage::Installing => Cause::Installing,
+            NeedStage::Parked if self.unsourced.contains(path) => Cause::NoSource { size, retry_in },
+            NeedStage::Parked => {
                 let reason = self.reasons.get(path).map(|reason| reason.to_string());
                 Cause::Parked { reason, retry_in }
             }

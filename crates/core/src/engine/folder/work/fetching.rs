@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use super::ready::{Class, MAX_RECENT};
-use super::{Need, Stage, Work};
+use super::{Need, NeedStage, Work};
 use crate::content::CHUNK_SIZE;
 use crate::ids::ContentHash;
 use crate::rel_path::RelPath;
@@ -215,7 +215,7 @@ impl Work {
         else {
             return false;
         };
-        self.stage(path) == Some(Stage::Fetching)
+        self.stage(path) == Some(NeedStage::Fetching)
             && (size <= CHUNK_SIZE || (bytes > CHUNK_SIZE && self.overtaken.has_base(path)))
     }
 }

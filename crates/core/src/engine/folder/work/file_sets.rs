@@ -66,7 +66,7 @@ impl Work {
             let missing = Some(missing).filter(|missing| self.lacks_content(missing));
             match missing.or_else(|| self.missing_in(&first, store)) {
                 Some(missing) => drop(self.ordering.waiting.insert(first, (missing, waiting))),
-                None => waiting.iter().for_each(|path| self.let_go(path)),
+                None => waiting.iter().for_each(|path| self.resume(path)),
             }
         }
     }

@@ -21,28 +21,28 @@ pub(super) struct Packed {
     len: usize,
 }
 
-struct Record<'b> {
-    place: Range<usize>,
+struct PackedRow<'b> {
+    range: Range<usize>,
     shared: usize,
     suffix: &'b [u8],
     content: Content,
 }
 
-impl Record<'_> {
+impl PackedRow<'_> {
     fn path(&self, key: &RelPath) -> Option<RelPath> {
         RelPath::parse([&key.as_bytes()[..self.shared], self.suffix].concat()).ok()
     }
 }
 
-fn records(block: &[u8]) -> impl Iterator<Item = Record<'_>> {
+fn records(block: &[u8]) -> impl Iterator<Item = PackedRow<'_>> {
     let mut start = 0;
     std::iter::from_fn(move || {
         let (&[a, b, c, d, size @ ..], rest) = block[start..].split_first_chunk::<8>()?;
         let (hash, rest) = rest.split_first_chunk()?;
         let (suffix, rest) = rest.split_at(u16::from_le_bytes([c, d]).into());
         let end = block.len() - rest.len();
-        Some(Record {
-            place: std::mem::replace(&mut start, end)..end,
+        Some(PackedRow {
+            range: std::mem::replace(&mut start, end)..end,
             shared: u16::from_le_bytes([a, b]).into(),
             suffix,
             content: (ContentHash::new(*hash), u32::from_le_bytes(size)),
@@ -84,7 +84,7 @@ impl Packed {
         self.len
     }
 
-    fn find(&self, path: &RelPath) -> Option<(&RelPath, Record<'_>)> {
+    fn find(&self, path: &RelPath) -> Option<(&RelPath, PackedRow<'_>)> {
         let (key, block) = self.blocks.range(..=path).next_back()?;
         let wanted = split(key, path);
         let record = records(block).find(|record| (record.shared, record.suffix) == wanted)?;
@@ -115,10 +115,10 @@ impl Packed {
     }
 
     pub(super) fn remove(&mut self, path: &RelPath) -> Option<Content> {
-        let (key, Record { place, content, .. }) = self.find(path)?;
+        let (key, PackedRow { range, content, .. }) = self.find(path)?;
         let key = key.clone();
         let block = self.blocks.get_mut(&key)?;
-        block.drain(place);
+        block.drain(range);
         if block.is_empty() {
             self.blocks.remove(&key);
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Need, Stage, Work, bytes_of};
+use super::{Need, NeedStage, Work, bytes_of};
 use crate::engine::io::Lacks;
 use crate::ids::ContentHash;
 use crate::rel_path::RelPath;
@@ -59,7 +59,7 @@ impl Work {
 
     /// Returns whether the content of a path is complete.
     fn is_complete(&self, path: &RelPath) -> bool {
-        matches!(self.stage(path), Some(Stage::Queued | Stage::Installing))
+        matches!(self.stage(path), Some(NeedStage::Queued | NeedStage::Installing))
     }
 
     /// Returns how much is lacking. Content that was fetched but not installed counts as a path, but not as bytes.

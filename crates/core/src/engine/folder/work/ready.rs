@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
-use super::{Need, Stage, Work};
+use super::{Need, NeedStage, Work};
 use crate::engine::context::path_map::any_below;
 use crate::ids::ContentHash;
 use crate::rel_path::RelPath;
@@ -57,7 +57,7 @@ struct Queue {
     cursor: Option<RelPath>,
 }
 
-/// The puts in [`Stage::Ready`].
+/// The puts in [`NeedStage::Ready`].
 #[derive(Debug, Default)]
 pub(in crate::engine) struct ReadyPuts {
     queues: [Queue; Class::ALL.len()],
@@ -173,7 +173,7 @@ impl Work {
         }) = self.need(path)
             && self
                 .paths_lacking(&content)
-                .any(|taker| self.stage(taker) == Some(Stage::Ready))
+                .any(|taker| self.stage(taker) == Some(NeedStage::Ready))
         {
             return true;
         }

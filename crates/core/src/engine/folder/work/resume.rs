@@ -1,6 +1,6 @@
 //! Resumes the paths that waited for a move.
 
-use super::{Stage, Work};
+use super::{NeedStage, Work};
 use crate::engine::context::path_map::below;
 use crate::rel_path::RelPath;
 
@@ -11,7 +11,7 @@ impl Work {
             if let Some(state) = self
                 .needs
                 .get_mut(&dir)
-                .filter(|state| state.stage == Stage::Parked)
+                .filter(|state| state.stage == NeedStage::Parked)
             {
                 state.attempts = 0;
                 self.make_ready(&dir);
@@ -20,10 +20,10 @@ impl Work {
     }
 
     /// Resumes the paths at and below both ends of a rename.
-    pub(in crate::engine) fn let_go_within(&mut self, ends: [&RelPath; 2]) {
+    pub(in crate::engine) fn resume_within(&mut self, ends: [&RelPath; 2]) {
         for end in ends {
             let inside: Vec<RelPath> = below(&self.needs, end).map(|(path, _)| path.clone()).collect();
-            inside.iter().chain([end]).for_each(|path| self.let_go(path));
+            inside.iter().chain([end]).for_each(|path| self.resume(path));
         }
     }
 }

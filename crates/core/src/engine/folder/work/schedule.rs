@@ -46,7 +46,7 @@ impl Work {
     }
 
     /// Starts jobs that restore file modes for the group that was just left.
-    pub(in crate::engine) fn put_modes_back(&mut self, jobs: Vec<InstallJob>, cx: &mut Context<'_>) {
+    pub(in crate::engine) fn restore_modes(&mut self, jobs: Vec<InstallJob>, cx: &mut Context<'_>) {
         self.unrecorded = jobs;
         self.start_unrecorded(cx);
     }

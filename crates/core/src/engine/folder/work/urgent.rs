@@ -1,7 +1,7 @@
 //! Paths that somebody is waiting for. The mark belongs to the path's need, and ends with it.
 
 use super::ready::Class;
-use super::{Need, Stage, Work, bytes_of};
+use super::{Need, NeedStage, Work, bytes_of};
 use crate::rel_path::RelPath;
 
 /// The work that remains at and below a path.
@@ -38,11 +38,11 @@ impl Work {
             return;
         };
         self.fetching.promote(&content);
-        if stage == Stage::Fetching {
+        if stage == NeedStage::Fetching {
             self.fetching.promote_outdated(path, &content);
-        } else if stage == Stage::Parked && self.unsourced.contains(path) {
+        } else if stage == NeedStage::Parked && self.unsourced.contains(path) {
             self.make_ready(path);
-        } else if stage == Stage::Ready && !self.ready_puts.contains(Class::Local, path) {
+        } else if stage == NeedStage::Ready && !self.ready_puts.contains(Class::Local, path) {
             self.ready_puts.insert(Class::Urgent, path.clone());
         }
     }
@@ -62,7 +62,10 @@ impl Work {
         for (path, state) in needs.filter(|(_, state)| matches!(state.need, Need::Put { .. })) {
             remaining.files += 1;
             remaining.bytes = remaining.bytes.saturating_add(bytes_of(state.need));
-            let reason = self.reasons.get(&path).filter(|_| state.stage == Stage::Parked);
+            let reason = self
+                .reasons
+                .get(&path)
+                .filter(|_| state.stage == NeedStage::Parked);
             all_stuck &= reason.is_some();
             if remaining.stuck.is_none() {
                 remaining.stuck = reason.map(|reason| (path, reason.to_string()));

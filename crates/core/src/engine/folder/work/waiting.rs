@@ -72,7 +72,7 @@ impl Work {
     /// Ends [`Work::waits_for_origin`], because the need of the file changes.
     pub(super) fn release_copies_of(&mut self, origin: &RelPath) {
         for path in self.resolved_copies.remove(origin).unwrap_or_default() {
-            self.let_go(&path);
+            self.resume(&path);
         }
     }
 

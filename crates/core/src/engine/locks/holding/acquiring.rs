@@ -10,8 +10,8 @@ use super::{Holding, Wish};
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::folder::locks::prioritize_locked;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{CommandId, LockReport, Request};
-use crate::engine::merge::Merge;
 use crate::engine::peers::{Asked, Peers};
 use crate::engine::timers;
 use crate::ids::Dot;
@@ -38,13 +38,13 @@ impl Holding {
     pub(in crate::engine) fn take_lock_output(
         &mut self,
         output: LockOutput,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         peers: &mut Peers,
         cx: &mut Context<'_>,
     ) -> Option<LockAction> {
         match output {
-            LockOutput::Ask { voter, ask, request } if voter == merge.replica.me => {
+            LockOutput::Ask { voter, ask, request } if voter == global.replica.me => {
                 return Some(LockAction::Vote(ask, request));
             }
             LockOutput::Ask { voter, ask, request } => {
@@ -60,10 +60,10 @@ impl Holding {
                 certificate,
                 has,
             } if folder.leasing.asks_for(lock) => {
-                peers.lease_granted(lock, certificate, has, merge, folder, cx);
+                peers.lease_granted(lock, certificate, has, global, folder, cx);
             }
             LockOutput::Failed { lock, error } if folder.leasing.asks_for(lock) => {
-                peers.lease_refused(lock, &error, merge, folder, cx);
+                peers.lease_refused(lock, &error, global, folder, cx);
             }
             // The request was given up in the meantime, so the lock is released.
             LockOutput::Granted { lock, .. } if !self.wishes.contains_key(&lock) => {
@@ -73,8 +73,8 @@ impl Holding {
                 lock,
                 certificate,
                 has,
-            } => self.lock_granted(lock, certificate, has, merge, peers, cx),
-            LockOutput::Held { lock } => self.lock_held(lock, merge, cx),
+            } => self.lock_granted(lock, certificate, has, global, peers, cx),
+            LockOutput::Held { lock } => self.lock_held(lock, global, cx),
             LockOutput::Failed { lock, error } => return Some(LockAction::Failed(lock, error)),
             LockOutput::Released { lock, by_majority } => {
                 self.lock_released(lock, by_majority, folder, cx);
@@ -88,35 +88,35 @@ impl Holding {
     pub(in crate::engine) fn drop_failed(
         &mut self,
         lock: LockNo,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         cx: &Context<'_>,
     ) -> (Option<CommandId>, Option<Dot>) {
         let Some(wish) = self.wishes.remove(&lock) else {
-            return (None, self.drop_lapsed(lock, merge, folder, cx));
+            return (None, self.drop_lapsed(lock, global, folder, cx));
         };
-        let place = wish.place.filter(|_| folder.state.may_hold(merge).is_ok());
-        if let Some(place) = &place {
-            self.own.remove(place);
+        let dot = wish.dot.filter(|_| folder.state.may_hold(global).is_ok());
+        if let Some(dot) = &dot {
+            self.own.remove(dot);
         }
-        (Some(wish.command), place)
+        (Some(wish.command), dot)
     }
 
     fn drop_lapsed(
         &mut self,
         lock: LockNo,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         cx: &Context<'_>,
     ) -> Option<Dot> {
-        let (&place, _) = self.own.iter().find(|(_, own)| **own == lock)?;
-        self.drop_lease(place, folder);
-        if folder.state.may_hold(merge).is_ok() {
-            return Some(place);
+        let (&dot, _) = self.own.iter().find(|(_, own)| **own == lock)?;
+        self.drop_lease(dot, folder);
+        if folder.state.may_hold(global).is_ok() {
+            return Some(dot);
         }
-        if let Some(grant) = cx.store().read_grant(place).filter(|grant| grant.item.durable) {
+        if let Some(grant) = cx.store().read_grant(dot).filter(|grant| grant.item.durable) {
             // Nothing can be published now; the voters will report the same again later.
-            self.resume_lock(&grant, cx.now, merge);
+            self.resume_lock(&grant, cx.now, global);
         }
         None
     }
@@ -127,7 +127,7 @@ impl Holding {
         wish: Wish,
         wait: Duration,
         (leases, documents): (&[LockReport], &[LockReport]),
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
         for document in documents {
@@ -145,7 +145,7 @@ impl Holding {
             durable: true,
             wait_until: (!wait.is_zero()).then(|| cx.now.boot.after(wait)),
         };
-        let lock = self.ask_voters(wanted, merge, cx);
+        let lock = self.ask_voters(wanted, global, cx);
         self.wishes.insert(lock, wish);
     }
 
@@ -160,19 +160,19 @@ impl Holding {
     pub(in crate::engine) fn grant_to_record(
         &mut self,
         lock: LockNo,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         cx: &Context<'_>,
     ) -> Option<Item> {
         let wish = self.wishes.get(&lock)?;
         let granted = wish.granted.as_ref()?;
         prioritize_locked(&mut folder.work, &wish.resource, cx.store());
-        let behind = match merge.replica.missing(&granted.has) {
-            Some(log) => Some(merge.replica.group.as_ref().and_then(|group| group.device(log))),
-            None => folder.missing_author(&wish.resource, &merge.replica, cx.store()),
+        let behind = match global.replica.missing(&granted.has) {
+            Some(log) => Some(global.replica.group.as_ref().and_then(|group| group.device(log))),
+            None => folder.missing_author(&wish.resource, &global.replica, cx.store()),
         };
         let error = match behind {
-            None if folder.state.may_hold(merge).is_ok() => return self.take_grant(lock, merge, cx),
+            None if folder.state.may_hold(global).is_ok() => return self.take_grant(lock, global, cx),
             // By the time it could be recorded, another device may have the lock.
             None => LockError::Lapsed,
             Some(device) => LockError::Behind { device },
@@ -185,21 +185,21 @@ impl Holding {
     }
 
     /// Registers a lock as the first item of this device's next event, and returns the item.
-    fn take_grant(&mut self, lock: LockNo, merge: &Merge, cx: &Context<'_>) -> Option<Item> {
+    fn take_grant(&mut self, lock: LockNo, global: &GlobalState, cx: &Context<'_>) -> Option<Item> {
         let wish = self.wishes.get_mut(&lock)?;
         let granted = wish.granted.take()?;
         let until_ms = wish.until_ms;
         let item = LockGrant::new(granted.certificate, until_ms, wish.note.clone());
         let item = Item::LockGrant(item);
-        let log = merge.replica.own_log();
-        let place = Dot {
+        let log = global.replica.own_log();
+        let dot = Dot {
             device: log.name,
             seq: log.size(),
             item: 0,
         };
-        wish.place = Some(place);
-        self.own.insert(place, lock);
-        self.note_expiry(place, until_ms, cx.now);
+        wish.dot = Some(dot);
+        self.own.insert(dot, lock);
+        self.note_expiry(dot, until_ms, cx.now);
         Some(item)
     }
 }

@@ -3,10 +3,10 @@
 use super::Holding;
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
-use crate::engine::folder::publish::moves::find_moves;
+use crate::engine::folder::publish::move_sources::find_moves;
+use crate::engine::global::GlobalState;
+use crate::engine::global::draft::Draft;
 use crate::engine::io::{JoinCounts, Output};
-use crate::engine::merge::Merge;
-use crate::engine::merge::draft::Draft;
 use crate::engine::peers::Peers;
 use crate::lock::LockNo;
 use crate::rel_path::RelPath;
@@ -25,23 +25,23 @@ pub(in crate::engine) struct Drafted {
 impl Holding {
     pub(in crate::engine) fn draft_local(
         &mut self,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         peers: &mut Peers,
         cx: &mut Context<'_>,
     ) -> (Draft, Drafted) {
         let mut draft = Draft {
-            seq: merge.replica.own_log().size(),
+            seq: global.replica.own_log().size(),
             wall_ms: cx.now.wall_ms,
             ..Draft::default()
         };
         let counts = folder.join.counts;
         find_moves(&folder.unpublished, &mut draft, cx.store());
-        let (recorded, locked) = self.record_leases(&mut draft, cx.now, merge, folder, peers, cx.store());
-        let lapsed = self.ask_leases(&draft, merge, folder, peers, cx);
+        let (recorded, locked) = self.record_leases(&mut draft, cx.now, global, folder, peers, cx.store());
+        let lapsed = self.ask_leases(&draft, global, folder, peers, cx);
         lapsed.into_iter().for_each(|item| draft.add(item));
-        let outdated = folder.fill_draft(&mut draft, locked, merge, cx);
-        folder.mass.note_circumstances(&mut draft, &folder.state, merge);
+        let outdated = folder.fill_draft(&mut draft, locked, global, cx);
+        folder.mass.note_circumstances(&mut draft, &folder.state, global);
         let adopted = std::mem::take(&mut draft.adopted);
         (
             draft,
@@ -57,7 +57,7 @@ impl Holding {
     pub(in crate::engine) fn local_published(
         &mut self,
         drafted: Drafted,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         cx: &mut Context<'_>,
     ) {
@@ -71,7 +71,7 @@ impl Holding {
             self.manager.recorded(lock, cx.now.boot);
         }
         for path in adopted {
-            folder.update_need(&path, merge, cx);
+            folder.update_need(&path, global, cx);
         }
         if counts != folder.join.counts {
             folder.join.save(cx);

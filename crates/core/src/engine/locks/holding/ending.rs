@@ -5,9 +5,9 @@ use crate::access::Role;
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::folder::run_state::Phase;
+use crate::engine::global::GlobalState;
 use crate::engine::io::locks::NOTE;
 use crate::engine::io::{CommandError, CommandId, LockReply, LockReport, LookNo, Output};
-use crate::engine::merge::Merge;
 use crate::engine::timers;
 use crate::ids::Dot;
 use crate::ledger::{EndReason, Item, LockBreak, LockEnd, MAX_REASON};
@@ -52,12 +52,17 @@ impl Holding {
     }
 
     /// Releases a lock at the voters.
-    pub(in crate::engine) fn release_at_voters(&mut self, place: Dot, merge: &Merge, cx: &mut Context<'_>) {
-        let last = merge.replica.own_log().size();
-        match self.own.get(&place) {
+    pub(in crate::engine) fn release_at_voters(
+        &mut self,
+        dot: Dot,
+        global: &GlobalState,
+        cx: &mut Context<'_>,
+    ) {
+        let last = global.replica.own_log().size();
+        match self.own.get(&dot) {
             Some(lock) => self.manager.release_lock(*lock, last, None, cx.now.boot),
             None => {
-                let ending = self.ending.remove(&place);
+                let ending = self.ending.remove(&dot);
                 let reply = ending.and_then(|ending| Some((ending.command?, ending.report?)));
                 if let Some((id, lock)) = reply {
                     let by_majority = false;
@@ -72,17 +77,17 @@ impl Holding {
         &mut self,
         id: CommandId,
         is_meant: impl Fn(&LockReport) -> bool,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &Folder,
         cx: &mut Context<'_>,
     ) -> Result<(), CommandError> {
-        folder.state.may_hold(merge)?;
+        folder.state.may_hold(global)?;
         if folder.state.paused {
             return Err(CommandError::Invalid(
                 "Cannot publish the changes made under the lock while sync is paused; run: syncctl resume",
             ));
         }
-        let locks = self.reports(cx.now, merge, cx.store());
+        let locks = self.reports(cx.now, global, cx.store());
         let meant = locks.iter().filter(|lock| is_meant(lock));
         let Some(lock) = meant.max_by_key(|lock| lock.is_own) else {
             return Err(CommandError::NoLock);
@@ -102,17 +107,17 @@ impl Holding {
         &self,
         resource: &Resource,
         reason: String,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &Folder,
         cx: &Context<'_>,
     ) -> Result<(LockReport, Item), CommandError> {
-        folder.state.may_hold(merge)?;
+        folder.state.may_hold(global)?;
         if reason.len() > MAX_REASON {
             return Err(CommandError::Invalid(
                 "The reason is too long (at most 1024 bytes)",
             ));
         }
-        let locks = self.reports(cx.now, merge, cx.store()).into_iter();
+        let locks = self.reports(cx.now, global, cx.store()).into_iter();
         let Some(lock) = locks
             .filter(|lock| lock.resources.contains(resource))
             .max_by_key(|lock| lock.token)
@@ -121,8 +126,8 @@ impl Holding {
         };
         let is_over = lock.until_ms.is_some_and(|until| cx.now.wall_ms >= until);
         let allowed =
-            lock.is_own || is_over || merge.replica.my_role().is_some_and(|role| role >= Role::Admin);
-        if !allowed || !merge.replica.may_lock(&merge.replica.me, &lock.resources) {
+            lock.is_own || is_over || global.replica.my_role().is_some_and(|role| role >= Role::Admin);
+        if !allowed || !global.replica.may_lock(&global.replica.me, &lock.resources) {
             return Err(CommandError::NotAllowed);
         }
         let grant = lock.place;
@@ -141,7 +146,7 @@ impl Holding {
         &mut self,
         id: CommandId,
         path: &RelPath,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &Folder,
         cx: &mut Context<'_>,
     ) -> Result<(), CommandError> {
@@ -149,18 +154,18 @@ impl Holding {
             let mut paths = lock.resources.iter().map(Resource::path);
             lock.is_own && lock.is_of_document() && paths.any(|locked| locked == path)
         };
-        self.release_lock(id, is_meant, merge, folder, cx)
+        self.release_lock(id, is_meant, global, folder, cx)
     }
 
     /// Stops work in the group. The removal has ended this device's locks, and voters no longer answer it.
     pub(in crate::engine) fn become_removed(
         &mut self,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         cx: &mut Context<'_>,
     ) {
         folder.state.phase = Phase::Removed;
-        self.forget_holding(merge, folder, cx);
+        self.forget_holding(global, folder, cx);
     }
 }
 

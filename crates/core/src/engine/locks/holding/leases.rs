@@ -6,11 +6,11 @@ use std::time::Duration;
 use super::Holding;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
-use crate::engine::folder::leases::{Held, Stage, Try};
+use crate::engine::folder::leases::{HeldLease, LeaseRequest, LeaseStage};
 use crate::engine::folder::locks::Granted;
 use crate::engine::folder::unpublished::change::Change;
-use crate::engine::merge::Merge;
-use crate::engine::merge::draft::Draft;
+use crate::engine::global::GlobalState;
+use crate::engine::global::draft::Draft;
 use crate::engine::peers::Peers;
 use crate::engine::peers::publishing::lapsed;
 use crate::engine::timers;
@@ -32,16 +32,16 @@ impl Holding {
     /// Completes the requests for leases, and gives up those that are over.
     pub(in crate::engine) fn advance_tries(
         &mut self,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         peers: &mut Peers,
         cx: &mut Context<'_>,
     ) {
         folder.leasing.forget_done(&folder.unpublished);
-        folder.leasing.complete_tries(&merge.replica);
-        let takes = folder.state.takes_leases(merge);
+        folder.leasing.complete_requests(&global.replica);
+        let takes = folder.state.takes_leases(global);
         let tries = folder.leasing.tries.iter();
-        let is_over = |tried: &Try| {
+        let is_over = |tried: &LeaseRequest| {
             let mut paths = tried.paths.iter();
             match tried.is_complete {
                 true => !paths.any(|path| folder.unpublished.queue().get(path).is_some()),
@@ -55,7 +55,7 @@ impl Holding {
             if let Some(started) = tried.filter(|t| t.granted.is_none()).map(|t| t.started) {
                 folder.leasing.note_misses(started, cx.now.boot);
             }
-            peers.publish_without_lease(lock, merge, folder, cx);
+            peers.publish_without_lease(lock, global, folder, cx);
             self.release_try(lock, cx.now);
         }
     }
@@ -65,7 +65,7 @@ impl Holding {
         if let Some(tried) = folder.leasing.tries.remove(&lock) {
             for path in tried.paths {
                 if stale.is_empty() || stale.contains(&path) {
-                    folder.leasing.set_stage(&path, Stage::Free);
+                    folder.leasing.set_stage(&path, LeaseStage::Free);
                 } else {
                     folder.leasing.waiting.remove(&path);
                 }
@@ -85,26 +85,26 @@ impl Holding {
         &self,
         path: &RelPath,
         now: Now,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &Folder,
         store: Store<'_>,
     ) -> bool {
-        let own = merge
+        let own = global
             .open_fences(path, store)
             .into_iter()
-            .filter(|(_, holder)| *holder == merge.replica.me);
-        own.into_iter().any(|(place, _)| {
-            let lock = self.own.get(&place);
-            lock.is_some_and(|lock| !folder.leasing.is_lease(place) || self.manager.holds(*lock, now.boot))
+            .filter(|(_, holder)| *holder == global.replica.me);
+        own.into_iter().any(|(dot, _)| {
+            let lock = self.own.get(&dot);
+            lock.is_some_and(|lock| !folder.leasing.is_lease(dot) || self.manager.holds(*lock, now.boot))
         })
     }
 
     fn record_lease(
         &mut self,
-        (lock, tried): (LockNo, &Try),
+        (lock, tried): (LockNo, &LeaseRequest),
         draft: &mut Draft,
         now: Now,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         store: Store<'_>,
     ) {
@@ -114,20 +114,20 @@ impl Holding {
         let over = tried
             .paths
             .iter()
-            .filter_map(|path| merge.open_lock_of_other(path, store));
-        let over: BTreeMap<_, _> = over.map(|grant| (grant.place, grant)).collect();
+            .filter_map(|path| global.open_lock_of_other(path, store));
+        let over: BTreeMap<_, _> = over.map(|grant| (grant.dot, grant)).collect();
         // These leases have lapsed, or the voters would not have granted this one.
         for grant in over.values().filter(|grant| !grant.item.durable) {
             draft.add(lapsed(grant));
         }
-        let place = draft.next_dot(merge.replica.own_log().name);
+        let dot = draft.next_dot(global.replica.own_log().name);
         let resources = certificate.claim.resources.clone();
         let grant = LockGrant::new(certificate.clone(), None, String::new());
         draft.add(Item::LockGrant(grant));
         for path in &tried.paths {
-            folder.leasing.set_stage(path, Stage::Free);
+            folder.leasing.set_stage(path, LeaseStage::Free);
         }
-        self.hold_lease(place, lock, resources, now, folder);
+        self.hold_lease(dot, lock, resources, now, folder);
     }
 
     /// Requests leases for changes that are about to be published, and releases the changes whose wait is over. Returns the
@@ -135,34 +135,34 @@ impl Holding {
     pub(in crate::engine) fn ask_leases(
         &mut self,
         draft: &Draft,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         peers: &mut Peers,
         cx: &mut Context<'_>,
     ) -> Vec<Item> {
         folder.leasing.forget_done(&folder.unpublished);
-        let lapsed = peers.end_waits(cx.now, merge, folder, cx.store());
-        if folder.state.takes_leases(merge) {
+        let lapsed = peers.end_waits(cx.now, global, folder, cx.store());
+        if folder.state.takes_leases(global) {
             let changes = folder.unpublished.queue().iter().take(MAX_ITEMS);
             let wanted = changes
-                .filter(|&(path, change)| self.wants_lease((path, change), draft, merge, folder, peers, cx));
+                .filter(|&(path, change)| self.wants_lease((path, change), draft, global, folder, peers, cx));
             let wanted = wanted.map(|(path, _)| path.clone());
             let wanted: Vec<RelPath> = wanted.take(MAX_BATCH + 1).collect();
             let is_full = folder.leasing.waiting.len() >= MAX_WAITING;
             if !wanted.is_empty() && (is_full || batch_len(&wanted) < wanted.len()) {
-                self.wait_for_all(draft, merge, folder, peers, cx);
+                self.wait_for_all(draft, global, folder, peers, cx);
             } else if !wanted.is_empty() {
-                self.ask_for_lease(wanted, merge, folder, peers, cx);
+                self.ask_for_lease(wanted, global, folder, peers, cx);
             }
         }
         // Changes for which no lease is requested again now are published without one.
-        let locks = &merge.locks;
-        let is_over = |place: Dot| !locks.is_held(place);
+        let locks = &global.locks;
+        let is_over = |dot: Dot| !locks.is_held(dot);
         for wait in folder.leasing.waiting.values_mut() {
-            if let Stage::Taken { shown, again } = wait.stage
+            if let LeaseStage::Taken { shown, again } = wait.stage
                 && (cx.now.boot >= again || shown.is_some_and(is_over))
             {
-                wait.stage = Stage::Free;
+                wait.stage = LeaseStage::Free;
             }
         }
         lapsed
@@ -172,7 +172,7 @@ impl Holding {
         &self,
         (path, change): (&RelPath, &Change),
         draft: &Draft,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &Folder,
         peers: &Peers,
         cx: &Context<'_>,
@@ -180,13 +180,13 @@ impl Holding {
         let (now, store) = (cx.now, cx.store());
         let due = match folder.leasing.waiting.get(path).map(|wait| wait.stage) {
             None => true,
-            Some(Stage::Taken { shown, again }) => {
-                now.boot >= again || shown.is_some_and(|place| !merge.locks.is_held(place))
+            Some(LeaseStage::Taken { shown, again }) => {
+                now.boot >= again || shown.is_some_and(|dot| !global.locks.is_held(dot))
             }
-            Some(Stage::Asked(_) | Stage::Free | Stage::Barred) => false,
+            Some(LeaseStage::Asked(_) | LeaseStage::Free | LeaseStage::Barred) => false,
         };
-        due && peers.is_lockable(path, change, draft, merge, folder, store)
-            && !self.is_held_here(path, now, merge, folder, store)
+        due && peers.is_lockable(path, change, draft, global, folder, store)
+            && !self.is_held_here(path, now, global, folder, store)
     }
 
     /// Of a large number of changes, makes those wait on which another device has a lease; the others need no lock. For
@@ -194,39 +194,39 @@ impl Holding {
     fn wait_for_all(
         &mut self,
         draft: &Draft,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         peers: &mut Peers,
         cx: &mut Context<'_>,
     ) {
-        if !merge.locks.any_of_others(merge.replica.me.short()) {
+        if !global.locks.any_of_others(global.replica.me.short()) {
             return;
         }
         let changes = folder.unpublished.queue().iter().take(MAX_ITEMS);
         let wanted = changes
-            .filter(|&(path, change)| self.wants_lease((path, change), draft, merge, folder, peers, cx));
+            .filter(|&(path, change)| self.wants_lease((path, change), draft, global, folder, peers, cx));
         let wanted: Vec<RelPath> = wanted.map(|(path, _)| path.clone()).collect();
         let (mut over, waits): (Vec<RelPath>, _) = wanted
             .into_iter()
             .partition(|path| folder.leasing.is_wait_over(path, cx.now.boot));
         let next = over.split_off(batch_len(&over));
-        peers.wait_for_others(waits.into_iter().chain(next), merge, folder, cx);
+        peers.wait_for_others(waits.into_iter().chain(next), global, folder, cx);
         if !over.is_empty() {
-            self.ask_for_lease(over, merge, folder, peers, cx);
+            self.ask_for_lease(over, global, folder, peers, cx);
         }
     }
 
     fn ask_for_lease(
         &mut self,
         paths: Vec<RelPath>,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         peers: &mut Peers,
         cx: &mut Context<'_>,
     ) {
-        let Some((needed, voters)) = peers.reachable_voters(cx.now, merge, folder) else {
+        let Some((needed, voters)) = peers.reachable_voters(cx.now, global, folder) else {
             // No lease can be granted. Changes still wait for other devices' leases, but for nothing else.
-            peers.wait_for_others(paths, merge, folder, cx);
+            peers.wait_for_others(paths, global, folder, cx);
             return;
         };
         let mut trips: Vec<Duration> = voters
@@ -252,12 +252,12 @@ impl Holding {
             durable: false,
             wait_until: None,
         };
-        let lock = self.ask_voters(wanted, merge, cx);
+        let lock = self.ask_voters(wanted, global, cx);
         for path in &paths {
             let wait = folder.leasing.waiting.entry(path.clone()).or_default();
-            wait.stage = Stage::Asked(lock);
+            wait.stage = LeaseStage::Asked(lock);
         }
-        let tried = Try {
+        let tried = LeaseRequest {
             paths: paths.into_iter().collect(),
             started: cx.now.boot,
             until: cx.now.boot.after(wait),
@@ -273,7 +273,7 @@ impl Holding {
         &mut self,
         draft: &mut Draft,
         now: Now,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         peers: &Peers,
         store: Store<'_>,
@@ -287,7 +287,7 @@ impl Holding {
             };
             let is_good = |path: &RelPath| {
                 let change = folder.unpublished.queue().get(path);
-                change.is_some_and(|change| peers.is_lockable(path, change, draft, merge, folder, store))
+                change.is_some_and(|change| peers.is_lockable(path, change, draft, global, folder, store))
             };
             let is_valid = self
                 .manager
@@ -302,7 +302,7 @@ impl Holding {
             let Some(tried) = folder.leasing.tries.remove(&lock) else {
                 continue;
             };
-            self.record_lease((lock, &tried), draft, now, merge, folder, store);
+            self.record_lease((lock, &tried), draft, now, global, folder, store);
             recorded.push(lock);
             all.extend(tried.paths);
         }
@@ -312,25 +312,25 @@ impl Holding {
     /// Adds a lease whose record is about to be published.
     fn hold_lease(
         &mut self,
-        place: Dot,
+        dot: Dot,
         lock: LockNo,
         resources: Vec<Resource>,
         now: Now,
         folder: &mut Folder,
     ) {
-        self.own.insert(place, lock);
+        self.own.insert(dot, lock);
         let used_at = now.boot;
-        let held = Held {
+        let held = HeldLease {
             lock,
             resources,
             used_at,
         };
-        folder.leasing.held.insert(place, held);
+        folder.leasing.held.insert(dot, held);
     }
 
-    pub(in crate::engine) fn drop_lease(&mut self, place: Dot, folder: &mut Folder) {
-        self.own.remove(&place);
-        if let Some(held) = folder.leasing.held.remove(&place) {
+    pub(in crate::engine) fn drop_lease(&mut self, dot: Dot, folder: &mut Folder) {
+        self.own.remove(&dot);
+        if let Some(held) = folder.leasing.held.remove(&dot) {
             self.manager.forget(held.lock);
             folder.leasing.is_swept = false;
         }

@@ -11,8 +11,8 @@ use crate::engine::context::{Context, NO_COMMAND};
 use crate::engine::folder::Folder;
 use crate::engine::folder::locks::{LockMove, is_in_use, lock_move};
 use crate::engine::folder::run_state::Phase;
+use crate::engine::global::GlobalState;
 use crate::engine::io::LockReport;
-use crate::engine::merge::Merge;
 use crate::engine::peers::Peers;
 use crate::engine::timers;
 use crate::ids::Dot;
@@ -24,15 +24,15 @@ impl Holding {
     /// Begins a pass over the locks, if one may have to move: returns them, and takes the moves in progress.
     pub(in crate::engine) fn begin_moves(
         &mut self,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &mut Folder,
         peers: &Peers,
         cx: &Context<'_>,
     ) -> Option<(Vec<LockReport>, BTreeMap<Dot, LockMove>)> {
         let now = cx.now.boot;
-        if folder.state.rests()
+        if folder.state.is_suspended()
             || folder.state.phase != Phase::Running
-            || folder.state.may_hold(merge).is_err()
+            || folder.state.may_hold(global).is_err()
         {
             self.lock_moves
                 .moves
@@ -45,12 +45,12 @@ impl Holding {
         if !has_moved && self.lock_moves.moves.is_empty() {
             return None;
         }
-        let state = (merge.rights_version(), peers.connected().count());
+        let state = (global.rights_version(), peers.connected().count());
         let is_news = std::mem::replace(&mut self.lock_moves.tried_at, state) != state;
         if !has_moved && !is_news && self.lock_moves.deadline().is_none_or(|due| now < due) {
             return None;
         }
-        let mut locks = self.reports(cx.now, merge, cx.store());
+        let mut locks = self.reports(cx.now, global, cx.store());
         locks.retain(|lock| {
             lock.is_own && lock.durable && !lock.is_of_document() && !self.ending.contains_key(&lock.place)
         });
@@ -61,11 +61,11 @@ impl Holding {
     pub(in crate::engine) fn current_move(
         known: Option<LockMove>,
         lock: &LockReport,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &Folder,
         cx: &Context<'_>,
     ) -> Option<LockMove> {
-        let mut found = lock_move(&folder.followers, &folder.dir_moves, lock, merge, cx.store());
+        let mut found = lock_move(&folder.followers, &folder.dir_moves, lock, global, cx.store());
         if let Some(found) = found.as_mut().filter(|found| found.is_reused) {
             // The renames of a swap may take several events.
             found.due = Some(cx.now.boot.after(timers::LOCK_MOVE_OVERLAP));

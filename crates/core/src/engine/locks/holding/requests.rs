@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::{Holding, Wish};
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{CommandError, CommandId, LockReport};
-use crate::engine::merge::Merge;
 use crate::engine::peers::Peers;
 use crate::engine::timers;
 use crate::ids::DeviceId;
@@ -22,12 +22,12 @@ impl Wish {
     /// Checks that this device may request the lock now.
     pub(in crate::engine) fn check(
         &self,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &Folder,
         cx: &Context<'_>,
     ) -> Result<(), CommandError> {
-        folder.state.may_hold(merge)?;
-        merge.replica.mode.check_sends()?;
+        folder.state.may_hold(global)?;
+        global.replica.mode.check_sends()?;
         let resource = &self.resource;
         if self.note.len() > MAX_NOTE {
             return Err(CommandError::Invalid("The note is too long (at most 1024 bytes)"));
@@ -35,13 +35,13 @@ impl Wish {
         if self.until_ms.is_some_and(|until| until <= cx.now.wall_ms) {
             return Err(CommandError::Invalid("The expiry time is in the past"));
         }
-        if !merge
+        if !global
             .replica
-            .may_lock(&merge.replica.me, std::slice::from_ref(resource))
+            .may_lock(&global.replica.me, std::slice::from_ref(resource))
         {
             return Err(CommandError::NotAllowed);
         }
-        let is_dir = merge
+        let is_dir = global
             .want(resource.path(), cx.store())
             .is_some_and(|want| want.entry.node.is_dir());
         if is_dir && !resource.is_subtree() {
@@ -57,10 +57,10 @@ impl Holding {
     pub(in crate::engine) fn ask_voters(
         &mut self,
         wanted: Wanted,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) -> LockNo {
-        let electorate = merge.electorate();
+        let electorate = global.electorate();
         let (random, manager) = (&mut *cx.random, &mut self.manager);
         manager.acquire_lock(wanted, electorate, cx.now.boot, &mut || random.bytes16())
     }
@@ -70,11 +70,11 @@ impl Holding {
         &self,
         wish: &Wish,
         wait: Duration,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &Context<'_>,
     ) -> Result<ControlFlow<LockReport, Yielding>, CommandError> {
         let resource = &wish.resource;
-        let mut overlapping = self.reports(cx.now, merge, cx.store());
+        let mut overlapping = self.reports(cx.now, global, cx.store());
         let held = overlapping
             .iter()
             .filter(|lock| lock.is_own && lock.durable)
@@ -95,7 +95,7 @@ impl Holding {
             return Err(CommandError::Locked(Box::new(other)));
         }
         // Voters would grant one more as a lease, and only then refuse to keep it.
-        let requested = self.wishes.values().filter(|wish| wish.place.is_none());
+        let requested = self.wishes.values().filter(|wish| wish.dot.is_none());
         if held + requested.count() >= Voter::MAX_DURABLE + documents.len() {
             return Err(CommandError::Lock(LockError::TooMany));
         }
@@ -108,7 +108,7 @@ impl Holding {
         command: CommandId,
         error: LockError,
         now: Now,
-        merge: &Merge,
+        global: &GlobalState,
         peers: &Peers,
     ) {
         let until = match &error {
@@ -118,8 +118,8 @@ impl Holding {
         let error = match error {
             // The request failed as soon as too many voters were known to be unreachable, before the others could answer.
             LockError::NoQuorum { reached, needed } => {
-                let voters = merge.electorate().voters;
-                let is_there = |voter: &&DeviceId| **voter == merge.replica.me || peers.get(voter).is_some();
+                let voters = global.electorate().voters;
+                let is_there = |voter: &&DeviceId| **voter == global.replica.me || peers.get(voter).is_some();
                 let there = voters.iter().filter(is_there).count();
                 let reached = reached.max(there.min(needed.saturating_sub(1)));
                 LockError::NoQuorum { reached, needed }

@@ -11,7 +11,7 @@ use super::Voting;
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::folder::run_state::Phase;
-use crate::engine::merge::Merge;
+use crate::engine::global::GlobalState;
 use crate::engine::peers::Peers;
 use crate::engine::replica::Replica;
 use crate::engine::timers;
@@ -50,30 +50,30 @@ impl Voting {
     }
 
     /// Returns the current epoch and its set if this device is one of the voters but does not know its votes.
-    fn forgotten_epoch(&self, merge: &Merge) -> Option<(u64, [u8; 32])> {
-        let group = merge.replica.group.as_ref()?;
+    fn forgotten_epoch(&self, global: &GlobalState) -> Option<(u64, [u8; 32])> {
+        let group = global.replica.group.as_ref()?;
         let epoch = group.epoch_at(group.epoch())?;
         let forgot = match self.voter.as_ref().map(Voter::state) {
             Some(state) if state.set == epoch.set => state.forgot,
             Some(state) => !state.stands.contains(&epoch.set),
             None => !self.is_new || group.epoch() > 0,
         };
-        (forgot && epoch.voters.contains(&merge.replica.me)).then_some((group.epoch(), epoch.set))
+        (forgot && epoch.voters.contains(&global.replica.me)).then_some((group.epoch(), epoch.set))
     }
 
     /// Advances the recovery of this device's state as a voter, if it needs one.
     pub(in crate::engine) fn recover_voter(
         &mut self,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &Folder,
         peers: &mut Peers,
         cx: &mut Context<'_>,
     ) {
-        let replica = &merge.replica;
+        let replica = &global.replica;
         // With a forked log, another machine may be voting with the same key.
         let may_recover = matches!(folder.state.phase, Phase::Scanning { .. } | Phase::Running)
             && !replica.forks.forked(replica.me.short());
-        let forgotten = self.forgotten_epoch(merge);
+        let forgotten = self.forgotten_epoch(global);
         let Some((epoch, set)) = forgotten.filter(|_| may_recover) else {
             self.recovery = None;
             return;
@@ -88,7 +88,7 @@ impl Voting {
             return;
         }
         if recovery.wait_until.take().is_some() {
-            peers.compare_again(merge, cx.now.boot);
+            peers.compare_again(global, cx.now.boot);
         }
         let current = peers.connected().filter(|(_, peer)| peer.caught_up);
         recovery.heard.extend(current.map(|(device, _)| *device));
@@ -98,8 +98,8 @@ impl Voting {
         let state = VoterState {
             set,
             stands: self.take_voter(cx.now).state().stands.clone(),
-            floor: merge.locks.highest(epoch),
-            ..VoterState::new(epoch, merge.slots_in_ledger(cx.store()))
+            floor: global.locks.highest(epoch),
+            ..VoterState::new(epoch, global.slots_in_ledger(cx.store()))
         };
         self.save_voter(&state, cx);
         self.voter = Some(Voter::new(state, cx.now.boot));

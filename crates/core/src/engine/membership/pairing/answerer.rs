@@ -4,9 +4,9 @@ use super::Exchange;
 use super::requests::Revealed;
 use crate::access::{Role, Scopes};
 use crate::engine::context::Context;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{Here, InboundId, Notification, RefuseReason, Response};
 use crate::engine::membership::Joining;
-use crate::engine::merge::Merge;
 use crate::engine::peers::Peers;
 use crate::engine::replica::group::Group;
 use crate::ids::{DeviceId, GroupId};
@@ -22,15 +22,15 @@ impl Joining {
         &mut self,
         from: DeviceId,
         id: InboundId,
-        merge: &Merge,
+        global: &GlobalState,
         peers: &Peers,
         cx: &mut Context<'_>,
     ) {
-        let response = match (&merge.replica.group, self.may_be_asked_by(&from, peers)) {
+        let response = match (&global.replica.group, self.may_be_asked_by(&from, peers)) {
             (_, false) => Response::Refused(RefuseReason::MayNotAdmit),
             (Some(group), true) if self.requests.may_say_who(cx.now) => Response::Here(Here {
                 group: group.id,
-                group_name: merge.replica.group_name(cx.store()).unwrap_or_default(),
+                group_name: global.replica.group_name(cx.store()).unwrap_or_default(),
                 device_name: self.name.clone(),
             }),
             (_, true) => Response::Refused(RefuseReason::Busy),
@@ -44,13 +44,13 @@ impl Joining {
         from: DeviceId,
         id: InboundId,
         (group, name, commitment): (GroupId, String, [u8; 32]),
-        merge: &Merge,
+        global: &GlobalState,
         peers: &Peers,
         cx: &mut Context<'_>,
     ) {
-        let ours = merge.replica.group.as_ref().map(|group| group.id);
-        let may_give = |group: &Group| group.may_give(&merge.replica.me, Role::Viewer, &Scopes::whole());
-        let may = merge.replica.group.as_ref().is_some_and(may_give);
+        let ours = global.replica.group.as_ref().map(|group| group.id);
+        let may_give = |group: &Group| group.may_give(&global.replica.me, Role::Viewer, &Scopes::whole());
+        let may = global.replica.group.as_ref().is_some_and(may_give);
         let response = if !may || !self.may_be_asked_by(&from, peers) {
             Response::Refused(RefuseReason::MayNotAdmit)
         } else if ours != Some(group) {
@@ -71,16 +71,16 @@ impl Joining {
         from: DeviceId,
         id: InboundId,
         nonce: &[u8; 32],
-        merge: &Merge,
+        global: &GlobalState,
         peers: &Peers,
         cx: &mut Context<'_>,
     ) {
-        let revealed = match &merge.replica.group {
+        let revealed = match &global.replica.group {
             Some(group) if self.may_be_asked_by(&from, peers) => {
                 let exchange = Exchange {
                     group: group.id,
                     asker: from,
-                    answerer: merge.replica.me,
+                    answerer: global.replica.me,
                 };
                 self.requests.reveal(exchange, nonce, cx.now)
             }
@@ -93,7 +93,7 @@ impl Joining {
             }
             Ok(Revealed::Waiting) => Response::Ack,
             Ok(Revealed::Approved) => Response::Accepted {
-                events: merge.replica.chain_of(&from, cx.store()),
+                events: global.replica.chain_of(&from, cx.store()),
             },
             Err(reason) => Response::Refused(reason),
         };

@@ -2,9 +2,9 @@
 
 use super::asking::{Asking, Decision};
 use crate::engine::context::Context;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{CommandError, CommandId, Output, PairError, PairReply, Reply, Request};
 use crate::engine::membership::Joining;
-use crate::engine::merge::Merge;
 use crate::engine::peers::{Asked, Peers};
 use crate::engine::replica::group::Group;
 use crate::ids::DeviceId;
@@ -24,7 +24,7 @@ impl Joining {
         &mut self,
         id: CommandId,
         name: Option<String>,
-        merge: &mut Merge,
+        global: &mut GlobalState,
         peers: &mut Peers,
         cx: &mut Context<'_>,
     ) {
@@ -33,21 +33,21 @@ impl Joining {
             return;
         }
         let alone = |group: &Group| group.members().count() <= 1;
-        if name.is_some() && !merge.replica.group.as_ref().is_none_or(alone) {
+        if name.is_some() && !global.replica.group.as_ref().is_none_or(alone) {
             cx.reply(id, Err(CommandError::AlreadyInGroup));
             return;
         }
         self.asking = Some(Asking::new(name, id, cx.now));
         cx.emit(Output::SeekLan);
-        self.ask_who_is_there(merge, peers, cx);
+        self.ask_who_is_there(global, peers, cx);
     }
 
     /// Requests the names of nearby devices that are not members and have not sent them yet.
-    fn ask_who_is_there(&mut self, merge: &Merge, peers: &mut Peers, cx: &mut Context<'_>) {
+    fn ask_who_is_there(&mut self, global: &GlobalState, peers: &mut Peers, cx: &mut Context<'_>) {
         let Some(asking) = &self.asking else {
             return;
         };
-        let is_wanted = |device: &DeviceId| !asking.knows(device) && !merge.replica.is_member(device);
+        let is_wanted = |device: &DeviceId| !asking.knows(device) && !global.replica.is_member(device);
         let near: Vec<DeviceId> = peers
             .connected()
             .filter(|(device, peer)| peer.near && is_wanted(device))
@@ -62,7 +62,7 @@ impl Joining {
     pub(in crate::engine::membership) fn pair_connected(
         &mut self,
         device: DeviceId,
-        merge: &Merge,
+        global: &GlobalState,
         peers: &mut Peers,
         cx: &mut Context<'_>,
     ) {
@@ -71,7 +71,7 @@ impl Joining {
         }
         match &self.asking {
             Some(asking) if asking.is_looking() => peers.ask(device, Asked::Who, Request::JoinWho, cx),
-            Some(_) => self.ask_on(Some(device), merge, peers, cx),
+            Some(_) => self.ask_on(Some(device), global, peers, cx),
             None => {}
         }
     }
@@ -80,11 +80,11 @@ impl Joining {
     pub(in crate::engine) fn ask_on(
         &mut self,
         only: Option<DeviceId>,
-        merge: &Merge,
+        global: &GlobalState,
         peers: &mut Peers,
         cx: &mut Context<'_>,
     ) {
-        let me = merge.replica.me;
+        let me = global.replica.me;
         let Some(asking) = &mut self.asking else {
             return;
         };
@@ -102,7 +102,7 @@ impl Joining {
 
     pub(in crate::engine) fn pair_timeout(
         &mut self,
-        merge: &mut Merge,
+        global: &mut GlobalState,
         peers: &mut Peers,
         cx: &mut Context<'_>,
     ) {
@@ -127,22 +127,22 @@ impl Joining {
         }
         asking.ask_again(cx.now);
         if !asking.is_looking() {
-            self.ask_on(None, merge, peers, cx);
+            self.ask_on(None, global, peers, cx);
             return;
         }
         match asking.decide(cx.now) {
             Decision::Look => {
                 cx.emit(Output::SeekLan);
-                self.ask_who_is_there(merge, peers, cx);
+                self.ask_who_is_there(global, peers, cx);
             }
-            decision => self.decided(decision, merge, peers, cx),
+            decision => self.decided(decision, global, peers, cx),
         }
     }
 
     pub(in crate::engine) fn decided(
         &mut self,
         decision: Decision,
-        merge: &mut Merge,
+        global: &mut GlobalState,
         peers: &mut Peers,
         cx: &mut Context<'_>,
     ) {
@@ -153,7 +153,7 @@ impl Joining {
                 if let Some(asking) = &mut self.asking {
                     asking.begin(device, nonce);
                 }
-                self.ask_on(None, merge, peers, cx);
+                self.ask_on(None, global, peers, cx);
             }
             Decision::List(found) => {
                 if let Some(asking) = self.asking.take() {

@@ -24,19 +24,19 @@ pub(in crate::engine) struct Asking {
     found: BTreeMap<DeviceId, LanDevice>,
     /// Devices that may not admit others.
     unable: BTreeSet<DeviceId>,
-    stage: Stage,
+    stage: PairStage,
 }
 
 #[derive(Debug)]
-enum Stage {
+enum PairStage {
     Looking,
     /// One device has been chosen and is being asked.
-    Asking(Question),
+    Asking(PairExchange),
 }
 
 /// The exchange with one device.
 #[derive(Debug)]
-struct Question {
+struct PairExchange {
     to: LanDevice,
     nonce: [u8; 32],
     /// The digits, once the other device's nonce is known.
@@ -69,7 +69,7 @@ impl Asking {
             again: now.boot.after(timers::PAIR_RETRY),
             found: BTreeMap::new(),
             unable: BTreeSet::new(),
-            stage: Stage::Looking,
+            stage: PairStage::Looking,
         }
     }
 
@@ -79,7 +79,7 @@ impl Asking {
     }
 
     pub(super) const fn is_looking(&self) -> bool {
-        matches!(self.stage, Stage::Looking)
+        matches!(self.stage, PairStage::Looking)
     }
 
     pub(super) fn knows(&self, device: &DeviceId) -> bool {
@@ -89,8 +89,8 @@ impl Asking {
     /// Returns the device that is being asked.
     pub(in crate::engine) fn to(&self) -> Option<DeviceId> {
         match &self.stage {
-            Stage::Looking => None,
-            Stage::Asking(question) => Some(question.to.device),
+            PairStage::Looking => None,
+            PairStage::Asking(question) => Some(question.to.device),
         }
     }
 
@@ -156,7 +156,7 @@ impl Asking {
 
     /// Begins the exchange with a device, with a fresh nonce.
     pub(super) fn begin(&mut self, to: LanDevice, nonce: [u8; 32]) {
-        self.stage = Stage::Asking(Question {
+        self.stage = PairStage::Asking(PairExchange {
             to,
             nonce,
             code: None,
@@ -167,7 +167,7 @@ impl Asking {
 
     /// Returns the next request, unless a response is pending.
     pub(super) fn next_question(&mut self, me: DeviceId, my_name: &str) -> Option<(Asked, Request)> {
-        let Stage::Asking(question) = &mut self.stage else {
+        let PairStage::Asking(question) = &mut self.stage else {
             return None;
         };
         if std::mem::replace(&mut question.is_pending, true) {
@@ -188,7 +188,7 @@ impl Asking {
 
     /// Records that no response is pending any more.
     pub(in crate::engine) const fn unanswered(&mut self) {
-        if let Stage::Asking(question) = &mut self.stage {
+        if let PairStage::Asking(question) = &mut self.stage {
             question.is_pending = false;
         }
     }
@@ -196,7 +196,7 @@ impl Asking {
     /// Handles the other device's nonce. Only the first one counts, because the other device may know this one's by now.
     pub(in crate::engine) fn challenged(&mut self, me: DeviceId, nonce: &[u8; 32]) {
         self.unanswered();
-        if let Stage::Asking(question) = &mut self.stage
+        if let PairStage::Asking(question) = &mut self.stage
             && question.code.is_none()
         {
             question.code = Some(question.exchange(me).code(&question.nonce, nonce));
@@ -206,7 +206,7 @@ impl Asking {
     /// Returns the digits to display, on the first acknowledgement by the other device.
     pub(in crate::engine) fn acknowledged(&mut self) -> Option<(LanDevice, PairCode)> {
         self.unanswered();
-        let Stage::Asking(question) = &mut self.stage else {
+        let PairStage::Asking(question) = &mut self.stage else {
             return None;
         };
         let code = question.code?;
@@ -222,7 +222,7 @@ impl Asking {
         match reason {
             RefuseReason::MayNotAdmit => {
                 self.unable.insert(to);
-                self.stage = Stage::Looking;
+                self.stage = PairStage::Looking;
                 let name = self.name.clone().unwrap_or_default();
                 let matching: Vec<&LanDevice> = self
                     .found
@@ -239,7 +239,7 @@ impl Asking {
     /// Returns the group to enter, if `from` is the device that was asked and the digits have been displayed.
     pub(in crate::engine) fn accepted(&self, from: &DeviceId) -> Option<GroupId> {
         match &self.stage {
-            Stage::Asking(question) if question.to.device == *from && question.code_shown => {
+            PairStage::Asking(question) if question.to.device == *from && question.code_shown => {
                 Some(question.to.here.group)
             }
             _ => None,
@@ -247,7 +247,7 @@ impl Asking {
     }
 }
 
-impl Question {
+impl PairExchange {
     const fn exchange(&self, me: DeviceId) -> Exchange {
         Exchange {
             group: self.to.here.group,

@@ -31,8 +31,8 @@ const MIN_ID_DIGITS: usize = 4;
 #[derive(Debug)]
 pub(in crate::engine) struct Requests {
     open: BTreeMap<DeviceId, Open>,
-    asks: Allowance,
-    whos: Allowance,
+    asks: TokenBucket,
+    whos: TokenBucket,
 }
 
 /// One request.
@@ -64,8 +64,8 @@ impl Default for Requests {
     fn default() -> Self {
         Self {
             open: BTreeMap::new(),
-            asks: Allowance::new(ASK_BURST, timers::PAIR_REQUEST_INTERVAL),
-            whos: Allowance::new(WHO_BURST, timers::PAIR_NAME_INTERVAL),
+            asks: TokenBucket::new(ASK_BURST, timers::PAIR_REQUEST_INTERVAL),
+            whos: TokenBucket::new(WHO_BURST, timers::PAIR_NAME_INTERVAL),
         }
     }
 }
@@ -218,7 +218,7 @@ impl Open {
 
 /// A rate limit: a burst, then one per interval.
 #[derive(Debug)]
-struct Allowance {
+struct TokenBucket {
     burst: u32,
     every: Duration,
     left: u32,
@@ -226,7 +226,7 @@ struct Allowance {
     since: Option<BootInstant>,
 }
 
-impl Allowance {
+impl TokenBucket {
     const fn new(burst: u32, every: Duration) -> Self {
         Self {
             burst,

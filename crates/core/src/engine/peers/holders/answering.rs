@@ -6,8 +6,8 @@
 use super::wire;
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{CopyDepth, CopyState, FileAt, InboundId, RefuseReason, Response};
-use crate::engine::merge::Merge;
 use crate::engine::peers::Peers;
 use crate::engine::scrub::{Check, ScrubId, ScrubJob};
 use crate::engine::timers;
@@ -24,13 +24,13 @@ const MAX_JOBS: usize = 4;
 /// The members' questions, oldest first.
 #[derive(Debug, Default)]
 pub(in crate::engine::peers) struct Answers {
-    questions: Vec<Question>,
+    questions: Vec<ReceivedQuestion>,
     /// The running jobs, including those whose question was dropped.
     jobs: Vec<ScrubId>,
 }
 
 #[derive(Debug)]
-struct Question {
+struct ReceivedQuestion {
     from: DeviceId,
     digest: [u8; 32],
     files: Vec<FileAt>,
@@ -41,7 +41,7 @@ struct Question {
     intact: Option<Vec<(RelPath, Fingerprint)>>,
 }
 
-impl Question {
+impl ReceivedQuestion {
     fn release(&mut self, cx: &mut Context<'_>) {
         if let Some((id, _)) = self.request.take() {
             cx.respond(id, Response::Refused(RefuseReason::Busy));
@@ -50,11 +50,11 @@ impl Question {
 
     /// Responds if the files are hashed and a request is open; returns whether it did. A file that was excluded, ignored or
     /// changed while the job ran does not count.
-    fn respond(&self, merge: &Merge, folder: &Folder, cx: &mut Context<'_>) -> bool {
+    fn respond(&self, global: &GlobalState, folder: &Folder, cx: &mut Context<'_>) -> bool {
         let (Some((id, _)), Some(intact)) = (self.request, &self.intact) else {
             return false;
         };
-        let state = |file: &FileAt| match folder.own_copy(file, merge, cx) {
+        let state = |file: &FileAt| match folder.own_copy(file, global, cx) {
             Ok(row) if intact.contains(&(file.path.clone(), row.fingerprint)) => CopyState::Verified,
             Ok(_) => CopyState::Missing,
             Err(state) => state,
@@ -81,16 +81,16 @@ impl Answers {
     }
 
     /// Starts the jobs that may run, and sends the responses that are due.
-    pub(super) fn settle(&mut self, merge: &Merge, folder: &mut Folder, cx: &mut Context<'_>) {
+    pub(super) fn settle(&mut self, global: &GlobalState, folder: &mut Folder, cx: &mut Context<'_>) {
         for question in &mut self.questions {
             if question.job.is_none() && question.intact.is_none() && self.jobs.len() < MAX_JOBS {
-                question.job = folder.hash_own_copies(&question.files, merge, cx);
+                question.job = folder.hash_own_copies(&question.files, global, cx);
                 question.intact = question.job.is_none().then(Vec::new);
                 self.jobs.extend(question.job);
             }
         }
         self.questions
-            .retain(|question| !question.respond(merge, folder, cx));
+            .retain(|question| !question.respond(global, folder, cx));
         for question in &mut self.questions {
             if question.request.is_some_and(|(_, until)| until <= cx.now.boot) {
                 question.release(cx);
@@ -106,17 +106,17 @@ impl Peers {
         (from, id): (DeviceId, InboundId),
         digest: [u8; 32],
         files: Vec<FileAt>,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &Folder,
         cx: &mut Context<'_>,
     ) {
         let Some(depth) = wire::depth_of(&digest).filter(|_| files.len() <= wire::MAX_FILES) else {
-            return folder.vouch(id, &files, merge, cx);
+            return folder.vouch(id, &files, global, cx);
         };
         if depth == CopyDepth::Records {
             let state = |file| {
                 folder
-                    .own_copy(file, merge, cx)
+                    .own_copy(file, global, cx)
                     .err()
                     .unwrap_or(CopyState::Unverified)
             };
@@ -125,7 +125,8 @@ impl Peers {
         }
         let request = Some((id, cx.now.boot.after(timers::COPIES_LONG_POLL)));
         let questions = &mut self.answers.questions;
-        let is_repeated = |it: &&mut Question| it.from == from && it.digest == digest && it.files == files;
+        let is_repeated =
+            |it: &&mut ReceivedQuestion| it.from == from && it.digest == digest && it.files == files;
         if let Some(question) = questions.iter_mut().find(is_repeated) {
             question.release(cx);
             question.request = request;
@@ -139,7 +140,7 @@ impl Peers {
                 cx.respond(id, Response::Ack);
             }
         }
-        questions.push(Question {
+        questions.push(ReceivedQuestion {
             from,
             digest,
             files,

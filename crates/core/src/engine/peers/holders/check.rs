@@ -41,7 +41,7 @@ pub(in crate::engine) enum Scope {
 
 /// A file of the current batch.
 #[derive(Debug)]
-struct Asked {
+struct CheckedFile {
     file: FileAt,
     size: u64,
     best: CopyState,
@@ -51,7 +51,7 @@ struct Asked {
 
 /// A question that a member has not answered.
 #[derive(Debug)]
-pub(super) struct Question {
+pub(super) struct SentQuestion {
     pub(super) digest: [u8; 32],
     pub(super) files: Vec<FileAt>,
 }
@@ -64,10 +64,10 @@ pub(super) struct CopyCheck {
     /// The position in the folder; `None` once all rows are read.
     walk: Option<Walk>,
     queue: Vec<SizedFile>,
-    batch: Vec<Asked>,
+    batch: Vec<CheckedFile>,
     /// The members that have not been asked about the batch, the most promising last.
     unasked: Vec<DeviceId>,
-    pub(super) questions: BTreeMap<DeviceId, Question>,
+    pub(super) questions: BTreeMap<DeviceId, SentQuestion>,
     /// The members that failed to answer in this round, and are asked last.
     silent: BTreeSet<DeviceId>,
     /// The files to ask about again in the next round, because they may be on their way or under repair.
@@ -162,7 +162,7 @@ impl CopyCheck {
         };
         for device in &devices {
             let (digest, files) = (wire::question(self.depth, cx.random.bytes32()), files.clone());
-            self.questions.insert(*device, Question { digest, files });
+            self.questions.insert(*device, SentQuestion { digest, files });
             if matches!(self.scope, Scope::Poll(_)) {
                 self.report.devices.insert(*device, CopyState::NoAnswer);
             }
@@ -190,7 +190,7 @@ impl CopyCheck {
 
     fn close_batch(&mut self) {
         let report = &mut self.report;
-        for Asked { file, size, best, by } in self.batch.drain(..) {
+        for CheckedFile { file, size, best, by } in self.batch.drain(..) {
             let counts = best == CopyState::Verified
                 || best == CopyState::Unverified && !matches!(self.scope, Scope::Removal(_));
             if !counts {
@@ -218,7 +218,7 @@ impl CopyCheck {
                 return;
             };
             bytes = bytes.saturating_add(size);
-            self.batch.push(Asked {
+            self.batch.push(CheckedFile {
                 file,
                 size,
                 best: CopyState::NobodyOnline,

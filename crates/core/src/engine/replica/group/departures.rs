@@ -20,7 +20,7 @@ pub(super) type Departures = BTreeMap<DeviceId, Departure>;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Departure {
-    place: Dot,
+    dot: Dot,
     /// The valid grants whose authors had seen the departure: they admit the device again.
     later_grants: BTreeSet<Dot>,
 }
@@ -46,8 +46,7 @@ pub(super) fn current_grants<'a>(
 ) -> impl Iterator<Item = &'a LiveGrant> + use<'a> {
     let later = departures.get(device).map(|departure| &departure.later_grants);
     let is_kept = move |grant: &&LiveGrant| {
-        grant.is_current()
-            && later.is_none_or(|later| grant.place.is_some_and(|place| later.contains(&place)))
+        grant.is_current() && later.is_none_or(|later| grant.place.is_some_and(|dot| later.contains(&dot)))
     };
     rights.grants(device).iter().filter(is_kept)
 }
@@ -79,32 +78,31 @@ impl Group {
     /// Returns the item by which a device left, unless it was admitted again.
     pub(in crate::engine) fn departure(&self, device: &DeviceId) -> Option<Dot> {
         let departure = self.departures.get(device)?;
-        departure.later_grants.is_empty().then_some(departure.place)
+        departure.later_grants.is_empty().then_some(departure.dot)
     }
 
     pub(super) fn find_departures(&self, history: &History) -> Departures {
-        let own_revokes = history.role_changes().filter(|(place, event, change)| {
+        let own_revokes = history.role_changes().filter(|(dot, event, change)| {
             matches!(change, RoleChange::Revoke { .. })
                 && self
-                    .item(*place)
+                    .item(*dot)
                     .is_some_and(|item| is_departure(&event.author, item))
         });
-        let latest: BTreeMap<DeviceId, Dot> = own_revokes
-            .map(|(place, event, _)| (event.author, place))
-            .collect();
-        let evaluate = |(device, place): (DeviceId, Dot)| {
+        let latest: BTreeMap<DeviceId, Dot> =
+            own_revokes.map(|(dot, event, _)| (event.author, dot)).collect();
+        let evaluate = |(device, dot): (DeviceId, Dot)| {
             let is_valid = |at: Dot| self.grants(&device).iter().any(|grant| grant.place == Some(at));
             let later_grants: BTreeSet<Dot> = history
                 .role_changes()
-                .filter(|(at, event, _)| is_valid(*at) && event.has_seen(place, at.item))
+                .filter(|(at, event, _)| is_valid(*at) && event.has_seen(dot, at.item))
                 .map(|(at, ..)| at)
                 .collect();
             // An older release still considers the device a member and readmits it without a Grant. The device then withdraws
             // its departure with another admin event.
             let mut events = history.events();
             let is_withdrawn = later_grants.is_empty()
-                && events.any(|event| event.author == device && event.has_seen(place, 0));
-            (!is_withdrawn).then_some((device, Departure { place, later_grants }))
+                && events.any(|event| event.author == device && event.has_seen(dot, 0));
+            (!is_withdrawn).then_some((device, Departure { dot, later_grants }))
         };
         latest.into_iter().filter_map(evaluate).collect()
     }

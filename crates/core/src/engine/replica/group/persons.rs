@@ -29,9 +29,9 @@ impl Group {
             .collect();
         let mut persons = BTreeMap::new();
         for event in self.history.iter().flat_map(History::events) {
-            for (place, item) in self.items_of(event) {
+            for (dot, item) in self.items_of(event) {
                 let (device, person) = match item {
-                    Item::Grant(grant) if self.is_valid(grant, place) => {
+                    Item::Grant(grant) if self.is_valid(grant, dot) => {
                         let tag = grant
                             .person
                             .as_ref()
@@ -39,7 +39,7 @@ impl Group {
                         let Some(tag) = tag else { continue };
                         (grant.device, Some(tag))
                     }
-                    Item::Person { device, person } if self.may_tag(event, place, device) => {
+                    Item::Person { device, person } if self.may_tag(event, dot, device) => {
                         (*device, person.as_ref())
                     }
                     _ => continue,
@@ -54,14 +54,14 @@ impl Group {
     }
 
     /// Returns whether the author of an event may tag a device in it.
-    pub(super) fn may_tag(&self, event: &AdminEvent, place: Dot, device: &DeviceId) -> bool {
+    pub(super) fn may_tag(&self, event: &AdminEvent, dot: Dot, device: &DeviceId) -> bool {
         let is_senior = |grant: &LiveGrant| {
-            let seen = grant.place.is_none_or(|made| event.has_seen(made, place.item));
+            let seen = grant.place.is_none_or(|made| event.has_seen(made, dot.item));
             grant.level() <= 1 && seen
         };
         let held = self.rights.grants(device);
-        let at = (place.seq, place.item);
-        let mut acting = self.rights.live_at(&event.author, place.device, at);
+        let at = (dot.seq, dot.item);
+        let mut acting = self.rights.live_at(&event.author, dot.device, at);
         acting.any(|by| match by.role {
             Role::Owner => !held.is_empty(),
             Role::Admin => *device == event.author || (!held.is_empty() && !held.iter().any(is_senior)),
@@ -81,7 +81,7 @@ impl Group {
         };
         self.items
             .range(from..=to)
-            .map(|(place, known)| (*place, &known.item))
+            .map(|(dot, known)| (*dot, &known.item))
     }
 }
 

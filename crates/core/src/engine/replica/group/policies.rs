@@ -15,7 +15,7 @@ use crate::time::Hlc;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::engine) struct Rule {
     /// The item.
-    pub(in crate::engine) place: Dot,
+    pub(in crate::engine) dot: Dot,
     /// Its event's clock.
     pub(in crate::engine) hlc: Hlc,
     /// The path; `None`: the whole folder.
@@ -56,13 +56,10 @@ impl Group {
 
     pub(super) fn find_rules(&self) -> Vec<Rule> {
         let events = self.history.iter().flat_map(History::events);
-        let items = events.flat_map(|event| {
-            self.items_of(event)
-                .map(move |(place, item)| (event, place, item))
-        });
-        let rules = items.filter_map(|(event, place, item)| match item {
-            Item::Policy { path, policy } if self.may_rule(place) => Some(Rule {
-                place,
+        let items = events.flat_map(|event| self.items_of(event).map(move |(dot, item)| (event, dot, item)));
+        let rules = items.filter_map(|(event, dot, item)| match item {
+            Item::Policy { path, policy } if self.may_rule(dot) => Some(Rule {
+                dot,
                 hlc: event.hlc,
                 path: path.clone(),
                 policy: *policy,
@@ -73,13 +70,11 @@ impl Group {
     }
 
     /// Returns whether the author of an admin event may set rules for locks in it.
-    pub(super) fn may_rule(&self, place: Dot) -> bool {
-        let Some(author) = self.device(place.device) else {
+    pub(super) fn may_rule(&self, dot: Dot) -> bool {
+        let Some(author) = self.device(dot.device) else {
             return false;
         };
-        let mut acting = self
-            .rights
-            .live_at(&author, place.device, (place.seq, place.item));
+        let mut acting = self.rights.live_at(&author, dot.device, (dot.seq, dot.item));
         acting.any(|grant| grant.role == Role::Owner)
     }
 }

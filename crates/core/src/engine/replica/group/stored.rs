@@ -193,15 +193,15 @@ mod tests {
         let mut add = |seq, item, points| {
             log.peaks = Peaks::unknown(seq + 1);
             log.seen.insert(OTHER.short(), seq);
-            let place = Dot {
+            let dot = Dot {
                 device: log.name,
                 seq,
                 item: 1,
             };
             let id = EventId::new([u8::try_from(seq).unwrap(); 32]);
             let known = KnownItem { item, points };
-            group.add(id, Hlc::from_bits(seq << 16), &log, vec![(place, known)]);
-            place
+            group.add(id, Hlc::from_bits(seq << 16), &log, vec![(dot, known)]);
+            dot
         };
         let granted = add(0, Item::Grant(grant), Vec::new());
         add(4, Item::Revoke(revoke), vec![(head, point)]);

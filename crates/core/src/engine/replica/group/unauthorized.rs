@@ -33,13 +33,13 @@ impl Group {
                 None => !matches!(item, Item::Byline(_) | Item::Unknown { .. }) && !item.is_of_lock(),
             },
             EventKind::Genesis | EventKind::Admin => {
-                let place = Dot {
+                let dot = Dot {
                     device: log,
                     seq,
                     item: i,
                 };
                 let is_late = matches!(item, Item::Genesis(_)) && event.header.kind == EventKind::Admin;
-                item.path().is_some() || is_late || self.is_unauthorized(event, place, item)
+                item.path().is_some() || is_late || self.is_unauthorized(event, dot, item)
             }
             EventKind::Unknown(_) => false,
         };
@@ -51,7 +51,7 @@ impl Group {
 
     /// Returns whether an item of an applied admin event has no effect because its author lacked the rights.
     pub(super) fn is_denied(&self, event: &VerifiedEvent, log: ShortId) -> bool {
-        let place = |item| Dot {
+        let dot = |item| Dot {
             device: log,
             seq: event.header.seq,
             item,
@@ -60,15 +60,15 @@ impl Group {
         (0..).zip(&event.body.items).any(|(i, item)| {
             // If two owners choose voters concurrently, one choice has no effect, but neither owner exceeded its rights.
             let is_second = matches!(item, Item::Voters(_)) && is_owner();
-            !is_second && self.is_unauthorized(event, place(i), item)
+            !is_second && self.is_unauthorized(event, dot(i), item)
         })
     }
 
-    fn is_unauthorized(&self, event: &VerifiedEvent, place: Dot, item: &Item) -> bool {
+    fn is_unauthorized(&self, event: &VerifiedEvent, dot: Dot, item: &Item) -> bool {
         let author = &event.header.author;
-        let acting = || self.rights.live_at(author, place.device, (place.seq, place.item));
+        let acting = || self.rights.live_at(author, dot.device, (dot.seq, dot.item));
         match item {
-            Item::Grant(grant) => !self.is_valid(grant, place),
+            Item::Grant(grant) => !self.is_valid(grant, dot),
             Item::Invite(invite) => !acting().any(|by| may_invite(by, invite)),
             Item::Cancel { key } => {
                 let role = self.invite(key).map_or(Role::Viewer, |known| known.invite.role);
@@ -77,17 +77,17 @@ impl Group {
             Item::Revoke(_) if is_departure(author, item) => false,
             Item::Revoke(revoke) => {
                 let held = self.grants(&revoke.device);
-                let ends = held.iter().any(|grant| grant.ended_by.contains(&place));
+                let ends = held.iter().any(|grant| grant.ended_by.contains(&dot));
                 // A Revoke of a device without any valid grant is authorized if its author may revoke any grants at all.
                 !ends && (!held.is_empty() || !acting().any(|by| by.role.may_give(Role::Viewer)))
             }
             Item::Person { device, .. } => {
                 let history = self.history.as_ref();
                 let known = history.and_then(|history| history.event(event.header.hlc, event.id));
-                !known.is_some_and(|known| self.may_tag(known, place, device))
+                !known.is_some_and(|known| self.may_tag(known, dot, device))
             }
-            Item::Voters(_) => !self.is_followed(place),
-            Item::Policy { .. } => !self.may_rule(place),
+            Item::Voters(_) => !self.is_followed(dot),
+            Item::Policy { .. } => !self.may_rule(dot),
             // Only Work events can contain these items.
             Item::LockGrant(_) | Item::LockEnd(_) | Item::LockBreak(_) => true,
             Item::Genesis(_)
@@ -101,9 +101,9 @@ impl Group {
         }
     }
 
-    pub(super) fn is_valid(&self, grant: &Grant, place: Dot) -> bool {
+    pub(super) fn is_valid(&self, grant: &Grant, dot: Dot) -> bool {
         let mut valid = self.rights.grants(&grant.device).iter();
-        valid.any(|valid| valid.place == Some(place))
+        valid.any(|valid| valid.place == Some(dot))
     }
 }
 

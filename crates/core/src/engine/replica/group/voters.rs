@@ -16,7 +16,7 @@ pub(in crate::engine) const AUTOMATIC: &[u8] = b"autovote";
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::engine) struct Epoch {
     /// The item that appointed them; `None`: the group was founded with them.
-    pub(in crate::engine) place: Option<Dot>,
+    pub(in crate::engine) dot: Option<Dot>,
     /// The hash of the set; zeros for the first one.
     pub(in crate::engine) set: [u8; 32],
     /// The devices that grant locks in this epoch.
@@ -24,12 +24,12 @@ pub(in crate::engine) struct Epoch {
 }
 
 /// The order of the items for one epoch: the least one counts.
-type Order<'a> = (bool, &'a Rank, EventId, u32);
+type ItemPriority<'a> = (bool, &'a Rank, EventId, u32);
 
 /// An owner's item.
 struct Named<'a> {
     item: &'a Voters,
-    place: Dot,
+    dot: Dot,
     event: &'a AdminEvent,
     rank: &'a Rank,
 }
@@ -52,15 +52,15 @@ impl Group {
 
     /// Returns whether the present voters are the initial ones or were chosen automatically.
     pub(in crate::engine) fn has_automatic_voters(&self) -> bool {
-        let place = self.epochs.last().and_then(|epoch| epoch.place);
-        place.is_none_or(
-            |place| matches!(self.item(place), Some(Item::Voters(set)) if set.nonce.0.starts_with(AUTOMATIC)),
+        let dot = self.epochs.last().and_then(|epoch| epoch.dot);
+        dot.is_none_or(
+            |dot| matches!(self.item(dot), Some(Item::Voters(set)) if set.nonce.0.starts_with(AUTOMATIC)),
         )
     }
 
-    /// Returns whether the item at this place began an epoch.
-    pub(super) fn is_followed(&self, place: Dot) -> bool {
-        self.epochs.iter().any(|epoch| epoch.place == Some(place))
+    /// Returns whether the item at this dot began an epoch.
+    pub(super) fn is_followed(&self, dot: Dot) -> bool {
+        self.epochs.iter().any(|epoch| epoch.dot == Some(dot))
     }
 
     /// Evaluates the chain of epochs.
@@ -69,7 +69,7 @@ impl Group {
             return Vec::new();
         };
         let mut epochs = vec![Epoch {
-            place: None,
+            dot: None,
             set: [0; 32],
             voters: vec![history.founder],
         }];
@@ -82,7 +82,7 @@ impl Group {
                 break;
             };
             epochs.push(Epoch {
-                place: Some(next.place),
+                dot: Some(next.dot),
                 set: next.item.next(next.event.author).hash(&self.id),
                 voters: next.item.voters.clone(),
             });
@@ -92,19 +92,18 @@ impl Group {
 
     /// Returns the owners' items about voters.
     fn named_voters<'a>(&'a self, history: &'a History) -> impl Iterator<Item = Named<'a>> {
-        let all = history.events().flat_map(|event| {
-            self.items_of(event)
-                .map(move |(place, item)| (event, place, item))
-        });
-        all.filter_map(|(event, place, item)| {
+        let all = history
+            .events()
+            .flat_map(|event| self.items_of(event).map(move |(dot, item)| (event, dot, item)));
+        all.filter_map(|(event, dot, item)| {
             let Item::Voters(item) = item else { return None };
-            let at = (place.seq, place.item);
-            let acting = self.rights.live_at(&event.author, place.device, at);
+            let at = (dot.seq, dot.item);
+            let acting = self.rights.live_at(&event.author, dot.device, at);
             let owner = acting.filter(|grant| grant.role == Role::Owner);
             let rank = owner.map(|grant| &grant.rank).min()?;
             Some(Named {
                 item,
-                place,
+                dot,
                 event,
                 rank,
             })
@@ -112,7 +111,7 @@ impl Group {
     }
 
     /// Returns the position of an item among those for its epoch; `None` if it is not a valid successor of these voters.
-    fn order<'a>(&self, named: &Named<'a>, before: &[DeviceId]) -> Option<Order<'a>> {
+    fn order<'a>(&self, named: &Named<'a>, before: &[DeviceId]) -> Option<ItemPriority<'a>> {
         let forced = match named.item.succession(named.event.author, &self.id) {
             Some(succession) => {
                 let epoch = named.item.epoch.checked_sub(1)?;
@@ -122,6 +121,6 @@ impl Group {
             None if named.item.next(named.event.author).is_well_formed() => true,
             None => return None,
         };
-        Some((forced, named.rank, named.event.id, named.place.item))
+        Some((forced, named.rank, named.event.id, named.dot.item))
     }
 }

@@ -17,7 +17,7 @@ use crate::time::Hlc;
 /// The record. It is saved in the same batch as every event that has an annotation or is critical, so any such event beyond
 /// `sizes` was stored by a release that keeps no record.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(in crate::engine) struct Record {
+pub(in crate::engine) struct UpgradeRecord {
     /// The capabilities of the release that saved the record.
     pub(in crate::engine) reader: Capabilities,
     /// The sizes of the logs at that time.
@@ -36,7 +36,7 @@ type Stored = (
     Vec<(DeviceId, Hlc, Capabilities)>,
 );
 
-impl Record {
+impl UpgradeRecord {
     pub(super) fn to_bytes(&self) -> Vec<u8> {
         let advertised = self.advertised.iter();
         let advertised = advertised.map(|(device, (hlc, tags))| (*device, *hlc, tags.clone()));
@@ -71,7 +71,7 @@ mod tests {
     fn encoding_is_stable_and_truncation_is_detected() {
         let log = ShortId::new(*b"LLLLLLLL");
         let advertisement = (Hlc::from_bits(7), Capabilities([25].into()));
-        let record = Record {
+        let record = UpgradeRecord {
             reader: Capabilities([24].into()),
             sizes: [(log, 3)].into(),
             skipped: [(log, 2)].into(),
@@ -80,7 +80,7 @@ mod tests {
         let head = b"\x85\x01\x81\x18\x18\x81\x82\x48LLLLLLLL\x03\x81\x82\x48LLLLLLLL\x02\x81\x83\x58\x20";
         let bytes = [&head[..], &[9; 32], b"\x07\x81\x18\x19"].concat();
         assert_eq!(record.to_bytes(), bytes);
-        assert_eq!(Record::from_bytes(&bytes).ok(), Some(record));
-        assert!((0..bytes.len()).all(|len| Record::from_bytes(&bytes[..len]).is_err()));
+        assert_eq!(UpgradeRecord::from_bytes(&bytes).ok(), Some(record));
+        assert!((0..bytes.len()).all(|len| UpgradeRecord::from_bytes(&bytes[..len]).is_err()));
     }
 }

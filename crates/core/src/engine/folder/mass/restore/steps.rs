@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Restoring, Target, confirmation};
+use super::{RestoreFile, Restoring, confirmation};
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::connections::Connections;
 use crate::engine::folder::mass::change::content_of;
 use crate::engine::folder::mass::{MassChanges, MassDeps};
 use crate::engine::folder::run_state::{Phase, RunState};
+use crate::engine::global::GlobalState;
+use crate::engine::global::draft::Draft;
 use crate::engine::io::{FetchJob, Output, RestoreFailure, RestoreOutcome};
-use crate::engine::merge::Merge;
-use crate::engine::merge::draft::Draft;
 use crate::engine::timers;
 use crate::ids::{ContentHash, DeviceId, ShortId};
 use crate::ledger::{EndReason, Item, LockEnd, Put, Restore};
@@ -36,7 +36,7 @@ impl MassChanges {
         &mut self,
         peers: &impl Connections,
         deps: &mut MassDeps<'_>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) -> Option<Restoring> {
         while let Some(mut run) = self
@@ -45,7 +45,7 @@ impl MassChanges {
             .or_else(|| self.requested_restore(cx.now.boot, peers, deps.state))
         {
             run.wake_at.take_if(|at| *at <= cx.now.boot);
-            if let Err(error) = deps.state.check_may_answer(true, merge) {
+            if let Err(error) = deps.state.check_may_answer(true, global) {
                 run.release_fetched(deps.work);
                 self.undoing = None;
                 if let Some(id) = run.command {
@@ -64,7 +64,7 @@ impl MassChanges {
         run: &mut Restoring,
         peers: &impl Connections,
         deps: &mut MassDeps<'_>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) -> RestoreStep {
         while deps.state.phase == Phase::Running
@@ -74,15 +74,15 @@ impl MassChanges {
             && run.wake_at.is_none()
         {
             if !run.is_planned {
-                self.plan_restore(run, peers, deps, merge, cx);
+                self.plan_restore(run, peers, deps, global, cx);
             } else if !run.unflushed.is_empty() {
                 run.flushing.extend(run.unflushed.keys());
                 deps.work
                     .flush_contents(std::mem::take(&mut run.unflushed).into_iter(), cx);
             } else if !run.batch.is_empty() {
-                return RestoreStep::Publish(self.draft_batch(run, peers, deps, merge, cx));
+                return RestoreStep::Publish(self.draft_batch(run, peers, deps, global, cx));
             } else if !run.queue.is_empty() {
-                self.fetch_batch(run, peers, deps, merge, cx);
+                self.fetch_batch(run, peers, deps, global, cx);
             } else if !run.leased.is_empty() {
                 run.queue = std::mem::take(&mut run.leased);
                 run.wake_at = Some(cx.now.boot.after(timers::RESTORE_QUIET));
@@ -98,13 +98,13 @@ impl MassChanges {
         run: &mut Restoring,
         peers: &impl Connections,
         deps: &MassDeps<'_>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &Context<'_>,
     ) -> Vec<Draft> {
         let (mut puts, mut dirs, mut lapsed) = (BTreeMap::new(), BTreeSet::new(), BTreeSet::new());
         for target in std::mem::take(&mut run.batch) {
             // Events may have arrived during the fetch.
-            let Some(put) = self.prepare_put(&target, run, peers, merge, cx) else {
+            let Some(put) = self.prepare_put(&target, run, peers, global, cx) else {
                 continue;
             };
             let ((log, path), store) = (target, cx.store());
@@ -115,7 +115,7 @@ impl MassChanges {
                     if let Some(change) = self.target().current(log, &path, store) {
                         change.report_restored(&path, &mut run.report);
                     }
-                    lapsed.extend(merge.open_lock_of_other(&path, store).map(|lease| lease.place));
+                    lapsed.extend(global.open_lock_of_other(&path, store).map(|lease| lease.dot));
                     dirs.extend(path.ancestors().map(|dir| (log, dir)));
                     puts.insert(path, put);
                 }
@@ -123,7 +123,7 @@ impl MassChanges {
         }
         puts.extend(
             dirs.iter()
-                .filter_map(|(log, dir)| self.directory_put(*log, dir, merge, cx.store())),
+                .filter_map(|(log, dir)| self.directory_put(*log, dir, global, cx.store())),
         );
         let ends = lapsed.into_iter().map(|grant| {
             Item::LockEnd(LockEnd {
@@ -140,7 +140,7 @@ impl MassChanges {
         peers: &impl Connections,
         state: &RunState,
     ) -> Option<Restoring> {
-        if self.requested.is_empty() || state.rests() || peers.is_pulling() {
+        if self.requested.is_empty() || state.is_suspended() || peers.is_pulling() {
             return None;
         }
         let (device, size) = self.requested.pop_first()?;
@@ -155,29 +155,29 @@ impl MassChanges {
         run: &mut Restoring,
         peers: &impl Connections,
         deps: &mut MassDeps<'_>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
         let now = cx.now.boot;
         let is_growing = self
             .grew_at
             .is_some_and(|at| now < at.after(timers::RESTORE_QUIET));
-        if (is_growing || peers.is_pulling() || peers.waits_for_members(merge)) && now < run.wait_until {
+        if (is_growing || peers.is_pulling() || peers.waits_for_members(global)) && now < run.wait_until {
             run.wake_at = Some(now.after(timers::RESTORE_QUIET));
             return;
         }
-        self.evaluate(merge, cx);
-        self.update_holds(deps, merge, cx);
+        self.evaluate(global, cx);
+        self.update_holds(deps, global, cx);
         let (losses, mut answer) = (self.target(), run.answer);
-        answer.size = answer.size.min(merge.replica.log_size(answer.device));
+        answer.size = answer.size.min(global.replica.log_size(answer.device));
         answer.from = answer.size;
-        for (log, path, lost) in losses.pending_of(answer.device, merge) {
+        for (log, path, lost) in losses.pending_of(answer.device, global) {
             if lost.seq < answer.size && run.covers(path) {
                 answer.from = answer.from.min(lost.seq);
                 run.queue.insert((log, path.clone()));
             }
         }
-        let mut report = losses.left_alone(answer.device, merge, cx.store());
+        let mut report = losses.left_alone(answer.device, global, cx.store());
         report.retain(|(path, _)| run.covers(path));
         (run.answer, run.report, run.is_planned) = (answer, report, true);
     }
@@ -185,10 +185,10 @@ impl MassChanges {
     /// Returns the Put that restores a file, if it can be published now. Otherwise records the reason, or defers the file.
     pub(in crate::engine) fn prepare_put(
         &self,
-        target: &Target,
+        target: &RestoreFile,
         run: &mut Restoring,
         peers: &impl Connections,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &Context<'_>,
     ) -> Option<Put> {
         let ((log, path), store) = (target, cx.store());
@@ -199,8 +199,8 @@ impl MassChanges {
         };
         let put = change.inverse(path, store);
         match (
-            merge.restore_obstacle(&put, store),
-            merge.open_lock_of_other(path, store),
+            global.restore_obstacle(&put, store),
+            global.open_lock_of_other(path, store),
         ) {
             (Some(failure), _) => run.fail(path.clone(), failure),
             (None, Some(_)) if cx.now.boot < run.wait_until => drop(run.leased.insert(target.clone())),
@@ -217,12 +217,12 @@ impl MassChanges {
         run: &mut Restoring,
         peers: &impl Connections,
         deps: &mut MassDeps<'_>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
         let mut from: Vec<DeviceId> = peers
             .devices()
-            .filter(|device| merge.replica.is_member(device))
+            .filter(|device| global.replica.is_member(device))
             .collect();
         from.sort_by_key(|device| *device == run.answer.device);
         let (mut jobs, mut bytes) = (Vec::new(), 0_u64);
@@ -230,7 +230,7 @@ impl MassChanges {
             && bytes < BATCH_BYTES
             && let Some(target) = run.queue.pop_first()
         {
-            let Some(put) = self.prepare_put(&target, run, peers, merge, cx) else {
+            let Some(put) = self.prepare_put(&target, run, peers, global, cx) else {
                 continue;
             };
             run.batch.push(target);
@@ -268,28 +268,28 @@ impl MassChanges {
         &mut self,
         run: &Restoring,
         deps: &mut MassDeps<'_>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) -> Vec<Draft> {
         if run.command.is_none() {
             return Vec::new();
         }
         let answer @ Restore { device, size, .. } = run.answer;
-        self.update_holds(deps, merge, cx);
+        self.update_holds(deps, global, cx);
         let (losses, store) = (self.target(), cx.store());
         let left = || {
-            let files = losses.pending_of(device, merge);
+            let files = losses.pending_of(device, global);
             files.filter(|(log, path, lost)| lost.seq < size && losses.current(*log, path, store).is_some())
         };
         if left().any(|(_, path, _)| run.covers(path)) {
             return Vec::new();
         }
         let mut empty_dirs = BTreeMap::new();
-        for (log, tracker) in losses.trackers_of(device, merge) {
+        for (log, tracker) in losses.trackers_of(device, global) {
             let changes = tracker.bursts().flat_map(|burst| &burst.changes);
             let dirs =
                 changes.filter(|(dir, it)| it.before.node.is_dir() && it.seq < size && run.covers(dir));
-            empty_dirs.extend(dirs.filter_map(|(dir, _)| self.directory_put(log, dir, merge, store)));
+            empty_dirs.extend(dirs.filter_map(|(dir, _)| self.directory_put(log, dir, global, store)));
         }
         let dirs = empty_dirs.into_values().map(Item::Put);
         let is_answered = self.undoing.is_none() && left().next().is_none();
@@ -302,14 +302,14 @@ impl MassChanges {
         &self,
         log: ShortId,
         dir: &RelPath,
-        merge: &Merge,
+        global: &GlobalState,
         store: Store<'_>,
     ) -> Option<(RelPath, Put)> {
         let change = self.target().current(log, dir, store);
         let put = change
             .filter(|change| change.before.node.is_dir() && !store.is_live(dir))?
             .inverse(dir, store);
-        merge
+        global
             .restore_obstacle(&put, store)
             .is_none()
             .then(|| (dir.clone(), put))

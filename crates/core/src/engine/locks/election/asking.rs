@@ -1,8 +1,8 @@
 //! Requests by an owner to the new and the previous voters.
 
-use super::{Choosing, Question};
+use super::{Election, VoterRequest};
 use crate::engine::context::Context;
-use crate::engine::merge::Merge;
+use crate::engine::global::GlobalState;
 use crate::engine::peers::Peers;
 use crate::engine::peers::members::ChoiceNo;
 use crate::engine::timers;
@@ -11,15 +11,15 @@ use crate::lock::reconfiguration::Seal;
 use crate::lock::{Answer, Voted};
 use crate::time::Now;
 
-impl Choosing {
-    fn ask_later(&mut self, voter: DeviceId, question: Question, refusal: Option<Answer>, now: Now) {
+impl Election {
+    fn ask_later(&mut self, voter: DeviceId, question: VoterRequest, refusal: Option<Answer>, now: Now) {
         let Some(trying) = &mut self.trying else {
             return;
         };
         let is_current = match question {
-            Question::Stand(set) => trying.set == set && !trying.is_sealing,
-            Question::Seal(set) => trying.set == set && trying.is_sealing,
-            Question::Unseal(_) => false,
+            VoterRequest::Stand(set) => trying.set == set && !trying.is_sealing,
+            VoterRequest::Seal(set) => trying.set == set && trying.is_sealing,
+            VoterRequest::Unseal(_) => false,
         };
         if is_current {
             trying.due.insert(voter, now.boot.after(timers::VOTER_ASK_RETRY));
@@ -45,14 +45,14 @@ impl Choosing {
         &mut self,
         no: ChoiceNo,
         voted: Option<Voted>,
-        merge: &Merge,
+        global: &GlobalState,
         peers: &mut Peers,
         cx: &mut Context<'_>,
     ) {
         let Some((voter, question)) = self.asked.remove(&no) else {
             return;
         };
-        if let Question::Unseal(set) = question {
+        if let VoterRequest::Unseal(set) = question {
             // After any answer the voter is not sealed for that set.
             if voted.is_some() {
                 self.confirm_unsealed(&set, &voter, cx);
@@ -64,12 +64,14 @@ impl Choosing {
             return;
         };
         match (question, answer, sig, &mut self.trying) {
-            (Question::Stand(set), Answer::Done, _, Some(trying)) if trying.set == set => {
+            (VoterRequest::Stand(set), Answer::Done, _, Some(trying)) if trying.set == set => {
                 trying.stood.insert(voter);
             }
-            (Question::Seal(set), Answer::Reported(report), Some(sig), Some(trying)) if trying.set == set => {
+            (VoterRequest::Seal(set), Answer::Reported(report), Some(sig), Some(trying))
+                if trying.set == set =>
+            {
                 let seal = Seal { voter, report, sig };
-                let group = merge.replica.group.as_ref().map(|group| group.id);
+                let group = global.replica.group.as_ref().map(|group| group.id);
                 let epoch = trying.next.epoch - 1;
                 if group.is_some_and(|group| seal.holds(&group, epoch, &set)) {
                     trying.seals.insert(voter, seal);
@@ -77,7 +79,7 @@ impl Choosing {
                         let most = trying.has.entry(*log).or_default();
                         *most = (*size).max(*most);
                     }
-                    peers.catch_up([voter], &has.into_iter().collect(), merge, cx);
+                    peers.catch_up([voter], &has.into_iter().collect(), global, cx);
                 }
             }
             (_, answer, ..) => {

@@ -1,10 +1,10 @@
 //! Advances a change of the voters: whom to ask next, and when the result is published.
 
-use super::{Choice, Choosing, Question};
+use super::{Choice, Election, VoterRequest};
 use crate::engine::context::{Context, NO_COMMAND};
 use crate::engine::folder::Folder;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{CommandError, CommandId, LockReply, Request, VotersError};
-use crate::engine::merge::Merge;
 use crate::engine::peers::members::ChoiceNo;
 use crate::engine::peers::{Asked, Peers};
 use crate::engine::timers;
@@ -34,13 +34,13 @@ pub(in crate::engine) struct Chosen {
 
 impl Chosen {
     /// Replies whether the published set has taken effect.
-    pub(in crate::engine) fn reply(&self, merge: &Merge, peers: &Peers, cx: &mut Context<'_>) {
-        let follows = merge.replica.group.as_ref().is_some_and(|group| {
+    pub(in crate::engine) fn reply(&self, global: &GlobalState, peers: &Peers, cx: &mut Context<'_>) {
+        let follows = global.replica.group.as_ref().is_some_and(|group| {
             let epoch = group.epoch_at(self.epoch);
             epoch.is_some_and(|epoch| epoch.set == self.set)
         });
         let reply = if follows {
-            peers.voters_report(merge).map(LockReply::Voters)
+            peers.voters_report(global).map(LockReply::Voters)
         } else {
             Err(CommandError::Voters(VotersError::Contended))
         };
@@ -48,11 +48,11 @@ impl Chosen {
     }
 }
 
-impl Choosing {
+impl Election {
     /// Evaluates the answers so far.
     pub(in crate::engine) fn next_choice_step(
         &mut self,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &Folder,
         cx: &mut Context<'_>,
     ) -> ChoiceStep {
@@ -66,9 +66,9 @@ impl Choosing {
             .all(|voter| trying.stood.contains(voter));
         // Some of these events may never arrive. Then the next device to lock a file may find the last holder's changes as a
         // conflict copy.
-        let is_complete = merge.replica.missing(&trying.has).is_none() || cx.now.boot >= trying.until;
+        let is_complete = global.replica.missing(&trying.has).is_none() || cx.now.boot >= trying.until;
         let is_sealed = trying.seals.len() >= quorum(trying.before.len()) && is_complete;
-        let still = folder.state.group_to_change(merge);
+        let still = folder.state.group_to_change(global);
         let is_next = still.is_ok_and(|group| group.epoch() + 1 == trying.next.epoch);
         if !is_next {
             self.end_choice(CommandError::Voters(VotersError::Contended), cx);
@@ -102,10 +102,10 @@ impl Choosing {
     /// Returns the due notifications for the voters that may be sealed for abandoned sets.
     pub(in crate::engine) fn due_call_offs(
         &mut self,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
-    ) -> Vec<(DeviceId, Question)> {
-        let epoch = merge.replica.group.as_ref().map_or(0, |group| group.epoch());
+    ) -> Vec<(DeviceId, VoterRequest)> {
+        let epoch = global.replica.group.as_ref().map_or(0, |group| group.epoch());
         let before = self.off.len();
         self.off.retain(|_, off| off.epoch >= epoch);
         if self.off.len() != before {
@@ -116,7 +116,7 @@ impl Choosing {
             for (voter, at) in &mut off.sealed {
                 if *at <= cx.now.boot {
                     *at = cx.now.boot.after(timers::VOTER_UNSEAL_RETRY);
-                    due.push((*voter, Question::Unseal(*set)));
+                    due.push((*voter, VoterRequest::Unseal(*set)));
                 }
             }
         }
@@ -124,12 +124,15 @@ impl Choosing {
     }
 
     /// Returns the questions of the attempt in progress that are due; `None` if there are none.
-    pub(in crate::engine) fn due_questions(&mut self, now: BootInstant) -> Option<Vec<(DeviceId, Question)>> {
+    pub(in crate::engine) fn due_questions(
+        &mut self,
+        now: BootInstant,
+    ) -> Option<Vec<(DeviceId, VoterRequest)>> {
         let trying = self.trying.as_mut()?;
         let question = if trying.is_sealing {
-            Question::Seal(trying.set)
+            VoterRequest::Seal(trying.set)
         } else {
-            Question::Stand(trying.set)
+            VoterRequest::Stand(trying.set)
         };
         let due = trying.due.extract_if(.., |_, at| *at <= now);
         let due: Vec<_> = due.map(|(voter, _)| (voter, question)).collect();
@@ -140,29 +143,29 @@ impl Choosing {
     pub(in crate::engine) fn ask_voter(
         &mut self,
         voter: DeviceId,
-        question: Question,
-        merge: &Merge,
+        question: VoterRequest,
+        global: &GlobalState,
         peers: &mut Peers,
         cx: &mut Context<'_>,
     ) -> Option<(ChoiceNo, lock::Request)> {
         let request = match question {
-            Question::Stand(next) => lock::Request::Stand { next },
-            Question::Seal(next) => {
-                let epoch = merge.replica.group.as_ref().map_or(0, |group| group.epoch());
+            VoterRequest::Stand(next) => lock::Request::Stand { next },
+            VoterRequest::Seal(next) => {
+                let epoch = global.replica.group.as_ref().map_or(0, |group| group.epoch());
                 lock::Request::Seal { epoch, next }
             }
-            Question::Unseal(next) => lock::Request::Unseal { next },
+            VoterRequest::Unseal(next) => lock::Request::Unseal { next },
         };
         self.next += 1;
         let no = ChoiceNo(self.next);
         self.asked.insert(no, (voter, question));
-        if voter == merge.replica.me {
+        if voter == global.replica.me {
             return Some((no, request));
         }
         if peers.get(&voter).is_some() {
             peers.ask(voter, Asked::Choice(no), Request::Lock(request), cx);
         } else {
-            self.choice_answered(no, None, merge, peers, cx);
+            self.choice_answered(no, None, global, peers, cx);
         }
         None
     }
@@ -171,13 +174,13 @@ impl Choosing {
     pub(in crate::engine) fn review_voters(
         &mut self,
         is_leaving: bool,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &Folder,
         peers: &Peers,
         cx: &mut Context<'_>,
     ) {
         let now = cx.now.boot;
-        let Some(group) = &merge.replica.group else {
+        let Some(group) = &global.replica.group else {
             return;
         };
         let automatic = &mut self.automatic;
@@ -190,7 +193,7 @@ impl Choosing {
             .flat_map(|epoch| &epoch.voters);
         if now >= automatic.review_at {
             automatic.review_at = now.after(timers::VOTER_REVIEW);
-            self.observe_presence(now, merge, peers);
+            self.observe_presence(now, global, peers);
         } else if voters.all(|voter| group.is_member(voter)) {
             return;
         }
@@ -198,12 +201,12 @@ impl Choosing {
         if is_occupied || now < self.automatic.retry_at {
             return;
         }
-        let Some(choice) = self.due_choice(merge, folder, peers) else {
+        let Some(choice) = self.due_choice(global, folder, peers) else {
             return;
         };
         // A refusal means that too few of the devices concerned are online.
         if self
-            .start_choice(NO_COMMAND, choice, merge, folder, peers, cx)
+            .start_choice(NO_COMMAND, choice, global, folder, peers, cx)
             .is_ok()
         {
             let automatic = &mut self.automatic;
@@ -221,25 +224,25 @@ impl Choosing {
     pub(in crate::engine) fn replace_own_vote(
         &mut self,
         successor: Option<DeviceId>,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &Folder,
         peers: &Peers,
         cx: &mut Context<'_>,
     ) -> Result<(), CommandError> {
-        let group = folder.state.group_to_change(merge)?;
+        let group = folder.state.group_to_change(global)?;
         let most = group.voters(group.epoch()).map_or(1, |voters| voters.len());
         let choice = Choice {
             voters: self.pick_voters(
                 group,
                 most,
                 successor,
-                |device| *device != merge.replica.me,
-                merge,
+                |device| *device != global.replica.me,
+                global,
                 peers,
             ),
             is_forced: false,
             is_automatic: group.has_automatic_voters(),
         };
-        self.start_choice(NO_COMMAND, choice, merge, folder, peers, cx)
+        self.start_choice(NO_COMMAND, choice, global, folder, peers, cx)
     }
 }

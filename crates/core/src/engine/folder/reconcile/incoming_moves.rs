@@ -10,11 +10,11 @@ use std::collections::BTreeMap;
 use crate::engine::context::path_map::any_below;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
-use crate::engine::folder::work::dir_renames::{awaits_parent, covers, rename_job};
+use crate::engine::folder::work::incoming_moves::{awaits_parent, covers, rename_job};
 use crate::engine::folder::work::{INSTALL_GROUP, Work};
+use crate::engine::global::GlobalState;
+use crate::engine::global::draft::was_full;
 use crate::engine::io::{InstallOutcome, InstallResult, Output};
-use crate::engine::merge::Merge;
-use crate::engine::merge::draft::was_full;
 use crate::engine::replica::dir_moves::{DirMoves, Recorded};
 use crate::engine::timers;
 use crate::ledger::{DirMove, LogState, VerifiedEvent};
@@ -24,19 +24,19 @@ use crate::tree::Entry;
 impl Folder {
     /// Returns whether installs at a path wait for a rename, of this device or another.
     pub(in crate::engine) fn awaits_rename(&self, path: &RelPath) -> bool {
-        self.renames.covers(path) || self.work.dir_renames.covers(path)
+        self.renames.covers(path) || self.work.incoming_moves.covers(path)
     }
 
     /// Starts the renames that are possible. If there are none, leaves the complete moves to ordinary installs.
-    pub(in crate::engine) fn start_dir_renames(&mut self, merge: &Merge, cx: &mut Context<'_>) {
-        if !self.work.dir_renames.has_complete() || self.work.is_installing() || self.join.is_releasing() {
+    pub(in crate::engine) fn start_incoming_moves(&mut self, global: &GlobalState, cx: &mut Context<'_>) {
+        if !self.work.incoming_moves.has_complete() || self.work.is_installing() || self.join.is_releasing() {
             return;
         }
         let (mut jobs, mut entries) = (Vec::new(), BTreeMap::new());
-        let mut waiting = std::mem::take(&mut self.work.dir_renames.waiting);
+        let mut waiting = std::mem::take(&mut self.work.incoming_moves.waiting);
         let mut lacks_parent = false;
         waiting.retain(|(moved, until)| {
-            let busy = &self.work.dir_renames.busy;
+            let busy = &self.work.incoming_moves.busy;
             let overlaps = |end| covers(busy, end) || any_below(busy, end);
             if until.is_some() || jobs.len() == INSTALL_GROUP || overlaps(&moved.from) || overlaps(&moved.to)
             {
@@ -46,7 +46,7 @@ impl Folder {
                 lacks_parent = true;
                 return true;
             }
-            let Some((top, found)) = self.plain_entries(moved, merge, cx.store()) else {
+            let Some((top, found)) = self.plain_entries(moved, global, cx.store()) else {
                 return true;
             };
             entries.insert(moved.from.clone(), found);
@@ -56,14 +56,14 @@ impl Folder {
         // One rename can make another one plain.
         if jobs.is_empty() && !lacks_parent {
             for (moved, _) in waiting.extract_if(.., |(_, until)| until.is_none()) {
-                self.work.let_go_within([&moved.from, &moved.to]);
+                self.work.resume_within([&moved.from, &moved.to]);
             }
         }
         let ends = waiting
             .iter()
             .flat_map(|(moved, _)| [moved.from.clone(), moved.to.clone()]);
-        self.work.dir_renames.ends = ends.collect();
-        self.work.dir_renames.waiting = waiting;
+        self.work.incoming_moves.ends = ends.collect();
+        self.work.incoming_moves.waiting = waiting;
         if !jobs.is_empty() {
             self.work.context = self.install_context(&jobs, cx.store());
             self.work.context.moved_entries = entries;
@@ -77,17 +77,17 @@ impl Folder {
         &mut self,
         from: &RelPath,
         result: &InstallResult,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
         if matches!(result.outcome, InstallOutcome::Done(_)) {
-            self.move_rows(from, &result.path, result.date_ns, merge, cx);
+            self.move_rows(from, &result.path, result.date_ns, global, cx);
         }
-        self.work.dir_renames.finish([from, &result.path], cx.now.boot);
+        self.work.incoming_moves.finish([from, &result.path], cx.now.boot);
         for end in [from, &result.path] {
             self.work.note_done(end, cx.now.boot);
         }
-        self.work.let_go_within([from, &result.path]);
+        self.work.resume_within([from, &result.path]);
     }
 
     /// Records a rename that a crash interrupted, unless the store has it.
@@ -96,7 +96,7 @@ impl Folder {
         from: &RelPath,
         to: &RelPath,
         (entry, ino): (&Entry, u64),
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
         let is_at_source = cx
@@ -104,13 +104,20 @@ impl Folder {
             .installed(from)
             .is_some_and(|row| row.fingerprint.ino == ino);
         if is_at_source && cx.store().installed(to).is_none() {
-            self.recover_made_dirs(to, merge, cx);
-            self.move_rows(from, to, entry.mtime_ns, merge, cx);
+            self.recover_made_dirs(to, global, cx);
+            self.move_rows(from, to, entry.mtime_ns, global, cx);
         }
     }
 
     /// Gives the rows of a renamed directory their new paths and versions.
-    fn move_rows(&mut self, from: &RelPath, to: &RelPath, date_ns: i64, merge: &Merge, cx: &mut Context<'_>) {
+    fn move_rows(
+        &mut self,
+        from: &RelPath,
+        to: &RelPath,
+        date_ns: i64,
+        global: &GlobalState,
+        cx: &mut Context<'_>,
+    ) {
         let mut changed = Vec::new();
         for (old, mut row) in plain::rows_within(from, usize::MAX, cx.store()) {
             let Some(new) = old.rebased(from, to) else {
@@ -120,44 +127,44 @@ impl Folder {
                 // The rename has set the change time, so the scanner would take the date for one that a user has set.
                 row.entry.mtime_ns = date_ns;
             }
-            let version = plain::version_at(&new, row.entry, merge, cx.store());
+            let version = plain::version_at(&new, row.entry, global, cx.store());
             self.installed(&new, Some((version, row.fingerprint)), Some(&old), cx);
             changed.extend([old, new]);
         }
         for path in changed.iter().rev() {
-            self.update_need(path, merge, cx);
+            self.update_need(path, global, cx);
         }
     }
 }
 
 /// Queues the directory moves of an applied event.
-pub(in crate::engine::folder) fn queue_dir_renames(
+pub(in crate::engine::folder) fn queue_incoming_moves(
     work: &mut Work,
     event: &VerifiedEvent,
     log: &LogState,
-    merge: &Merge,
+    global: &GlobalState,
     cx: &Context<'_>,
 ) {
-    if event.header.author == merge.replica.me || !merge.replica.mode.receives() {
+    if event.header.author == global.replica.me || !global.replica.mode.receives() {
         return;
     }
     let is_full = was_full(event);
-    for moved in merge.replica.authorized_moves(event, log) {
-        let goes_on = is_full && merge.want(&moved.from, cx.store()).is_some();
+    for moved in global.replica.authorized_moves(event, log) {
+        let goes_on = is_full && global.want(&moved.from, cx.store()).is_some();
         let until = goes_on.then(|| cx.now.boot.after(timers::DIR_MOVE_NEXT_EVENT));
-        work.dir_renames.add(moved, until, cx.store());
+        work.incoming_moves.add(moved, until, cx.store());
     }
 }
 
 /// Queues the moves that the last run has not applied.
-pub(super) fn recover_dir_renames(work: &mut Work, dir_moves: &DirMoves, store: Store<'_>) {
+pub(super) fn recover_incoming_moves(work: &mut Work, dir_moves: &DirMoves, store: Store<'_>) {
     let newest: BTreeMap<_, _> = dir_moves.all().map(|moved| (&moved.from, moved)).collect();
     let mut moves: Vec<&Recorded> = newest.into_values().collect();
     moves.sort_by_key(|moved| moved.at.1);
     for Recorded { from, to, .. } in moves {
-        if work.removes(from) || work.dir_renames.covers(from) {
+        if work.removes(from) || work.incoming_moves.covers(from) {
             let (from, to) = (from.clone(), to.clone());
-            work.dir_renames.add(DirMove { from, to }, None, store);
+            work.incoming_moves.add(DirMove { from, to }, None, store);
         }
     }
 }

@@ -7,10 +7,10 @@
 use std::time::Duration;
 
 use super::writing::check_automatic;
-use super::{MergeDeps, Merging};
+use super::{AutoMerge, MergeDeps};
 use crate::engine::context::Context;
 use crate::engine::folder::run_state::{Phase, RunState};
-use crate::engine::merge::Merge;
+use crate::engine::global::GlobalState;
 use crate::engine::merging::{MergeError, MergePlan, is_empty_file};
 use crate::engine::replica::versions::conflicting;
 use crate::engine::timers;
@@ -27,13 +27,13 @@ const MAX_CANDIDATES: usize = 1_024;
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Candidate {
     due: BootInstant,
-    /// The index into `timers::MERGE_TURN` and `Merging::running`; `None` until the turn is assigned.
+    /// The index into `timers::MERGE_TURN` and `AutoMerge::running`; `None` until the turn is assigned.
     lane: Option<usize>,
     backoff: Duration,
     pub(in crate::engine) attempts: u8,
 }
 
-impl Merging {
+impl AutoMerge {
     /// Handles a change of a path's conflict copies. Only a new copy starts a merge: a user who edits the file of an older
     /// conflict may be resolving it.
     pub(in crate::engine::folder) fn copies_changed(
@@ -70,7 +70,7 @@ impl Merging {
 
     fn next_merge(&self, state: &RunState) -> Option<(BootInstant, &RelPath)> {
         self.next()
-            .filter(|_| state.phase == Phase::Running && !state.rests())
+            .filter(|_| state.phase == Phase::Running && !state.is_suspended())
     }
 
     pub(in crate::engine) fn deadline(&self, state: &RunState) -> Option<(BootInstant, &'static str)> {
@@ -78,11 +78,16 @@ impl Merging {
     }
 
     /// Plans the merges that are due.
-    pub(in crate::engine) fn plan_due(&mut self, deps: MergeDeps<'_>, merge: &Merge, cx: &Context<'_>) {
+    pub(in crate::engine) fn plan_due(
+        &mut self,
+        deps: MergeDeps<'_>,
+        global: &GlobalState,
+        cx: &Context<'_>,
+    ) {
         self.cooldown.retain(|_, until| *until > cx.now.boot);
         while let Some((_, path)) = self.next_merge(deps.state).filter(|(due, _)| *due <= cx.now.boot) {
             let path = path.clone();
-            match self.try_merge(&path, deps, merge, cx) {
+            match self.try_merge(&path, deps, global, cx) {
                 Ok(()) | Err(MergeError::Busy | MergeError::Locked) => {}
                 Err(_) => self.drop_candidate(&path),
             }
@@ -94,7 +99,7 @@ impl Merging {
         &mut self,
         path: &RelPath,
         deps: MergeDeps<'_>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &Context<'_>,
     ) -> Result<(), MergeError> {
         let method = self.rules.method(path).ok_or(MergeError::UnsupportedKind)?;
@@ -107,7 +112,7 @@ impl Merging {
         if candidate.lane.replace(lane).is_none() {
             let start = self.cooldown.get(path).unwrap_or(&cx.now.boot);
             candidate.due = start.after(
-                timers::MERGE_FIRST_TURN + timers::MERGE_TURN[lane] * merge.replica.merge_turn(&state),
+                timers::MERGE_FIRST_TURN + timers::MERGE_TURN[lane] * global.replica.merge_turn(&state),
             );
             return Ok(());
         }
@@ -117,8 +122,8 @@ impl Merging {
             return Err(MergeError::Unavailable);
         }
         let parents: Vec<Dot> = conflicting(&state).iter().map(|version| version.dot).collect();
-        self.check_mergeable(path, &parents, deps, merge, cx)?;
-        check_automatic(path, &state, deps, merge, cx)?;
+        self.check_mergeable(path, &parents, deps, global, cx)?;
+        check_automatic(path, &state, deps, global, cx)?;
         let plan = MergePlan::new(cx.view, path, &self.rules)?;
         self.candidates
             .entry(path.clone())

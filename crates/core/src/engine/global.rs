@@ -1,5 +1,5 @@
-//! Derives the wanted tree from the versions in the ledger (docs/internals/merge.md): applies items to path states and names
-//! conflict copies.
+//! The state that all devices agree on. Derives the wanted tree from the versions in the ledger (docs/internals/merge.md):
+//! applies items to path states and names conflict copies.
 
 mod databases;
 pub(super) mod draft;
@@ -34,7 +34,7 @@ pub(super) const IMPLIED_DIR: Entry = Entry {
 
 /// The replica and the locks, from which the wanted tree is derived.
 #[derive(Debug)]
-pub(super) struct Merge {
+pub(super) struct GlobalState {
     pub(super) replica: Replica,
     pub(super) locks: Locks,
     /// Whether the folder's file system keeps modes, so that a file can be made read-only.
@@ -61,7 +61,7 @@ impl Bylines {
     }
 }
 
-impl Merge {
+impl GlobalState {
     /// Applies an authorised item to the state of its path.
     pub(super) fn apply_item(
         &self,

@@ -1,6 +1,6 @@
 //! Decisions about the versions of one path: re-evaluation, recovered installs, merge parents, claims and restores.
 
-use super::Merge;
+use super::GlobalState;
 use crate::engine::context::{Context, Store};
 use crate::engine::io::RestoreFailure;
 use crate::engine::replica::versions::Want;
@@ -10,7 +10,7 @@ use crate::ledger::{MAX_DOTS, Put};
 use crate::rel_path::RelPath;
 use crate::tree::{Fingerprint, Installed, Node};
 
-impl Merge {
+impl GlobalState {
     /// Rebuilds a path's state from all items that refer to it and all locks on it; returns `false` if nothing changed.
     pub(in crate::engine) fn judge_path(&self, path: &RelPath, cx: &mut Context<'_>) -> bool {
         let mut versions = cx.store().versions_of(path);

@@ -1,7 +1,7 @@
 //! Interprets one change on disk, at the moment in which it is published.
 
 use super::joiner::{is_moved_back, unsaved_files};
-use super::moves::without_lock_mode;
+use super::move_sources::without_lock_mode;
 use super::reused::{moves_shared, publish_reused_dirs};
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
@@ -10,9 +10,9 @@ use crate::engine::folder::run_state::Phase;
 use crate::engine::folder::unpublished::WaitsFor;
 use crate::engine::folder::unpublished::change::{Change, entry_over};
 use crate::engine::folder::work::Work;
+use crate::engine::global::GlobalState;
+use crate::engine::global::draft::Draft;
 use crate::engine::io::Observed;
-use crate::engine::merge::Merge;
-use crate::engine::merge::draft::Draft;
 use crate::engine::replica::versions::Want;
 use crate::file_set::WITHHELD;
 use crate::file_set::sqlite::is_database_size;
@@ -27,7 +27,7 @@ impl Folder {
         path: RelPath,
         mut change: Change,
         draft: &mut Draft,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
         let have = cx.store().installed(&path);
@@ -39,7 +39,7 @@ impl Folder {
             .as_ref()
             .is_some_and(|after| after.fingerprint == WITHHELD)
         {
-            self.withhold(path, have, draft, merge, cx);
+            self.withhold(path, have, draft, global, cx);
             return;
         }
         let is_date = change.is_date();
@@ -47,7 +47,7 @@ impl Folder {
             after.entry = entry_over(have, after);
             if is_date
                 && after.entry.mode == have.entry.mode
-                && awaits_mode(&self.work, &path, have, merge, cx.store())
+                && awaits_mode(&self.work, &path, have, global, cx.store())
             {
                 return;
             }
@@ -59,7 +59,7 @@ impl Folder {
             return;
         }
         if path.is_own() && have.as_ref().is_none_or(|have| have.copy_of.is_none()) {
-            self.hidden_place_taken(path, change, draft, merge, cx);
+            self.hidden_path_taken(path, change, draft, global, cx);
             return;
         }
         if change.after.is_none() && self.local_only.remove(&path) {
@@ -94,24 +94,24 @@ impl Folder {
             &mut draft.unapplied,
             is_running,
             found_in,
-            &merge.replica,
+            &global.replica,
             cx.store(),
         );
         if let Some(after) = &change.after {
-            publish_reused_dirs(self.split_followers().1, &path, after, draft, merge, cx.store());
+            publish_reused_dirs(self.split_followers().1, &path, after, draft, global, cx.store());
         }
         let brought = |after: &Observed| joining && have.is_none() && !after.entry.node.is_dir();
         let brought = !change.import && change.after.as_ref().is_some_and(brought);
-        if self.is_known(&path, &change, have.as_ref(), draft, merge, cx) {
+        if self.is_known(&path, &change, have.as_ref(), draft, global, cx) {
             self.join.counts.same += u64::from(brought);
             draft.adopted.push(path);
             return;
         }
-        if let Some(row) = self.scrub.withdraw_import(&path, &change, draft, merge, cx) {
-            self.replace_row(&path, Some(row), merge, cx);
+        if let Some(row) = self.scrub.withdraw_import(&path, &change, draft, global, cx) {
+            self.replace_row(&path, Some(row), global, cx);
             return;
         }
-        if self.reject(&path, &change, have.as_ref(), merge, cx) {
+        if self.reject(&path, &change, have.as_ref(), global, cx) {
             draft.adopted.push(path);
             return;
         }
@@ -123,30 +123,30 @@ impl Folder {
                 &path,
                 (have, file.is_some()),
                 draft,
-                merge,
+                global,
                 cx.store(),
             );
         }
         match change.after {
             Some(after) if path.is_own() => {
-                self.hidden_copy_changed(&path, have, after, draft, merge, cx);
+                self.hidden_copy_changed(&path, have, after, draft, global, cx);
             }
             Some(after)
                 if have.is_none()
                     && !change.import
-                    && (joining || self.is_unseen(&path, merge, cx.store()))
-                    && !is_moved_back(&path, &after, merge, cx.store()) =>
+                    && (joining || self.is_unseen(&path, global, cx.store()))
+                    && !is_moved_back(&path, &after, global, cx.store()) =>
             {
-                self.joiner_entry(path, after, joining, draft, merge, cx);
+                self.joiner_entry(path, after, joining, draft, global, cx);
             }
             Some(after) if have.is_none() && self.renames.defer_copy(&path, &after, draft) => {}
-            Some(after) => self.changed(path, have, (after, change.import), draft, merge, cx),
+            Some(after) => self.changed(path, have, (after, change.import), draft, global, cx),
             None if have.as_ref().is_some_and(Installed::is_set_aside) => {
                 self.record_installed(&path, None, cx);
                 draft.adopted.push(path);
             }
             None => {
-                self.vanished(&path, have, draft, merge, cx);
+                self.vanished(&path, have, draft, global, cx);
                 draft.adopted.push(path);
             }
         }
@@ -159,12 +159,12 @@ impl Folder {
         path: RelPath,
         have: Option<Installed>,
         draft: &mut Draft,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
         let Some(have) = have else { return };
-        if have.dots.iter().all(|dot| merge.replica.is_own(dot.device)) && merge.replica.may_write(&path) {
-            self.vanished(&path, Some(have), draft, merge, cx);
+        if have.dots.iter().all(|dot| global.replica.is_own(dot.device)) && global.replica.may_write(&path) {
+            self.vanished(&path, Some(have), draft, global, cx);
         } else {
             self.record_installed(
                 &path,
@@ -186,14 +186,14 @@ impl Folder {
         change: &Change,
         have: Option<&Installed>,
         draft: &mut Draft,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) -> bool {
         let Some(after) = &change.after else {
             return have.is_none();
         };
         let is_same = |have: &&Installed| {
-            have.entry == after.entry || merge.has_bits_back(path, have, &after.entry, cx.store())
+            have.entry == after.entry || global.has_bits_back(path, have, &after.entry, cx.store())
         };
         if let Some(have) = have.filter(is_same) {
             if have.entry.node.is_dir() && have.fingerprint.ino != after.fingerprint.ino {
@@ -214,7 +214,7 @@ impl Folder {
             // different one.
             return false;
         }
-        let Some(want) = merge
+        let Some(want) = global
             .want(path, cx.store())
             .filter(|want| want.is_met_by(&after.entry))
         else {
@@ -222,7 +222,7 @@ impl Folder {
         };
         cx.keep_manifest(after);
         if let Some(have) = have {
-            merge.give_up(path, have, &want.dots, draft, cx.store());
+            global.give_up(path, have, &want.dots, draft, cx.store());
         }
         let origin = want.copy_of.as_ref().unwrap_or(path);
         draft
@@ -245,11 +245,11 @@ impl Folder {
         have: Option<Installed>,
         (after, import): (Observed, bool),
         draft: &mut Draft,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
         cx.keep_manifest(&after);
-        let origin = merge.discard_copy(have.as_ref(), draft, cx.store());
+        let origin = global.discard_copy(have.as_ref(), draft, cx.store());
         let is_copy = origin.is_some();
         let moved_from = origin.or_else(|| {
             draft
@@ -257,13 +257,15 @@ impl Folder {
                 .get(&(after.fingerprint.ino, after.entry.node.clone()))
                 .cloned()
         });
-        let entry = without_lock_mode(&self.vanished, &path, &after, draft, merge, cx.store());
+        let entry = without_lock_mode(&self.vanished, &path, &after, draft, global, cx.store());
         let moved_from = moved_from.or_else(|| self.vanished.take_file(&path, &after));
         let mut base = Vec::new();
         let mut metadata = false;
-        let pending = self.merging.take_pending(&path, have.as_ref(), &after.entry.node);
+        let pending = self
+            .auto_merge
+            .take_pending(&path, have.as_ref(), &after.entry.node);
         if let Some((note, _)) = &pending {
-            base = merge.base_of_merge(note, cx.store());
+            base = global.base_of_merge(note, cx.store());
             draft.annotate(note);
         } else if !is_copy && !import {
             let state = cx.store().path_state(&path).unwrap_or_default();
@@ -275,7 +277,7 @@ impl Folder {
             let is_recorded_elsewhere =
                 || state.standing().count() > 1 && cx.store().recorded_elsewhere(&path, &after).is_some();
             if !metadata && moved_from.is_none() && !is_recorded_elsewhere() {
-                base.extend(merge.superseded_saves(
+                base.extend(global.superseded_saves(
                     &path,
                     have.as_ref(),
                     &after.entry,
@@ -287,10 +289,10 @@ impl Folder {
                     .as_ref()
                     .filter(|_| is_database_size(after.entry.node.size()))
                 {
-                    merge.discard_continued_save(&path, have, &state, draft, cx.store());
+                    global.discard_continued_save(&path, have, &state, draft, cx.store());
                 }
             }
-            base = merge.base_of(&path, have.as_ref(), base, &state, cx.store());
+            base = global.base_of(&path, have.as_ref(), base, &state, cx.store());
         }
         if let Some(have) = have
             .as_ref()
@@ -298,10 +300,10 @@ impl Folder {
         {
             self.vanished.insert(&path, have);
         }
-        let dot = draft.next_dot(merge.replica.own_log().name);
+        let dot = draft.next_dot(global.replica.own_log().name);
         let flags = PutFlags { import, metadata };
-        let mut entry = merge.published_entry(&path, have.as_ref(), &entry, cx.store());
-        if let Some((_, Some(mode))) = pending.filter(|_| !merge.keeps_modes) {
+        let mut entry = global.published_entry(&path, have.as_ref(), &entry, cx.store());
+        if let Some((_, Some(mode))) = pending.filter(|_| !global.keeps_modes) {
             entry.mode = mode;
         }
         let installed = Installed {
@@ -327,12 +329,12 @@ impl Folder {
         path: &RelPath,
         have: Option<Installed>,
         draft: &mut Draft,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
-        if merge.discard_copy(have.as_ref(), draft, cx.store()).is_none() {
+        if global.discard_copy(have.as_ref(), draft, cx.store()).is_none() {
             let state = cx.store().path_state(path).unwrap_or_default();
-            let base = merge.base_of(path, have.as_ref(), Vec::new(), &state, cx.store());
+            let base = global.base_of(path, have.as_ref(), Vec::new(), &state, cx.store());
             if !base.is_empty() {
                 let moved_to = draft.moved.get(path).cloned();
                 match have {
@@ -351,8 +353,8 @@ impl Folder {
     }
 
     /// Returns whether an entry without an installed row was made while the group's version was ignored or excluded here.
-    pub(super) fn is_unseen(&self, path: &RelPath, merge: &Merge, store: Store<'_>) -> bool {
-        let filled = || merge.want(path, store).is_some_and(|want| want.dot.is_some());
+    pub(super) fn is_unseen(&self, path: &RelPath, global: &GlobalState, store: Store<'_>) -> bool {
+        let filled = || global.want(path, store).is_some_and(|want| want.dot.is_some());
         let not_reached = self.ignoring.is_walking() && !self.work.needs(path) && filled();
         self.ignoring.is_unscanned(path) || not_reached || (self.selection.excludes(path) && filled())
     }
@@ -364,10 +366,10 @@ pub(super) fn awaits_mode(
     work: &Work,
     dir: &RelPath,
     have: &Installed,
-    merge: &Merge,
+    global: &GlobalState,
     store: Store<'_>,
 ) -> bool {
     let has_other_mode =
         |want: Want| want.dot.is_some() && want.entry.node.is_dir() && want.entry.mode != have.entry.mode;
-    merge.replica.mode.receives() && work.needs(dir) && merge.want(dir, store).is_some_and(has_other_mode)
+    global.replica.mode.receives() && work.needs(dir) && global.want(dir, store).is_some_and(has_other_mode)
 }

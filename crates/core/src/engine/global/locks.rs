@@ -3,7 +3,7 @@
 //! The path state of a file contains what its locks decide about writes; for directories, whose locks are few, this module
 //! holds it. A lock that arrives is compared with the events that its holder had not seen, that is, those not in its past,
 //! however long ago they arrived. An item about a lock is a **mention** of each path that it names, whether it counts or not,
-//! so that all such items are found again when the rights of a device turn out to be different (`merge::lock_events`).
+//! so that all such items are found again when the rights of a device turn out to be different (`global::lock_events`).
 //!
 //! A lock ends when its holder releases it; a lease also when any device that may write there reports that it lapsed; and any
 //! lock when it is broken: by an admin of the path, or, after the time that the holder gave, by any device that may write
@@ -11,7 +11,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Merge;
+use super::GlobalState;
 use crate::encoding::ShapeError;
 use crate::engine::codec;
 use crate::engine::context::lock_queries::Grant;
@@ -77,13 +77,13 @@ impl Locks {
     }
 
     /// Returns whether the lock of this item is valid and has not ended.
-    pub(in crate::engine) fn is_held(&self, place: Dot) -> bool {
-        self.held.contains(&place)
+    pub(in crate::engine) fn is_held(&self, dot: Dot) -> bool {
+        self.held.contains(&dot)
     }
 
     /// Returns whether another device holds a lock.
     pub(in crate::engine) fn any_of_others(&self, me: ShortId) -> bool {
-        self.held.iter().any(|place| place.device != me)
+        self.held.iter().any(|dot| dot.device != me)
     }
 
     /// Returns the greatest number of a valid lock of this epoch; 0: none.
@@ -119,25 +119,25 @@ impl Locks {
     }
 }
 
-impl Merge {
+impl GlobalState {
     /// Returns how a write that arrives relates to the locks on its path; `log` is its author's log, with its event as the
     /// last.
-    pub(super) fn standing_of(&self, place: Dot, log: &LogState, path: &RelPath, own: &Fences) -> Standing {
+    pub(super) fn standing_of(&self, dot: Dot, log: &LogState, path: &RelPath, own: &Fences) -> Standing {
         let above = self.locks.above(path);
         if own.as_slice().is_empty() && above.is_empty() {
             return Standing::default();
         }
         let fences = above.into_iter().chain([own]);
-        Standing::judge(&log.author, &Before { log, place }, fences)
+        Standing::judge(&log.author, &Before { log, dot }, fences)
     }
 
     /// Records an item about a lock as a mention of the lock's paths.
-    pub(in crate::engine) fn mention_lock(&mut self, lock: &LockGrant, place: Dot, cx: &mut Context<'_>) {
+    pub(in crate::engine) fn mention_lock(&mut self, lock: &LockGrant, dot: Dot, cx: &mut Context<'_>) {
         if !std::mem::replace(&mut self.locks.any, true) {
             self.save_locks(cx);
         }
         for resource in &lock.resources {
-            cx.pending.set_mention(resource.path(), place, true);
+            cx.pending.set_mention(resource.path(), dot, true);
         }
     }
 
@@ -157,7 +157,7 @@ impl Merge {
     /// Returns the locks that are held.
     pub(in crate::engine) fn held_locks(&self, store: Store<'_>) -> Vec<Grant> {
         let held = self.locks.held.iter();
-        held.filter_map(|place| store.read_grant(*place)).collect()
+        held.filter_map(|dot| store.read_grant(*dot)).collect()
     }
 
     /// Returns whether the lock of a claim is held.
@@ -168,8 +168,8 @@ impl Merge {
                 .get(log)
                 .is_some_and(|log| log.author == claim.holder)
         };
-        let own = self.locks.held.iter().filter(|place| is_holders(&place.device));
-        let mut grants = own.filter_map(|place| store.read_grant(*place));
+        let own = self.locks.held.iter().filter(|dot| is_holders(&dot.device));
+        let mut grants = own.filter_map(|dot| store.read_grant(*dot));
         grants.any(|grant| grant.item.certificate(grant.holder).claim == *claim)
     }
 
@@ -185,7 +185,7 @@ impl Merge {
             if fact.grant.item.resources.contains(resource) {
                 fences.add(fact.grant.fence(self.replica.cuts_after(&fact.grant)));
                 for (end, _) in &fact.ends {
-                    fences.end(fact.grant.place, *end);
+                    fences.end(fact.grant.dot, *end);
                 }
             }
         }
@@ -213,8 +213,8 @@ impl Merge {
             });
             facts.extend(here);
         }
-        facts.sort_by_key(|fact| fact.grant.place);
-        facts.dedup_by_key(|fact| fact.grant.place);
+        facts.sort_by_key(|fact| fact.grant.dot);
+        facts.dedup_by_key(|fact| fact.grant.dot);
         facts
     }
 }

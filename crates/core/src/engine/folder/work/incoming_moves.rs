@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Installing, Stage, Work};
+use super::{Installing, NeedStage, Work};
 use crate::engine::context::Store;
 use crate::engine::io::{InstallAction, InstallJob, LocalChange};
 use crate::ledger::DirMove;
@@ -15,7 +15,7 @@ const MAX_WAITING: usize = 4_096;
 
 /// Directory moves that are not applied to the disk yet.
 #[derive(Debug, Default)]
-pub(in crate::engine) struct DirRenames {
+pub(in crate::engine) struct IncomingMoves {
     /// In the order of arrival, each with the time until which more of its events are expected.
     pub(in crate::engine::folder) waiting: Vec<(DirMove, Option<BootInstant>)>,
     /// The old and new paths of `waiting`.
@@ -30,7 +30,7 @@ pub(in crate::engine::folder) fn covers(dirs: &BTreeSet<RelPath>, path: &RelPath
     !dirs.is_empty() && (dirs.contains(path) || path.ancestors().any(|dir| dirs.contains(&dir)))
 }
 
-impl DirRenames {
+impl IncomingMoves {
     /// Returns whether installs at a path wait for a move.
     pub(in crate::engine) fn covers(&self, path: &RelPath) -> bool {
         covers(&self.ends, path) || covers(&self.busy, path)
@@ -106,7 +106,8 @@ impl DirRenames {
 pub(in crate::engine::folder) fn awaits_parent(work: &Work, path: &RelPath, store: Store<'_>) -> bool {
     !store.is_below_file(path)
         && path.ancestors().any(|dir| {
-            matches!(work.stage(&dir), Some(Stage::Ready | Stage::Queued)) && store.installed(&dir).is_none()
+            matches!(work.stage(&dir), Some(NeedStage::Ready | NeedStage::Queued))
+                && store.installed(&dir).is_none()
         })
 }
 
@@ -115,7 +116,7 @@ pub(in crate::engine::folder) fn rename_job(
     DirMove { from, to }: &DirMove,
     top: Installed,
 ) -> InstallJob {
-    work.dir_renames.busy.extend([from.clone(), to.clone()]);
+    work.incoming_moves.busy.extend([from.clone(), to.clone()]);
     work.busy.extend([from.clone(), to.clone()]);
     work.installing.push(Installing {
         path: to.clone(),

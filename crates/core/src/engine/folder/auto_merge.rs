@@ -35,7 +35,7 @@ const MAX_NOTICES: usize = 1_024;
 
 /// Conflicts that wait for a merge, merges that wait to be published, and recent merges.
 #[derive(Debug, Default)]
-pub(in crate::engine) struct Merging {
+pub(in crate::engine) struct AutoMerge {
     pub(in crate::engine) rules: MergeRules,
     pub(in crate::engine) candidates: BTreeMap<RelPath, Candidate>,
     /// Plans that the caller has not polled yet.
@@ -71,7 +71,7 @@ type Stored = (
 
 codec::fields! { MergeRecord { note: MergeNote, dot: Dot, time_ms: u64; is_undone } }
 
-impl Merging {
+impl AutoMerge {
     /// Loads the stored state. Without a readable one, existing conflicts are left to the user.
     pub(in crate::engine) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Self {
         let stored = settings.get(SETTING);
@@ -152,13 +152,13 @@ mod tests {
             b"\x83\x48LLLLLLLL\x03\x00\x07",
         ]
         .concat();
-        let merges = Merging::from_bytes(&bytes).unwrap();
+        let merges = AutoMerge::from_bytes(&bytes).unwrap();
         let (change, _) = &merges.pending[&RelPath::parse("b").unwrap()];
         assert_eq!(
             (change.node.size(), change.mode, merges.recent[0].time_ms),
             (5, 6, 7)
         );
         assert_eq!(merges.to_bytes(), bytes);
-        assert!((0..bytes.len()).all(|len| Merging::from_bytes(&bytes[..len]).is_err()));
+        assert!((0..bytes.len()).all(|len| AutoMerge::from_bytes(&bytes[..len]).is_err()));
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::engine::context::Store;
 use crate::engine::folder::Folder;
-use crate::engine::merge::Merge;
+use crate::engine::global::GlobalState;
 use crate::engine::replica::versions::Want;
 use crate::ledger::DirMove;
 use crate::rel_path::RelPath;
@@ -26,8 +26,8 @@ pub(super) fn rows_within(dir: &RelPath, limit: usize, store: Store<'_>) -> BTre
 }
 
 /// Returns the versions that an entry has at its new path. Later events may have replaced them already.
-pub(super) fn version_at(path: &RelPath, entry: Entry, merge: &Merge, store: Store<'_>) -> Want {
-    match merge
+pub(super) fn version_at(path: &RelPath, entry: Entry, global: &GlobalState, store: Store<'_>) -> Want {
+    match global
         .want(path, store)
         .filter(|want| want.entry.node == entry.node)
     {
@@ -48,7 +48,7 @@ pub(super) fn version_at(path: &RelPath, entry: Entry, merge: &Merge, store: Sto
 }
 
 /// Returns whether an entry is or was wanted at a path.
-fn is_version(path: &RelPath, entry: &Entry, merge: &Merge, store: Store<'_>) -> bool {
+fn is_version(path: &RelPath, entry: &Entry, global: &GlobalState, store: Store<'_>) -> bool {
     let is_it = |other: &Entry| other == entry || (other.node.is_dir() && entry.node.is_dir());
     let was_wanted = || {
         let versions = store.named_versions(path, &store.versions_with(path, &entry.node));
@@ -56,7 +56,7 @@ fn is_version(path: &RelPath, entry: &Entry, merge: &Merge, store: Store<'_>) ->
             .iter()
             .any(|version| version.entry.as_ref().is_some_and(is_it))
     };
-    merge.want(path, store).is_some_and(|want| is_it(&want.entry)) || was_wanted()
+    global.want(path, store).is_some_and(|want| is_it(&want.entry)) || was_wanted()
 }
 
 impl Folder {
@@ -64,16 +64,16 @@ impl Folder {
     pub(super) fn plain_entries(
         &self,
         DirMove { from, to }: &DirMove,
-        merge: &Merge,
+        global: &GlobalState,
         store: Store<'_>,
     ) -> Option<(Installed, BTreeMap<RelPath, Fingerprint>)> {
         let top = store.installed(from).filter(|row| row.entry.node.is_dir())?;
         let is_replaced = || {
-            merge
+            global
                 .want(from, store)
                 .is_some_and(|want| !want.entry.node.is_dir())
         };
-        let is_vacated = (self.work.removes(from) || is_replaced()) && merge.replica.mode.receives();
+        let is_vacated = (self.work.removes(from) || is_replaced()) && global.replica.mode.receives();
         let is_free = store.installed(to).is_none() && !store.is_below_file(to) && !to.is_within(from);
         let lacks_parent = to
             .ancestors()
@@ -99,7 +99,7 @@ impl Folder {
                     && is_synced
                     && !is_held(old)
                     && !is_held(&new)
-                    && is_version(&new, &row.entry, merge, store)
+                    && is_version(&new, &row.entry, global, store)
             })
         };
         let is_plain = rows.len() <= MAX_ENTRIES && rows.iter().all(is_plain);

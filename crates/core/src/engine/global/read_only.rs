@@ -6,7 +6,7 @@
 //! one; nor do locks on very large directories. Where a change requires a lock (`replica::locks`), all files are
 //! read-only that this device has not locked.
 
-use super::Merge;
+use super::GlobalState;
 use crate::engine::context::Store;
 use crate::engine::io::{InstallAction, InstallJob};
 use crate::engine::replica::group::Group;
@@ -17,12 +17,12 @@ use crate::tree::{Entry, Installed, Node};
 
 pub(super) const WRITE_BITS: u32 = 0o222;
 
-impl Merge {
+impl GlobalState {
     /// Returns jobs that restore the write bits that were removed here, which is necessary when the group is left.
     pub(in crate::engine) fn write_bits_back(&self, store: Store<'_>) -> Vec<InstallJob> {
         let mut paths = Vec::new();
-        for place in &self.locks.read_only {
-            if let Some(grant) = store.read_grant(*place) {
+        for dot in &self.locks.read_only {
+            if let Some(grant) = store.read_grant(*dot) {
                 paths.extend(store.installed_in(&grant.item.resources, usize::MAX));
             }
         }

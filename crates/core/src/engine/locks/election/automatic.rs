@@ -8,12 +8,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::presence::Presence;
-use super::{Choice, Choosing};
+use super::{Choice, Election};
 use crate::access::{Rank, Role};
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{CommandError, CommandId, LockReply, VotersError};
-use crate::engine::merge::Merge;
 use crate::engine::peers::Peers;
 use crate::engine::replica::group::Group;
 use crate::engine::timers;
@@ -60,15 +60,15 @@ fn rank<'a>(group: &'a Group, device: &DeviceId) -> Option<&'a Rank> {
     owner.map(|grant| &grant.rank).min()
 }
 
-impl Choosing {
+impl Election {
     /// Accounts for the time up to a change of the connections; call it before the change.
     pub(in crate::engine) fn connections_changing(
         &mut self,
-        merge: &Merge,
+        global: &GlobalState,
         peers: &Peers,
         cx: &mut Context<'_>,
     ) {
-        self.observe_presence(cx.now.boot, merge, peers);
+        self.observe_presence(cx.now.boot, global, peers);
         let automatic = &mut self.automatic;
         automatic.presence.save_after(timers::PRESENCE_SAVE_ON_CHANGE, cx);
         automatic.attempts = 0;
@@ -78,24 +78,34 @@ impl Choosing {
     }
 
     /// Saves the observations before the daemon stops.
-    pub(in crate::engine) fn save_presence(&mut self, merge: &Merge, peers: &Peers, cx: &mut Context<'_>) {
-        self.observe_presence(cx.now.boot, merge, peers);
+    pub(in crate::engine) fn save_presence(
+        &mut self,
+        global: &GlobalState,
+        peers: &Peers,
+        cx: &mut Context<'_>,
+    ) {
+        self.observe_presence(cx.now.boot, global, peers);
         self.automatic
             .presence
             .save_after(timers::PRESENCE_SAVE_ON_STOP, cx);
     }
 
-    pub(in crate::engine) fn observe_presence(&mut self, now: BootInstant, merge: &Merge, peers: &Peers) {
+    pub(in crate::engine) fn observe_presence(
+        &mut self,
+        now: BootInstant,
+        global: &GlobalState,
+        peers: &Peers,
+    ) {
         let since = self.automatic.observed_at.replace(now);
-        let (Some(since), Some(group), Some(_)) = (since, &merge.replica.group, self.automatic.probation)
+        let (Some(since), Some(group), Some(_)) = (since, &global.replica.group, self.automatic.probation)
         else {
             return;
         };
         let others = group
             .members()
-            .filter(|(device, ..)| **device != merge.replica.me);
+            .filter(|(device, ..)| **device != global.replica.me);
         let others: Vec<_> = others
-            .map(|(device, ..)| (*device, peers.is_online(device, merge)))
+            .map(|(device, ..)| (*device, peers.is_online(device, global)))
             .collect();
         if others.iter().any(|(_, is_online)| *is_online) {
             let period = now.since(since).min(timers::PRESENCE_PERIOD_MAX);
@@ -104,9 +114,9 @@ impl Choosing {
     }
 
     /// Returns how long a device was online. This one misses its own downtime, so it ranks below a member that is always there.
-    fn time_online(&self, device: &DeviceId, merge: &Merge) -> Duration {
+    fn time_online(&self, device: &DeviceId, global: &GlobalState) -> Duration {
         let presence = &self.automatic.presence;
-        if *device == merge.replica.me {
+        if *device == global.replica.me {
             presence.observed / 10 * 9
         } else {
             presence.of(device).online
@@ -121,22 +131,22 @@ impl Choosing {
         most: usize,
         favourite: Option<DeviceId>,
         is_allowed: impl Fn(&DeviceId) -> bool,
-        merge: &Merge,
+        global: &GlobalState,
         peers: &Peers,
     ) -> Vec<DeviceId> {
         let voters = group.voters(group.epoch()).unwrap_or_default();
-        let mut pool = peers.online_members(merge);
-        pool.push(merge.replica.me);
+        let mut pool = peers.online_members(global);
+        pool.push(global.replica.me);
         pool.retain(is_allowed);
         let merit = |device: &DeviceId| {
             let is_favourite = favourite == Some(*device);
             (
                 voters.contains(device),
                 is_favourite,
-                merge.replica.is_suitable(group, device),
+                global.replica.is_suitable(group, device),
             )
         };
-        pool.sort_by_cached_key(|device| Reverse((merit(device), self.time_online(device, merge))));
+        pool.sort_by_cached_key(|device| Reverse((merit(device), self.time_online(device, global))));
         let good = pool
             .iter()
             .filter(|device| merit(device) != (false, false, false));
@@ -148,21 +158,21 @@ impl Choosing {
     /// Returns the change that the present voters need, if this device is to make it.
     pub(in crate::engine) fn due_choice(
         &self,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &Folder,
         peers: &Peers,
     ) -> Option<Choice> {
-        let group = folder.state.group_to_change(merge).ok()?;
-        let me = merge.replica.me;
+        let group = folder.state.group_to_change(global).ok()?;
+        let me = global.replica.me;
         let own_rank = rank(group, &me)?;
         let is_senior = |device: &DeviceId| {
             rank(group, device).is_some_and(|rank| rank < own_rank)
-                && merge.replica.is_suitable(group, device)
+                && global.replica.is_suitable(group, device)
         };
         // A device that has not compared heads may be a restored backup, and two owners would block each other's seals.
-        let online = peers.online_members(merge);
+        let online = peers.online_members(global);
         let is_current = !online.is_empty() && online.iter().all(|device| peers.has_caught_up(device));
-        if !is_current || online.iter().any(is_senior) || merge.replica.forks.forked(me.short()) {
+        if !is_current || online.iter().any(is_senior) || global.replica.forks.forked(me.short()) {
             return None;
         }
         let voters = group.voters(group.epoch())?;
@@ -172,12 +182,12 @@ impl Choosing {
             group.departure(voter).is_some() || probation.is_some() && !group.is_member(voter)
         };
         let next = if voters.iter().any(is_gone) {
-            let is_there = |voter: &DeviceId| !group.is_member(voter) || peers.is_online(voter, merge);
+            let is_there = |voter: &DeviceId| !group.is_member(voter) || peers.is_online(voter, global);
             (voters.iter().all(is_there))
-                .then(|| self.pick_voters(group, voters.len(), None, |_| true, merge, peers))?
+                .then(|| self.pick_voters(group, voters.len(), None, |_| true, global, peers))?
         } else {
             let is_most_senior = !group.members().any(|(device, ..)| is_senior(device));
-            self.better_voters(group, voters, probation?, is_most_senior, merge, peers)?
+            self.better_voters(group, voters, probation?, is_most_senior, global, peers)?
         };
         Some(Choice {
             voters: next,
@@ -193,13 +203,13 @@ impl Choosing {
         mut voters: Vec<DeviceId>,
         probation: Duration,
         is_most_senior: bool,
-        merge: &Merge,
+        global: &GlobalState,
         peers: &Peers,
     ) -> Option<Vec<DeviceId>> {
         let is_spare = |device: &DeviceId| {
             !voters.contains(device)
-                && self.time_online(device, merge) >= probation
-                && merge.replica.is_suitable(group, device)
+                && self.time_online(device, global) >= probation
+                && global.replica.is_suitable(group, device)
         };
         if voters.len() < WANTED {
             let next = self.pick_voters(
@@ -207,7 +217,7 @@ impl Choosing {
                 WANTED,
                 None,
                 |device| voters.contains(device) || is_spare(device),
-                merge,
+                global,
                 peers,
             );
             return (next.len() == WANTED).then_some(next);
@@ -216,13 +226,13 @@ impl Choosing {
         if presence.epoch_age < timers::VOTER_SETTLE {
             return None;
         }
-        let spare = self.pick_voters(group, 1, None, is_spare, merge, peers).pop()?;
+        let spare = self.pick_voters(group, 1, None, is_spare, global, peers).pop()?;
         let is_long_gone = |voter: &DeviceId| presence.of(voter).absent >= timers::VOTER_SETTLE;
-        let worst =
-            (voters.iter_mut()).min_by_key(|voter| (!is_long_gone(voter), self.time_online(voter, merge)))?;
+        let worst = (voters.iter_mut())
+            .min_by_key(|voter| (!is_long_gone(voter), self.time_online(voter, global)))?;
         // Owners that are online at different times disagree about the others, so only one of them compares.
         let is_outdone =
-            is_most_senior && self.time_online(worst, merge) < self.time_online(&spare, merge) / 2;
+            is_most_senior && self.time_online(worst, global) < self.time_online(&spare, global) / 2;
         if !is_long_gone(worst) && !is_outdone {
             return None;
         }
@@ -235,16 +245,16 @@ impl Choosing {
         &mut self,
         id: CommandId,
         is_forced: bool,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &Folder,
         peers: &Peers,
         cx: &mut Context<'_>,
     ) -> Result<Option<LockReply>, CommandError> {
-        let group = folder.state.group_to_change(merge)?;
-        if group.role(&merge.replica.me) != Some(Role::Owner) {
+        let group = folder.state.group_to_change(global)?;
+        if group.role(&global.replica.me) != Some(Role::Owner) {
             return Err(CommandError::NotAllowed);
         }
-        let voters = self.pick_voters(group, WANTED, None, |_| true, merge, peers);
+        let voters = self.pick_voters(group, WANTED, None, |_| true, global, peers);
         let present = group.voters(group.epoch()).unwrap_or_default();
         let is_done = group.has_automatic_voters() && present.len() >= voters.len() && !is_forced;
         let choice = Choice {
@@ -252,9 +262,9 @@ impl Choosing {
             is_forced,
             is_automatic: true,
         };
-        match (!is_done).then(|| self.start_choice(id, choice, merge, folder, peers, cx)) {
+        match (!is_done).then(|| self.start_choice(id, choice, global, folder, peers, cx)) {
             None | Some(Err(CommandError::Voters(VotersError::Same))) => {
-                peers.voters_report(merge).map(LockReply::Voters).map(Some)
+                peers.voters_report(global).map(LockReply::Voters).map(Some)
             }
             Some(started) => started.map(|()| None),
         }

@@ -8,9 +8,9 @@ use crate::engine::folder::unpublished::Unpublished;
 use crate::engine::folder::unpublished::change::Change;
 use crate::engine::folder::vanished::Vanished;
 use crate::engine::folder::work::Work;
+use crate::engine::global::GlobalState;
+use crate::engine::global::draft::Draft;
 use crate::engine::io::Observed;
-use crate::engine::merge::Merge;
-use crate::engine::merge::draft::Draft;
 use crate::ledger::MAX_ITEMS;
 use crate::rel_path::RelPath;
 use crate::tree::{Entry, Node};
@@ -21,7 +21,7 @@ pub(super) fn without_lock_mode(
     path: &RelPath,
     after: &Observed,
     draft: &Draft,
-    merge: &Merge,
+    global: &GlobalState,
     store: Store<'_>,
 ) -> Entry {
     let Some(content) = after
@@ -44,7 +44,7 @@ pub(super) fn without_lock_mode(
         with_row(&store.view.path_with_content(&content)?).filter(|_| store.installed(path).is_none())
     });
     match source.filter(|(_, row)| row.entry.mode == after.entry.mode) {
-        Some((from, row)) => merge.published_entry(&from, Some(&row), &after.entry, store),
+        Some((from, row)) => global.published_entry(&from, Some(&row), &after.entry, store),
         None => after.entry.clone(),
     }
 }
@@ -72,7 +72,7 @@ pub(in crate::engine) fn find_moves(unpublished: &Unpublished, draft: &mut Draft
         let Some(after) = change.after.as_ref().filter(|_| !path.is_own()) else {
             continue;
         };
-        // If the origin of a moved conflict copy is deleted too, it has not gone to the same place.
+        // If the origin of a moved conflict copy is deleted too, it has not gone to the same path.
         if let Some(from) = vanished.get(&(after.fingerprint.ino, after.entry.node.clone()))
             && !copies.contains(&after.fingerprint.ino)
         {

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use crate::engine::context::lock_queries::Grant;
 use crate::engine::context::{Context, Store};
-use crate::engine::merge::Merge;
+use crate::engine::global::GlobalState;
 use crate::engine::replica::locks::Before;
 use crate::fold::Past;
 use crate::ids::{DeviceId, Dot, ShortId};
@@ -23,7 +23,7 @@ pub(in crate::engine) enum LockVerdict {
     Ended,
 }
 
-impl Merge {
+impl GlobalState {
     /// Applies a grant, if it counts; returns the paths whose state changed, with whether each was live.
     pub(in crate::engine) fn apply_grant(
         &mut self,
@@ -31,18 +31,15 @@ impl Merge {
         log: &LogState,
         cx: &mut Context<'_>,
     ) -> Option<Vec<(RelPath, bool)>> {
-        self.mention_lock(&grant.item, grant.place, cx);
+        self.mention_lock(&grant.item, grant.dot, cx);
         if !self.replica.counts_as_grant(grant) {
             return None;
         }
-        self.locks.held.insert(grant.place);
+        self.locks.held.insert(grant.dot);
         self.locks.top = self.locks.top.max(grant.item.token);
         let mut touched = Vec::new();
         let fence = grant.fence(self.replica.cuts_after(grant));
-        let before = Before {
-            log,
-            place: grant.place,
-        };
+        let before = Before { log, dot: grant.dot };
         for resource in &grant.item.resources {
             let mut paths = BTreeSet::new();
             if resource.is_subtree() {
@@ -72,15 +69,15 @@ impl Merge {
         before: &Before<'_>,
         cx: &mut Context<'_>,
     ) -> Option<Grant> {
-        let (replica, place) = (&self.replica, before.place);
-        let ended = replica.lock_named(item.ended_lock()?, before.log, place.seq, cx.store())?;
-        if !before.has(ended.place) {
+        let (replica, dot) = (&self.replica, before.dot);
+        let ended = replica.lock_named(item.ended_lock()?, before.log, dot.seq, cx.store())?;
+        if !before.has(ended.dot) {
             return None;
         }
-        self.mention_lock(&ended.item, place, cx);
+        self.mention_lock(&ended.item, dot, cx);
         let counts = self
             .replica
-            .counts_as_end(&ended, author, place, before.log.hlc, item);
+            .counts_as_end(&ended, author, dot, before.log.hlc, item);
         counts.then_some(ended)
     }
 
@@ -90,11 +87,10 @@ impl Merge {
             let path = resource.path();
             if resource.is_subtree() {
                 let tree = self.locks.trees.get_mut(path);
-                tree.into_iter()
-                    .for_each(|fences| before.end(fences, ended.place));
+                tree.into_iter().for_each(|fences| before.end(fences, ended.dot));
             } else if let Some(state) = cx.store().path_state(path) {
                 let mut state = std::sync::Arc::unwrap_or_clone(state);
-                before.end(&mut state.fences, ended.place);
+                before.end(&mut state.fences, ended.dot);
                 cx.pending.set_path_state(path, Some(state));
             }
         }
@@ -103,16 +99,16 @@ impl Merge {
     /// Evaluates again the lock that an item concerns, and adds the paths whose writes may now relate to it differently.
     pub(in crate::engine) fn judge_lock(
         &mut self,
-        place: Dot,
+        item_dot: Dot,
         item: &Item,
         paths: &mut BTreeSet<RelPath>,
         cx: &mut Context<'_>,
     ) -> Option<(Grant, LockVerdict)> {
         let grant = match item {
-            Item::LockGrant(_) => cx.store().read_grant(place),
+            Item::LockGrant(_) => cx.store().read_grant(item_dot),
             item => item.ended_lock().and_then(|dot| {
-                let log = self.replica.past_of(place.device, place.seq, cx.store())?;
-                self.replica.lock_named(dot, &log, place.seq, cx.store())
+                let log = self.replica.past_of(item_dot.device, item_dot.seq, cx.store())?;
+                self.replica.lock_named(dot, &log, item_dot.seq, cx.store())
             }),
         }?;
         for resource in &grant.item.resources {
@@ -125,12 +121,12 @@ impl Merge {
             }
         }
         let facts = self.replica.facts_at(grant.item.resources[0].path(), cx.store());
-        let fact = facts.iter().find(|fact| fact.grant.place == grant.place);
+        let fact = facts.iter().find(|fact| fact.grant.dot == grant.dot);
         let verdict = if fact.is_some_and(|fact| fact.ends.is_empty()) {
-            self.locks.held.insert(grant.place);
+            self.locks.held.insert(grant.dot);
             self.locks.top = self.locks.top.max(grant.item.token);
             LockVerdict::Held
-        } else if self.locks.held.remove(&grant.place) {
+        } else if self.locks.held.remove(&grant.dot) {
             LockVerdict::JustEnded
         } else {
             LockVerdict::Ended

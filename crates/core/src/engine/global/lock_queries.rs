@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Merge;
+use super::GlobalState;
 use crate::access::Role;
 use crate::engine::context::lock_queries::Grant;
 use crate::engine::context::{Context, Store};
@@ -15,7 +15,7 @@ use crate::lock::{Electorate, Resource, Slot, SlotId};
 use crate::rel_path::RelPath;
 use crate::tree::Node;
 
-impl Merge {
+impl GlobalState {
     pub(in crate::engine) fn electorate(&self) -> Electorate {
         let group = self.replica.group.as_ref();
         let epoch = group.map_or(0, |group| group.epoch());
@@ -67,7 +67,7 @@ impl Merge {
         });
         let broken = |lock: Grant| {
             Item::LockBreak(LockBreak {
-                grant: lock.place,
+                grant: lock.dot,
                 reason: reason.to_owned(),
             })
         };
@@ -128,12 +128,12 @@ impl Merge {
 
     /// Returns another device's lock on a path, according to the ledger.
     pub(in crate::engine) fn open_lock_of_other(&self, path: &RelPath, store: Store<'_>) -> Option<Grant> {
-        let place = self
+        let dot = self
             .open_fences(path, store)
             .into_iter()
             .find(|(_, holder)| *holder != self.replica.me)?
             .0;
-        store.read_grant(place)
+        store.read_grant(dot)
     }
 
     /// Returns whether a change of a path requires a lock that this device does not hold.
@@ -154,7 +154,7 @@ impl Merge {
         let mut own = self
             .open_fences(path, store)
             .into_iter()
-            .filter_map(|(place, _)| store.read_grant(place));
+            .filter_map(|(dot, _)| store.read_grant(dot));
         if own.any(|lock| lock.is_of_document()) {
             return Some(format!("{path} is open in an office program"));
         }

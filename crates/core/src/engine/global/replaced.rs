@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::Merge;
+use super::GlobalState;
 use super::draft::Draft;
 use crate::engine::context::Store;
 use crate::engine::io::view::was_locked_by_hand;
@@ -20,7 +20,7 @@ const ONE_SAVE_MS: u64 = 10_000;
 /// The maximum number of fenced saves through which a file's earlier saves are looked for.
 const MAX_FENCED_SAVES: usize = 64;
 
-impl Merge {
+impl GlobalState {
     /// Returns the versions that this device wrote at a path a moment ago and that lost to others: of a file that is saved
     /// repeatedly while another device writes it, only the last save becomes a copy. Files that a user locked are exempt, since
     /// there the user knows whose turn it is.
@@ -50,7 +50,7 @@ impl Merge {
             !self.locks.above(path).is_empty()
                 || was_locked_by_hand(
                     path,
-                    |place| store.path_state(place).map(Arc::unwrap_or_clone),
+                    |path| store.path_state(path).map(Arc::unwrap_or_clone),
                     |dot| store.item_at(dot),
                 )
         };

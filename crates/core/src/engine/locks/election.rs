@@ -17,8 +17,8 @@ use crate::access::Role;
 use crate::encoding::ShapeError;
 use crate::engine::context::{Context, NO_COMMAND};
 use crate::engine::folder::Folder;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{CommandError, CommandId, VotersError};
-use crate::engine::merge::Merge;
 use crate::engine::peers::Peers;
 use crate::engine::peers::members::ChoiceNo;
 use crate::engine::replica::group::voters::AUTOMATIC;
@@ -41,10 +41,10 @@ pub(in crate::engine) struct CalledOff {
 
 /// This device's part as an owner who chooses voters.
 #[derive(Debug, Default)]
-pub(in crate::engine) struct Choosing {
-    pub(in crate::engine) trying: Option<Try>,
+pub(in crate::engine) struct Election {
+    pub(in crate::engine) trying: Option<ElectionAttempt>,
     pub(in crate::engine) off: BTreeMap<[u8; 32], CalledOff>,
-    pub(in crate::engine) asked: BTreeMap<ChoiceNo, (DeviceId, Question)>,
+    pub(in crate::engine) asked: BTreeMap<ChoiceNo, (DeviceId, VoterRequest)>,
     pub(in crate::engine) next: u64,
     pub(in crate::engine) automatic: Automatic,
 }
@@ -60,7 +60,7 @@ pub(in crate::engine) struct Choice {
 
 /// The kind of a request, and the set that it concerns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::engine) enum Question {
+pub(in crate::engine) enum VoterRequest {
     Stand([u8; 32]),
     Seal([u8; 32]),
     Unseal([u8; 32]),
@@ -68,7 +68,7 @@ pub(in crate::engine) enum Question {
 
 /// An attempt to choose voters.
 #[derive(Debug)]
-pub(in crate::engine) struct Try {
+pub(in crate::engine) struct ElectionAttempt {
     pub(in crate::engine) command: CommandId,
     pub(in crate::engine) next: Next,
     pub(in crate::engine) set: [u8; 32],
@@ -90,7 +90,7 @@ pub(in crate::engine) struct Try {
 
 type Stored = Vec<([u8; 32], u64, Vec<DeviceId>)>;
 
-impl Choosing {
+impl Election {
     /// Restores the abandoned sets from the store.
     pub(in crate::engine) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Self {
         let bytes = settings.get(CHOOSING);
@@ -138,7 +138,7 @@ fn read_off(bytes: &[u8]) -> Result<BTreeMap<[u8; 32], CalledOff>, ShapeError> {
     Ok(off.collect())
 }
 
-impl Choosing {
+impl Election {
     /// Resets the state and fails a waiting command, because the group is left.
     pub(in crate::engine) fn forget_choosing(&mut self, cx: &mut Context<'_>) {
         let former = std::mem::take(self);
@@ -185,7 +185,7 @@ impl Choosing {
         &mut self,
         id: CommandId,
         choice: Choice,
-        merge: &Merge,
+        global: &GlobalState,
         folder: &Folder,
         peers: &Peers,
         cx: &mut Context<'_>,
@@ -195,8 +195,8 @@ impl Choosing {
             is_forced,
             is_automatic,
         } = choice;
-        let group = folder.state.group_to_change(merge)?;
-        if group.role(&merge.replica.me) != Some(Role::Owner) {
+        let group = folder.state.group_to_change(global)?;
+        if group.role(&global.replica.me) != Some(Role::Owner) {
             return Err(CommandError::NotAllowed);
         }
         if self
@@ -222,25 +222,25 @@ impl Choosing {
         let next = Next {
             epoch: epoch + 1,
             voters,
-            owner: merge.replica.me,
+            owner: global.replica.me,
             nonce: Nonce(nonce),
         };
         if !next.is_well_formed() {
             return Err(CommandError::Voters(VotersError::Count));
         }
-        if let Some(device) = next.voters.iter().find(|voter| !peers.is_online(voter, merge)) {
+        if let Some(device) = next.voters.iter().find(|voter| !peers.is_online(voter, global)) {
             return Err(CommandError::Voters(VotersError::Unreachable(*device)));
         }
         let reached = before
             .iter()
-            .filter(|voter| peers.is_online(voter, merge))
+            .filter(|voter| peers.is_online(voter, global))
             .count();
         let needed = quorum(before.len());
         if reached < needed && !is_forced {
             return Err(CommandError::Lock(LockError::NoQuorum { reached, needed }));
         }
         self.end_choice(CommandError::Busy, cx);
-        self.trying = Some(Try {
+        self.trying = Some(ElectionAttempt {
             command: id,
             set: next.hash(&group_id),
             before,
@@ -258,7 +258,7 @@ impl Choosing {
     }
 }
 
-impl Try {
+impl ElectionAttempt {
     /// Returns why the attempt did not succeed in time.
     pub(in crate::engine) fn error(&self) -> CommandError {
         let any_refusal = |answer: fn(&Answer) -> bool| self.refusals.values().any(answer);
@@ -295,13 +295,13 @@ mod tests {
             epoch: 2,
             sealed: sealed.into(),
         };
-        let choosing = Choosing {
+        let election = Election {
             off: [([1; 32], off)].into(),
-            ..Choosing::default()
+            ..Election::default()
         };
-        let bytes = choosing.to_bytes().unwrap();
+        let bytes = election.to_bytes().unwrap();
         golden::assert_setting(CHOOSING, &bytes);
         let read = read_off(&bytes).unwrap();
-        assert_eq!(format!("{read:?}"), format!("{:?}", choosing.off));
+        assert_eq!(format!("{read:?}"), format!("{:?}", election.off));
     }
 }

@@ -1,11 +1,11 @@
 //! Approves the write of a merge, and publishes it with its parents when the scanner reports it.
 
-use super::{MergeDeps, Merging};
+use super::{AutoMerge, MergeDeps};
 use crate::engine::context::Context;
 use crate::engine::folder::births::now_ns;
 use crate::engine::folder::run_state::Phase;
+use crate::engine::global::GlobalState;
 use crate::engine::io::{InstallAction, InstallJob};
-use crate::engine::merge::Merge;
 use crate::engine::merging::{MergeChange, MergeError, MergeWrite};
 use crate::engine::timers;
 use crate::fold::{PathState, Version};
@@ -18,7 +18,7 @@ use crate::tree::{Entry, Installed, Node};
 /// The maximum number of changes that are approved and not yet published.
 const MAX_PENDING: usize = 1_024;
 
-impl Merging {
+impl AutoMerge {
     /// Returns the annotation for a local change that is being published, and the merged mode if it is the pending change.
     pub(in crate::engine::folder) fn take_pending(
         &mut self,
@@ -47,7 +47,7 @@ impl Merging {
         path: &RelPath,
         parents: &[Dot],
         deps: MergeDeps<'_>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &Context<'_>,
     ) -> Result<Vec<(RelPath, Installed)>, MergeError> {
         let store = cx.store();
@@ -56,10 +56,10 @@ impl Merging {
             .winner()
             .filter(|file| file.entry.is_some() && !parents.is_empty());
         let file = file.ok_or(MergeError::NoConflict)?;
-        if !merge.replica.may_write(path) || deps.ignoring.is_ignored(path, None, None) {
+        if !global.replica.may_write(path) || deps.ignoring.is_ignored(path, None, None) {
             return Err(MergeError::NotAllowed);
         }
-        if merge
+        if global
             .open_lock_of_other(path, store)
             .is_some_and(|lock| lock.item.durable)
         {
@@ -87,12 +87,12 @@ impl Merging {
         &mut self,
         change: MergeChange,
         deps: MergeDeps<'_>,
-        merge: &Merge,
+        global: &GlobalState,
         cx: &Context<'_>,
     ) -> Result<MergeWrite, MergeError> {
         let path = change.path().clone();
         let mut installed = self
-            .check_mergeable(&path, &change.note.parents, deps, merge, cx)?
+            .check_mergeable(&path, &change.note.parents, deps, global, cx)?
             .into_iter();
         let (_, file) = installed.next().ok_or(MergeError::NoConflict)?;
         if matches!(change.note.kind, MergeKind::Lines | MergeKind::Program) {
@@ -100,7 +100,7 @@ impl Merging {
                 &path,
                 &cx.store().path_state(&path).unwrap_or_default(),
                 deps,
-                merge,
+                global,
                 cx,
             )?;
         }
@@ -138,26 +138,26 @@ pub(super) fn check_automatic(
     path: &RelPath,
     state: &PathState,
     deps: MergeDeps<'_>,
-    merge: &Merge,
+    global: &GlobalState,
     cx: &Context<'_>,
 ) -> Result<(), MergeError> {
     // Plans are made from the durable state.
-    if deps.state.rests() || cx.view.path_state(path).as_ref() != Some(state) {
+    if deps.state.is_suspended() || cx.view.path_state(path).as_ref() != Some(state) {
         return Err(MergeError::Busy);
     }
-    if deps.router.awaits_carry(path, state, &merge.replica, cx.store()) {
+    if deps.router.awaits_carry(path, state, &global.replica, cx.store()) {
         return Err(MergeError::Busy);
     }
     // A write that ignored a user's lock never becomes the file by itself.
-    let ignored_lock =
-        !state.fenced.is_empty() && (cx.view.was_locked_by_hand(path) || !merge.locks.above(path).is_empty());
-    if ignored_lock || !merge.replica.mode.receives() || merge.replica.policy(path) == Policy::Required {
+    let ignored_lock = !state.fenced.is_empty()
+        && (cx.view.was_locked_by_hand(path) || !global.locks.above(path).is_empty());
+    if ignored_lock || !global.replica.mode.receives() || global.replica.policy(path) == Policy::Required {
         return Err(MergeError::NotAllowed);
     }
     // A user who saw the conflict and restored an earlier content does not want the other side's changes instead.
     let has_seen = |version: &Version, other: &Version| {
         let (before, after) = ((other.dot, other.hlc), (version.dot, version.hlc));
-        other.dot != version.dot && merge.replica.is_before(before, after, cx.store())
+        other.dot != version.dot && global.replica.is_before(before, after, cx.store())
     };
     if state.standing().any(|version| {
         state.standing().any(|other| has_seen(version, other)) && cx.store().is_revert(path, version)
@@ -169,7 +169,7 @@ pub(super) fn check_automatic(
         .fenced
         .iter()
         .any(|version| cx.store().is_merge(version.dot));
-    if has_fenced_merge && merge.open_lock_of_other(path, cx.store()).is_some() {
+    if has_fenced_merge && global.open_lock_of_other(path, cx.store()).is_some() {
         return Err(MergeError::Locked);
     }
     Ok(())

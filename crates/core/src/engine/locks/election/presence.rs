@@ -20,7 +20,7 @@ use crate::ids::DeviceId;
 const PRESENCE: &str = "presence";
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Times {
+pub(super) struct Uptime {
     pub(super) online: Duration,
     /// The observed time since it was last online.
     pub(super) absent: Duration,
@@ -32,19 +32,19 @@ pub(in crate::engine) struct Presence {
     epoch: u64,
     /// The observed time since the voters last changed.
     pub(super) epoch_age: Duration,
-    members: BTreeMap<DeviceId, Times>,
+    members: BTreeMap<DeviceId, Uptime>,
     unsaved: Duration,
 }
 
 type Stored = (Format<1>, Presence);
 
-codec::fields! { Times { online: Duration, absent: Duration } }
+codec::fields! { Uptime { online: Duration, absent: Duration } }
 codec::fields! {
     Presence {
         observed: Duration,
         epoch: u64,
         epoch_age: Duration,
-        members: BTreeMap<DeviceId, Times>;
+        members: BTreeMap<DeviceId, Uptime>;
         unsaved
     }
 }
@@ -57,7 +57,7 @@ impl Presence {
             .unwrap_or_default()
     }
 
-    pub(super) fn of(&self, device: &DeviceId) -> Times {
+    pub(super) fn of(&self, device: &DeviceId) -> Uptime {
         self.members.get(device).copied().unwrap_or_default()
     }
 

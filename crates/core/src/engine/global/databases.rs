@@ -1,7 +1,7 @@
 //! Installs of databases that are written without a pause. The engine recognises them by size alone; for other files of such
 //! a size these rules change only when a version is installed.
 
-use super::Merge;
+use super::GlobalState;
 use crate::engine::context::Store;
 use crate::engine::replica::versions::Want;
 use crate::file_set::sqlite::is_database_size;
@@ -15,7 +15,7 @@ const WRITING_MS: u64 = 5_000;
 /// The most versions by which a fetched state may lag behind and still be installed.
 const MAX_LAG: usize = 1_024;
 
-impl Merge {
+impl GlobalState {
     /// Returns whether a database that lost a conflict is still being written here. It stays until its writer pauses: replaced
     /// between two transactions, it would fork again and add a conflict copy each time.
     pub(in crate::engine) fn has_busy_writer(

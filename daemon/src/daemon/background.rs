@@ -13,14 +13,14 @@ use crate::sync::documents;
 use crate::sync::history::{History, Mergers, ancestors};
 
 /// The event loop's ends.
-pub(super) struct Unasked {
+pub(super) struct BackgroundTasks {
     /// Takes lock files of office programs that came or went.
     pub(super) lock_files: mpsc::UnboundedSender<Vec<RelPath>>,
     /// Whether open documents are locked.
     pub(super) document_locks: Arc<AtomicBool>,
 }
 
-impl Unasked {
+impl BackgroundTasks {
     pub(super) fn start(
         options: &Options,
         history: &Arc<History>,
