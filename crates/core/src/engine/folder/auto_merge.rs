@@ -73,7 +73,7 @@ codec::fields! { MergeRecord { note: MergeNote, dot: Dot, time_ms: u64; is_undon
 
 impl AutoMerge {
     /// Loads the stored state. Without a readable one, existing conflicts are left to the user.
-    pub(in crate::engine) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Self {
+    pub(super) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Self {
         let stored = settings.get(SETTING);
         stored
             .and_then(|bytes| Self::from_bytes(bytes).ok())

@@ -74,7 +74,7 @@ impl Births {
     }
 
     /// Returns whether the directory with this inode already existed at a time; `None` if unknown.
-    pub(super) fn existed_at(&self, ino: u64, time_ns: i64) -> Option<bool> {
+    fn existed_at(&self, ino: u64, time_ns: i64) -> Option<bool> {
         Some(*self.reported.get(&ino)? <= time_ns.saturating_add(MARGIN_NS))
     }
 

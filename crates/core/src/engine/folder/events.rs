@@ -131,12 +131,7 @@ impl Folder {
     }
 
     /// Checks the paths again from which this device's event moved files: their deletion may have been published before.
-    pub(in crate::engine) fn check_move_sources(
-        &mut self,
-        event: &VerifiedEvent,
-        global: &GlobalState,
-        cx: &mut Context<'_>,
-    ) {
+    fn check_move_sources(&mut self, event: &VerifiedEvent, global: &GlobalState, cx: &mut Context<'_>) {
         if event.header.author != global.replica.me {
             return;
         }

@@ -88,7 +88,7 @@ impl Folder {
     }
 
     /// Makes the selection and anchored ignore patterns follow the renames of an event whose items have just been applied.
-    pub(in crate::engine) fn follow_renames(
+    pub(super) fn follow_renames(
         &mut self,
         event: &VerifiedEvent,
         log: &LogState,

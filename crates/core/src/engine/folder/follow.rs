@@ -6,7 +6,7 @@
 //!
 //! A path that may hold such a version has a stored need, so the next start checks it again.
 
-pub(in crate::engine) mod carry;
+mod carry;
 pub(super) mod deletions;
 pub(super) mod route;
 
@@ -118,11 +118,7 @@ impl Followers {
     }
 
     /// Notes whether a start or the end of a pause has left changes to publish in directories that were moved.
-    pub(in crate::engine::folder) fn find_late_changes(
-        &mut self,
-        unpublished: &Unpublished,
-        dir_moves: &DirMoves,
-    ) {
+    pub(super) fn find_late_changes(&mut self, unpublished: &Unpublished, dir_moves: &DirMoves) {
         self.has_late_changes = unpublished.queue().keys().any(|path| dir_moves.covers(path));
     }
 
@@ -133,7 +129,7 @@ impl Followers {
 
     /// Notes edits of files by an author who had not received this device's newest rename. The author's log already ends with the
     /// event.
-    pub(in crate::engine) fn note_edits(&mut self, event: &VerifiedEvent, log: &LogState, replica: &Replica) {
+    pub(super) fn note_edits(&mut self, event: &VerifiedEvent, log: &LogState, replica: &Replica) {
         if event.header.author == replica.me {
             for (item, number) in event.body.items.iter().zip(0..) {
                 let dot = Dot {
@@ -176,7 +172,7 @@ impl Followers {
     }
 
     /// Notes a path that has an entry after an item was applied, if a move may have left it behind.
-    pub(in crate::engine) fn note_edit(
+    pub(super) fn note_edit(
         &mut self,
         log: &LogState,
         item: &Item,
@@ -253,7 +249,7 @@ impl Followers {
 
     /// Restores the state after a start: any event of this device may have moved a file, and any path with an unfinished need may
     /// hold an edit.
-    pub(in crate::engine::folder) fn recover_edits(&mut self, paths: &[RelPath], replica: &Replica) {
+    pub(super) fn recover_edits(&mut self, paths: &[RelPath], replica: &Replica) {
         let own = replica.own_log();
         self.newest_move = own.size().checked_sub(1).map(|seq| Dot {
             device: own.name,

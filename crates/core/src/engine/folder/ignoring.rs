@@ -111,7 +111,7 @@ pub(in crate::engine) struct Ignoring {
 }
 
 impl Ignoring {
-    pub(in crate::engine) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Self {
+    pub(super) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Self {
         let applied = settings
             .get(IGNORED_BY)
             .and_then(|id| id.as_slice().try_into().ok());
@@ -149,7 +149,7 @@ impl Ignoring {
         (self.waiting && self.unscanned.contains(path)) || self.pins(path)
     }
 
-    pub(in crate::engine) fn set_rules(&mut self, rules: Arc<dyn IgnoreRules>, cx: &mut Context<'_>) {
+    fn set_rules(&mut self, rules: Arc<dyn IgnoreRules>, cx: &mut Context<'_>) {
         let before = if self.is_walking() {
             self.rules.id()
         } else {
@@ -245,7 +245,7 @@ impl Ignoring {
     }
 
     /// Returns when the next batch is due, or the record of kept-back entries needs attention.
-    pub(in crate::engine) fn deadline(&self, state: &RunState) -> Option<(BootInstant, &'static str)> {
+    pub(super) fn deadline(&self, state: &RunState) -> Option<(BootInstant, &'static str)> {
         let Self {
             walk, record, stale, ..
         } = self;
@@ -281,7 +281,7 @@ impl Ignoring {
     }
 
     /// Resets the state after the group was left: nothing is known about any path.
-    pub(in crate::engine) fn left_group(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn left_group(&mut self, cx: &mut Context<'_>) {
         self.unscanned.clear();
         self.anchors.save(cx);
         self.consent.save(cx);

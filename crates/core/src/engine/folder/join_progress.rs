@@ -10,7 +10,7 @@ use crate::engine::io::JoinCounts;
 use crate::engine::replica::{COMPARE, PRESENTED};
 
 /// Setting: the counts so far, [`JoinCounts::same`], `old` and `new` as u64, little-endian.
-pub(in crate::engine::folder) const JOIN_COUNTS: &str = "join_counts";
+const JOIN_COUNTS: &str = "join_counts";
 
 #[derive(Debug, Default)]
 pub(in crate::engine) struct JoinProgress {
@@ -74,7 +74,7 @@ impl JoinProgress {
 }
 
 /// Reads what [`JoinProgress::save`] wrote.
-pub(super) fn read_counts(bytes: &[u8]) -> JoinCounts {
+fn read_counts(bytes: &[u8]) -> JoinCounts {
     let mut numbers = bytes.chunks_exact(8).map(|chunk| {
         let mut eight = [0; 8];
         eight.copy_from_slice(chunk);

@@ -124,7 +124,7 @@ impl Leasing {
         self.is_automatic = is_automatic;
     }
 
-    pub(in crate::engine) const fn new(is_automatic: bool) -> Self {
+    pub(super) const fn new(is_automatic: bool) -> Self {
         Self {
             is_automatic,
             tries: BTreeMap::new(),
@@ -153,7 +153,7 @@ impl Leasing {
     }
 
     /// Returns whether a change at a path can be published: it does not wait, or what it waited for was granted.
-    pub(in crate::engine) fn allows_publishing(&self, path: &RelPath, is_dir: bool) -> bool {
+    pub(super) fn allows_publishing(&self, path: &RelPath, is_dir: bool) -> bool {
         !self.is_any_near(path, is_dir, |stage| match stage {
             LeaseStage::Free => false,
             LeaseStage::Taken { .. } | LeaseStage::Barred => true,
@@ -244,10 +244,7 @@ impl Leasing {
     }
 
     /// Returns the time of the next step; `next_at`: when the next change can be published.
-    pub(in crate::engine) fn deadline(
-        &self,
-        next_at: Option<BootInstant>,
-    ) -> Option<(BootInstant, &'static str)> {
+    pub(super) fn deadline(&self, next_at: Option<BootInstant>) -> Option<(BootInstant, &'static str)> {
         let open = self.tries.values().filter(|tried| !tried.is_complete);
         let tries = open.map(|tried| tried.until);
         let waiting = self.waiting.values().filter_map(|wait| match wait.stage {

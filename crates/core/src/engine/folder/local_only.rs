@@ -41,13 +41,13 @@ impl LocalOnly {
 
     /// Returns whether a directory contains files that this device may not publish. The directory stays until the user removes
     /// them; retrying would change nothing.
-    pub(in crate::engine::folder) fn is_any_within(&self, holds: &[RelPath]) -> bool {
+    pub(super) fn is_any_within(&self, holds: &[RelPath]) -> bool {
         let refused =
             |held: &RelPath| self.refused.contains_key(held) || below(&self.refused, held).next().is_some();
         holds.iter().any(refused)
     }
 
-    pub(in crate::engine::folder) fn contains(&self, path: &RelPath) -> bool {
+    pub(super) fn contains(&self, path: &RelPath) -> bool {
         self.refused.contains_key(path)
     }
 
@@ -76,12 +76,12 @@ impl LocalOnly {
     }
 
     /// Expects the next full scan to report every listed file again.
-    pub(in crate::engine::folder) fn expect_reports(&mut self) {
+    pub(super) fn expect_reports(&mut self) {
         self.unconfirmed = self.refused.keys().cloned().collect();
     }
 
     /// Drops the files that the full scan did not report: they are gone or ignored.
-    pub(in crate::engine::folder) fn prune(&mut self) {
+    pub(super) fn prune(&mut self) {
         self.refused.retain(|path, _| !self.unconfirmed.contains(path));
         self.expect_reports();
     }

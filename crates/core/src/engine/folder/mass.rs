@@ -6,12 +6,12 @@
 
 mod answer;
 mod burst;
-pub(in crate::engine) mod change;
+mod change;
 mod excuse;
 mod hold;
 mod listing;
-pub(in crate::engine) mod losses;
-pub(in crate::engine) mod refetch;
+mod losses;
+mod refetch;
 mod relocation;
 pub(in crate::engine) mod report;
 pub(in crate::engine) mod restore;
@@ -107,7 +107,7 @@ pub(in crate::engine) struct MassChanges {
 }
 
 impl MassChanges {
-    pub(in crate::engine) fn new(limit: Option<usize>, settings: &BTreeMap<String, Vec<u8>>) -> Self {
+    pub(super) fn new(limit: Option<usize>, settings: &BTreeMap<String, Vec<u8>>) -> Self {
         let stored = STORED.map(|name| settings.get(name).cloned());
         Self {
             limit,
@@ -122,7 +122,7 @@ impl MassChanges {
     }
 
     /// Drops everything that belongs to the group that was left.
-    pub(in crate::engine) fn clear(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn clear(&mut self, cx: &mut Context<'_>) {
         let old = std::mem::take(self);
         (self.limit, self.is_recovered) = (old.limit, true);
         let refetches = old.refetches.iter().map(|run| run.command());
@@ -169,7 +169,7 @@ impl MassChanges {
         }
     }
 
-    pub(in crate::engine) fn deadline(&self) -> Option<(BootInstant, &'static str)> {
+    pub(super) fn deadline(&self) -> Option<(BootInstant, &'static str)> {
         let evaluate = self.evaluate_at.map(|at| (at, "evaluate a mass change"));
         let restore = self.restoring.as_ref().and_then(Restoring::deadline);
         let refetches = self.refetches.iter().filter_map(Refetch::deadline);
@@ -181,7 +181,7 @@ impl MassChanges {
     }
 
     /// Returns the changes that the restore in progress undoes.
-    pub(in crate::engine) fn target(&self) -> &Losses {
+    fn target(&self) -> &Losses {
         self.undoing.as_ref().unwrap_or(&self.held)
     }
 
@@ -195,7 +195,7 @@ impl MassChanges {
     }
 
     /// Returns whether it is known which changes are held.
-    pub(in crate::engine) fn is_evaluated(&self) -> bool {
+    fn is_evaluated(&self) -> bool {
         self.held.trackers.values().all(|it| it.open.deferred() == 0)
     }
 
@@ -209,7 +209,7 @@ impl MassChanges {
     }
 
     /// Runs the deferred evaluations.
-    pub(in crate::engine) fn evaluate(&mut self, global: &GlobalState, cx: &mut Context<'_>) {
+    fn evaluate(&mut self, global: &GlobalState, cx: &mut Context<'_>) {
         self.evaluate_at = None;
         let env = Env::new(self.limit, global, cx.store());
         for tracker in self.held.trackers.values_mut() {
@@ -223,7 +223,7 @@ impl MassChanges {
 
     /// Passes a work event of `log` to the guard, after it was applied to the fold. `is_new_member` is true while a device without
     /// files catches up.
-    pub(in crate::engine) fn track(
+    pub(super) fn track(
         &mut self,
         event: &VerifiedEvent,
         log: ShortId,

@@ -257,7 +257,7 @@ impl Folder {
     }
 
     /// Records the need of a path, or that it has none.
-    pub(super) fn set_need(&mut self, path: &RelPath, need: Option<Need>, cx: &mut Context<'_>) {
+    fn set_need(&mut self, path: &RelPath, need: Option<Need>, cx: &mut Context<'_>) {
         let needed = need.is_some();
         if !needed {
             self.selection.settled(path);
@@ -272,12 +272,7 @@ impl Folder {
     }
 
     /// Updates the directories above a path that needs nothing any more, since they may have waited for it with their dates.
-    pub(in crate::engine::folder) fn update_dirs_above(
-        &mut self,
-        path: &RelPath,
-        global: &GlobalState,
-        cx: &mut Context<'_>,
-    ) {
+    pub(super) fn update_dirs_above(&mut self, path: &RelPath, global: &GlobalState, cx: &mut Context<'_>) {
         for dir in path.ancestors() {
             if self.work.needs(&dir) || self.work.needs_below(&dir) {
                 break;
@@ -292,12 +287,7 @@ impl Folder {
     }
 
     /// Keeps the row of a withheld companion equal to the ledger, so that nothing is fetched or installed for it.
-    pub(in crate::engine::folder) fn follow_withheld(
-        &mut self,
-        path: &RelPath,
-        want: Option<Want>,
-        cx: &mut Context<'_>,
-    ) {
+    fn follow_withheld(&mut self, path: &RelPath, want: Option<Want>, cx: &mut Context<'_>) {
         let row = want.map(|want| Installed {
             entry: want.entry,
             fingerprint: WITHHELD,

@@ -18,11 +18,11 @@ pub(in crate::engine) struct Pace {
 
 impl Pace {
     /// Returns whether this device's last event is durable.
-    pub(in crate::engine) fn may_publish(&self) -> bool {
+    pub(super) fn may_publish(&self) -> bool {
         self.published_in <= self.persisted
     }
 
-    pub(in crate::engine) fn next_at(&self) -> BootInstant {
+    pub(super) fn next_at(&self) -> BootInstant {
         self.published_at
             .map_or(BootInstant::default(), |at| at.after(timers::PUBLISH_INTERVAL))
             .max(self.delayed_until)

@@ -9,7 +9,7 @@ mod claim;
 mod deletions;
 mod hidden;
 mod interpret;
-pub(super) mod joiner;
+mod joiner;
 pub(in crate::engine) mod move_sources;
 pub(in crate::engine) mod overriding;
 mod reject;

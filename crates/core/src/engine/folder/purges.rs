@@ -24,7 +24,7 @@ use crate::time::{BootInstant, Hlc, Now};
 
 const WINDOW_MS: u64 = 7 * 24 * 3_600_000;
 
-pub(in crate::engine) const SETTING: &str = "purges";
+const SETTING: &str = "purges";
 
 /// The known purges, oldest first.
 #[derive(Debug, Default)]
@@ -68,7 +68,7 @@ impl Purges {
 }
 
 impl Order {
-    pub(in crate::engine) const fn is_due(&self) -> bool {
+    const fn is_due(&self) -> bool {
         matches!(self.stage, PurgeStage::Pending | PurgeStage::Approved)
     }
 
@@ -166,7 +166,7 @@ impl Purges {
     }
 
     /// Holds pending purges during a mass change, and those whose author has lost its authority since.
-    pub(in crate::engine) fn guard_purges(&mut self, global: &GlobalState, folder: &Folder) {
+    fn guard_purges(&mut self, global: &GlobalState, folder: &Folder) {
         let is_alarmed = folder.has_mass_change(global);
         let replica = &global.replica;
         for order in self
@@ -190,7 +190,7 @@ impl Folder {
 
 impl Purges {
     /// Returns the job of a purge, unless one of its contents is in transit or has yet to be replaced in the folder.
-    pub(in crate::engine) fn purge_job(
+    fn purge_job(
         &self,
         order: &Order,
         global: &GlobalState,

@@ -9,7 +9,7 @@
 
 mod copies;
 mod detect;
-pub(in crate::engine) mod obstacle;
+mod obstacle;
 mod recheck;
 pub(super) mod release;
 
@@ -133,7 +133,7 @@ impl Renames {
     }
 
     /// Returns whether a path is part of a rename that is not published yet.
-    pub(in crate::engine) fn covers(&self, path: &RelPath) -> bool {
+    pub(super) fn covers(&self, path: &RelPath) -> bool {
         self.covering(path).next().is_some()
     }
 
@@ -150,7 +150,7 @@ impl Renames {
     }
 
     /// Records in a draft the move that a change is part of.
-    pub(in crate::engine) fn annotate(&mut self, path: &RelPath, draft: &mut Draft) {
+    pub(super) fn annotate(&mut self, path: &RelPath, draft: &mut Draft) {
         if let Some(moved) = self.parts.remove(path)
             && draft.dir_moves.insert(moved.clone())
         {
@@ -170,7 +170,7 @@ impl Renames {
         self.open.entry(from).insert_entry(rename).into_mut()
     }
 
-    pub(in crate::engine) fn remove(&mut self, from: &RelPath) -> Option<Rename> {
+    fn remove(&mut self, from: &RelPath) -> Option<Rename> {
         let rename = self.open.remove(from)?;
         self.sources.remove(&rename.to);
         Some(rename)

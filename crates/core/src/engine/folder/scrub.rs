@@ -1,6 +1,6 @@
 //! Runs scrubs: chooses the batches of files and collects the results (see [`scrub`](crate::engine::scrub)).
 
-pub(super) mod findings;
+mod findings;
 mod schedule;
 pub(in crate::engine) mod screen;
 pub(super) mod verdict;
@@ -44,7 +44,7 @@ pub(in crate::engine) struct Run {
 }
 
 impl Run {
-    pub(in crate::engine) fn covers(&self, path: &RelPath) -> bool {
+    fn covers(&self, path: &RelPath) -> bool {
         let mut scopes = self.scopes.iter();
         scopes.any(|scope| scope.as_ref().is_none_or(|scope| path.is_within(scope)))
     }
@@ -110,7 +110,7 @@ pub(in crate::engine) struct Scrub {
 }
 
 impl Scrub {
-    pub(in crate::engine) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Self {
+    pub(super) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Self {
         Self {
             findings: Findings::recover(settings),
             schedule: Schedule::recover(settings),
@@ -118,12 +118,12 @@ impl Scrub {
         }
     }
 
-    pub(in crate::engine) fn deadline(&self) -> Option<(BootInstant, &'static str)> {
+    pub(super) fn deadline(&self) -> Option<(BootInstant, &'static str)> {
         self.wake_at.map(|at| (at, "start or end a scrub"))
     }
 
     /// Drops what was stored with the group's state.
-    pub(in crate::engine) fn forget_group(&mut self) {
+    pub(super) fn forget_group(&mut self) {
         self.suspects.clear();
         self.findings = Findings::default();
         self.schedule.reset();

@@ -147,7 +147,7 @@ pub(in crate::engine) struct Selection {
 }
 
 impl Selection {
-    pub(in crate::engine) fn recover(recovered: &Recovered) -> Self {
+    pub(super) fn recover(recovered: &Recovered) -> Self {
         let stored = recovered.settings.get(SELECTION);
         let mut selection = stored
             .and_then(|bytes| Self::decode(bytes).ok())
@@ -327,7 +327,7 @@ impl Selection {
         ignoring.restart_walk(cx);
     }
 
-    pub(in crate::engine) fn check_include(&self, dirs: &[RelPath]) -> Result<(), SelectionError> {
+    pub(super) fn check_include(&self, dirs: &[RelPath]) -> Result<(), SelectionError> {
         if self.eviction.is_some() {
             return Err(SelectionError::Busy);
         }

@@ -193,7 +193,7 @@ impl Unpublished {
 
     /// Returns whether a change waits for a program to finish a file: at its path, or above or below it where a file and a
     /// directory replaced each other.
-    pub(in crate::engine) fn is_unfinished(&self, path: &RelPath, is_dir: bool) -> bool {
+    pub(super) fn is_unfinished(&self, path: &RelPath, is_dir: bool) -> bool {
         if self.unfinished.is_empty() {
             return false;
         }
@@ -223,7 +223,7 @@ impl Unpublished {
 
     /// Queues the changes that waited for an install to end. If the install gave way to the file, the change still holds;
     /// otherwise the path is rescanned.
-    pub(in crate::engine) fn release_behind_installs(&mut self, work: &Work, cx: &mut Context<'_>) {
+    pub(super) fn release_behind_installs(&mut self, work: &Work, cx: &mut Context<'_>) {
         let settled = |path: &RelPath, _: &mut Change| !work.is_busy(path);
         let settled: Vec<_> = self.changes[WaitsFor::Install].extract_if(.., settled).collect();
         for (path, change) in settled {
@@ -249,7 +249,7 @@ impl Unpublished {
     }
 
     /// Drops everything that belongs to the group that was left.
-    pub(in crate::engine) fn clear(&mut self) {
+    pub(super) fn clear(&mut self) {
         let mut guard = std::mem::take(&mut self.guard);
         guard.clear();
         *self = Self {

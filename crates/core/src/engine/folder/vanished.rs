@@ -20,7 +20,7 @@ pub(in crate::engine) struct Vanished {
 }
 
 impl Vanished {
-    pub(in crate::engine) fn insert(&mut self, path: &RelPath, have: &Installed) {
+    pub(super) fn insert(&mut self, path: &RelPath, have: &Installed) {
         let node = &have.entry.node;
         if (node.size() > 0 || node.is_dir()) && !path.is_own() && self.entries.len() < MAX_VANISHED {
             self.entries
@@ -44,7 +44,7 @@ impl Vanished {
     }
 
     /// Drops the files whose inode has passed to another file.
-    pub(in crate::engine) fn note_recorded(&mut self, row: &Installed) {
+    pub(super) fn note_recorded(&mut self, row: &Installed) {
         let ino = row.fingerprint.ino;
         while let Some((_, old)) = self
             .with_inode(ino)
@@ -71,7 +71,7 @@ impl Vanished {
     }
 
     /// Drops the entries that have not appeared elsewhere in time; to be called before each event.
-    pub(in crate::engine) fn expire(&mut self, now: BootInstant) {
+    pub(super) fn expire(&mut self, now: BootInstant) {
         if self.entries.is_empty() || *self.expires.get_or_insert(now.after(timers::VANISHED_EXPIRY)) <= now {
             *self = Self::default();
         }

@@ -183,7 +183,7 @@ pub(in crate::engine) struct Work {
 }
 
 impl Work {
-    pub(in crate::engine) fn new(recovered: Vec<RelPath>) -> Self {
+    pub(super) fn new(recovered: Vec<RelPath>) -> Self {
         Self {
             recovered,
             ..Self::default()
@@ -195,7 +195,7 @@ impl Work {
     }
 
     /// Returns whether a path needs anything.
-    pub(in crate::engine) fn needs(&self, path: &RelPath) -> bool {
+    pub(super) fn needs(&self, path: &RelPath) -> bool {
         self.state(path).is_some()
     }
 
@@ -203,7 +203,7 @@ impl Work {
         self.bytes
     }
 
-    pub(in crate::engine) fn deadline(&self) -> Option<(BootInstant, &'static str)> {
+    pub(super) fn deadline(&self) -> Option<(BootInstant, &'static str)> {
         let retry = self.retry.first().map(|(at, _)| (*at, "try a path again"));
         let moved = self
             .incoming_moves
@@ -231,7 +231,7 @@ impl Work {
     }
 
     /// Returns whether an install at a path, successful or not, ended after the path was observed.
-    pub(in crate::engine) fn is_outdated(&self, path: &RelPath, seen_at: BootInstant) -> bool {
+    pub(super) fn is_outdated(&self, path: &RelPath, seen_at: BootInstant) -> bool {
         Some(seen_at) <= self.done.last(path).max(self.incoming_moves.done_at(path))
     }
 
@@ -406,7 +406,7 @@ impl Work {
     }
 
     /// Retries the paths that were suspended until something changes.
-    pub(in crate::engine) fn retry_given_up(&mut self) {
+    pub(super) fn retry_given_up(&mut self) {
         for path in std::mem::take(&mut self.given_up) {
             if self.stage(&path) == Some(NeedStage::Parked) {
                 self.make_ready(&path);
@@ -434,7 +434,7 @@ impl Work {
     }
 
     /// Drops all needs, because the group was left.
-    pub(in crate::engine) fn forget(&mut self) {
+    pub(super) fn forget(&mut self) {
         let busy = std::mem::take(&mut self.busy);
         let mut installing = std::mem::take(&mut self.installing);
         installing.iter_mut().for_each(|job| job.is_unrecorded = true);

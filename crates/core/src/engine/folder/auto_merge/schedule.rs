@@ -73,7 +73,10 @@ impl AutoMerge {
             .filter(|_| state.phase == Phase::Running && !state.is_suspended())
     }
 
-    pub(in crate::engine) fn deadline(&self, state: &RunState) -> Option<(BootInstant, &'static str)> {
+    pub(in crate::engine::folder) fn deadline(
+        &self,
+        state: &RunState,
+    ) -> Option<(BootInstant, &'static str)> {
         self.next_merge(state).map(|(due, _)| (due, "merge a conflict"))
     }
 

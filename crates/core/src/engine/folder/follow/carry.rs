@@ -102,7 +102,7 @@ impl Followers {
     }
 
     /// Like [`Self::check`]; returns the version that is ready to be carried.
-    pub(in crate::engine) fn check_carry(
+    fn check_carry(
         &mut self,
         path: &RelPath,
         is_settled: bool,
@@ -156,12 +156,7 @@ impl Followers {
     }
 
     /// Checks the deferred versions again whose local changes are published or dropped. Neither needs to touch their paths.
-    pub(in crate::engine) fn retry_deferred(
-        &mut self,
-        deps: FollowDeps<'_>,
-        global: &GlobalState,
-        cx: &mut Context<'_>,
-    ) {
+    fn retry_deferred(&mut self, deps: FollowDeps<'_>, global: &GlobalState, cx: &mut Context<'_>) {
         // A large rename has many inputs, and may defer many versions.
         if !deps.unpublished.queue().is_empty() || !deps.unpublished.waiting(WaitsFor::Rename).is_empty() {
             return;
@@ -174,12 +169,7 @@ impl Followers {
     }
 
     /// Checks the blocked versions again if a lock may have ended.
-    pub(in crate::engine) fn retry_blocked(
-        &mut self,
-        deps: FollowDeps<'_>,
-        global: &GlobalState,
-        cx: &mut Context<'_>,
-    ) {
+    fn retry_blocked(&mut self, deps: FollowDeps<'_>, global: &GlobalState, cx: &mut Context<'_>) {
         if self.blocked.is_empty() || self.checked_at == global.rights_version() {
             return;
         }
@@ -253,19 +243,14 @@ impl Followers {
 impl Carry {
     /// Makes a draft name the version's author if it may become a conflict copy.
     /// Returns `false` if the draft names another device.
-    pub(in crate::engine) fn credit_author(
-        &self,
-        replica: &Replica,
-        draft: &mut Draft,
-        store: Store<'_>,
-    ) -> bool {
+    fn credit_author(&self, replica: &Replica, draft: &mut Draft, store: Store<'_>) -> bool {
         let may_conflict = self.has_lost || store.is_live(&self.route.to);
         let name = may_conflict.then(|| replica.author_name(self.version.dot, store));
         name.flatten()
             .is_none_or(|name| *draft.author.get_or_insert_with(|| name.clone()) == name)
     }
 
-    pub(in crate::engine) fn add_to(self, path: RelPath, draft: &mut Draft, store: Store<'_>) {
+    fn add_to(self, path: RelPath, draft: &mut Draft, store: Store<'_>) {
         let (
             Route {
                 to,

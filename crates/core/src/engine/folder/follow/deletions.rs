@@ -90,7 +90,7 @@ impl Followers {
     }
 
     /// Takes the recorded deletions, and returns the versions at which they must be repeated.
-    pub(in crate::engine) fn take_revived(
+    fn take_revived(
         &mut self,
         deps: FollowDeps<'_>,
         global: &GlobalState,

@@ -44,7 +44,7 @@ impl Anchors {
         }
     }
 
-    pub(in crate::engine) fn save(&self, cx: &mut Context<'_>) {
+    pub(super) fn save(&self, cx: &mut Context<'_>) {
         cx.pending.set_setting(
             MOVED_PATTERNS,
             (!self.moved.is_empty()).then(|| encode(&self.moved)),

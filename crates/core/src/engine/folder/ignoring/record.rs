@@ -206,7 +206,7 @@ impl KeptBack {
     }
 
     /// Stores the pages that have changed.
-    pub(in crate::engine) fn save(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn save(&mut self, cx: &mut Context<'_>) {
         if !self.is_changed() {
             return;
         }
@@ -236,7 +236,7 @@ impl KeptBack {
     }
 
     /// Returns the saved pages that the shell has yet to copy.
-    pub(in crate::engine) fn take_pages(&mut self) -> BTreeMap<u8, Vec<u8>> {
+    pub(super) fn take_pages(&mut self) -> BTreeMap<u8, Vec<u8>> {
         if self.written.take().is_some() {
             self.rewrite();
         }

@@ -39,7 +39,7 @@ impl Leasing {
     }
 
     /// Returns whether a change at a path that a resource covers is about to be published.
-    pub(in crate::engine) fn waits_in(&self, resource: &Resource, unpublished: &Unpublished) -> bool {
+    pub(in crate::engine::folder) fn waits_in(&self, resource: &Resource, unpublished: &Unpublished) -> bool {
         let needs_it = |path: &RelPath| self.is_barred(path);
         unpublished.waits_in(resource, needs_it)
     }

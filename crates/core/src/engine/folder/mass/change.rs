@@ -237,7 +237,7 @@ impl Replacement {
     }
 
     /// Returns whether the replaced entry is still authorized. The removal of its author may have undone it since.
-    pub(in crate::engine) fn is_before_valid(&self, store: Store<'_>) -> bool {
+    pub(super) fn is_before_valid(&self, store: Store<'_>) -> bool {
         let versions = store.versions_of(&self.before_path);
         versions
             .values()
@@ -255,7 +255,7 @@ impl Replacement {
         })
     }
 
-    pub(in crate::engine) fn report_restored(&self, path: &RelPath, report: &mut RestoreReport) {
+    pub(super) fn report_restored(&self, path: &RelPath, report: &mut RestoreReport) {
         let outcome = match self.kind {
             _ if self.keep_both => RestoreOutcome::KeptBoth,
             LossKind::Deletion => RestoreOutcome::Undeleted,
@@ -271,7 +271,7 @@ impl Replacement {
     ///
     /// A file that replaces nothing is written like a joiner's file, which loses every conflict. An edit made on an offline
     /// device therefore keeps the path.
-    pub(in crate::engine) fn inverse(&self, path: &RelPath, store: Store<'_>) -> Put {
+    pub(super) fn inverse(&self, path: &RelPath, store: Store<'_>) -> Put {
         let is_plain_deletion = self.kind == LossKind::Deletion && self.first == self.last;
         let import = self.keep_both || (is_plain_deletion && !self.before.node.is_dir());
         let state = store.path_state(path).unwrap_or_default();
@@ -290,6 +290,6 @@ impl Replacement {
 }
 
 /// Returns the content of a file that is not empty.
-pub(in crate::engine) fn content_of(entry: &Entry) -> Option<ContentHash> {
+pub(super) fn content_of(entry: &Entry) -> Option<ContentHash> {
     entry.node.content().filter(|_| entry.node.size() > 0)
 }

@@ -109,7 +109,7 @@ impl MassChanges {
     }
 
     /// Ends the wait of a path whose need has changed. Returns the directories that waited only for it.
-    pub(in crate::engine) fn forget(&mut self, path: &RelPath) -> Vec<RelPath> {
+    pub(in crate::engine::folder) fn forget(&mut self, path: &RelPath) -> Vec<RelPath> {
         self.mark_dirty(path);
         self.stop_waiting(path)
     }

@@ -46,7 +46,7 @@ pub(in crate::engine) struct Listings {
 }
 
 impl Listing {
-    pub(in crate::engine) const fn is_listed(&self, wall_ms: u64) -> bool {
+    pub(super) const fn is_listed(&self, wall_ms: u64) -> bool {
         wall_ms.saturating_sub(self.seen_ms) < LISTED_MS
     }
 

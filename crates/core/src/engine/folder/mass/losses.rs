@@ -39,12 +39,7 @@ impl Losses {
     }
 
     /// Returns a log's pending change of a file or directory, with the entry to restore as `before`.
-    pub(in crate::engine) fn current(
-        &self,
-        log: ShortId,
-        path: &RelPath,
-        store: Store<'_>,
-    ) -> Option<Replacement> {
+    pub(super) fn current(&self, log: ShortId, path: &RelPath, store: Store<'_>) -> Option<Replacement> {
         let is_mass = |dot| self.is_mass(path, dot);
         let change = self.trackers.get(&log)?.change(path);
         let mut change = change.filter(|change| change.effect(path, is_mass, store) == Effect::Current)?;
@@ -54,7 +49,7 @@ impl Losses {
         Some(change)
     }
 
-    pub(in crate::engine) fn trackers_of(
+    pub(super) fn trackers_of(
         &self,
         device: DeviceId,
         global: &GlobalState,
@@ -67,7 +62,7 @@ impl Losses {
         logs.filter_map(|log| Some((log.name, self.trackers.get(&log.name)?)))
     }
 
-    pub(in crate::engine) fn pending_of(
+    pub(super) fn pending_of(
         &self,
         device: DeviceId,
         global: &GlobalState,
@@ -119,7 +114,7 @@ impl Losses {
     }
 
     /// Lists the files in a device's bursts that a restore does not touch.
-    pub(in crate::engine) fn left_alone(
+    pub(super) fn left_alone(
         &self,
         device: DeviceId,
         global: &GlobalState,

@@ -51,7 +51,7 @@ pub(in crate::engine) struct Restoring {
 
 impl Restoring {
     /// Creates a restore of the mass changes in at most the first `size` events of a device.
-    pub(in crate::engine) fn new(
+    pub(super) fn new(
         command: Option<CommandId>,
         device: DeviceId,
         size: u64,
@@ -80,11 +80,11 @@ impl Restoring {
         }
     }
 
-    pub(in crate::engine) fn covers(&self, path: &RelPath) -> bool {
+    fn covers(&self, path: &RelPath) -> bool {
         self.within.as_ref().is_none_or(|dir| path.is_within(dir))
     }
 
-    pub(in crate::engine) fn fail(&mut self, path: RelPath, failure: RestoreFailure) {
+    fn fail(&mut self, path: RelPath, failure: RestoreFailure) {
         self.report.push((path, RestoreOutcome::Failed(failure)));
     }
 
@@ -107,7 +107,7 @@ impl Restoring {
 }
 
 impl MassChanges {
-    pub(in crate::engine) fn reply_with_report(
+    pub(super) fn reply_with_report(
         &mut self,
         id: CommandId,
         mut report: RestoreReport,

@@ -72,7 +72,7 @@ impl Tracker {
     }
 
     /// Returns the bursts with a mass change, newest first.
-    pub(in crate::engine) fn bursts(&self) -> impl Iterator<Item = &Burst> {
+    pub(super) fn bursts(&self) -> impl Iterator<Item = &Burst> {
         let closed = self.closed.iter().rev().map(|(burst, _)| burst);
         let all = std::iter::once(&self.open).chain(closed);
         all.filter(|burst| !burst.selected.is_empty())

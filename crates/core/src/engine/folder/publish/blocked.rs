@@ -42,7 +42,7 @@ impl Folder {
     }
 
     /// Returns whether a queued change waits for nothing, or only for a lease that was granted.
-    pub(in crate::engine) fn has_publishable(&self) -> bool {
+    pub(in crate::engine::folder) fn has_publishable(&self) -> bool {
         if self.unpublished.queue().is_empty() {
             return false;
         }

@@ -239,7 +239,7 @@ impl Folder {
     }
 
     /// Publishes a new or changed entry.
-    pub(in crate::engine) fn changed(
+    pub(super) fn changed(
         &mut self,
         path: RelPath,
         have: Option<Installed>,
@@ -353,7 +353,7 @@ impl Folder {
     }
 
     /// Returns whether an entry without an installed row was made while the group's version was ignored or excluded here.
-    pub(super) fn is_unseen(&self, path: &RelPath, global: &GlobalState, store: Store<'_>) -> bool {
+    fn is_unseen(&self, path: &RelPath, global: &GlobalState, store: Store<'_>) -> bool {
         let filled = || global.want(path, store).is_some_and(|want| want.dot.is_some());
         let not_reached = self.ignoring.is_walking() && !self.work.needs(path) && filled();
         self.ignoring.is_unscanned(path) || not_reached || (self.selection.excludes(path) && filled())
@@ -362,13 +362,7 @@ impl Folder {
 
 /// Returns whether another device's mode is still to be installed on a directory. A date is published with the installed
 /// mode, and would undo that one. It may not even have been set: after a `chown`, the scanner cannot tell.
-pub(super) fn awaits_mode(
-    work: &Work,
-    dir: &RelPath,
-    have: &Installed,
-    global: &GlobalState,
-    store: Store<'_>,
-) -> bool {
+fn awaits_mode(work: &Work, dir: &RelPath, have: &Installed, global: &GlobalState, store: Store<'_>) -> bool {
     let has_other_mode =
         |want: Want| want.dot.is_some() && want.entry.node.is_dir() && want.entry.mode != have.entry.mode;
     global.replica.mode.receives() && work.needs(dir) && global.want(dir, store).is_some_and(has_other_mode)

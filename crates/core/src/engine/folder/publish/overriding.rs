@@ -84,7 +84,7 @@ impl Folder {
     }
 
     /// Adds the item to a draft that gives the group this device's entry at a path, or its absence.
-    pub(in crate::engine) fn override_path(
+    pub(in crate::engine::folder) fn override_path(
         &mut self,
         path: RelPath,
         draft: &mut Draft,

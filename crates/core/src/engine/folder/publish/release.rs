@@ -43,12 +43,7 @@ impl Folder {
     }
 
     /// Restores the source of a rename whose target this device may not write. The target stays as a local file.
-    pub(in crate::engine) fn restore_source(
-        &mut self,
-        from: &RelPath,
-        global: &GlobalState,
-        cx: &mut Context<'_>,
-    ) {
+    fn restore_source(&mut self, from: &RelPath, global: &GlobalState, cx: &mut Context<'_>) {
         for path in within(self.unpublished.waiting(WaitsFor::Rename), from) {
             if self.unpublished.observed(&path).is_none() {
                 self.unpublished.remove(WaitsFor::Rename, &path);

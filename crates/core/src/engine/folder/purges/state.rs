@@ -50,7 +50,7 @@ codec::fields! {
     }
 }
 
-pub(in crate::engine) fn encode(orders: &[Order]) -> Vec<u8> {
+pub(super) fn encode(orders: &[Order]) -> Vec<u8> {
     // Earlier releases refuse longer lists.
     let bounded = orders.iter().map(|order| Order {
         confirmed: order.confirmed.iter().take(MAX_IDS).copied().collect(),

@@ -437,7 +437,7 @@ impl Folder {
         }
     }
 
-    pub(in crate::engine) fn installed(
+    pub(super) fn installed(
         &mut self,
         path: &RelPath,
         now_there: Option<(Want, Fingerprint)>,

@@ -27,7 +27,7 @@ const SAMPLE: usize = 256;
 
 impl Renames {
     /// Looks for renames in the new reports, and parks the reports that belong to one.
-    pub(in crate::engine) fn detect(
+    pub(in crate::engine::folder) fn detect(
         &mut self,
         deps: &mut RenameDeps<'_>,
         global: &GlobalState,
@@ -84,7 +84,7 @@ impl Renames {
     }
 
     /// Remembers the directories in which installs are about to start.
-    pub(in crate::engine) fn note_install_dirs(&mut self, jobs: &[InstallJob], store: Store<'_>) {
+    pub(in crate::engine::folder) fn note_install_dirs(&mut self, jobs: &[InstallJob], store: Store<'_>) {
         let dirs: BTreeSet<RelPath> = jobs.iter().filter_map(|job| job.path.parent()).collect();
         let inodes = dirs.into_iter().filter_map(|dir| {
             let row = store.installed(&dir).filter(|row| row.entry.node.is_dir())?;

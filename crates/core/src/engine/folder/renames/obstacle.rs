@@ -19,7 +19,7 @@ pub(super) enum Obstacle {
 }
 
 /// Returns the resource of a lock that a rename would change.
-pub(in crate::engine) fn locked<'g>(lock: &'g Grant, from: &RelPath, to: &RelPath) -> Option<&'g Resource> {
+pub(super) fn locked<'g>(lock: &'g Grant, from: &RelPath, to: &RelPath) -> Option<&'g Resource> {
     let mut resources = lock.item.resources.iter();
     resources.find(|resource| {
         [from, to]

@@ -42,7 +42,7 @@ pub(in crate::engine::folder) enum OldPath {
 }
 
 impl Renames {
-    pub(in crate::engine) fn next_release(
+    pub(in crate::engine::folder) fn next_release(
         &mut self,
         peers: &impl Connections,
         deps: &mut RenameDeps<'_>,
@@ -120,7 +120,7 @@ impl Renames {
         }
     }
 
-    pub(in crate::engine) fn gathering(&self) -> Vec<(RelPath, Rename)> {
+    fn gathering(&self) -> Vec<(RelPath, Rename)> {
         let open = self.open.iter().filter(|(_, rename)| rename.held.is_none());
         open.map(|(from, rename)| (from.clone(), rename.clone()))
             .collect()
@@ -146,7 +146,7 @@ impl Renames {
     }
 
     /// Returns until when to wait for more reports of a rename; `None` if all have arrived.
-    pub(in crate::engine) fn gathers_until(
+    fn gathers_until(
         &mut self,
         from: &RelPath,
         rename: &Rename,
@@ -179,12 +179,7 @@ impl Renames {
 
     /// Drops and rescans the deletions that overlap an install, since they could not be published with the rest of their rename.
     /// Returns whether there were any.
-    pub(in crate::engine) fn rescan_stale(
-        &mut self,
-        unpublished: &mut Unpublished,
-        work: &mut Work,
-        cx: &mut Context<'_>,
-    ) -> bool {
+    fn rescan_stale(&mut self, unpublished: &mut Unpublished, work: &mut Work, cx: &mut Context<'_>) -> bool {
         let is_stale = |(path, change): &(&RelPath, &Change)| {
             change.after.is_none() && (work.is_busy(path) || change.is_outdated(path, work, cx.store()))
         };
@@ -207,12 +202,7 @@ impl Renames {
     }
 
     /// Rescans the held renames that nothing forbids any more.
-    pub(in crate::engine) fn retry_held(
-        &mut self,
-        unpublished: &mut Unpublished,
-        global: &GlobalState,
-        cx: &mut Context<'_>,
-    ) {
+    fn retry_held(&mut self, unpublished: &mut Unpublished, global: &GlobalState, cx: &mut Context<'_>) {
         let version = global.rights_version();
         if std::mem::replace(&mut self.checked_at, version) == version {
             return;
@@ -231,7 +221,7 @@ impl Renames {
     }
 
     /// Holds the renames that a lock forbids, and those that overlap a held one; leaves the others in `renames`.
-    pub(in crate::engine) fn hold_forbidden(
+    fn hold_forbidden(
         &mut self,
         renames: &mut Vec<(RelPath, RelPath)>,
         unpublished: &mut Unpublished,
@@ -289,7 +279,7 @@ impl Renames {
 
     /// Pairs the files at both ends of a rename, and marks its changes as parts of it. Returns whether another
     /// directory has taken the old path.
-    pub(in crate::engine) fn pair_up(
+    fn pair_up(
         &mut self,
         from: &RelPath,
         rename: &Rename,

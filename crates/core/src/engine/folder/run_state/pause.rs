@@ -37,7 +37,7 @@ impl RunState {
         cx.pending.set_setting(PAUSED, value);
     }
 
-    pub(in crate::engine) fn pause_deadline(&self) -> Option<(BootInstant, &'static str)> {
+    pub(in crate::engine::folder) fn pause_deadline(&self) -> Option<(BootInstant, &'static str)> {
         self.pause_end.map(|end| (end.check_at, "end a timed pause"))
     }
 }

@@ -93,7 +93,7 @@ impl RunState {
         replica.mode.sends() && role.is_some_and(crate::access::Role::may_write)
     }
 
-    pub(in crate::engine) fn check_may_answer(
+    pub(in crate::engine::folder) fn check_may_answer(
         &self,
         restore: bool,
         global: &GlobalState,

@@ -70,7 +70,7 @@ codec::fields! {
 
 impl Finding {
     /// Returns the file's node with one of its two contents.
-    pub(in crate::engine) const fn node(&self, content: ContentHash) -> Node {
+    pub(super) const fn node(&self, content: ContentHash) -> Node {
         let size = self.size;
         Node::File { content, size }
     }
@@ -117,19 +117,19 @@ impl Findings {
         self.by_path.keys()
     }
 
-    pub(in crate::engine) fn get(&self, path: &RelPath) -> Option<&Finding> {
+    pub(super) fn get(&self, path: &RelPath) -> Option<&Finding> {
         self.by_path.get(path)
     }
 
     /// Returns the finding of a file that awaits repair.
-    pub(in crate::engine::folder) fn pending(&self, path: &RelPath) -> Option<&Finding> {
+    pub(super) fn pending(&self, path: &RelPath) -> Option<&Finding> {
         self.get(path)
             .filter(|finding| finding.stage == FindingStage::Pending)
     }
 
     /// Returns the finding of an unrepaired file with this inode and content, whatever its path was. `is_in_place` tells
     /// whether bytes that are to become a conflict copy are still at a path.
-    pub(in crate::engine::folder) fn of_inode(
+    pub(super) fn of_inode(
         &self,
         ino: u64,
         content: ContentHash,
@@ -148,7 +148,7 @@ impl Findings {
     }
 
     /// Moves the warning about published suspect bytes to the file that they are now recorded as, or as a conflict copy of.
-    pub(in crate::engine::folder) fn follow(&mut self, path: &RelPath, row: &Installed) {
+    fn follow(&mut self, path: &RelPath, row: &Installed) {
         let to = row.copy_of.as_ref().unwrap_or(path);
         if self.by_path.contains_key(to) {
             return;
@@ -169,7 +169,7 @@ impl Findings {
     }
 
     /// Adds a finding; returns `false` if the list is full of files that await repair.
-    pub(in crate::engine) fn insert(&mut self, path: &RelPath, finding: Finding) -> bool {
+    pub(super) fn insert(&mut self, path: &RelPath, finding: Finding) -> bool {
         if self.by_path.len() >= MAX_FINDINGS && !self.by_path.contains_key(path) {
             let closed = self
                 .by_path
@@ -189,12 +189,12 @@ impl Findings {
         true
     }
 
-    pub(in crate::engine) fn remove(&mut self, path: &RelPath) {
+    pub(super) fn remove(&mut self, path: &RelPath) {
         self.is_unsaved |= self.by_path.remove(path).is_some();
     }
 
     /// Notes the content that is now recorded as installed at a path.
-    pub(in crate::engine) fn installed(&mut self, path: &RelPath, content: Option<ContentHash>) {
+    fn installed(&mut self, path: &RelPath, content: Option<ContentHash>) {
         let is_over =
             |finding: &&mut Finding| finding.stage == FindingStage::Pending && content != Some(finding.found);
         let Some(finding) = self.by_path.get_mut(path).filter(is_over) else {
@@ -220,7 +220,7 @@ impl Findings {
         }
     }
 
-    pub(in crate::engine) fn dismiss_shown(&mut self, is_selected: impl Fn(&RelPath) -> bool) {
+    pub(super) fn dismiss_shown(&mut self, is_selected: impl Fn(&RelPath) -> bool) {
         let before = self.by_path.len();
         self.by_path
             .retain(|path, finding| finding.stage != FindingStage::Shown || !is_selected(path));
@@ -238,7 +238,12 @@ impl Findings {
 
 impl Scrub {
     /// Returns the damage that users should know of, by path.
-    pub(in crate::engine) fn damage(&self, now: Now, deps: ScrubDeps<'_>, store: Store<'_>) -> Vec<Damage> {
+    pub(in crate::engine::folder) fn damage(
+        &self,
+        now: Now,
+        deps: ScrubDeps<'_>,
+        store: Store<'_>,
+    ) -> Vec<Damage> {
         let is_open = |(path, finding): &(&RelPath, &Finding)| match finding.stage {
             FindingStage::Pending => deps.work.needs(path) || deps.state.phase != Phase::Running,
             FindingStage::Repaired | FindingStage::Shown => {

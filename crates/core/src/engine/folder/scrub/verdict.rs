@@ -106,7 +106,7 @@ impl Scrub {
     }
 
     /// Like [`Self::mark_damaged`], for a file whose bytes the disk cannot return.
-    pub(in crate::engine::folder) fn mark_unreadable(
+    pub(super) fn mark_unreadable(
         &mut self,
         path: &RelPath,
         fingerprint: Fingerprint,
@@ -158,7 +158,7 @@ impl Scrub {
     }
 
     /// Returns the row by which the scanner takes the suspect bytes at a path for an edit of the intact version.
-    pub(in crate::engine) fn accept_damage(
+    pub(in crate::engine::folder) fn accept_damage(
         &mut self,
         path: &RelPath,
         work: &Work,

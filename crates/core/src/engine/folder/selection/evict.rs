@@ -79,7 +79,7 @@ impl Eviction {
 
     /// Checks the next installed entries. Returns the files, with their sizes, that members must have; none after the last.
     /// Also returns the entries that are not up to date.
-    pub(in crate::engine) fn check_next(
+    pub(in crate::engine::folder) fn check_next(
         &mut self,
         is_in_sync: impl Fn(&RelPath) -> bool,
         cx: &Context<'_>,

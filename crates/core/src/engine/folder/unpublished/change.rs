@@ -19,7 +19,10 @@ pub(in crate::engine) struct Change {
 
 impl Change {
     /// Creates a change that the scanner found.
-    pub(in crate::engine) const fn seen(after: Option<Observed>, seen_at: Option<BootInstant>) -> Self {
+    pub(in crate::engine::folder) const fn seen(
+        after: Option<Observed>,
+        seen_at: Option<BootInstant>,
+    ) -> Self {
         Self {
             after,
             seen_at,
@@ -29,7 +32,7 @@ impl Change {
     }
 
     /// Creates a change for a file of unknown origin, which loses every conflict.
-    pub(in crate::engine) const fn import(after: Observed) -> Self {
+    pub(in crate::engine::folder) const fn import(after: Observed) -> Self {
         Self {
             after: Some(after),
             seen_at: None,
@@ -44,7 +47,7 @@ impl Change {
     }
 
     /// Returns whether a directory is there now.
-    pub(in crate::engine) fn is_dir(&self) -> bool {
+    pub(in crate::engine::folder) fn is_dir(&self) -> bool {
         let after = self.after.as_ref();
         after.is_some_and(|after| matches!(after.entry.node, Node::Dir))
     }

@@ -63,7 +63,7 @@ impl Unpublished {
     }
 
     /// Queues for publishing the dates that have nothing left to wait for.
-    pub(in crate::engine) fn release_dates(&mut self, is_in_rename: impl Fn(&RelPath) -> bool) {
+    pub(in crate::engine::folder) fn release_dates(&mut self, is_in_rename: impl Fn(&RelPath) -> bool) {
         let mut dates = std::mem::take(&mut self.changes[WaitsFor::ChangesBelow]);
 
         let waits = |dir: &RelPath| {
@@ -82,7 +82,7 @@ impl Unpublished {
 
     /// Drops the dates of a joiner's directories, except those that the joiner added to the group: the others have the group's
     /// dates.
-    pub(in crate::engine) fn forget_joiners_dates(&mut self, replica: &Replica, store: Store<'_>) {
+    pub(in crate::engine::folder) fn forget_joiners_dates(&mut self, replica: &Replica, store: Store<'_>) {
         self.changes[WaitsFor::ChangesBelow].retain(|dir, _| {
             let have = store.installed(dir);
             have.is_some_and(|have| have.dots.iter().any(|dot| replica.is_own(dot.device)))

@@ -33,7 +33,7 @@ use crate::time::{BootInstant, Now};
 use crate::tree::{Entry, Fingerprint, Installed, Node};
 
 /// Setting: present while held deletions wait for an answer.
-pub(in crate::engine::folder) const DELETIONS_HELD: &str = "deletions_held";
+const DELETIONS_HELD: &str = "deletions_held";
 /// The maximum number of new entries of one scan that are considered as targets of renames; beyond it, renames are not
 /// recognised, and count as deletions.
 const MAX_ARRIVED: usize = 1 << 20;
@@ -158,7 +158,7 @@ impl DeletionGuard {
             || is_any_below(self.confirmed.range(after), dir)
     }
 
-    pub(super) fn set_gap(&mut self, gap: Option<Gap>, cx: &mut Context<'_>) {
+    fn set_gap(&mut self, gap: Option<Gap>, cx: &mut Context<'_>) {
         if std::mem::replace(&mut self.gap, gap) != gap {
             cx.pending.set_setting(GAP, gap.map(Gap::encode));
         }

@@ -62,7 +62,7 @@ impl Pairs {
 
 impl Unpublished {
     /// Adds a change; `from` is the path that the file was moved from, if any.
-    pub(in crate::engine) fn add(
+    pub(in crate::engine::folder) fn add(
         &mut self,
         path: RelPath,
         change: Change,
@@ -136,7 +136,7 @@ impl Unpublished {
 
     /// Queues the reports of the open renames. A file that was moved in from elsewhere waits for its old path as usual;
     /// returns the paths of such files.
-    pub(in crate::engine) fn unpark(&mut self, now: BootInstant) -> Vec<RelPath> {
+    pub(in crate::engine::folder) fn unpark(&mut self, now: BootInstant) -> Vec<RelPath> {
         let lacks_source =
             |path: &&RelPath| (self.pairs.source(path)).is_some_and(|from| self.report(from).is_none());
         let early: Vec<RelPath> = self.changes[WaitsFor::Rename]
@@ -164,7 +164,7 @@ impl Unpublished {
     }
 
     /// Queues the files that waited in vain for the other end of a rename.
-    pub(in crate::engine) fn give_up_waiting(&mut self, now: BootInstant) {
+    pub(in crate::engine::folder) fn give_up_waiting(&mut self, now: BootInstant) {
         if self.deadline().is_some_and(|at| at <= now) {
             for (path, change) in std::mem::take(&mut self.changes[WaitsFor::MoveSource]) {
                 self.pairs.unlink(&path);

@@ -75,15 +75,15 @@ const fn window(class: Class) -> (usize, u64) {
 }
 
 impl Fetching {
-    pub(in crate::engine) fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.fetches.is_empty()
     }
 
-    pub(in crate::engine) fn contains(&self, content: &ContentHash) -> bool {
+    pub(super) fn contains(&self, content: &ContentHash) -> bool {
         self.fetches.contains_key(content)
     }
 
-    pub(in crate::engine) const fn count(&self, class: Class) -> usize {
+    pub(super) const fn count(&self, class: Class) -> usize {
         self.load[class as usize].0
     }
 

@@ -32,7 +32,7 @@ pub(in crate::engine::folder) fn covers(dirs: &BTreeSet<RelPath>, path: &RelPath
 
 impl IncomingMoves {
     /// Returns whether installs at a path wait for a move.
-    pub(in crate::engine) fn covers(&self, path: &RelPath) -> bool {
+    pub(in crate::engine::folder) fn covers(&self, path: &RelPath) -> bool {
         covers(&self.ends, path) || covers(&self.busy, path)
     }
 

@@ -37,7 +37,7 @@ impl InstallJob {
 
 impl Work {
     /// Registers a fetch; returns `false` if the content is already being fetched.
-    pub(in crate::engine) fn start_prefetch(&mut self, content: ContentHash, size: u64) -> bool {
+    pub(in crate::engine::folder) fn start_prefetch(&mut self, content: ContentHash, size: u64) -> bool {
         self.fetching.add_prefetch(content, size)
     }
 
@@ -66,7 +66,7 @@ impl Work {
     }
 
     /// Starts making pinned contents of these sizes durable.
-    pub(in crate::engine) fn flush_contents(
+    pub(in crate::engine::folder) fn flush_contents(
         &mut self,
         contents: impl Iterator<Item = (ContentHash, u64)>,
         cx: &mut Context<'_>,

@@ -66,7 +66,7 @@ pub(in crate::engine) struct ReadyPuts {
 }
 
 impl ReadyPuts {
-    pub(in crate::engine) fn is_empty(&self) -> bool {
+    pub(in crate::engine::folder) fn is_empty(&self) -> bool {
         self.queues.iter().all(|queue| queue.paths.is_empty())
     }
 
@@ -89,7 +89,7 @@ impl ReadyPuts {
     }
 
     /// Removes a path if it is in this class.
-    pub(in crate::engine) fn take(&mut self, class: Class, path: &RelPath) -> bool {
+    pub(super) fn take(&mut self, class: Class, path: &RelPath) -> bool {
         let queue = &mut self.queues[class as usize];
         let was_queued = queue.paths.remove(path);
         if queue.paths.is_empty() {

@@ -20,7 +20,7 @@ impl Work {
     }
 
     /// Resumes the paths at and below both ends of a rename.
-    pub(in crate::engine) fn resume_within(&mut self, ends: [&RelPath; 2]) {
+    pub(in crate::engine::folder) fn resume_within(&mut self, ends: [&RelPath; 2]) {
         for end in ends {
             let inside: Vec<RelPath> = below(&self.needs, end).map(|(path, _)| path.clone()).collect();
             inside.iter().chain([end]).for_each(|path| self.resume(path));

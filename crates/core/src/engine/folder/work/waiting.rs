@@ -24,7 +24,7 @@ impl Work {
     }
 
     /// Returns all such paths.
-    pub(in crate::engine) fn all_needed_in<'w>(
+    pub(in crate::engine::folder) fn all_needed_in<'w>(
         &'w self,
         resource: &'w Resource,
     ) -> impl Iterator<Item = RelPath> {

@@ -134,7 +134,7 @@ impl MassChanges {
         restore_drafts(ends.chain(puts.into_values().map(Item::Put)), run.answer)
     }
 
-    pub(in crate::engine) fn requested_restore(
+    fn requested_restore(
         &mut self,
         now: BootInstant,
         peers: &impl Connections,
@@ -150,7 +150,7 @@ impl MassChanges {
         Some(run)
     }
 
-    pub(in crate::engine) fn plan_restore(
+    fn plan_restore(
         &mut self,
         run: &mut Restoring,
         peers: &impl Connections,
@@ -183,7 +183,7 @@ impl MassChanges {
     }
 
     /// Returns the Put that restores a file, if it can be published now. Otherwise records the reason, or defers the file.
-    pub(in crate::engine) fn prepare_put(
+    fn prepare_put(
         &self,
         target: &RestoreFile,
         run: &mut Restoring,
@@ -212,7 +212,7 @@ impl MassChanges {
         None
     }
 
-    pub(in crate::engine) fn fetch_batch(
+    fn fetch_batch(
         &self,
         run: &mut Restoring,
         peers: &impl Connections,
@@ -298,7 +298,7 @@ impl MassChanges {
     }
 
     /// Returns the Put that restores a deleted directory with its mode.
-    pub(in crate::engine) fn directory_put(
+    fn directory_put(
         &self,
         log: ShortId,
         dir: &RelPath,
@@ -317,7 +317,7 @@ impl MassChanges {
 }
 
 /// Returns the events that publish items as part of a restore.
-pub(in crate::engine) fn restore_drafts(items: impl Iterator<Item = Item>, answer: Restore) -> Vec<Draft> {
+fn restore_drafts(items: impl Iterator<Item = Item>, answer: Restore) -> Vec<Draft> {
     Draft::split(items, || {
         let mut draft = Draft::default();
         draft.annotate(&answer);
@@ -326,11 +326,7 @@ pub(in crate::engine) fn restore_drafts(items: impl Iterator<Item = Item>, answe
 }
 
 /// Returns the content that must be fetched before a Put is published; `None` if the file is still in place.
-pub(in crate::engine) fn missing_content(
-    deps: &MassDeps<'_>,
-    put: &Put,
-    store: Store<'_>,
-) -> Option<ContentHash> {
+fn missing_content(deps: &MassDeps<'_>, put: &Put, store: Store<'_>) -> Option<ContentHash> {
     let path = &put.path;
     let is_installed = store
         .installed(path)
