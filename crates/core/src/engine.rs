@@ -17,7 +17,7 @@
 //! | [`lineage`] | | traces files through renames |
 //! | `replica` | `Replica` | the local ledger: logs, forks, members, roles |
 //! | `context` | `Context`, `Store` | time, stored state, randomness, outbox |
-//! | `io` | | inputs, outputs, commands, messages and reports |
+//! | `io`; `codec`; `timers` | | inputs, outputs, commands, messages and reports; the encoding of stored records; all timeouts |
 //!
 //! A crash loses everything that no [`Input::Persisted`] covers; no output that depends on it has left the engine.
 

@@ -1,4 +1,8 @@
 //! The folder on this device: local changes to publish, contents to fetch, versions to install, and ignored paths.
+//!
+//! [`Folder`] consists of parts, which ARCHITECTURE.md lists. A part owns its state, gets the parts that it uses as arguments
+//! ([`deps`]), and never names `Folder`. Changing an installed row or a need concerns most parts, so a part returns that decision,
+//! and a method of `Folder` carries it out.
 
 mod auto_merge;
 mod births;
@@ -83,10 +87,9 @@ pub(super) struct Folder {
 }
 
 impl Folder {
-    /// Takes up the durable state.
+    /// Creates the parts from the stored state.
     pub(super) fn recover(config: &EngineConfig, recovered: &Recovered) -> Self {
         let settings = &recovered.settings;
-
         Self {
             state: RunState::recover(settings),
             unpublished: Unpublished::recover(config.delete_guard, settings),

@@ -2,6 +2,7 @@
 
 mod command;
 mod copies;
+mod error;
 mod install_context;
 pub(super) mod locks;
 mod members;
@@ -15,8 +16,9 @@ pub(super) mod view;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-pub use self::command::{Command, CommandError, Holders, JoinChoice, RefusedBy, Reply, Vouch};
+pub use self::command::{Command, Holders, JoinChoice, Reply, Vouch};
 pub use self::copies::{CopyDepth, CopyReport, CopyState};
+pub use self::error::{CommandError, RefusedBy};
 pub use self::install_context::InstallContext;
 pub use self::locks::{LockCommand, LockReply, LockReport, VoterReport, VotersError, VotersReport};
 pub use self::members::{

@@ -16,6 +16,7 @@ mod plan;
 pub(super) mod record;
 mod renames;
 mod rules;
+pub(super) mod sources;
 
 pub use self::ancestor::{Ancestor, common_ancestor};
 pub(super) use self::plan::is_empty_file;

@@ -3,7 +3,7 @@
 //! The engine chooses the files in batches, and the shell hashes them. A mismatch is handled like any report of the scanner
 //! (`folder/publish/screen.rs`), so a scrub decides nothing that a rescan or a failed upload would not.
 //!
-//! A crash loses the scrubs that users started, and up to `SAVE_EVERY` of a scheduled one.
+//! A crash loses the scrubs that users started, and up to a minute of a scheduled one.
 
 use crate::engine::io::Observed;
 use crate::rel_path::RelPath;

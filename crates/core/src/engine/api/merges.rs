@@ -2,7 +2,7 @@
 
 use crate::engine::context::event_queries::note_in;
 use crate::engine::io::{CommandId, Output, Reply, StateView};
-use crate::engine::merging::record::read_event;
+use crate::engine::merging::sources::read_event;
 use crate::engine::merging::{MergeChange, MergeError, MergePlan, MergeRecord, MergeRules, MergeWrite};
 use crate::engine::{SyncEngine, timers};
 use crate::ids::Dot;

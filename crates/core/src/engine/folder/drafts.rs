@@ -1,4 +1,4 @@
-//! Drafts the events that accompany local changes: repeated deletions, moved conflict copies and overrides.
+//! Drafts the events that accompany local changes: moved conflict copies and overrides.
 
 use super::Folder;
 use super::publish::overriding::{OverrideOutcome, OverrideReport};

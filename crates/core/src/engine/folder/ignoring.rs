@@ -289,7 +289,6 @@ impl Ignoring {
             self.record.rewrite();
             self.record.save(cx);
         }
-
         match &mut self.walk {
             Some(walk) => *walk = RulesWalk::new(),
             None => self.save_applied(cx),

@@ -12,7 +12,6 @@ pub(super) mod awaiting_lock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::locks::Granted;
 use super::run_state::RunState;
 use super::unpublished::Unpublished;
 use super::work::Work;
@@ -23,8 +22,8 @@ use crate::engine::context::path_map::below;
 use crate::engine::global::GlobalState;
 use crate::engine::replica::Replica;
 use crate::engine::timers;
-use crate::ids::{DeviceId, Dot};
-use crate::lock::{AskNo, LockNo, Resource};
+use crate::ids::{DeviceId, Dot, ShortId};
+use crate::lock::{AskNo, Certificate, LockNo, Resource};
 use crate::rel_path::RelPath;
 use crate::time::{BootInstant, Now};
 
@@ -58,6 +57,14 @@ pub(in crate::engine) struct Leasing {
 struct Misses {
     count: u32,
     last: BootInstant,
+}
+
+/// The voters' grant, kept until all events that they reported are present.
+#[derive(Debug)]
+pub(in crate::engine) struct Granted {
+    pub(in crate::engine) certificate: Certificate,
+    pub(in crate::engine) has: BTreeMap<ShortId, u64>,
+    pub(in crate::engine) until: BootInstant,
 }
 
 /// A request for a lease.

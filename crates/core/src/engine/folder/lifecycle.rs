@@ -1,4 +1,4 @@
-//! Pauses and resumes the folder, ends its scans, and resets it when the device leaves its group.
+//! Pauses and resumes the folder, and resets it when the device leaves its group.
 
 use std::time::Duration;
 
@@ -101,8 +101,8 @@ impl Folder {
 
     /// Deletions that await confirmation do not count: the group loses nothing without them.
     pub(in crate::engine) fn has_unpublished_changes(&self) -> bool {
-        let is_queued = self.unpublished.queue().len() > 0
-            || self.unpublished.guard().held().len() == 0 && !self.is_all_published();
+        let is_queued = !self.unpublished.queue().is_empty()
+            || self.unpublished.guard().held().is_empty() && !self.is_all_published();
         is_queued || self.state.phase != Phase::Running || self.unpublished.has_unfinished()
     }
 

@@ -1,7 +1,5 @@
 //! The effects of locks on the folder: write bits, the files that a new holder must have, and locked paths that moved.
 
-use std::collections::BTreeMap;
-
 use super::Folder;
 use super::follow::Followers;
 use super::work::Work;
@@ -12,9 +10,9 @@ use crate::engine::global::GlobalState;
 use crate::engine::io::LockReport;
 use crate::engine::replica::Replica;
 use crate::engine::replica::dir_moves::{DirMoves, is_trash};
-use crate::ids::{DeviceId, ShortId};
+use crate::ids::DeviceId;
 use crate::ledger::Policy;
-use crate::lock::{Certificate, Resource};
+use crate::lock::Resource;
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
 
@@ -32,14 +30,6 @@ pub(in crate::engine) struct LockMove {
     pub(in crate::engine) is_acquired: bool,
     /// Whether the old path belongs to a directory that took the place of the moved one.
     pub(in crate::engine) is_reused: bool,
-}
-
-/// The voters' grant, kept until all events that they reported are present.
-#[derive(Debug)]
-pub(in crate::engine) struct Granted {
-    pub(in crate::engine) certificate: Certificate,
-    pub(in crate::engine) has: BTreeMap<ShortId, u64>,
-    pub(in crate::engine) until: BootInstant,
 }
 
 impl Folder {

@@ -1,6 +1,6 @@
 //! The mass-change guard (docs/internals/mass-changes.md).
 //!
-//! A [`burst`] collects the contents that one log removed from the tree, and [`selection`] separates a mass change from unrelated
+//! A [`burst`] collects the contents that one log removed from the tree, and separates a mass change from unrelated
 //! work. Every mass change gets a [`listing`]. If it has no [`excuse`], a [`tracker`] also makes it a question: its [`losses`] are
 //! held until an [`answer`] covers them. [`restore`] publishes exactly their inverse.
 
@@ -15,18 +15,19 @@ mod refetch;
 mod relocation;
 pub(in crate::engine) mod report;
 pub(in crate::engine) mod restore;
-mod selection;
 mod tracker;
+mod window;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use self::burst::{Burst, WINDOW_MS};
+use self::burst::Burst;
 use self::listing::{LISTED_MS, Listings};
 use self::losses::Losses;
 use self::refetch::Refetch;
 use self::restore::Restoring;
 use self::tracker::{OPEN, Tracker, decode_rows, encode_rows, rows};
+use self::window::WINDOW_MS;
 use super::pace::Pace;
 use super::run_state::RunState;
 use super::unpublished::Unpublished;
@@ -238,7 +239,6 @@ impl MassChanges {
             && global.replica.rebuild.is_none()
             && (now.wall_ms.saturating_sub(header.hlc.wall_ms()) > LISTED_MS
                 || group.is_none_or(|group| !group.had_second_device(header.hlc)));
-
         let env = Env::new(self.limit, global, cx.store());
         if self.listings.contains_key(&log)
             || self.held.trackers.contains_key(&log)

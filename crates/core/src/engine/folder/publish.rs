@@ -1,8 +1,8 @@
 //! Turns changes on disk into events.
 //!
-//! Changes wait in a queue, one for each path, until this device's last event is durable and 50 ms old; then as many as fit
-//! become one event. A change is interpreted at that moment, against what is recorded as installed, so a report that is outdated
-//! by then has no effect. Both ends of a rename go into one event (`moves`).
+//! [`Folder::local_changes`] decides what each report waits for, and [`release`] ends the waits. When the [pace](super::pace)
+//! allows an event, [`Folder::fill_draft`] takes as many queued changes as fit, both ends of a move together. A change is
+//! [interpreted](interpret) only then, against what is recorded as installed, so an outdated report has no effect.
 
 mod blocked;
 mod claim;

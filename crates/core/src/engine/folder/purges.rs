@@ -184,7 +184,7 @@ impl Purges {
 
 impl Folder {
     pub(in crate::engine) fn has_mass_change(&self, global: &GlobalState) -> bool {
-        !self.mass.questions(global).is_empty() || self.unpublished.guard().held().len() > 0
+        !self.mass.questions(global).is_empty() || !self.unpublished.guard().held().is_empty()
     }
 }
 

@@ -39,7 +39,6 @@ pub(in crate::engine) struct Renames {
     open: BTreeMap<RelPath, Rename>,
     /// The old paths of `open`, by new path.
     sources: BTreeMap<RelPath, RelPath>,
-
     /// Recently reported directories, by inode.
     new_dirs: BTreeMap<u64, RelPath>,
     /// Directories that may appear at a new path, by inode: those of recent installs, and those that have left their paths.

@@ -234,7 +234,6 @@ impl Scrub {
     /// Starts jobs, and ends the scrubs that are complete. Must run after fetches and installs are scheduled.
     pub(in crate::engine) fn settle(&mut self, deps: ScrubDeps<'_>, cx: &mut Context<'_>) {
         let may_read = deps.state.phase == Phase::Running && !deps.state.is_suspended();
-
         self.wake_at = None;
         if may_read && !self.runs.contains_key(&SCHEDULED) {
             match self.schedule.due_in(cx) {

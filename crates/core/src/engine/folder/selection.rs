@@ -331,7 +331,6 @@ impl Selection {
         if self.eviction.is_some() {
             return Err(SelectionError::Busy);
         }
-
         if (self.included.as_ref()).is_some_and(|set| set.dirs.len() + dirs.len() > MAX_EXCLUDED) {
             return Err(SelectionError::TooMany);
         }

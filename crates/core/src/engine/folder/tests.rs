@@ -36,45 +36,58 @@ impl StateView for Rows {
     fn path_state(&self, _: &RelPath) -> Option<PathState> {
         None
     }
+
     fn version(&self, _: &RelPath, _: Dot) -> Option<Version> {
         None
     }
+
     fn versions_of(&self, _: &RelPath) -> Vec<Version> {
         Vec::new()
     }
+
     fn mentions(&self, _: &RelPath) -> Vec<Dot> {
         Vec::new()
     }
+
     fn versions_with(&self, _: &RelPath, _: &Node) -> Vec<Dot> {
         Vec::new()
     }
+
     fn has_history(&self, _: &RelPath) -> bool {
         false
     }
+
     fn replaced(&self, _: &RelPath, _: &Node) -> Option<(Hlc, EventId)> {
         None
     }
+
     fn installed(&self, path: &RelPath) -> Option<Installed> {
         self.0.get(path).cloned()
     }
+
     fn next_live_below(&self, _: Option<&RelPath>, _: Option<&RelPath>) -> Option<RelPath> {
         None
     }
+
     fn next_installed_below(&self, dir: Option<&RelPath>, after: Option<&RelPath>) -> Option<RelPath> {
         let is_next = |path: &&RelPath| {
             dir.is_none_or(|dir| path.is_below(dir)) && after.is_none_or(|after| *path > after)
         };
         self.0.keys().find(is_next).cloned()
     }
+
     fn copy_origin(&self, _: &RelPath) -> Option<RelPath> {
         None
     }
+
     fn event(&self, _: ShortId, _: u64) -> Option<StoredEvent> {
         None
     }
+
     fn events_beyond(&self, _: &BTreeMap<ShortId, u64>, _: usize) -> (Vec<StoredEvent>, bool) {
         (Vec::new(), false)
     }
+
     fn path_with_content(&self, _: &ContentHash) -> Option<RelPath> {
         None
     }

@@ -1,15 +1,14 @@
 //! User commands, their replies and their errors.
 
 use super::InboundId;
-use super::locks::{LockCommand, LockReply, LockReport, VotersError};
+use super::locks::{LockCommand, LockReply};
 use super::members::{MembersCommand, MembersReply};
-use super::message::{FileAt, RefuseReason};
-use super::pairing::{PairCommand, PairError, PairReply};
+use super::message::FileAt;
+use super::pairing::{PairCommand, PairReply};
 use super::status::WhyReport;
 use crate::access::{Role, Scopes};
 use crate::ids::{DeviceId, GroupId};
 use crate::ledger::Person;
-use crate::lock::LockError;
 use crate::rel_path::RelPath;
 use crate::tree::Fingerprint;
 
@@ -124,90 +123,6 @@ pub enum Reply {
         group: GroupId,
     },
 }
-
-/// Why a command was refused.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum CommandError {
-    /// There is no group yet.
-    #[error("This device is not in a group yet")]
-    NoGroup,
-    /// The role is too low.
-    #[error("Permission denied: this device's role does not allow this; see: syncctl member list")]
-    NotAllowed,
-    /// The grant to be changed was made by a device at least as senior as this one.
-    #[error("Permission denied: this requires a device with a higher role or more seniority")]
-    Outranked,
-    /// There is no such member.
-    #[error("That device is not a member of the group")]
-    NoMember,
-    /// There is no such invite.
-    #[error("No such invite")]
-    NoInvite,
-    /// This device does not have the recovery key's secret.
-    #[error(
-        "The recovery phrase is not stored on this device: it was already shown, or another device \
-        created the group"
-    )]
-    NoRecovery,
-    /// The secret is not that of the group's recovery key.
-    #[error("Wrong recovery phrase for this group")]
-    WrongRecovery,
-    /// The arguments are invalid.
-    #[error("{0}")]
-    Invalid(&'static str),
-    /// The text is not a ticket.
-    #[error("The ticket is invalid or incomplete")]
-    BadTicket,
-    /// This device is already in a group with others.
-    #[error("This device is already in a group with other devices")]
-    AlreadyInGroup,
-    /// Another join is in progress.
-    #[error("Another join is in progress")]
-    Busy,
-    /// The group was just joined, and its ledger is not complete yet.
-    #[error("This device is still downloading the group's ledger")]
-    CatchingUp,
-    /// An old copy of the state was restored, and this device's own newest events are still missing.
-    #[error(
-        "This device's database is an old copy; it must first download its latest events from another member"
-    )]
-    OwnEventsMissing,
-    /// The inviting device refused.
-    #[error("The inviting device rejected the ticket")]
-    Refused(RefusedBy),
-    /// None of the ticket's devices could be reached in time.
-    #[error("Cannot reach the inviting device at any address in the ticket")]
-    Unreachable,
-    /// The lock was not granted.
-    #[error(transparent)]
-    Lock(LockError),
-    /// The voters were not changed.
-    #[error(transparent)]
-    Voters(VotersError),
-    /// Another lock conflicts.
-    #[error("The path is locked")]
-    Locked(Box<LockReport>),
-    /// There is no lock on exactly this path.
-    #[error("There is no lock on this exact path")]
-    NoLock,
-    /// Pairing by name failed.
-    #[error(transparent)]
-    Pair(PairError),
-}
-
-impl CommandError {
-    /// Returns whether the same join may succeed if tried again a little later.
-    #[must_use]
-    pub const fn is_passing(&self) -> bool {
-        matches!(
-            self,
-            Self::Unreachable | Self::Busy | Self::Refused(RefusedBy::Busy)
-        )
-    }
-}
-
-/// The reason for a refusal, as the peer sent it.
-pub type RefusedBy = RefuseReason;
 
 /// Which files are where, in the order of the question.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

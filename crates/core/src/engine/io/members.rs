@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::command::CommandError;
+use super::error::CommandError;
 use crate::access::{GrantFlags, Role, Scopes};
 use crate::ids::{DeviceId, Dot, GroupId, ShortId};
 use crate::ledger::Person;

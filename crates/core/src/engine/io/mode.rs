@@ -7,7 +7,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use super::command::CommandError;
+use super::error::CommandError;
 
 /// The reason in [`Cause::Parked`](crate::engine::Cause::Parked) for a path at which a send-only folder differs from the group.
 pub const SEND_ONLY_DIFFERS: &str = "differs from the group's version (this folder is send-only)";

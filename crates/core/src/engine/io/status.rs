@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::command::CommandError;
+use super::error::CommandError;
 use super::locks::LockReport;
 use super::pairing::JoinRequest;
 use crate::access::Role;

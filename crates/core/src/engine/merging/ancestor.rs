@@ -6,15 +6,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::record::{parents_of, read_event};
-use super::renames::MAX_RENAMES;
+use super::record::parents_of;
+use super::sources::{MAX_RENAMES, moved_from, read_event, source_of};
 use crate::engine::context::event_queries::note_in;
 use crate::engine::io::StateView;
 use crate::engine::replica::dir_moves::DirMoves;
 use crate::fold::{Version, WriteOrder};
 use crate::ids::Dot;
 use crate::ledger::annotation::merge_note::same_item;
-use crate::ledger::{Item, Put, VerifiedEvent};
+use crate::ledger::{Item, Put};
 use crate::rel_path::RelPath;
 use crate::tree::Node;
 
@@ -306,21 +306,6 @@ fn was_put_elsewhere(
 /// Returns a version's base; `None` if part of it has lost its authorization.
 fn base_of(view: &dyn StateView, path: &RelPath, version: &Version) -> Option<Vec<Version>> {
     version.base.iter().map(|dot| view.version(path, *dot)).collect()
-}
-
-pub(super) fn moved_from(event: &VerifiedEvent, dot: Dot) -> Option<&RelPath> {
-    match event.body.items.get(usize::try_from(dot.item).ok()?)? {
-        Item::Put(put) => put.moved_from.as_ref(),
-        _ => None,
-    }
-}
-
-/// Returns the version at `from` that a moved version carries, if only one has its content.
-pub(super) fn source_of(view: &dyn StateView, from: &RelPath, moved: &Version) -> Option<Version> {
-    let [dot] = view.versions_with(from, moved.node()?)[..] else {
-        return None;
-    };
-    view.version(from, dot)
 }
 
 /// Follows plain edits at `from` back to the newest version whose content also existed at `to`.

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::ancestor::{moved_from, source_of};
-use super::renames::{MAX_RENAMES, previous_name};
+use super::sources::{MAX_RENAMES, moved_from, previous_name, read_event, source_of};
 use crate::engine::context::event_queries::note_in;
 use crate::engine::io::StateView;
 use crate::fold::Version;
@@ -109,10 +108,6 @@ fn merges_at(view: &dyn StateView, path: &RelPath) -> Vec<MergeRecord> {
         });
     }
     records
-}
-
-pub(in crate::engine) fn read_event(view: &dyn StateView, dot: Dot) -> Option<VerifiedEvent> {
-    view.event(dot.device, dot.seq)?.event.read_stored().ok()
 }
 
 /// Returns the parents that a version's note names; `None` if one cannot be identified.

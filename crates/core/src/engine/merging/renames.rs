@@ -1,16 +1,13 @@
 //! Follows a merged file through the renames since the merge.
 
-use super::ancestor::moved_from;
-use super::record::{MergeRecord, read_event};
+use super::record::MergeRecord;
+use super::sources::{MAX_RENAMES, read_event};
 use crate::engine::context::event_queries::note_in;
 use crate::engine::io::StateView;
 use crate::fold::{Version, WriteOrder};
 use crate::ledger::Item;
 use crate::ledger::annotation::merge_note::MergeKind;
 use crate::rel_path::RelPath;
-
-/// The maximum number of successive renames that are followed.
-pub(super) const MAX_RENAMES: usize = 16;
 
 impl MergeRecord {
     /// Returns the merged file's present name, or its last one if it was deleted.
@@ -60,10 +57,4 @@ fn next_name(view: &dyn StateView, path: &RelPath, since: WriteOrder) -> Option<
         Item::Del { moved_to, .. } => Some((moved_to?, deletion.order())),
         _ => None,
     }
-}
-
-/// Returns the path from which the first version of a path was moved.
-pub(super) fn previous_name(view: &dyn StateView, path: &RelPath) -> Option<RelPath> {
-    let first = view.versions_of(path).into_iter().min_by_key(Version::order)?;
-    moved_from(&read_event(view, first.dot)?, first.dot).cloned()
 }

@@ -1,4 +1,4 @@
-//! When a change must wait for other devices: for a lease, or for the device that made a move.
+//! Decides when a change must wait for another device's lease.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,8 +6,7 @@ use super::{Asked, Peers};
 use crate::engine::context::lock_queries::Grant;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
-use crate::engine::folder::leases::{LeaseStage, is_on_head};
-use crate::engine::folder::locks::Granted;
+use crate::engine::folder::leases::{Granted, LeaseStage, is_on_head};
 use crate::engine::folder::unpublished::change::{Change, entry_over};
 use crate::engine::global::GlobalState;
 use crate::engine::global::draft::Draft;

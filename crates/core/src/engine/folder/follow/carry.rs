@@ -210,7 +210,6 @@ impl Followers {
         self.retry_blocked(deps, global, cx);
         self.deadline(deps.state, deps.pace)
             .filter(|(at, _)| *at <= cx.now.boot)?;
-
         let mut draft = Draft {
             seq: global.replica.own_log().size(),
             ..Draft::default()

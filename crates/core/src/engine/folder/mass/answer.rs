@@ -102,7 +102,7 @@ impl MassChanges {
         self.evaluate(global, cx);
         match listed {
             Some(seq) => {
-                self.undoing = Some(self.listed((device, seq), deps.dir_moves, global, cx.store())?)
+                self.undoing = Some(self.listed((device, seq), deps.dir_moves, global, cx.store())?);
             }
             None => self.check_pending(device, global)?,
         }

@@ -1,11 +1,14 @@
 //! The contents that a stretch of one log removed from the tree. A burst reads only the ledger, never this device's folder or clock.
 
+mod selection;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use self::selection::select;
 use super::Env;
 use super::change::{LossKind, Replacement, content_of};
 use super::excuse::{Excuse, Excuses};
-use super::selection::select;
+use super::window::{PAUSE_MS, WINDOW_MS, elapsed_ms};
 use crate::engine::context::Store;
 use crate::fold::Version;
 use crate::ids::{ContentHash, Dot, ShortId};
@@ -14,11 +17,6 @@ use crate::rel_path::RelPath;
 use crate::time::Hlc;
 use crate::tree::Node;
 
-pub(super) const HOUR_MS: u64 = 3_600_000;
-/// The time within which the changes of one device count together for a question.
-pub(super) const WINDOW_MS: u64 = HOUR_MS / 6;
-/// After a pause of this length a program is taken to have finished.
-pub(super) const PAUSE_MS: u64 = 10_000;
 /// Larger bursts are evaluated only when they have grown by an eighth, which keeps the total cost linear.
 const EVALUATE_EACH: usize = 1_000;
 /// The number of recent writes that are remembered.
@@ -517,8 +515,4 @@ fn items(event: &VerifiedEvent, device: ShortId) -> impl Iterator<Item = (Dot, &
     let dots = (0..).map(move |item| Dot { device, seq, item });
     let numbered = event.body.items.iter().zip(dots);
     numbered.filter_map(|(item, dot)| Some((dot, item.path()?, item)))
-}
-
-pub(super) fn elapsed_ms(from: Hlc, to: Hlc) -> u64 {
-    to.wall_ms().saturating_sub(from.wall_ms())
 }

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::burst::elapsed_ms;
 use super::excuse::Excuse;
+use super::window::elapsed_ms;
 use crate::engine::context::Store;
 use crate::engine::io::{RestoreFailure, RestoreOutcome, RestoreReport};
 use crate::fold::{PathState, Version};

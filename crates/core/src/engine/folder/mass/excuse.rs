@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::burst::{HOUR_MS, WINDOW_MS, elapsed_ms};
+use super::window::{HOUR_MS, WINDOW_MS, elapsed_ms};
 use super::{Env, MassChanges};
 use crate::engine::folder::run_state::RunState;
 use crate::engine::global::GlobalState;

@@ -5,9 +5,10 @@
 use std::collections::BTreeMap;
 
 use super::Env;
-use super::burst::{Burst, HOUR_MS, WINDOW_MS, elapsed_ms};
+use super::burst::Burst;
 use super::change::LossKind;
 use super::tracker::{decode_rows, encode_rows, work_events};
+use super::window::{HOUR_MS, WINDOW_MS, elapsed_ms};
 use crate::ids::ShortId;
 use crate::ledger::{Item, VerifiedEvent};
 

@@ -1,23 +1,15 @@
 //! Follows changed files through later directory moves.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::change::{Effect, LossKind, Replacement};
-use super::tracker::Tracker;
+use super::tracker::{Relocated, Tracker};
 use crate::engine::context::Store;
 use crate::engine::replica::Replica;
 use crate::engine::replica::dir_moves::DirMoves;
 use crate::fold::Version;
 use crate::ids::ShortId;
 use crate::rel_path::RelPath;
-
-/// The selected changes of one log whose directory was moved.
-#[derive(Debug, Default)]
-pub(super) struct Relocated {
-    pub(super) old_paths: BTreeSet<RelPath>,
-    /// The changes by new path. A rewrite ends with the version that the move wrote.
-    pub(super) changes: BTreeMap<RelPath, Replacement>,
-}
 
 /// Finds the relocated changes of all logs.
 pub(super) fn relocate(

@@ -1,9 +1,11 @@
 //! Splits one log into the bursts that are worth a question, and rebuilds them after a restart or an answer.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use super::Env;
-use super::burst::{Burst, PAUSE_MS, WINDOW_MS, elapsed_ms};
+use super::burst::Burst;
 use super::change::Replacement;
-use super::relocation::Relocated;
+use super::window::{PAUSE_MS, WINDOW_MS, elapsed_ms};
 use crate::ids::ShortId;
 use crate::ledger::{EventKind, LogState, VerifiedEvent};
 use crate::rel_path::RelPath;
@@ -14,6 +16,14 @@ pub(super) const OPEN: u64 = u64::MAX;
 
 /// The stored state of a burst: its first event, its end, and the number of the log's events that answers cover.
 pub(super) type Bounds = [u64; 3];
+
+/// The selected changes of one log whose directory was moved.
+#[derive(Debug, Default)]
+pub(super) struct Relocated {
+    pub(super) old_paths: BTreeSet<RelPath>,
+    /// The changes by new path. A rewrite ends with the version that the move wrote.
+    pub(super) changes: BTreeMap<RelPath, Replacement>,
+}
 
 /// The bursts of one log.
 #[derive(Debug, Default)]

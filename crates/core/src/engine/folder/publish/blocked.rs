@@ -15,7 +15,6 @@ impl Folder {
     /// Returns a test for whether a queued change waits. `lacks_lock` has the arguments of [`Leasing::blocks`].
     fn blocked<'l>(
         &'l self,
-
         lacks_lock: impl Fn(&RelPath, bool) -> bool + 'l,
     ) -> impl Fn(&RelPath, &Change) -> bool + 'l {
         let mut waiting = BTreeSet::new();
@@ -73,7 +72,6 @@ impl Folder {
                 .filter(|(path, change)| is_blocked(path, change));
             blocked.map(|(path, _)| path.clone()).collect()
         };
-
         paths
             .iter()
             .filter_map(|path| self.unpublished.remove(WaitsFor::Event, path))

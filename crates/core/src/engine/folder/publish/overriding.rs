@@ -41,13 +41,11 @@ impl Folder {
         let origin = want.as_ref().and_then(|want| want.copy_of.as_ref());
         let is_copy = origin.is_some() && (have.is_none() || path.is_own());
         let target = origin.filter(|_| is_copy).unwrap_or(path);
-
         let is_changing = self.unpublished.is_waiting(path)
             || self.renames.covers(path)
             || self.unpublished.is_unfinished(path, false)
             || have.as_ref().is_some_and(Installed::is_set_aside);
         let content = have.as_ref().and_then(|have| have.entry.node.content());
-
         if !global.replica.may_write(target) {
             OverrideOutcome::Skipped("this device has no write access to it")
         } else if self.unpublished.awaits_join_choice(path) || self.unpublished.guard().covers(path) {

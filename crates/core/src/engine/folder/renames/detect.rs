@@ -243,7 +243,7 @@ impl Renames {
             .is_some_and(|to| to.is_below(dir))
     }
 
-    /// Opens the renames of single files that cannot be published at once. The others are paired by `moves`.
+    /// Opens the renames of single files that cannot be published at once. The others are only paired.
     fn open_obstructed(
         &mut self,
         files: &[(RelPath, RelPath)],
@@ -274,7 +274,6 @@ impl Renames {
             self.recheck.add(&from);
             self.recheck.add(&to);
         }
-
         let is_known = self
             .covering(&from)
             .any(|(old, rename)| from.rebased(old, &rename.to).as_ref() == Some(&to));

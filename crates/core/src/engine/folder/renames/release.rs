@@ -80,7 +80,6 @@ impl Renames {
         }
         let mut allowed: Vec<_> = open.into_iter().map(|(from, rename)| (from, rename.to)).collect();
         self.hold_forbidden(&mut allowed, unpublished, global, cx.store());
-
         let mut leases = global.locks_of_others(cx.store());
         leases.retain(|lease| {
             peers.is_connected(&lease.holder)
@@ -171,7 +170,6 @@ impl Renames {
             return Some(quiet);
         }
         // A directory that was moved back is never reported, so only the end of a look shows that nothing more will come.
-
         let look = &mut self.open.get_mut(from)?.look;
         let no = *look.get_or_insert_with(|| self.recheck.look(vec![from.clone()], cx));
         Some(if self.recheck.awaits(no) { latest } else { quiet })
@@ -188,7 +186,6 @@ impl Renames {
         if stale.is_empty() {
             return false;
         }
-
         for path in &stale {
             unpublished.remove(WaitsFor::Rename, path);
         }

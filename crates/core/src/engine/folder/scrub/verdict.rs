@@ -98,7 +98,7 @@ impl Scrub {
         fingerprint: Fingerprint,
     ) -> Option<Installed> {
         let node = finding.node(finding.found);
-        self.findings.insert(path, finding).then(|| Installed {
+        self.findings.insert(path, finding).then_some(Installed {
             entry: Entry { node, ..row.entry },
             fingerprint,
             ..row

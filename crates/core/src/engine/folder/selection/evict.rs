@@ -149,7 +149,6 @@ impl Selection {
             changed,
             verified,
         } = request;
-
         if self.eviction.is_some() {
             return Err(SelectionError::Busy);
         }
@@ -161,7 +160,6 @@ impl Selection {
         if self.excluded.dirs.len() + added.len() > MAX_EXCLUDED {
             return Err(SelectionError::TooMany);
         }
-
         self.report = EvictionReport {
             removed: Vec::new(),
             obstacles: unpublished

@@ -65,7 +65,6 @@ impl Unpublished {
     /// Queues for publishing the dates that have nothing left to wait for.
     pub(in crate::engine::folder) fn release_dates(&mut self, is_in_rename: impl Fn(&RelPath) -> bool) {
         let mut dates = std::mem::take(&mut self.changes[WaitsFor::ChangesBelow]);
-
         let waits = |dir: &RelPath| {
             // Passing `false` also finds unfinished files below the directory.
             self.is_unfinished(dir, false)

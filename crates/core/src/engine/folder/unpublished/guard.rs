@@ -63,7 +63,7 @@ pub(in crate::engine) struct DeletionGuard {
     limit: Option<usize>,
     /// Whether held deletions wait for an answer; durable.
     unanswered: bool,
-    /// Durable.
+    /// The time without syncing whose missing entries are not dealt with yet; durable.
     gap: Option<Gap>,
     /// Paths that the current scan found missing, and when it looked.
     found: BTreeMap<RelPath, BootInstant>,
@@ -220,7 +220,6 @@ impl Unpublished {
         };
         self.release_deletion(path);
         self.note_arrival(path, after, change.seen_at, deps.work, store);
-
         if !after.entry.node.is_dir() && self.guard.covers_below(path) {
             self.changes[WaitsFor::DeletionsBelow].insert(path.clone(), change);
             return None;
@@ -266,7 +265,7 @@ impl Unpublished {
         None
     }
 
-    /// Remembers a new entry that may be the target of a rename; an entry that an install is writing is none.
+    /// Remembers a new entry that may be the target of a rename; one that an install is writing cannot be.
     fn note_arrival(
         &mut self,
         path: &RelPath,

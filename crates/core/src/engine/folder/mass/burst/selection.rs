@@ -3,11 +3,12 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Env;
-use super::burst::{Burst, PAUSE_MS, WINDOW_MS, elapsed_ms};
-use super::change::{LossKind, Replacement};
-use super::excuse::{Excuse, destroyed_repository};
+use super::Burst;
 use crate::engine::context::Store;
+use crate::engine::folder::mass::Env;
+use crate::engine::folder::mass::change::{LossKind, Replacement};
+use crate::engine::folder::mass::excuse::{Excuse, destroyed_repository};
+use crate::engine::folder::mass::window::{PAUSE_MS, WINDOW_MS, elapsed_ms};
 use crate::file_set::Role;
 use crate::file_set::git::GitDir;
 use crate::file_set::sqlite::{Sidecar, is_database_size};
