@@ -1,5 +1,8 @@
 //! The layers of the engine: each is implemented in one directory, and names and imports only those below it.
 
+mod imports;
+mod types;
+
 use anyhow::Result;
 
 use crate::source::{self, none};
@@ -9,10 +12,10 @@ const LAYERS: [&[&str]; 8] = [
     &["Store"],
     &["Context"],
     &["Replica"],
-    &["Merge"],
+    &["GlobalState"],
     &["Folder"],
     &["Peers"],
-    &["Joining", "Holding", "Choosing", "Voting"],
+    &["Joining", "Holding", "Election", "Voting"],
     &["Parts"],
 ];
 
@@ -20,12 +23,12 @@ const ENGINE: &str = "crates/core/src/engine";
 
 /// The engine's top-level modules from the lowest to the highest; those of one rank do not import each other.
 const MODULES: [&[&str]; 11] = [
-    &["io"],
+    &["io", "codec", "timers"],
     &["context"],
     &["replica"],
     &["lineage"],
     &["merging", "purging", "scrub"],
-    &["merge"],
+    &["global"],
     &["folder"],
     &["peers"],
     &["membership", "locks"],
@@ -38,12 +41,12 @@ const HOMES: [(&str, &str); 12] = [
     ("Store", "context"),
     ("Context", "context"),
     ("Replica", "replica"),
-    ("Merge", "merge"),
+    ("GlobalState", "global"),
     ("Folder", "folder"),
     ("Peers", "peers"),
     ("Joining", "membership"),
     ("Holding", "locks"),
-    ("Choosing", "locks"),
+    ("Election", "locks"),
     ("Voting", "locks"),
     ("Parts", "coordinator"),
     ("SyncEngine", "api"),
@@ -86,6 +89,23 @@ fn a_decision_in_the_coordinator_is_found() {
 }
 
 #[test]
+fn timers_encodings_and_unknown_values_each_have_one_module() -> Result<()> {
+    none("Use the module that is named", &check(scattered)?)
+}
+
+#[test]
+fn a_timer_encoding_or_sentinel_elsewhere_is_found() {
+    for line in [
+        "now.after(Duration::from_secs(2))",
+        "infallible(e.u64(1));",
+        "row.fingerprint.ino == 0",
+    ] {
+        assert_eq!(scattered(&["folder"], line).len(), 1, "{line}");
+    }
+    assert_eq!(scattered(&["folder"], "Duration::from_millis(left)"), []);
+}
+
+#[test]
 fn a_misplaced_impl_is_found() {
     for line in [
         "impl Folder {",
@@ -111,6 +131,7 @@ fn an_upward_import_is_found() {
         "use crate::engine::membership::Joining;",
         "use crate::engine::{Context, io::Output};",
         "use crate::engine::SyncEngine;",
+        "use crate::engine::{codec, coordinator};",
         "    super::super::api::recovery::step();",
     ] {
         assert_eq!(upward_imports(&["locks", "voting"], line).len(), 1, "{line}");
@@ -118,6 +139,7 @@ fn an_upward_import_is_found() {
     for line in [
         "use crate::engine::peers::Peers;",
         "use super::holding::Holding;",
+        "use crate::engine::{codec, timers};",
         "pub(in crate::engine) fn vote() {} // See crate::engine::api.",
     ] {
         assert_eq!(upward_imports(&["locks", "voting"], line), [], "{line}");
@@ -137,7 +159,7 @@ fn parts_of_the_engine_name_only_those_below_them() -> Result<()> {
 #[test]
 fn a_call_upward_is_found_and_one_downward_is_not() {
     let folder = |line: &str| format!("impl Folder {{\n    {line}\n}}\nimpl Parts {{\n    {line}\n}}\n");
-    assert_eq!(upward(&folder("fn f(merge: &Merge) {}")), []);
+    assert_eq!(upward(&folder("fn f(global: &GlobalState) {}")), []);
     assert_eq!(
         upward(&folder("fn f(peers: &Peers) {}")),
         [(2, "Folder names Peers".to_owned())]
@@ -152,7 +174,7 @@ fn a_call_upward_is_found_and_one_downward_is_not() {
 type Finding = (usize, String);
 
 /// Applies a rule to the module path and the text of every file of the engine.
-fn check(rule: fn(&[&str], &str) -> Vec<Finding>) -> Result<Vec<String>> {
+fn check(mut rule: impl FnMut(&[&str], &str) -> Vec<Finding>) -> Result<Vec<String>> {
     let mut findings = Vec::new();
     for path in source::rust_files(ENGINE)? {
         let module = path.strip_prefix(ENGINE)?.with_extension("");
@@ -177,7 +199,8 @@ fn misplaced(module: &[&str], text: &str) -> Vec<Finding> {
 
 /// Returns the lines of the coordinator that set a limit, compute with time, draw a random number or word a refusal.
 fn decisions(module: &[&str], text: &str) -> Vec<Finding> {
-    const SIGNS: [&str; 9] = [
+    const SIGNS: [&str; 10] = [
+        "timers::",
         "const ",
         "Duration::from",
         ".after(",
@@ -198,6 +221,37 @@ fn decisions(module: &[&str], text: &str) -> Vec<Finding> {
         .collect()
 }
 
+/// Returns the lines with a fixed duration, hand-written CBOR, or a zero that stands for an unknown part of a fingerprint.
+fn scattered(module: &[&str], text: &str) -> Vec<Finding> {
+    let home = |code: &str| {
+        let mut arguments = code
+            .split("Duration::from_")
+            .skip(1)
+            .filter_map(|rest| rest.split_once('('));
+        let is_zero = |field| {
+            [" == 0", " != 0", " = 0;", ": 0,"]
+                .iter()
+                .any(|zero| code.contains(&format!("{field}{zero}")))
+        };
+        if arguments.any(|(_, value)| value.starts_with(|c: char| c.is_ascii_digit())) {
+            Some("timers")
+        } else if code.contains("infallible(") || code.contains("Decoder") {
+            Some("codec")
+        } else {
+            ["ino", "mode", "ctime_ns"]
+                .into_iter()
+                .any(is_zero)
+                .then_some("tree::stat")
+        }
+    };
+    if module.ends_with(&["tests"]) {
+        return Vec::new();
+    }
+    let lines = source::without_tests(text).into_iter();
+    let found = lines.filter_map(|(number, line)| Some((number, home(source::code(line))?.to_owned())));
+    found.filter(|(_, home)| home != module[0]).collect()
+}
+
 /// Returns the paths that lead to a module of the same or a higher rank, or to a re-export in `engine.rs`, which could hide one.
 fn upward_imports(module: &[&str], text: &str) -> Vec<Finding> {
     let rank = |name: &str| MODULES.iter().position(|modules| modules.contains(&name));
@@ -216,7 +270,11 @@ fn upward_imports(module: &[&str], text: &str) -> Vec<Finding> {
         let paths = roots
             .iter()
             .flat_map(|root| source::code(line).split(root.as_str()).skip(1));
-        for path in paths.filter(|path| !is_allowed(first_word(path))) {
+        let are_allowed = |path: &str| match path.strip_prefix('{') {
+            Some(names) => names.split(", ").map(first_word).all(is_allowed),
+            None => is_allowed(first_word(path)),
+        };
+        for path in paths.filter(|path| !are_allowed(path)) {
             findings.push((number, format!("{own} imports engine::{path}")));
         }
     }
