@@ -87,7 +87,6 @@ impl Folder {
         self.vanished = Vanished::default();
         self.local_only = LocalOnly::default();
         self.join = JoinProgress::default();
-        self.utc_offset = 0;
         self.scrub.forget_group();
         self.mass.clear(cx);
         self.installed_count = 0;

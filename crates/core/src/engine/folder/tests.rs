@@ -319,3 +319,11 @@ fn a_file_is_similar_to_the_last_one_before_it_whose_name_differs_in_digits() {
     }
     assert_eq!(like("plan v3.odt", CHUNK_SIZE), None);
 }
+
+#[test]
+fn leaving_the_group_keeps_the_time_zone() {
+    let mut layers = Layers::new();
+    layers.folder.utc_offset = 60;
+    layers.with(|folder, _, cx| folder.forget_folder(cx));
+    assert_eq!(layers.folder.utc_offset, 60);
+}
