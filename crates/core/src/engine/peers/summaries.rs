@@ -4,8 +4,9 @@
 //! [`SMALL_GROUP`] connections therefore sends it only where [`Peers::reports_to`] says so. The collector is the author of the
 //! newest event among the connected devices, so devices with equal heads choose the same one without any agreement.
 //!
-//! Summaries are hints. If one is late or incomplete, a device reports to each unconfirmed peer after [`timers::SUMMARY_FALLBACK`], and every
-//! device answers a report of its own digest. A summary never confirms that this device's own events have arrived.
+//! Summaries are hints. If one is late or incomplete, a device reports to each unconfirmed peer after
+//! [`timers::SUMMARY_FALLBACK`], and every device answers a report of its own digest. A summary never confirms that this device's
+//! own events have arrived.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,9 +1,9 @@
 //! How long this device waits for the members before it reports that it is in sync.
 //!
 //! **A device is in sync when it has nothing left to do, it is not joining a group, and each connected member has answered and
-//! has no events that are missing here.** A member that gives no usable answer within [`timers::ANSWER_TIMEOUT`] of its connection is no
-//! longer waited for. After a start, members that are not connected yet are waited for as well, but no longer than
-//! [`timers::CONNECT_TIMEOUT`], so that a device whose peers are all off is in sync soon.
+//! has no events that are missing here.** A member that gives no usable answer within [`timers::ANSWER_TIMEOUT`] of its
+//! connection is no longer waited for. After a start, members that are not connected yet are waited for as well, but no longer
+//! than [`timers::CONNECT_TIMEOUT`], so that a device whose peers are all off is in sync soon.
 
 use super::{Asked, Peers};
 use crate::engine::context::Context;

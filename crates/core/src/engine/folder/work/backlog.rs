@@ -1,7 +1,7 @@
 //! Keeps the small files that only wait for their turn in packed form, so that a join with millions of files fits in memory.
 //!
-//! A path in the backlog is in [`NeedStage::Ready`] and has never been tried. Queries by path include it; any change unpacks it first.
-//! The backlog has no index by content, so it is searched before an installed file is removed or replaced.
+//! A path in the backlog is in [`NeedStage::Ready`] and has never been tried. Queries by path include it; any change unpacks it
+//! first. The backlog has no index by content, so it is searched before an installed file is removed or replaced.
 
 use super::packed::{Content, Packed};
 use super::ready::Class;

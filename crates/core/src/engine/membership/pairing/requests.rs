@@ -1,8 +1,9 @@
 //! The approving side's state: pending join requests.
 //!
 //! Any device can cause these entries, so they are bounded: at most [`MAX_REQUESTS`] at a time, each for at most
-//! [`timers::PAIR_REQUEST_EXPIRY`] and only while the asker repeats its request. The rate of new ones is limited too ([`timers::PAIR_REQUEST_INTERVAL`]): an
-//! attacker between two devices would have to start new requests until its digits equal those of the other exchange.
+//! [`timers::PAIR_REQUEST_EXPIRY`] and only while the asker repeats its request. The rate of new ones is limited too
+//! ([`timers::PAIR_REQUEST_INTERVAL`]): an attacker between two devices would have to start new requests until its digits equal
+//! those of the other exchange.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Answers a member's question about copies, after a scrub job has hashed the files.
 //!
-//! Hashing may take longer than a request may. So a request that is still open after [`timers::COPIES_LONG_POLL`] is refused as busy; the member
-//! repeats it, and the job continues meanwhile.
+//! Hashing may take longer than a request may. So a request that is still open after [`timers::COPIES_LONG_POLL`] is refused as
+//! busy; the member repeats it, and the job continues meanwhile.
 
 use super::wire;
 use crate::engine::context::Context;
