@@ -1,7 +1,7 @@
 //! The jobs and reports of scrubs, which read installed files again to find damage (docs/internals/scrubbing.md).
 //!
 //! The engine chooses the files in batches, and the shell hashes them. A mismatch is handled like any report of the scanner
-//! (`folder/publish/screen.rs`), so a scrub decides nothing that a rescan or a failed upload would not.
+//! (`folder/scrub/screen.rs`), so a scrub decides nothing that a rescan or a failed upload would not.
 //!
 //! A crash loses the scrubs that users started, and up to a minute of a scheduled one.
 

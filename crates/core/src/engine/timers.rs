@@ -1,7 +1,7 @@
-//! Every timeout, delay and interval of the engine, and the order that they must keep.
+//! The engine's timeouts, delays and intervals, and the order that they must keep.
 //!
-//! The lock protocol's own are in [`crate::lock`]. Rules that compare the timestamps of events or files set no timer, and keep
-//! their windows beside them.
+//! The lock protocol's own are in [`crate::lock`]. Rules that compare the timestamps of events or files keep their
+//! windows beside them.
 
 use std::time::Duration;
 
@@ -59,7 +59,7 @@ pub(super) const IGNORE_BATCH_INTERVAL: Duration = Duration::from_millis(5);
 pub(super) const KEPT_BACK_SAVE: Duration = Duration::from_secs(30);
 /// How often the position of a scheduled scrub is stored.
 pub(super) const SCRUB_SAVE: Duration = Duration::from_secs(60);
-/// How long a report waits for the verdicts on its files; a lock can delay them indefinitely.
+/// How long a scrub's report waits for the verdicts on its files; a lock can delay them indefinitely.
 pub(super) const SCRUB_VERDICT_WAIT: Duration = Duration::from_secs(10);
 /// The delay before a purge that had to wait is checked again; it doubles up to [`PURGE_RETRY_MAX`].
 pub(super) const PURGE_RETRY_MIN: Duration = Duration::from_millis(500);
@@ -176,7 +176,7 @@ pub(super) const PEER_PENALTY: Duration = Duration::from_secs(60);
 pub(super) const RATE_LIMIT_PAUSE: Duration = Duration::from_secs(2);
 /// The time between two notifications that a peer is limited, which may last for days.
 pub(super) const RATE_LIMIT_NOTICE: Duration = Duration::from_secs(60);
-/// The time between two reports to a peer: short enough for a progress bar, and negligible next to the content.
+/// The time between two progress reports to a peer: short enough for a bar, and negligible next to the content.
 pub(super) const PROGRESS_REPORT: Duration = Duration::from_secs(1);
 /// How long the collector waits for the remaining members before it sends an incomplete summary.
 pub(super) const SUMMARY_COLLECT: Duration = Duration::from_secs(2);
@@ -226,7 +226,7 @@ pub(super) const LEAVE_POLL: Duration = Duration::from_secs(1);
 pub(super) const PAIR_SEARCH_MIN: Duration = Duration::from_secs(3);
 /// How long devices are collected if none matches the name.
 pub(super) const PAIR_SEARCH_MAX: Duration = Duration::from_secs(8);
-/// The time between two searches, and between two requests whether it was admitted.
+/// The time between two searches, and between two requests whether this device was admitted.
 pub(super) const PAIR_RETRY: Duration = Duration::from_secs(1);
 /// How long the asker waits for the other device's user; `syncctl` gives up earlier.
 pub(super) const PAIR_TIMEOUT: Duration = Duration::from_secs(600);

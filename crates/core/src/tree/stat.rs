@@ -1,6 +1,6 @@
 //! Fingerprints with explicit unknowns.
 //!
-//! [`Fingerprint`] is public and stored, and has 0 for a value that is not known. Only this module interprets those zeros.
+//! [`Fingerprint`] is public and stored, and has 0 for a value that is not known. The engine reads those zeros only through [`Stat`].
 
 use super::Fingerprint;
 

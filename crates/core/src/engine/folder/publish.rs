@@ -31,7 +31,8 @@ use crate::engine::io::LocalChange;
 use crate::rel_path::RelPath;
 
 impl Folder {
-    /// Takes the scanner's reports through every check, up to the queue from which [`Self::fill_draft`] publishes them.
+    /// Takes the scanner's reports to the queue from which [`Self::fill_draft`] publishes them. Ignore rules and roles can change
+    /// while a report waits, so [`Self::take_change`] checks them at that point.
     pub(in crate::engine) fn local_changes(
         &mut self,
         mut reports: Vec<LocalChange>,

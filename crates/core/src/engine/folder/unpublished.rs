@@ -31,8 +31,8 @@ use crate::rel_path::RelPath;
 /// What an unpublished change waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::engine) enum WaitsFor {
-    /// The next event. This is the *queue*, which every change passes last. It stays there while it lacks a lock or its file is
-    /// still being written.
+    /// The next event. This is the *queue*, which every change passes last. A change stays queued while it lacks a lock or its
+    /// file is still being written.
     Event,
     /// The end of a joiner's scan, or its user's choice: the file is of unknown origin.
     JoinChoice,

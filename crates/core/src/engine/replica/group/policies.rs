@@ -14,7 +14,7 @@ use crate::time::Hlc;
 /// An owner's rule for a path.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::engine) struct Rule {
-    /// The item.
+    /// The item that set it.
     pub(in crate::engine) dot: Dot,
     /// Its event's clock.
     pub(in crate::engine) hlc: Hlc,

@@ -263,7 +263,7 @@ impl MassChanges {
     }
 
     /// Returns the events that restore the empty directories and close the question. It stays open if a file is left: closing it
-    /// lets the other devices delete their copies.
+    /// lets the other devices delete their copies. A restore that another member asked for has no such events.
     pub(in crate::engine) fn closing_drafts(
         &mut self,
         run: &Restoring,
