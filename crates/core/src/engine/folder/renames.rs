@@ -52,7 +52,7 @@ pub(in crate::engine) struct Renames {
     recalled_until: Option<BootInstant>,
     /// When to check the open renames again, if no input arrives.
     deadline: Option<BootInstant>,
-    /// The [`GlobalState::rights_version`] at which the held renames were last checked.
+    /// The `GlobalState::rights_version` at which the held renames were last checked.
     checked_at: u64,
     births: Births,
     recheck: Recheck,

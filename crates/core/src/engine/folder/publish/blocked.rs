@@ -12,7 +12,7 @@ use crate::engine::folder::unpublished::change::Change;
 use crate::rel_path::RelPath;
 
 impl Folder {
-    /// Returns a test for whether a queued change waits. `lacks_lock` has the arguments of [`Leasing::blocks`].
+    /// Returns a test for whether a queued change waits. `lacks_lock` has the arguments of `Leasing::blocks`.
     fn blocked<'l>(
         &'l self,
         lacks_lock: impl Fn(&RelPath, bool) -> bool + 'l,
