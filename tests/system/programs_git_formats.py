@@ -1,6 +1,8 @@
 """The tests of suite-programs for reftable and shallow repositories, linked worktrees and unknown extensions."""
 
 import subprocess
+import threading
+from contextlib import suppress
 from dataclasses import replace
 
 from programs_git import CASES, DELETE, SECRET, TOPIC, Case, both_orders, shell, verify, work_apart
@@ -54,6 +56,33 @@ def changes_to_different_refs_of_a_reftable_are_all_kept(group: Group) -> None:
         Case("tree", IN_TREE + "git checkout -q --detach; commit", IN_TREE + "git checkout -q --detach; commit", 1, WORKTREE),
     )
     work_apart(group, in_reftable(cases))
+
+
+def a_restore_that_fails_for_one_file_is_resumed(group: Group) -> None:
+    need_reftable(group)
+    shell(group, group.paths("app")[0], REFTABLE + TOPIC)
+    group.settle()
+    config, has_settled = group.paths("app/.git/config")[0].read_bytes(), threading.Event()
+    for number, script in enumerate((DELETE, "commit; git gc -q")):
+        with group.alone(number) as folder:
+            shell(group, folder / "app", script)
+
+    def take_config() -> None:
+        """Removes the fetched content once on each device, as the install of an equal file does."""
+        left = set(group.paths(".p2p-sync/tmp"))
+        while left and not has_settled.wait(0.001):
+            for file in [file for directory in left for file in directory.glob("?" * 64)]:
+                with suppress(OSError):
+                    if file.read_bytes() == config:
+                        file.unlink()
+                        left.discard(file.parent)
+
+    threading.Thread(target=take_config).start()
+    try:
+        group.settle()
+    finally:
+        has_settled.set()
+    verify(group, "app", 0)
 
 
 def stashes_that_any_device_drops_from_a_reftable_stay_dropped(group: Group) -> None:
@@ -184,6 +213,7 @@ def a_commit_beside_a_migration_to_reftable_is_reported(group: Group) -> None:
 TESTS = [
     work_in_reftable_repositories_keeps_every_commit,
     changes_to_different_refs_of_a_reftable_are_all_kept,
+    a_restore_that_fails_for_one_file_is_resumed,
     stashes_that_any_device_drops_from_a_reftable_stay_dropped,
     names_of_refs_need_not_be_utf8,
     worktrees_that_two_devices_add_under_one_name_are_reported,
