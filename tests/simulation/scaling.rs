@@ -10,7 +10,7 @@ use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{Command, LockCommand, Request, Summary};
 use p2p_sync_core::lock::Resource;
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_sim::store::version_scans;
+use p2p_sync_sim::store::{event_reads, version_scans};
 
 use crate::test_group::{File, TestGroup};
 
@@ -223,4 +223,24 @@ fn a_join_does_not_read_all_versions_of_a_file_for_each_lock() {
     assert_all_confirmed(&group);
     let scans = version_scans() - before;
     assert!(scans < SAVES / 4, "{scans} scans");
+}
+
+#[test]
+fn saving_many_files_twice_reads_no_event_per_file() {
+    const FILES: u64 = 400;
+    let mut group = TestGroup::pair();
+    let before = event_reads();
+    for round in 0..2 {
+        let file = |ino: u64| {
+            let path = RelPath::parse(ino.to_string()).expect("well-formed");
+            let content = round * FILES + ino;
+            (path, Some(File { ino, content }))
+        };
+        let events = group.devices[0].engine.status().events;
+        group.report(0, &(1..=FILES).map(file).collect::<Vec<_>>());
+        group.pass(AT_ONCE_MS);
+        assert!(group.devices[1].engine.status().events > events);
+    }
+    let reads = event_reads() - before;
+    assert!(reads < FILES / 4, "{reads} reads");
 }

@@ -18,6 +18,13 @@ const LAST_ADMIN_KIND: u16 = 1;
 
 thread_local! {
     static VERSION_SCANS: Cell<u64> = const { Cell::new(0) };
+    static EVENT_READS: Cell<u64> = const { Cell::new(0) };
+}
+
+/// Returns how often this thread has looked up a single event, in any store.
+#[must_use]
+pub fn event_reads() -> u64 {
+    EVENT_READS.get()
 }
 
 /// Returns how often this thread has read all versions of a path, in any store.
@@ -399,6 +406,7 @@ impl StateView for Tables {
     }
 
     fn event(&self, author: ShortId, seq: u64) -> Option<StoredEvent> {
+        EVENT_READS.set(EVENT_READS.get() + 1);
         self.events.get(&(author, seq)).cloned()
     }
 

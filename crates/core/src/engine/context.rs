@@ -1,6 +1,7 @@
 //! The context that every layer can use while an input is handled: the time, the state including the latest
 //! writes, randomness, and the outbox.
 
+mod event_cache;
 pub(super) mod event_queries;
 pub(super) mod lock_queries;
 pub(super) mod path_map;

@@ -12,12 +12,8 @@ const MAX_LATE_EVENTS: u64 = 16;
 
 impl Store<'_> {
     pub(in crate::engine) fn item_at(self, dot: Dot) -> Option<Item> {
-        self.event(dot.device, dot.seq)?.item(dot.item)
-    }
-
-    /// Returns the decoded event that contains an item.
-    pub(in crate::engine) fn event_of(self, dot: Dot) -> Option<VerifiedEvent> {
-        self.event(dot.device, dot.seq)?.event.read_stored().ok()
+        let event = self.event_of(dot)?;
+        event.body.items.get(usize::try_from(dot.item).ok()?).cloned()
     }
 
     /// Returns the new path of a deletion that is the old end of a move.

@@ -62,8 +62,7 @@ impl Store<'_> {
     }
 
     pub(in crate::engine) fn read_grant(self, dot: Dot) -> Option<Grant> {
-        let stored = self.event(dot.device, dot.seq)?;
-        let event = stored.event.read_stored().ok()?;
+        let event = self.event_of(dot)?;
         match event.body.items.get(usize::try_from(dot.item).ok()?)? {
             Item::LockGrant(item) => Some(Grant {
                 dot,

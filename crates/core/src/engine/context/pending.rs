@@ -6,13 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use super::event_cache::EventCache;
 use super::path_map::{OrderedPathMap, PathMap};
 use super::row_cache::Recent;
 use crate::content::Manifest;
 use crate::engine::io::{Batch, BatchNo, StateView, StoredEvent, Write, is_known_setting};
 use crate::fold::{PathState, Version, WriteOrder};
 use crate::ids::{Dot, ShortId};
-use crate::ledger::LogState;
+use crate::ledger::{LogState, VerifiedEvent};
 use crate::rel_path::RelPath;
 use crate::tree::{Installed, Node};
 
@@ -61,6 +62,7 @@ pub(in crate::engine) struct Pending {
     forgotten: Option<BatchNo>,
     forget: bool,
     recent: Recent,
+    decoded: EventCache,
 }
 
 impl Pending {
@@ -198,9 +200,10 @@ impl Pending {
         Some(Batch { no, writes })
     }
 
-    /// Drops the rows that were read lately.
+    /// Drops the rows and events that were read lately.
     pub(in crate::engine) fn forget_recent(&mut self) {
         self.recent = Recent::default();
+        self.decoded = EventCache::default();
     }
 
     /// Drops the entries that are durable; returns the paths whose installed rows became durable.
@@ -388,6 +391,12 @@ impl Store<'_> {
             Some((_, event)) => Some(event.clone()),
             None => self.ask(|v| v.event(log, seq)),
         }
+    }
+
+    /// Returns the decoded event that contains an item.
+    pub(in crate::engine) fn event_of(self, dot: Dot) -> Option<Arc<VerifiedEvent>> {
+        let decode = || self.event(dot.device, dot.seq)?.event.read_stored().ok();
+        self.pending.decoded.get(dot.device, dot.seq, decode)
     }
 
     /// Returns whether anything live is below `dir`.

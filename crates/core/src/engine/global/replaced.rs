@@ -91,6 +91,8 @@ impl GlobalState {
         if matches!(after.node, Node::File { .. }) {
             saves.extend(self.own_fenced_writes(path, state, store).map(|write| write.dot));
         }
+        // The installed versions are replaced in any case, so the usual save reads no event.
+        saves.retain(|dot| have.is_none_or(|have| !have.dots.contains(dot)));
         // A file that this device touched, moved, merged or restored here may be another device's edit.
         let is_own_save = |dot: Dot| {
             self.replica.is_own(dot.device)

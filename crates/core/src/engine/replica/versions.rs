@@ -141,8 +141,7 @@ impl Replica {
         path: &RelPath,
         store: Store<'_>,
     ) -> Option<(WriteOrder, Dot, Operation)> {
-        let stored = store.event(dot.device, dot.seq)?;
-        let event = stored.event.read_stored().ok()?;
+        let event = store.event_of(dot)?;
         let item = event.body.items.get(usize::try_from(dot.item).ok()?)?;
         let past = self.past_of(dot.device, dot.seq, store)?;
         let item = self.localize(item, &past, dot.seq, store)?;
@@ -206,8 +205,8 @@ impl Replica {
     /// Returns the name of a version's author. That of a carried version is in its byline.
     pub(in crate::engine) fn author_name(&self, dot: Dot, store: Store<'_>) -> Option<String> {
         let event = store.event_of(dot)?;
-        let byline = event.body.items.into_iter().find_map(|item| match item {
-            Item::Byline(byline) => Some(byline.name),
+        let byline = event.body.items.iter().find_map(|item| match item {
+            Item::Byline(byline) => Some(byline.name.clone()),
             _ => None,
         });
         byline.or_else(|| Some(self.group.as_ref()?.name_of(&event.header.author).to_owned()))

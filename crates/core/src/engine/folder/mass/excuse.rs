@@ -1,6 +1,7 @@
 //! Decides whether a lost content is worth a question, by who wrote it and when.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use super::window::{HOUR_MS, WINDOW_MS, elapsed_ms};
 use super::{Env, MassChanges};
@@ -32,13 +33,15 @@ pub(super) enum Excuse {
     Dispensable,
 }
 
+type EventWithMoves = (Arc<VerifiedEvent>, Vec<DirMove>);
+
 /// Finds the excuses for the changes in one event.
 pub(super) struct Excuses<'a> {
     pub(super) env: Env<'a>,
     circumstances: Circumstances,
     /// The directories in which the event writes files. A deletion there may be half of a rewrite under a new name.
     written_in: BTreeSet<Option<RelPath>>,
-    events: BTreeMap<u64, Option<(VerifiedEvent, Vec<DirMove>)>>,
+    events: BTreeMap<u64, Option<EventWithMoves>>,
     generated: BTreeMap<RelPath, bool>,
 }
 
