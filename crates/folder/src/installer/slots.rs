@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use p2p_sync_core::content::CHUNK_SIZE;
 use p2p_sync_core::rel_path::OWN_DIR;
 use p2p_sync_platform::Errno;
 use p2p_sync_platform::ext::{BorrowedFd, OsStrExt};
@@ -130,7 +131,7 @@ pub(super) fn cut(name: &[u8], max: usize) -> &[u8] {
 }
 
 /// Copies a file to a new name in `tmp`. Shares its blocks where the file system supports it; otherwise checks for space
-/// with `room`, and preserves holes.
+/// with `room`, and preserves the holes of a large file.
 pub(super) fn copy(
     tmp: &Handle,
     from: &Handle,
@@ -148,9 +149,13 @@ pub(super) fn copy(
 }
 
 fn data_ranges(from: &Handle) -> io::Result<Vec<Range<u64>>> {
+    let size = from.stat()?.size;
+    // Holes in a small file are not worth the flush below: a source tree has thousands of equal files.
+    if size < CHUNK_SIZE {
+        return Ok(std::iter::once(0..size).collect());
+    }
     // ZFS before 2.2.2 reports recently written data as a hole.
     from.sync_data()?;
-    let size = from.stat()?.size;
     let (mut at, mut ranges) = (0, Vec::new());
     while at < size {
         let start = match kernel(from).and_then(|file| next_data(file, at)) {
