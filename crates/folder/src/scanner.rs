@@ -39,7 +39,7 @@ use p2p_sync_core::time::BootInstant;
 use p2p_sync_core::tree::{Fingerprint, Installed};
 
 use self::durable::Disk;
-use self::walk::Walk;
+use self::walk::{TOGETHER, Walk};
 use crate::checksums::Checksums;
 use crate::file_set::snapshots::Snapshots;
 use crate::free_space::SharedReserve;
@@ -395,9 +395,11 @@ impl Scanner {
         self.merge_deleted_trees(&mut starts);
         walk.follow_links();
         let starts: Vec<(RelPath, Below)> = starts.into_iter().collect();
-        let mut rest = &starts[..];
+        let (mut rest, mut batch) = (&starts[..], TOGETHER);
         while !rest.is_empty() {
-            rest = &rest[walk.look_at_some(rest)?..];
+            let examined = walk.look_at_some(&rest[..batch.min(rest.len())])?;
+            // A batch ends at a new directory, and its remaining rows are read again.
+            (rest, batch) = (&rest[examined..], TOGETHER.min(2 * examined));
         }
         for path in passed_by {
             walk.look_if_absent(path);

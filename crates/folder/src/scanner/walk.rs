@@ -39,7 +39,7 @@ const PORTION_BYTES: u64 = 4 << 20;
 /// The longest time that a change waits to be reported.
 const PORTION_TIME: Duration = Duration::from_secs(2);
 /// The maximum number of paths that are compared with one reading of the index.
-const TOGETHER: usize = 256;
+pub(super) const TOGETHER: usize = 256;
 /// The maximum number of problems in a report.
 const PROBLEMS_MAX: usize = 1000;
 /// The maximum number of lock files in a report: more documents than anybody has open.
@@ -174,7 +174,6 @@ impl<'a> Walk<'a> {
 
     /// Examines the first of these paths, and what is below them; returns how many, at least one.
     pub(super) fn look_at_some(&mut self, paths: &[(RelPath, Below)]) -> Result<usize, ScanError> {
-        let paths = &paths[..paths.len().min(TOGETHER)];
         let seen_at = self.scanner.now();
         let names: Vec<&RelPath> = paths.iter().map(|(path, _)| path).collect();
         let installed = self.scanner.index.installed_at(&names);

@@ -131,3 +131,34 @@ fn deleted_contents_of_a_directory_without_an_index_entry_are_found() {
     let hints = rig.scan_paths(&["d", "x"], Below::Changed);
     assert_eq!(gone(&hints), expected.map(str::to_owned).into());
 }
+
+#[test]
+fn hints_for_many_new_directories_read_few_rows_each() {
+    #[derive(Default)]
+    struct Counting(Mutex<usize>);
+    impl InstalledIndex for Counting {
+        fn installed(&self, _: &RelPath) -> Option<Installed> {
+            *self.0.lock().unwrap() += 1;
+            None
+        }
+        fn children(&self, _: Option<&RelPath>) -> Vec<(RelPath, Option<Installed>)> {
+            Vec::new()
+        }
+        fn below(&self, _: &RelPath) -> Vec<(RelPath, Installed)> {
+            Vec::new()
+        }
+        fn same_file(&self, _: &Installed) -> Vec<RelPath> {
+            Vec::new()
+        }
+    }
+    let (rig, index) = (Rig::new(), Arc::new(Counting::default()));
+    let dirs: Vec<_> = (0..300).map(|number| rel(&number.to_string())).collect();
+    for dir in &dirs {
+        fs::create_dir(rig.path(&dir.to_string())).unwrap();
+    }
+    let scanner = rig.scanner_with(index.clone());
+    let report = scanner.scan_paths(&dirs, Below::Changed, &rig.stop, &mut drop);
+    assert_eq!(report.unwrap().files, 300);
+    let rows = *index.0.lock().unwrap();
+    assert!(rows <= 4 * dirs.len(), "{rows} rows");
+}
