@@ -156,7 +156,7 @@ impl History {
     /// user may merge it by command.
     fn keep_saves(&self, paths: BTreeSet<RelPath>) -> Result<bool, ControlError> {
         let is_mergeable = |path: &RelPath| self.mergers.rules.needs_ancestor(path);
-        let (mut edited, mut new): (Vec<_>, Vec<_>) = self.read(|view| {
+        let (mut edited, new): (Vec<_>, Vec<_>) = self.read(|view| {
             Ok(view.together(|view| {
                 paths
                     .into_iter()
@@ -164,7 +164,7 @@ impl History {
             }))
         })?;
         edited.retain(|path| self.mergers.lines || is_mergeable(path));
-        new.retain(is_mergeable);
+        let new: Vec<_> = new.into_iter().filter(is_mergeable).take(MAX_SAVES + 1).collect();
         let is_complete = new.len() <= MAX_SAVES;
         let paths = edited.into_iter().chain(new.into_iter().filter(|_| is_complete));
         let changed = seconds(SystemTime::now());
