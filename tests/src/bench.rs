@@ -7,12 +7,13 @@ mod folders;
 mod groups;
 mod locks;
 mod on_demand;
+mod one_shot;
 mod p2p_sync;
 mod picture;
 mod report;
-mod rsync;
 mod shaping;
 mod slow_link;
+mod ssh;
 mod stream;
 mod syncthing;
 mod tiny;
@@ -66,6 +67,12 @@ pub struct Options {
     /// Measure `rsync -z` too, which compresses
     #[arg(long)]
     pub with_rsync_z: bool,
+    /// Measure rsync over ssh too, followed by a sync of the disk (needs `rsync` and OpenSSH's client and server)
+    #[arg(long)]
+    pub with_rsync_ssh: bool,
+    /// Measure Unison in the same way too (`unison` in PATH)
+    #[arg(long)]
+    pub with_unison: bool,
     /// Sync a copy of this directory as the source tree; the generated one has random bytes, which do not compress
     #[arg(long, value_name = "DIR")]
     pub tree: Option<PathBuf>,
@@ -78,7 +85,7 @@ pub struct Options {
     /// Directory of the programs to measure; by default those of the same build as this one
     #[arg(long, value_name = "DIR")]
     pub bin_dir: Option<PathBuf>,
-    /// Directory for the folders, which decides on which disk they are; the temporary directory by default
+    /// Directory for the folders, which decides on which disk they are; /var/tmp by default
     #[arg(long, value_name = "DIR")]
     pub work_dir: Option<PathBuf>,
 }
@@ -120,10 +127,15 @@ pub enum Work {
     Mount,
     /// The source tree at 20 Mbit/s; needs `tc` and a network namespace that has only loopback
     SlowTree,
+    /// 20 000 and 200 000 tiny files (`--quick`: 2 000 and 20 000) that are created, rewritten and deleted
+    Scaling,
 }
 
 /// What is measured if nothing is named.
 const USUAL: [Work; 4] = [Work::Large, Work::Tree, Work::Latency, Work::Changes];
+
+/// Unlike /tmp, this is on a disk on all common systems.
+const WORK_DIR: &str = "/var/tmp";
 
 /// A guard against a program that hangs.
 const PATIENCE: Duration = Duration::from_secs(900);
@@ -166,7 +178,7 @@ const QUICK: Scale = Scale {
 /// Fails if a program cannot be started, does not do its work, or does it wrongly: all trees are compared.
 pub fn run(options: &Options) -> Result<Report> {
     let scale = if options.quick { QUICK } else { FULL };
-    let below = options.work_dir.clone().unwrap_or_else(std::env::temp_dir);
+    let below = options.work_dir.clone().unwrap_or_else(|| WORK_DIR.into());
     fs::create_dir_all(&below).with_context(|| format!("Making {}", below.display()))?;
     let mut rows = Vec::new();
     let binaries = match &options.bin_dir {
@@ -238,6 +250,11 @@ fn measure(found: Found<'_>, work: Work, scale: Scale, options: &Options) -> Res
             let rows = sizes.map(|size| groups::edit_and_idle(&mut *found(size)?, size, scale));
             Ok(rows.collect::<Result<Vec<_>>>()?.concat())
         }
+        Work::Scaling => {
+            let sizes = [scale.tiny_dirs / 50, scale.tiny_dirs / 5].into_iter();
+            let rows = sizes.map(|tiny_dirs| tiny::life_cycle(found, Scale { tiny_dirs, ..scale }));
+            Ok(rows.collect::<Result<Vec<_>>>()?.concat())
+        }
         Work::Idle => groups::idle_small(found, scale),
         Work::History => [scale.saves / 10, scale.saves]
             .into_iter()
@@ -275,6 +292,7 @@ fn measure_pair(found: Found<'_>, work: Work, scale: Scale, tree: Option<&Path>)
         Work::Tree => small_files(contender, &folders, scale, tree)?,
         Work::SlowTree => {
             let _shaped = shaping::Shaped::to("20mbit")?;
+            contender.tune_for_slow_link();
             Row {
                 work: "tree, 20 Mbit/s".to_owned(),
                 ..small_files(contender, &folders, scale, tree)?

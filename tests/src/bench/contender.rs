@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 
-use super::{Options, p2p_sync, rsync, syncthing};
+use super::one_shot::{self, Variant};
+use super::{Options, p2p_sync, syncthing};
 use crate::harness::{Binaries, Usage};
 
 /// A program that brings the first device's files to the others. Its processes end when it is dropped.
@@ -35,6 +36,14 @@ pub(super) trait Contender {
         true
     }
 
+    /// Turns on the options that a user would choose for a slow link.
+    fn tune_for_slow_link(&mut self) {}
+
+    /// Lets a deletion or rewrite of all files pass without confirmation.
+    fn allow_mass_changes(&mut self) -> Result<()> {
+        Ok(())
+    }
+
     /// Brings the changes over, where the program does not do so by itself.
     fn push(&mut self) -> Result<()> {
         Ok(())
@@ -61,7 +70,7 @@ pub(super) trait Contender {
 pub(super) enum Program {
     Ours,
     OursWithRoles,
-    Rsync(rsync::Variant),
+    OneShot(Variant),
     Syncthing,
 }
 
@@ -71,9 +80,11 @@ impl Program {
         [
             (true, Self::Ours),
             (options.with_roles, Self::OursWithRoles),
-            (options.with_rsync, Self::Rsync(rsync::Variant::Plain)),
-            (options.with_rsync_fsync, Self::Rsync(rsync::Variant::Fsync)),
-            (options.with_rsync_z, Self::Rsync(rsync::Variant::Compress)),
+            (options.with_rsync, Self::OneShot(Variant::Rsync)),
+            (options.with_rsync_fsync, Self::OneShot(Variant::RsyncFsync)),
+            (options.with_rsync_z, Self::OneShot(Variant::RsyncCompress)),
+            (options.with_rsync_ssh, Self::OneShot(Variant::RsyncSsh)),
+            (options.with_unison, Self::OneShot(Variant::UnisonSsh)),
             (options.with_syncthing, Self::Syncthing),
         ]
         .into_iter()
@@ -85,7 +96,7 @@ impl Program {
         Ok(match self {
             Self::Ours => Box::new(p2p_sync::start(binaries, below, false)?),
             Self::OursWithRoles => Box::new(p2p_sync::start(binaries, below, true)?),
-            Self::Rsync(variant) => Box::new(rsync::start(below, variant)?),
+            Self::OneShot(variant) => Box::new(one_shot::start(below, variant)?),
             Self::Syncthing => Box::new(syncthing::start(below, size)?),
         })
     }

@@ -105,6 +105,14 @@ impl Contender for P2pSync {
         self.group[0].ctl_ok(["unlock", name]).map(drop)
     }
 
+    fn allow_mass_changes(&mut self) -> Result<()> {
+        for device in &mut self.group.devices {
+            device.configure("[folder]\ndelete_guard = false\n")?;
+            device.restart()?;
+        }
+        self.settle()
+    }
+
     fn limit_upload(&self) -> Result<()> {
         self.group[0].ctl_ok(["limit", "--up", "1MB/s"]).map(drop)
     }

@@ -7,8 +7,8 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 
 use super::contender::{Contender, sum};
-use super::{Row, SETTLING, Scale, Timed, bring, pass, timed, verify, wait_for_all};
-use crate::harness::{Binaries, Device, DeviceOptions, Usage, wait_closely, wait_until};
+use super::{Found, Row, SETTLING, Scale, Timed, bring, pair, pass, timed, verify, wait_for_all};
+use crate::harness::{Binaries, Device, DeviceOptions, Usage, wait_closely, wait_evenly, wait_until};
 
 /// A guard, for a million files.
 const PATIENCE: Duration = Duration::from_secs(3_600);
@@ -74,6 +74,54 @@ pub(super) fn renamed(
     Ok(vec![
         first,
         timed.row(contender.name(), "tiny renamed", 0, scale.tiny_dirs * IN_DIR),
+    ])
+}
+
+/// Measures [`moved_in`], then a rewrite of all files, and then their deletion. The times include making those changes.
+pub(super) fn life_cycle(found: Found<'_>, scale: Scale) -> Result<Vec<Row>> {
+    let (mut contender, folders) = pair(found)?;
+    let contender = &mut *contender;
+    contender.allow_mass_changes()?;
+    let [source, target] = folders.each_ref().map(|folder| folder.join("tiny"));
+    let created = moved_in(contender, &folders, scale)?;
+    contender.settle()?;
+    let mut bytes = 0;
+    let rewritten = timed(contender, |contender| {
+        for (number, path) in paths(&source, scale).enumerate() {
+            let text = format!("edit {number}");
+            bytes += text.len() as u64;
+            fs::write(path, text).context("Rewriting a tiny file")?;
+        }
+        contender.push()?;
+        let mut stale = paths(&target, scale).peekable();
+        let is_new = |path: &PathBuf| fs::read(path).is_ok_and(|text| text.starts_with(b"edit"));
+        wait_evenly("the rewritten files", PATIENCE, || {
+            while stale.next_if(is_new).is_some() {}
+            Ok(stale
+                .peek()
+                .map_or(Ok(()), |path| Err(format!("{} is stale", path.display()))))
+        })?;
+        contender.settle()
+    })?;
+    verify(&folders)?;
+    let deleted = timed(contender, |contender| {
+        fs::remove_dir_all(&source).context("Deleting the tiny files")?;
+        contender.push()?;
+        wait_evenly("the deletion", PATIENCE, || {
+            Ok((!target.exists())
+                .then_some(())
+                .ok_or("the directory remains".to_owned()))
+        })?;
+        contender.settle()
+    })?;
+    let (name, files) = (contender.name(), created.files);
+    Ok(vec![
+        Row {
+            work: format!("create {files}"),
+            ..created
+        },
+        rewritten.row(name, &format!("rewrite {files}"), bytes, files),
+        deleted.row(name, &format!("delete {files}"), 0, files),
     ])
 }
 
