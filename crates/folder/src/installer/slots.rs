@@ -10,7 +10,7 @@ use p2p_sync_core::content::CHUNK_SIZE;
 use p2p_sync_core::rel_path::OWN_DIR;
 use p2p_sync_platform::Errno;
 use p2p_sync_platform::ext::{BorrowedFd, OsStrExt};
-use p2p_sync_platform::fs::{Mode, OFlags, RenameFlags, clone_file, next_data, next_hole};
+use p2p_sync_platform::fs::{Mode, OFlags, RenameFlags, clone_file, next_data, next_hole, stat};
 
 use super::versions::{Kept, versions_path};
 use crate::own_dir;
@@ -131,7 +131,7 @@ pub(super) fn cut(name: &[u8], max: usize) -> &[u8] {
 }
 
 /// Copies a file to a new name in `tmp`. Shares its blocks where the file system supports it; otherwise checks for space
-/// with `room`, and preserves the holes of a large file.
+/// with `room`, and preserves holes.
 pub(super) fn copy(
     tmp: &Handle,
     from: &Handle,
@@ -150,8 +150,8 @@ pub(super) fn copy(
 
 fn data_ranges(from: &Handle) -> io::Result<Vec<Range<u64>>> {
     let size = from.stat()?.size;
-    // Holes in a small file are not worth the flush below: a source tree has thousands of equal files.
-    if size < CHUNK_SIZE {
+    // A source tree has thousands of small equal files without holes, which must not cost a flush each.
+    if size < CHUNK_SIZE && !kernel(from).and_then(stat).is_ok_and(|it| it.allocated < size) {
         return Ok(std::iter::once(0..size).collect());
     }
     // ZFS before 2.2.2 reports recently written data as a hole.
@@ -238,12 +238,17 @@ mod tests {
 
     #[test]
     fn a_copy_has_the_same_bytes_and_holes() {
+        check_copy(64 << 20, &[5 << 20, 40 << 20]);
+        check_copy(250_000, &[]);
+        check_copy(4, &[0]);
+    }
+
+    fn check_copy(size: u64, data: &[u64]) {
         let dir = tempfile::tempdir().unwrap();
         let tmp = Handle::from(File::open(dir.path()).unwrap());
-        let size = 64 << 20;
         let from = create(&tmp, "from").unwrap().into_file().unwrap();
         from.set_len(size).unwrap();
-        for at in [5 << 20, 40 << 20] {
+        for &at in data {
             from.write_all_at(b"data", at).unwrap();
         }
         let copied = copy(&tmp, &tmp.open_file("from").unwrap(), "to", |_| Ok(())).unwrap();
