@@ -27,7 +27,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 
 use crate::harness::{
-    Binaries, Random, SourceTree, Tree, Usage, Written, fill_file, wait_closely, wait_evenly, wait_until,
+    Binaries, Item, Random, SourceTree, Tree, Usage, Written, fill_file, wait_closely, wait_evenly,
+    wait_until,
 };
 use contender::{Contender, Program, sum};
 pub use report::{Report, Row};
@@ -329,7 +330,7 @@ fn large_file(contender: &mut dyn Contender, folders: &[PathBuf; 2], scale: Scal
         fs::rename(&staged, folders[0].join("large.bin")).context("Moving the large file in")?;
         bring(contender, "the large file", [target], PATIENCE)
     })?;
-    verify(folders)?;
+    verify(folders, contender.keeps_exact_times())?;
     Ok(timed.row(contender.name(), "large file", scale.large_bytes, 1))
 }
 
@@ -366,7 +367,7 @@ fn small_files(
     })?;
     // Programs that set times after the rename may still be at it.
     wait_until("equal trees", PATIENCE, || {
-        Ok(verify(folders).map_err(|error| error.to_string()))
+        Ok(verify(folders, contender.keeps_exact_times()).map_err(|error| error.to_string()))
     })?;
     Ok(timed.row(contender.name(), "source tree", written.bytes, written.files))
 }
@@ -539,10 +540,15 @@ impl Timed {
 }
 
 /// Checks that both folders hold the same, apart from what other programs leave at the top for themselves.
-fn verify(folders: &[PathBuf; 2]) -> Result<()> {
+fn verify(folders: &[PathBuf; 2], compares_times: bool) -> Result<()> {
     let [mut first, mut second] = [Tree::read(&folders[0])?, Tree::read(&folders[1])?];
     for tree in [&mut first, &mut second] {
         tree.items.retain(|path, _| !path.starts_with(".stfolder"));
+        for item in tree.items.values_mut().filter(|_| !compares_times) {
+            if let Item::File { mtime_ns, .. } = item {
+                *mtime_ns = 0;
+            }
+        }
     }
     let differences = first.differences(&second);
     ensure!(

@@ -71,7 +71,7 @@ pub(super) fn rows(contender: &mut dyn Contender, folders: &[PathBuf; 2]) -> Res
             contender.push()?;
             wait_equal(&files)
         })?;
-        verify(folders)?;
+        verify(folders, contender.keeps_exact_times())?;
         rows.push(timed.row(contender.name(), name, fs::metadata(&files[0])?.len(), 1));
     }
     Ok(rows)

@@ -36,6 +36,11 @@ pub(super) trait Contender {
         true
     }
 
+    /// Returns whether it preserves modification times to the nanosecond.
+    fn keeps_exact_times(&self) -> bool {
+        true
+    }
+
     /// Turns on the options that a user would choose for a slow link.
     fn tune_for_slow_link(&mut self) {}
 

@@ -178,6 +178,10 @@ impl Contender for OneShot {
         false
     }
 
+    fn keeps_exact_times(&self) -> bool {
+        self.variant != Variant::UnisonSsh
+    }
+
     fn tune_for_slow_link(&mut self) {
         self.compresses = true;
     }

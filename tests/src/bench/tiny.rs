@@ -48,7 +48,7 @@ pub(super) fn moved_in(contender: &mut dyn Contender, folders: &[PathBuf; 2], sc
         )
     })?;
     wait_until("equal trees", PATIENCE, || {
-        Ok(verify(folders).map_err(|error| error.to_string()))
+        Ok(verify(folders, contender.keeps_exact_times()).map_err(|error| error.to_string()))
     })?;
     Ok(timed.row(contender.name(), "tiny files", bytes, scale.tiny_dirs * IN_DIR))
 }
@@ -103,7 +103,7 @@ pub(super) fn life_cycle(found: Found<'_>, scale: Scale) -> Result<Vec<Row>> {
         })?;
         contender.settle()
     })?;
-    verify(&folders)?;
+    verify(&folders, contender.keeps_exact_times())?;
     let deleted = timed(contender, |contender| {
         fs::remove_dir_all(&source).context("Deleting the tiny files")?;
         contender.push()?;
@@ -169,7 +169,7 @@ pub(super) fn from_the_start(binaries: &Binaries, below: &Path, scale: Scale) ->
             Ok(fs::read(second.path("050/500"))? == b"edited")
         })
     })?;
-    verify(&devices.each_ref().map(Device::folder))?;
+    verify(&devices.each_ref().map(Device::folder), true)?;
     Ok(vec![scanned, joined, restarted, edited])
 }
 
