@@ -3,6 +3,7 @@
 //! The holder can sign arbitrary events. Except in `voters` and `automatic`, the first owner is the only lock voter.
 
 mod automatic;
+mod directories;
 mod documents;
 mod leases;
 mod others;
@@ -188,33 +189,6 @@ fn a_lock_fences_what_its_holder_had_not_heard_of() {
     peers.pass(20_000);
     peers.edit("a", 4);
     peers.expect("a", Some(4), &[3]);
-}
-
-#[test]
-fn a_directory_is_locked_with_all_that_comes_into_it() {
-    let mut peers = TestGroup::locked(Role::Editor);
-    peers.report_dirs(OTHER, &[path("docs")]);
-    peers.edit("docs/old", 2);
-    peers.edit("other", 3);
-    let lock = peers.lock("docs/", 1);
-    peers.edit("docs/old", 4);
-    peers.edit("docs/new", 5);
-    peers.edit("other", 6);
-    peers.expect("docs/old", Some(2), &[4]);
-    peers.expect("docs/new", None, &[5]);
-    peers.expect("other", Some(6), &[]);
-    peers.restart(OTHER);
-    peers.connect(VOTER, OTHER);
-    peers.pass(20_000);
-    peers.edit("docs/old", 7);
-    peers.expect("docs/old", Some(2), &[7]);
-    let end = Item::LockEnd(LockEnd {
-        grant: lock,
-        reason: EndReason::Released,
-    });
-    peers.say(vec![end]);
-    peers.edit("docs/old", 8);
-    peers.expect("docs/old", Some(8), &[7]);
 }
 
 #[test]

@@ -49,6 +49,7 @@ pub use folder::selection::evict::{EvictionReport, ExcludeRequest};
 pub use folder::unpublished::gap::GAP;
 pub use folder::work::fetching::FetchChanges;
 pub use folder::work::urgent::Remaining;
+pub use global::editors::Editor;
 pub use io::*;
 pub use locks::status::{BrokenLock, LockStatus, VoterStatus};
 pub use replica::rebuild::Taken;

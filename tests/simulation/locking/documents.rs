@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use p2p_sync_core::access::Role;
-use p2p_sync_core::engine::{CommandError, LockCommand, LockReply, LockReport};
+use p2p_sync_core::engine::{CommandError, Editor, LockCommand, LockReply, LockReport, StateView as _};
 use p2p_sync_core::ledger::Policy;
 
 use super::{OTHER, VOTER, path, resource};
@@ -110,4 +110,27 @@ fn an_open_document_is_not_locked_where_that_is_of_no_use_or_not_wanted() {
         .opened(OTHER, "a")
         .expect("opening it is what makes it writable");
     peers.closed(OTHER, "a").expect("it was held");
+}
+
+#[test]
+fn on_a_file_server_each_fenced_save_stays_under_its_users_name() {
+    let mut peers = TestGroup::with_office();
+    peers.lock("a", 1);
+    for (user, number) in [("anna", 2), ("ben", 3)] {
+        let mut editor = Editor::default();
+        editor.user = Some(user.to_owned());
+        peers.devices[OTHER]
+            .engine
+            .set_editors(Some([(path("a"), editor)].into()));
+        peers.edit("a", number);
+    }
+    peers.expect("a", Some(1), &[2, 3]);
+    let state = peers.devices[VOTER]
+        .store
+        .durable()
+        .path_state(&path("a"))
+        .expect("it exists");
+    for ((copy, _), start) in state.shown.iter().zip(["a (conflict anna@", "a (conflict ben@"]) {
+        assert!(copy.to_string().starts_with(start), "{copy}");
+    }
 }

@@ -21,6 +21,7 @@ mod voters;
 
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
+use crate::engine::folder::drafts::draft_orphans;
 use crate::engine::folder::purges::Purges;
 use crate::engine::folder::run_state::Phase;
 use crate::engine::folder::scrub::screen::evidence::Evidence;
@@ -73,6 +74,8 @@ impl Parts {
                 replica,
                 locks: Locks::recover(&recovered),
                 keeps_modes: config.keeps_modes,
+                enforces_locks: config.keeps_modes,
+                editors: None,
             },
         }
     }
@@ -268,6 +271,8 @@ impl Parts {
         }
         self.folder.settle_suspects(&self.global, cx);
         self.publish_followers(cx);
+        let orphans = draft_orphans(&mut self.folder, &self.global, cx.store());
+        self.publish_drafts(orphans, cx);
         self.settle_mass_changes(cx);
         if self.folder.ignoring.take_deferred_scan(&self.folder.state) {
             self.folder.ask_scan(cx);

@@ -37,6 +37,8 @@ pub(super) mod unpublished;
 mod vanished;
 pub(super) mod work;
 
+use std::collections::BTreeSet;
+
 use self::auto_merge::AutoMerge;
 use self::follow::Followers;
 use self::ignoring::Ignoring;
@@ -54,6 +56,7 @@ use self::vanished::Vanished;
 use self::work::Work;
 use crate::engine::io::{EngineConfig, Recovered, ScanNo};
 use crate::engine::replica::dir_moves::DirMoves;
+use crate::rel_path::RelPath;
 
 /// The state of the folder on this device.
 #[derive(Debug)]
@@ -74,6 +77,8 @@ pub(super) struct Folder {
     pub(super) leasing: Leasing,
     pub(super) auto_merge: AutoMerge,
     pub(super) scrub: Scrub,
+    /// Paths whose conflict copy may be ready to get its name (`global::orphans`).
+    orphans: BTreeSet<RelPath>,
     pub(super) installed_count: u64,
     pub(super) copies_count: u64,
     /// The newest full scan that was requested.
@@ -107,6 +112,7 @@ impl Folder {
             leasing: Leasing::new(config.automatic_locks),
             auto_merge: AutoMerge::recover(settings),
             scrub: Scrub::recover(settings),
+            orphans: BTreeSet::new(),
             installed_count: recovered.installed_count,
             copies_count: recovered.copies_count,
             scan_no: ScanNo::default(),

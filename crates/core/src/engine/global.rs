@@ -3,15 +3,18 @@
 
 mod databases;
 pub(super) mod draft;
+pub(super) mod editors;
 pub(super) mod lock_events;
 mod lock_queries;
 pub(super) mod locks;
+mod orphans;
 mod read_only;
 mod replaced;
 mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use self::editors::Editors;
 use self::locks::Locks;
 use self::read_only::WRITE_BITS;
 use crate::engine::context::{Context, Store};
@@ -37,8 +40,12 @@ pub(super) const IMPLIED_DIR: Entry = Entry {
 pub(super) struct GlobalState {
     pub(super) replica: Replica,
     pub(super) locks: Locks,
-    /// Whether the folder's file system keeps modes, so that a file can be made read-only.
+    /// Whether the modes on disk are those of the ledger.
     pub(super) keeps_modes: bool,
+    /// Whether locks make files read-only.
+    pub(super) enforces_locks: bool,
+    /// Present if several people use this device through a file server.
+    pub(super) editors: Option<Editors>,
 }
 
 /// The words for the events that one input made necessary. An event of an import names thousands of files, so it is decoded once

@@ -5,7 +5,7 @@ mod seeds;
 
 use super::annotation::merge_note::MergeNote;
 use super::annotation::purge::{Purge, PurgeDone};
-use super::annotation::{Annotation, Capabilities, Circumstances, DirMove, Restore};
+use super::annotation::{Annotation, Capabilities, Circumstances, DirMove, Restore, SavedBy};
 use super::event::{Body, EventKind, Header, Seen, SignedEvent};
 use super::item::Item;
 use super::proof;
@@ -37,6 +37,7 @@ pub fn check_header(bytes: &[u8]) {
 pub fn check_body(bytes: &[u8]) {
     check_annotation::<Capabilities>(bytes);
     check_annotation::<Circumstances>(bytes);
+    check_annotation::<SavedBy>(bytes);
     check_annotation::<DirMove>(bytes);
     check_annotation::<MergeNote>(bytes);
     check_annotation::<Purge>(bytes);

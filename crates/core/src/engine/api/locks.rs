@@ -1,19 +1,42 @@
-//! The status of locks, and the choice and recovery of voters.
+//! The status and enforcement of locks, the users who cause them, and the choice and recovery of voters.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::access::Role;
 use crate::engine::SyncEngine;
+use crate::engine::global::editors::{Editor, Editors};
 use crate::engine::io::{CommandId, StateView};
 use crate::engine::locks::status::{Break, BrokenLock, LockStatus, VoterStatus};
 use crate::ids::DeviceId;
 use crate::lock::quorum;
+use crate::rel_path::RelPath;
 use crate::time::Now;
 
 /// How long a broken lock is reported after this device learned of it: over a weekend.
 const REPORT_MS: u64 = 3 * 24 * 3_600_000;
 
 impl SyncEngine {
+    /// Makes locked files read-only even without [`keeps_modes`](crate::engine::EngineConfig::keeps_modes). Call it before the
+    /// first input.
+    pub const fn enforce_locks(&mut self) {
+        self.parts.global.enforces_locks = true;
+    }
+
+    /// Sets who is editing which file through a file server; `None` if none shares the folder. In a shared folder, a save never
+    /// supersedes this device's conflict copies.
+    pub fn set_editors(&mut self, files: Option<BTreeMap<RelPath, Editor>>) {
+        self.parts.global.editors = files.map(Editors::new);
+    }
+
+    /// Returns whether this device published the version that is installed at a path.
+    #[must_use]
+    pub fn has_written(&self, path: &RelPath, view: &dyn StateView) -> bool {
+        let replica = &self.parts.global.replica;
+        let row = self.store(view).installed(path);
+        row.is_some_and(|row| row.dots.iter().any(|dot| replica.is_own(dot.device)))
+    }
+
     /// Returns the state of locking at this time, in milliseconds since 1970.
     #[must_use]
     pub fn lock_status(&self, wall_ms: u64) -> LockStatus {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::pending::Store;
-use crate::engine::io::locks::NOTE;
+use crate::engine::io::locks::is_document_note;
 use crate::fold::Fence;
 use crate::ids::{DeviceId, Dot, ShortId};
 use crate::ledger::{Item, LockGrant};
@@ -12,7 +12,7 @@ use crate::rel_path::RelPath;
 use crate::time::Hlc;
 
 /// A lock as its holder recorded it, valid or not.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::engine) struct Grant {
     pub(in crate::engine) dot: Dot,
     pub(in crate::engine) hlc: Hlc,
@@ -37,7 +37,7 @@ pub(in crate::engine) type Stretch = (ShortId, u64, u64);
 impl Grant {
     /// Like [`LockReport::is_of_document`](crate::engine::LockReport::is_of_document).
     pub(in crate::engine) fn is_of_document(&self) -> bool {
-        self.item.durable && self.item.note == NOTE
+        self.item.durable && is_document_note(&self.item.note)
     }
 }
 

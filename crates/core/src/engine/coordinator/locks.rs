@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use super::Parts;
 use crate::engine::context::Context;
-use crate::engine::io::locks::NOTE;
 use crate::engine::io::{CommandError, CommandId, LockCommand, LockReply};
 use crate::engine::locks::holding::Wish;
 use crate::engine::locks::holding::acquiring::LockAction;
@@ -150,8 +149,9 @@ impl Parts {
         until_ms: u64,
         cx: &mut Context<'_>,
     ) -> Result<Option<LockReply>, CommandError> {
+        let note = self.global.document_note(&path);
         let resource = self.global.document_resource(path, cx.store())?;
-        let wish = Wish::new(id, resource, Some(until_ms), NOTE.to_owned());
+        let wish = Wish::new(id, resource, Some(until_ms), note);
         self.acquire_lock(wish, Duration::ZERO, cx)
     }
 

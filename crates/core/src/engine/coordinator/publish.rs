@@ -18,6 +18,9 @@ impl Parts {
             self.holding
                 .draft_local(&self.global, &mut self.folder, &mut self.peers, cx);
         let copies = std::mem::take(&mut draft.moved_copies);
+        if let Some(editors) = &self.global.editors {
+            editors.attribute(&mut draft, &self.joining.name, cx.store());
+        }
         if !draft.items.is_empty() {
             self.publish_draft(draft, cx);
         }

@@ -1,7 +1,8 @@
-//! Drafts the events that accompany local changes: moved conflict copies and overrides.
+//! Drafts the events that accompany local changes: moved conflict copies, orphans and overrides.
 
 use super::Folder;
 use super::publish::overriding::{OverrideOutcome, OverrideReport};
+use super::run_state::Phase;
 use crate::engine::context::{Context, Store};
 use crate::engine::global::GlobalState;
 use crate::engine::global::draft::{Draft, MovedCopy};
@@ -107,4 +108,25 @@ impl Folder {
             report.insert(path, skipped);
         }
     }
+}
+
+/// Drafts the events that give orphans their names. Local changes go first, since they may concern the orphans.
+pub(in crate::engine) fn draft_orphans(
+    folder: &mut Folder,
+    global: &GlobalState,
+    store: Store<'_>,
+) -> Vec<Draft> {
+    let is_due = !folder.orphans.is_empty()
+        && folder.state.phase == Phase::Running
+        && !folder.state.is_suspended()
+        && folder.state.may_hold(global).is_ok()
+        && folder.is_all_published();
+    if !is_due {
+        return Vec::new();
+    }
+    let paths = std::mem::take(&mut folder.orphans);
+    Draft::split(
+        paths.iter().filter_map(|path| global.name_orphan(path, store)),
+        Draft::default,
+    )
 }

@@ -80,7 +80,7 @@ impl Folder {
         global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
-        if !global.keeps_modes {
+        if !global.enforces_locks {
             return;
         }
         let mut paths = Vec::new();
@@ -98,7 +98,7 @@ impl Folder {
         cx: &mut Context<'_>,
     ) {
         self.own_lock_changed(grant, global, cx);
-        if !global.keeps_modes || !grant.item.durable || grant.holder == global.replica.me {
+        if !global.enforces_locks || !grant.item.durable || grant.holder == global.replica.me {
             return;
         }
         let paths = cx.store().installed_in(&grant.item.resources, MAX_FILES);
@@ -115,7 +115,8 @@ impl Folder {
         cx: &mut Context<'_>,
     ) {
         self.own_lock_changed(grant, global, cx);
-        if global.locks.read_only.remove(&grant.dot) {
+        let may_have_orphans = self.copies_count > 0 && grant.item.resources.iter().any(Resource::is_subtree);
+        if global.locks.read_only.remove(&grant.dot) || may_have_orphans {
             let paths = cx.store().installed_in(&grant.item.resources, usize::MAX);
             paths.iter().for_each(|path| self.update_need(path, global, cx));
         }

@@ -138,6 +138,10 @@ impl Folder {
             }),
             (Some(want), Some(have)) if want.is_met_by_installed(&have) => {
                 self.adopt(path, &want, have, &global.replica, cx);
+                self.orphans.extend(
+                    want.copy_of
+                        .filter(|origin| !global.locks.above(origin).is_empty()),
+                );
                 None
             }
             (Some(want), Some(have))

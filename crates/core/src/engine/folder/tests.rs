@@ -134,6 +134,8 @@ impl Layers {
             global: GlobalState {
                 replica,
                 locks: Locks::default(),
+                enforces_locks: true,
+                editors: None,
                 keeps_modes: true,
             },
             pending: Pending::new(),

@@ -7,6 +7,7 @@ use crate::access::Role;
 use crate::engine::context::lock_queries::Grant;
 use crate::engine::context::{Context, Store};
 use crate::engine::io::CommandError;
+use crate::engine::io::locks::{NOTE, client_note};
 use crate::engine::replica::group::Group;
 use crate::fold::{Fences, PathState};
 use crate::ids::{DeviceId, ShortId};
@@ -25,6 +26,11 @@ impl GlobalState {
             voters: group.and_then(|group| group.voters(epoch)).unwrap_or_default(),
             highest: self.locks.highest(epoch),
         }
+    }
+
+    pub(in crate::engine) fn document_note(&self, path: &RelPath) -> String {
+        let editor = self.editors.as_ref().and_then(|editors| editors.get(path));
+        editor.map_or_else(|| NOTE.to_owned(), |editor| client_note(editor.user.as_deref()))
     }
 
     /// Returns the resource to lock for a document that was opened, or why it needs no lock.

@@ -9,6 +9,7 @@
 //! lock when it is broken: by an admin of the path, or, after the time that the holder gave, by any device that may write
 //! there.
 
+use std::cell::{RefCell, RefMut};
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::GlobalState;
@@ -47,6 +48,8 @@ pub(in crate::engine) struct Locks {
     pub(in crate::engine) any: bool,
     /// The greatest token of any valid lock.
     pub(in crate::engine) top: Token,
+    /// A cache of the grants in `held`. Most lock operations list them all, and each is in an event of its own.
+    grants: RefCell<BTreeMap<Dot, Grant>>,
 }
 
 type Stored = (Token, BTreeSet<Dot>, Vec<(RelPath, Vec<Fence>)>, BTreeSet<Dot>);
@@ -115,6 +118,7 @@ impl Locks {
             trees: trees.collect::<Option<_>>().ok_or_else(ShapeError::new)?,
             any: true,
             top,
+            grants: RefCell::default(),
         })
     }
 }
@@ -156,21 +160,25 @@ impl GlobalState {
 
     /// Returns the locks that are held.
     pub(in crate::engine) fn held_locks(&self, store: Store<'_>) -> Vec<Grant> {
-        let held = self.locks.held.iter();
-        held.filter_map(|dot| store.read_grant(*dot)).collect()
+        self.held_grants(store).values().cloned().collect()
     }
 
     /// Returns whether the lock of a claim is held.
     pub(in crate::engine) fn held_claim(&self, claim: &Claim, store: Store<'_>) -> bool {
-        let is_holders = |log: &ShortId| {
-            self.replica
-                .logs
-                .get(log)
-                .is_some_and(|log| log.author == claim.holder)
-        };
-        let own = self.locks.held.iter().filter(|dot| is_holders(&dot.device));
-        let mut grants = own.filter_map(|dot| store.read_grant(*dot));
-        grants.any(|grant| grant.item.certificate(grant.holder).claim == *claim)
+        self.held_grants(store).values().any(|grant| {
+            (grant.holder, grant.item.nonce) == claim.id()
+                && grant.item.certificate(grant.holder).claim == *claim
+        })
+    }
+
+    fn held_grants(&self, store: Store<'_>) -> RefMut<'_, BTreeMap<Dot, Grant>> {
+        let (held, mut grants) = (&self.locks.held, self.locks.grants.borrow_mut());
+        if !grants.keys().eq(held) {
+            let mut known = std::mem::take(&mut *grants);
+            let grant = |dot: &Dot| Some((*dot, known.remove(dot).or_else(|| store.read_grant(*dot))?));
+            *grants = held.iter().filter_map(grant).collect();
+        }
+        grants
     }
 
     pub(in crate::engine) fn save_locks(&self, cx: &mut Context<'_>) {
@@ -242,6 +250,7 @@ mod tests {
         };
         let docs = RelPath::parse("docs").unwrap();
         let locks = Locks {
+            grants: RefCell::default(),
             held: [dot(3), dot(4)].into(),
             read_only: [dot(4)].into(),
             trees: [(docs, Fences::from_vec(vec![fence]).unwrap())].into(),

@@ -6,6 +6,8 @@
 //! one; nor do locks on very large directories. Where a change requires a lock (`replica::locks`), all files are
 //! read-only that this device has not locked.
 
+use std::collections::BTreeSet;
+
 use super::GlobalState;
 use crate::engine::context::Store;
 use crate::engine::io::{InstallAction, InstallJob};
@@ -27,7 +29,7 @@ impl GlobalState {
             }
         }
         let rules = self.replica.group.iter().flat_map(Group::rules);
-        for rule in rules.filter(|rule| self.keeps_modes && rule.policy == Policy::Required) {
+        for rule in rules.filter(|rule| self.enforces_locks && rule.policy == Policy::Required) {
             store.add_installed(rule.path.as_ref(), usize::MAX, &mut paths);
         }
         paths.sort_unstable();
@@ -50,12 +52,35 @@ impl GlobalState {
 
     /// Removes the write bits from a file that another device has locked, or that cannot be changed without a lock.
     pub(super) fn take_write_bits(&self, path: &RelPath, state: &PathState, entry: &mut Entry) {
-        if matches!(entry.node, Node::File { .. })
-            && self.replica.mode.receives()
-            && (self.is_locked_by_other(path, state) || self.keeps_modes && self.lacks_lock(path, state))
-        {
+        if matches!(entry.node, Node::File { .. }) && self.is_read_only(path, state) {
             entry.mode &= !WRITE_BITS;
         }
+    }
+
+    /// Returns the paths of the jobs whose files have lost their write bits to a lock.
+    pub(in crate::engine) fn locked_among(&self, jobs: &[InstallJob], store: Store<'_>) -> BTreeSet<RelPath> {
+        let is_locked = |job: &&InstallJob| match &job.action {
+            InstallAction::Put { entry, .. }
+            | InstallAction::Move { entry, .. }
+            | InstallAction::SetMeta { entry } => {
+                entry.mode & WRITE_BITS == 0
+                    && store.path_state(&job.path).is_some_and(|state| {
+                        let published = state.winner().and_then(|winner| winner.entry.as_ref());
+                        published.is_some_and(|entry| entry.mode & WRITE_BITS != 0)
+                            && self.is_read_only(&job.path, &state)
+                    })
+            }
+            InstallAction::Remove => false,
+        };
+        jobs.iter()
+            .filter(is_locked)
+            .map(|job| job.path.clone())
+            .collect()
+    }
+
+    fn is_read_only(&self, path: &RelPath, state: &PathState) -> bool {
+        self.replica.mode.receives()
+            && (self.is_locked_by_other(path, state) || self.enforces_locks && self.lacks_lock(path, state))
     }
 
     fn is_locked_by_other(&self, path: &RelPath, state: &PathState) -> bool {
@@ -100,7 +125,7 @@ impl GlobalState {
     }
 
     /// Returns the write bits that a lock removed from the installed entry at a path.
-    fn removed_bits(&self, path: &RelPath, have: &Installed, store: Store<'_>) -> u32 {
+    pub(in crate::engine) fn removed_bits(&self, path: &RelPath, have: &Installed, store: Store<'_>) -> u32 {
         let versions = have.dots.iter();
         let mut versions = versions.filter_map(|dot| store.version(path, *dot)?.entry);
         let known = versions.next().map_or(0, |entry| entry.mode);

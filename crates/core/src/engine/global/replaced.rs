@@ -73,6 +73,10 @@ impl GlobalState {
         state: &PathState,
         store: Store<'_>,
     ) -> Vec<Dot> {
+        // On a file server, the earlier save may be another person's.
+        if self.editors.is_some() {
+            return Vec::new();
+        }
         // A database or a ref is changed from its state on disk, so a later save does not contain the one that lost.
         if is_database_size(after.node.size()) || GitDir::member(path, |entry| store.is_live(entry)).is_some()
         {

@@ -17,6 +17,8 @@ pub struct InstallContext {
     pub unchanged_modes: BTreeSet<RelPath>,
     /// Entries whose permissions the group has changed. That change must be applied or reported.
     pub changed_modes: BTreeSet<RelPath>,
+    /// Files that a lock makes read-only, even in a folder whose write permissions are not synced.
+    pub locked: BTreeSet<RelPath>,
     /// Files with the group's bytes whose local date or mode is reverted. A file with several hard links cannot have those of all
     /// its names, so it only loses permissions.
     pub reverted: BTreeSet<RelPath>,

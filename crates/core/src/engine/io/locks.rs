@@ -8,8 +8,24 @@ use crate::ledger::Policy;
 use crate::lock::{Resource, Token};
 use crate::rel_path::RelPath;
 
-/// The note of these locks, as other devices show it.
+/// The note of a lock on a document that a local program has open.
 pub(in crate::engine) const NOTE: &str = "[open in an office program]";
+/// The note of a lock on a file that a file server's client has open, and its start if the user is known.
+const CLIENT_NOTE: &str = "[opened through Samba]";
+const USER_NOTE: &str = "[opened through Samba by ";
+
+pub(in crate::engine) fn client_note(user: Option<&str>) -> String {
+    user.map_or_else(|| CLIENT_NOTE.to_owned(), |user| format!("{USER_NOTE}{user}]"))
+}
+
+fn user_in(note: &str) -> Option<&str> {
+    note.strip_prefix(USER_NOTE)?.strip_suffix(']')
+}
+
+/// Returns whether a note is reserved for the locks of open documents.
+pub(in crate::engine) fn is_document_note(note: &str) -> bool {
+    [NOTE, CLIENT_NOTE].contains(&note) || user_in(note).is_some()
+}
 
 /// A command about locks.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -174,6 +190,12 @@ impl LockReport {
     /// Returns whether the lock was acquired by [`DocumentOpened`](LockCommand::DocumentOpened).
     #[must_use]
     pub fn is_of_document(&self) -> bool {
-        self.durable && self.note == NOTE
+        self.durable && is_document_note(&self.note)
+    }
+
+    /// Returns the file server's user for whom the lock was acquired, if any.
+    #[must_use]
+    pub fn user(&self) -> Option<&str> {
+        user_in(&self.note)
     }
 }

@@ -243,7 +243,7 @@ impl Folder {
         &mut self,
         path: RelPath,
         have: Option<Installed>,
-        (after, import): (Observed, bool),
+        (mut after, import): (Observed, bool),
         draft: &mut Draft,
         global: &GlobalState,
         cx: &mut Context<'_>,
@@ -257,7 +257,7 @@ impl Folder {
                 .get(&(after.fingerprint.ino, after.entry.node.clone()))
                 .cloned()
         });
-        let entry = without_lock_mode(&self.vanished, &path, &after, draft, global, cx.store());
+        let entry = without_lock_mode(&self.vanished, &path, &mut after, draft, global, cx.store());
         let moved_from = moved_from.or_else(|| self.vanished.take_file(&path, &after));
         let mut base = Vec::new();
         let mut metadata = false;

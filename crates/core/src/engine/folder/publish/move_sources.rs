@@ -16,19 +16,23 @@ use crate::rel_path::RelPath;
 use crate::tree::{Entry, Node};
 
 /// Returns the entry to publish for a file that may have been moved or copied from one that a lock made read-only.
+///
+/// Where write bits are not synced, the scanner has reported a default mode. `after` then gets that of the source, so that the
+/// bits are restored on disk.
 pub(super) fn without_lock_mode(
     vanished: &Vanished,
     path: &RelPath,
-    after: &Observed,
+    after: &mut Observed,
     draft: &Draft,
     global: &GlobalState,
     store: Store<'_>,
 ) -> Entry {
+    let is_unreported = global.enforces_locks && !global.keeps_modes && after.fingerprint.mode & 0o222 == 0;
     let Some(content) = after
         .entry
         .node
         .content()
-        .filter(|_| after.entry.mode & 0o222 == 0)
+        .filter(|_| is_unreported || after.entry.mode & 0o222 == 0)
     else {
         return after.entry.clone();
     };
@@ -43,6 +47,12 @@ pub(super) fn without_lock_mode(
     let source = source.or_else(|| {
         with_row(&store.view.path_with_content(&content)?).filter(|_| store.installed(path).is_none())
     });
+    if is_unreported
+        && let Some((from, row)) = &source
+        && global.removed_bits(from, row, store) != 0
+    {
+        after.entry.mode = row.entry.mode;
+    }
     match source.filter(|(_, row)| row.entry.mode == after.entry.mode) {
         Some((from, row)) => global.published_entry(&from, Some(&row), &after.entry, store),
         None => after.entry.clone(),

@@ -40,6 +40,7 @@ impl Folder {
         if !jobs.is_empty() {
             self.renames.note_install_dirs(&jobs, cx.store());
             self.work.context = self.install_context(&jobs, cx.store());
+            self.work.context.locked = global.locked_among(&jobs, cx.store());
             // A file that was found at a join has no version either.
             self.work
                 .context

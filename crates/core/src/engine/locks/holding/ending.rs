@@ -6,7 +6,7 @@ use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::folder::run_state::Phase;
 use crate::engine::global::GlobalState;
-use crate::engine::io::locks::NOTE;
+use crate::engine::io::locks::is_document_note;
 use crate::engine::io::{CommandError, CommandId, LockReply, LockReport, LookNo, Output};
 use crate::engine::timers;
 use crate::ids::Dot;
@@ -17,7 +17,8 @@ use crate::rel_path::RelPath;
 impl Wish {
     /// Takes the locks on documents that this device has open out of these, if the wish is a user's: they give way to it.
     pub(super) fn take_documents(&self, locks: &mut Vec<LockReport>) -> Vec<LockReport> {
-        let gives_way = |lock: &mut LockReport| self.note != NOTE && lock.is_own && lock.is_of_document();
+        let gives_way =
+            |lock: &mut LockReport| !is_document_note(&self.note) && lock.is_own && lock.is_of_document();
         locks.extract_if(.., gives_way).collect()
     }
 }
@@ -169,10 +170,10 @@ impl Holding {
     }
 }
 
-/// Returns the note for a lock that a user requested: the same text, unless it is [`NOTE`], which loses its brackets.
+/// Returns the note for a lock that a user requested: the same text, except that a reserved note loses its brackets.
 pub(in crate::engine) fn users_note(note: String) -> String {
-    if note == NOTE {
-        NOTE.trim_matches(['[', ']']).to_owned()
+    if is_document_note(&note) {
+        note.trim_matches(['[', ']']).to_owned()
     } else {
         note
     }

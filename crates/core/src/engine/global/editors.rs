@@ -1,0 +1,71 @@
+//! The people who edit this device's files through a file server. Their locks and saves carry their names.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::draft::Draft;
+use crate::engine::context::Store;
+use crate::ledger::annotation::SavedBy;
+use crate::ledger::{Item, MAX_NAME};
+use crate::rel_path::RelPath;
+
+/// Who has a file open for writing, or had a moment ago.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Editor {
+    /// The user's name; `None` if it is unknown, or if there are several users.
+    pub user: Option<String>,
+    /// When the file was found closed, in milliseconds since 1970. A later change may be another user's.
+    pub closed_ms: Option<u64>,
+}
+
+#[derive(Debug)]
+pub(in crate::engine) struct Editors(BTreeMap<RelPath, Editor>);
+
+impl Editors {
+    pub(in crate::engine) fn new(mut files: BTreeMap<RelPath, Editor>) -> Self {
+        for editor in files.values_mut() {
+            editor.user.take_if(|user| user.len() > SavedBy::MAX_USER);
+        }
+        Self(files)
+    }
+
+    pub(in crate::engine) fn get(&self, path: &RelPath) -> Option<&Editor> {
+        self.0.get(path)
+    }
+
+    /// Names the users who saved a draft's files. If one user saved all, conflict copies are named after that user too.
+    pub(in crate::engine) fn attribute(&self, draft: &mut Draft, device: &str, store: Store<'_>) {
+        let mut saves: BTreeMap<Option<&str>, BTreeSet<u32>> = BTreeMap::new();
+        for (item, number) in draft.items.iter().zip(0..) {
+            if let Item::Put(put) = item
+                && !put.entry.node.is_dir()
+            {
+                saves
+                    .entry(self.saver(&put.path, store))
+                    .or_default()
+                    .insert(number);
+            }
+        }
+        if saves.len() == 1
+            && let Some(Some(user)) = saves.keys().next()
+        {
+            draft.author = Some(format!("{user}@{device}")).filter(|name| name.len() <= MAX_NAME);
+        }
+        for (user, items) in saves {
+            if let Some(user) = user.filter(|_| !draft.is_full()) {
+                draft.annotate(&SavedBy {
+                    user: user.to_owned(),
+                    items,
+                });
+            }
+        }
+    }
+
+    fn saver(&self, path: &RelPath, store: Store<'_>) -> Option<&str> {
+        let editor = self.get(path)?;
+        let file = store.installed(path)?.fingerprint;
+        let changed_ms = u64::try_from(file.ctime_ns.max(file.mtime_ns) / 1_000_000).ok()?;
+        let was_open = editor.closed_ms.is_none_or(|closed_ms| changed_ms <= closed_ms);
+        editor.user.as_deref().filter(|_| was_open)
+    }
+}
