@@ -45,6 +45,7 @@ use crate::file_set::snapshots::Snapshots;
 use crate::free_space::SharedReserve;
 use crate::ignore_rules::Rules;
 use crate::in_use::InUse;
+use crate::lock_files::Conventions;
 pub use crate::vfs::Modes;
 use crate::vfs::{PathError, Root};
 use crate::volume::Volume;
@@ -164,6 +165,7 @@ pub struct Scanner {
     /// Recently reported files with their fingerprints at that time; the index may not contain them yet.
     reported: BTreeMap<RelPath, Fingerprint>,
     reports_births: bool,
+    conventions: Conventions,
     sightings: Option<SightingSink>,
 }
 
@@ -215,6 +217,7 @@ impl Scanner {
             snapshots: Mutex::default(),
             reported: BTreeMap::new(),
             reports_births: false,
+            conventions: Conventions::default(),
             sightings: None,
         })
     }
@@ -246,6 +249,13 @@ impl Scanner {
             reports_births: true,
             ..self
         }
+    }
+
+    /// Sets which names count for [`ScanReport::lock_files`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_conventions(self, conventions: Conventions) -> Self {
+        Self { conventions, ..self }
     }
 
     /// Passes the topmost ignored entries, the directories on which patterns depend, and the entries of each portion of changes to `send`,

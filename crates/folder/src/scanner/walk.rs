@@ -29,7 +29,6 @@ use self::renumbered::Lookalikes;
 use self::unwatched::Unwatched;
 use super::observe::{date_of, observe};
 use super::{Below, HELD_MAX, ScanError, ScanReport, Scanner};
-use crate::lock_files::is_lock_file;
 use crate::vfs::{MOUNTED, PathError, Stat, is_locked, lacks_resources, lstat_at, times};
 
 /// The maximum number of changes reported at once.
@@ -384,7 +383,7 @@ impl<'a> Walk<'a> {
     /// Notes an ignored entry.
     fn pass_by(&mut self, path: RelPath) {
         self.sight_ignored(&path);
-        if is_lock_file(&path) && self.report.lock_files.len() < LOCK_FILES_MAX {
+        if self.scanner.conventions.is_lock_file(&path) && self.report.lock_files.len() < LOCK_FILES_MAX {
             self.report.lock_files.push(path);
         }
     }
