@@ -30,6 +30,7 @@ mod meta;
 mod names;
 mod recover;
 mod restore;
+mod served;
 mod session;
 mod slots;
 mod stage;
@@ -55,6 +56,7 @@ use self::finish_retry::FinishRetry;
 pub use self::incoming::Incoming;
 pub use self::letting_go::{KnownFile, Survey, removal};
 pub use self::restore::{RestoreJob, RestoreOutcome};
+pub use self::served::FileServer;
 use self::session::Session;
 use self::slots::OwnDirs;
 use self::versions::Keep;
@@ -166,6 +168,7 @@ pub struct Installer {
     /// The [`closed_dirs`](Self::closed_dirs), with their modes.
     closed: Mutex<BTreeMap<RelPath, u32>>,
     believed: OnceLock<Box<dyn Believed>>,
+    file_server: OnceLock<Arc<dyn FileServer>>,
     leftovers_go: bool,
     #[cfg(test)]
     hook: Mutex<Option<Hook>>,
@@ -223,6 +226,7 @@ impl Installer {
             collisions: Mutex::default(),
             closed: Mutex::default(),
             believed: OnceLock::new(),
+            file_server: OnceLock::new(),
             leftovers_go: false,
             #[cfg(test)]
             hook: Mutex::new(None),
@@ -408,9 +412,14 @@ impl Installer {
         context: &InstallContext,
         batch: &mut InstallBatch,
     ) {
+        if jobs.len() > served::GROUP_MAX && self.sharing_server().is_some() {
+            let parts = jobs.chunks(served::GROUP_MAX);
+            return parts.for_each(|part| self.install_group(part, put, context, batch));
+        }
         let _using = self.use_paths(jobs);
         let mut session = Session::with_context(self, context);
         let staged = self.stage_group(jobs, put, context);
+        session.served = self.watch_served(staged.iter().flatten());
         let mut effects = Vec::with_capacity(jobs.len());
         for (job, staged) in jobs.iter().zip(&staged) {
             let effect = match staged {
@@ -420,6 +429,7 @@ impl Installer {
             effects.push((effect, session.take_made()));
             self.at(Step::Changed, &job.path);
         }
+        let _sealed = std::mem::take(&mut session.served);
         let failed = session.make_durable();
         let now_ns = times::now_ns(&self.root);
         let mut closed = Vec::new();

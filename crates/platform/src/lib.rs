@@ -64,10 +64,12 @@ pub mod terminal {
 
 pub mod users {
     //! Users and groups.
-    pub use crate::sys::users::{group_id, groups_of, real_ids, user_id};
+    pub use crate::sys::users::{group_id, groups_of, real_ids, user_id, user_name};
 }
 
 pub mod watch {
     //! Notifications of file system changes. Directory events have the portable types of `notify`.
-    pub use crate::sys::watch::{DirWatcher, INSTANCE_LIMIT, Mark, OpenWatch, ReleaseWatch, WATCH_LIMIT};
+    pub use crate::sys::watch::{
+        DirWatcher, INSTANCE_LIMIT, Mark, OpenWatch, OpenWatchSet, ReleaseWatch, WATCH_LIMIT,
+    };
 }

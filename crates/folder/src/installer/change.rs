@@ -71,7 +71,7 @@ fn existing_spot<'p>(path: &'p RelPath, session: &mut Session<'_>) -> Result<Spo
 impl Installer {
     /// Executes an intent. The intent and its slot must be durable.
     pub(super) fn change(&self, intent: &Intent, session: &mut Session<'_>) -> Effect {
-        let guards = match self.guard(intent) {
+        let guards = match self.guard(intent, &mut session.served) {
             Ok(guards) => guards,
             Err(outcome) => {
                 return Effect {
@@ -480,7 +480,7 @@ impl Installer {
             Err(_) => None,
         };
         if out.is_some_and(|out| meta::is_moved(from_expect, &out)) {
-            let fingerprint = match set_entry_meta(self, &spot, entry, from_expect) {
+            let fingerprint = match set_entry_meta(self, &spot, entry, from_expect, session.context) {
                 Ok(fingerprint) => fingerprint,
                 // The user changed the file just now: the moved state is reported, and the scanner finds the difference.
                 Err(Errno::STALE | Errno::NOENT | Errno::NOTDIR | Errno::LOOP) => *from_expect,

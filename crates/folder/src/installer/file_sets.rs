@@ -11,6 +11,7 @@ use p2p_sync_core::tree::Fingerprint;
 use p2p_sync_platform::fs::{FileType, OFlags};
 
 use super::change::Spot;
+use super::served::Served;
 use super::session::{Missing, Session};
 use super::versions::Keep;
 use super::{Effect, Installer};
@@ -38,7 +39,17 @@ impl Guard {
     }
 }
 
-fn in_use() -> InstallOutcome {
+/// Returns the entries that an intent expects at its path and at its source.
+pub(super) fn taken_by(intent: &Intent) -> impl Iterator<Item = (&RelPath, &Fingerprint)> {
+    let source = intent.from.as_ref().map(|(path, expect)| (path, expect));
+    intent
+        .expect
+        .iter()
+        .map(|expect| (&intent.path, expect))
+        .chain(source)
+}
+
+pub(super) fn in_use() -> InstallOutcome {
     InstallOutcome::Failed(IN_USE.to_owned())
 }
 
@@ -116,22 +127,17 @@ impl Installer {
     }
 
     /// Claims the files that an intent takes from their paths. The error is the outcome of an intent that must not go on.
-    pub(super) fn guard(&self, intent: &Intent) -> Result<Vec<Guard>, InstallOutcome> {
+    pub(super) fn guard(&self, intent: &Intent, served: &mut Served) -> Result<Vec<Guard>, InstallOutcome> {
         let mut guards = Vec::new();
         if intent.action == IntentAction::SetMeta {
             return Ok(guards);
         }
-        if self.has_git_lock(&intent.path) {
+        // A client that saves by renaming leaves its path empty for a moment.
+        if self.has_git_lock(&intent.path) || self.is_open_by_client(&intent.path) {
             return Err(in_use());
         }
-        let source = intent.from.as_ref().map(|(path, expect)| (path, expect));
-        for (path, expect) in intent
-            .expect
-            .iter()
-            .map(|expect| (&intent.path, expect))
-            .chain(source)
-        {
-            guards.extend(self.claim(path, expect)?);
+        for (path, expect) in taken_by(intent) {
+            guards.extend(self.claim_with(path, expect, served.take(path)?)?);
         }
         if intent
             .new
@@ -163,7 +169,8 @@ impl Installer {
             })
     }
 
-    /// Undoes a change if a program opened the database in the instant before: it would pair the old file with the new one's log.
+    /// Undoes a change if the file was opened in the instant before. A database's program would pair the old file with the new
+    /// one's log, and a file server's client would save over a version that it has not seen.
     pub(super) fn undo_if_opened(
         &self,
         guards: &[Guard],
@@ -172,7 +179,11 @@ impl Installer {
         session: &mut Session<'_>,
     ) -> Effect {
         let is_replaced = matches!(effect.outcome, InstallOutcome::Done(_)) && effect.displaced.is_some();
-        if !is_replaced || intent.from.is_some() || !guards.iter().any(Guard::was_opened) {
+        let mut was_opened = || match guards {
+            [database @ Guard { opens: Some(_), .. }] => database.was_opened(),
+            _ => !session.served.seal(&intent.path),
+        };
+        if !is_replaced || intent.from.is_some() || !was_opened() {
             return effect;
         }
         let Ok(dir) = session.parent(&intent.path, Missing::Fail) else {
@@ -204,10 +215,22 @@ impl Installer {
         path: &RelPath,
         expect: &Fingerprint,
     ) -> Result<Option<Guard>, InstallOutcome> {
+        self.claim_with(path, expect, None)
+    }
+
+    fn claim_with(
+        &self,
+        path: &RelPath,
+        expect: &Fingerprint,
+        file: Option<Handle>,
+    ) -> Result<Option<Guard>, InstallOutcome> {
+        if self.is_open_by_client(path) {
+            return Err(in_use());
+        }
         // Only the kernel has locks. A file that cannot be opened is left to the checks of the install itself.
         let may_be_locked = FileType::from_raw_mode(expect.mode) == FileType::RegularFile
             && self.root.dir().kernel().is_some();
-        let Some(Ok(file)) = may_be_locked.then(|| self.root.open_file(path)) else {
+        let Some(Ok(file)) = may_be_locked.then(|| file.map_or_else(|| self.root.open_file(path), Ok)) else {
             return Ok(None);
         };
         let stat = file.stat().map_err(failed)?;

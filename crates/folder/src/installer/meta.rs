@@ -10,6 +10,7 @@ use crate::vfs::{Handle, Modes, is_dir_fingerprint};
 
 /// The owner's execute bit.
 const OWNER_EXEC: u32 = 0o100;
+const WRITE: u32 = 0o222;
 /// The mode bits other than the permissions. Directories inherit the set-group bit from their parent.
 const BEYOND: Mode = Mode::SUID.union(Mode::SGID).union(Mode::SVTX);
 
@@ -34,6 +35,12 @@ pub(super) const fn dir_mode(modes: Modes, mode: u32) -> Mode {
 
 /// Returns the new mode of a file that has mode `old` and whose entry has `mode`.
 pub(super) const fn changed_mode(modes: Modes, old: u32, mode: u32) -> Mode {
+    // The owner and the group get back what a lock has removed.
+    let old = if old & WRITE == 0 && mode & WRITE != 0 {
+        old | (old & 0o440) >> 1
+    } else {
+        old
+    };
     let bits = match modes {
         Modes::Full => mode & 0o777,
         Modes::Exec if (old ^ mode) & OWNER_EXEC == 0 => old & 0o777,
@@ -41,6 +48,15 @@ pub(super) const fn changed_mode(modes: Modes, old: u32, mode: u32) -> Mode {
         Modes::Exec => old & 0o777 & !0o111,
     };
     Mode::from_raw_mode(bits)
+}
+
+/// Removes the write permissions if a file is locked.
+pub(super) const fn with_lock(mode: Mode, is_locked: bool) -> Mode {
+    if is_locked {
+        Mode::from_raw_mode(mode.as_raw_mode() & !WRITE)
+    } else {
+        mode
+    }
 }
 
 /// Returns whether a new mode differs from the old one only in that all write permissions are removed.
@@ -134,7 +150,7 @@ pub(super) fn as_installed(staged: &Fingerprint, now: Fingerprint) -> Fingerprin
 /// Returns whether an entry still has its mode `old`, or the one that its new entry requires. Any other mode was set by a user.
 pub(super) fn is_mode_of_ours(modes: Modes, entry: &Entry, old: u32, now: u32) -> bool {
     let new = changed_mode(modes, old & 0o777, entry.mode).as_raw_mode();
-    now == old || now & 0o777 == new
+    now == old || now & 0o777 == new || (entry.mode & WRITE == 0 && now & 0o777 == new & !WRITE)
 }
 
 /// Returns whether a file has the requested time, as precisely as its disk stores it: some store whole seconds or steps of two

@@ -437,7 +437,7 @@ impl Installer {
             };
             let mut fingerprint = target;
             if !meta::has_meta(self.modes, entry, &target) {
-                match set_entry_meta(self, &spot, entry, &target) {
+                match set_entry_meta(self, &spot, entry, &target, session.context) {
                     Ok(set) => fingerprint = set,
                     // A user changed the file just now.
                     Err(Errno::STALE | Errno::NOENT | Errno::NOTDIR | Errno::LOOP) => {}

@@ -11,6 +11,7 @@ use p2p_sync_core::tree::Fingerprint;
 use p2p_sync_platform::Errno;
 use p2p_sync_platform::fs::Mode;
 
+use super::served::Served;
 use super::{Installer, meta, slots};
 use crate::vfs::{Handle, Root};
 
@@ -27,6 +28,7 @@ pub(super) struct Session<'a> {
     root: &'a Root,
     installer: &'a Installer,
     pub(super) context: &'a InstallContext,
+    pub(super) served: Served,
     /// Directories that have the restrictions of their origins.
     restricted: BTreeSet<RelPath>,
     dirs: BTreeMap<Option<RelPath>, Rc<Handle>>,
@@ -57,6 +59,7 @@ impl<'a> Session<'a> {
             root: &installer.root,
             installer,
             context,
+            served: Served::default(),
             restricted: BTreeSet::new(),
             dirs: BTreeMap::new(),
             touched_dirs: BTreeSet::new(),

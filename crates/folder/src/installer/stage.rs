@@ -122,7 +122,7 @@ impl Installer {
                 intent.action = put;
                 intent.new = Some(entry.clone());
                 let origin = self.origin(&job.path, context);
-                intent.staged = self.stage_put(&tx.slot(), entry, *keep, job, origin)?;
+                intent.staged = self.stage_put(&tx.slot(), entry, *keep, job, origin, context)?;
                 if let (Some(origin), None) = (origin, intent.staged) {
                     intent.from = Some((origin.clone(), Fingerprint::default()));
                 }
@@ -154,11 +154,18 @@ impl Installer {
         keep: bool,
         job: &InstallJob,
         origin: Option<&RelPath>,
+        context: &InstallContext,
     ) -> Result<Option<Fingerprint>, InstallOutcome> {
         let replaces_file = job.expect.is_some_and(|old| !is_dir_fingerprint(&old));
         let old = if replaces_file { Some(&job.path) } else { origin };
         let made = match &entry.node {
-            Node::File { content, size } => self.stage_file(slot, (content, *size), entry, keep, old),
+            Node::File { content, size } => {
+                let mode = meta::with_lock(
+                    meta::file_mode(self.modes, entry.mode),
+                    context.locked.contains(&job.path),
+                );
+                self.stage_file(slot, (content, *size), (mode, entry.mtime_ns), keep, old)
+            }
             Node::Link { target } => self.stage_link(slot, target, entry),
             Node::Dir if replaces_file => self.stage_dir(slot, entry, &job.path, origin),
             Node::Dir => return Ok(None),
@@ -181,7 +188,7 @@ impl Installer {
         &self,
         slot: &str,
         (content, size): (&ContentHash, u64),
-        entry: &Entry,
+        (mode, mtime_ns): (Mode, i64),
         keep: bool,
         old: Option<&RelPath>,
     ) -> io::Result<Option<Fingerprint>> {
@@ -209,12 +216,7 @@ impl Installer {
                 file
             }
         };
-        self.prepare_file(
-            &file,
-            old,
-            meta::file_mode(self.modes, entry.mode),
-            entry.mtime_ns,
-        )?;
+        self.prepare_file(&file, old, mode, mtime_ns)?;
         Ok(Some(file.stat()?.fingerprint()))
     }
 

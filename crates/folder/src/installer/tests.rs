@@ -4,6 +4,7 @@ mod instants;
 mod letting_go;
 mod modes;
 mod refusals;
+mod served;
 mod versions;
 mod without_exchange;
 

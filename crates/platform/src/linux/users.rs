@@ -36,3 +36,9 @@ pub fn groups_of(uid: u32) -> io::Result<Vec<u32>> {
     let groups = getgrouplist(&CString::new(user.name)?, user.gid)?;
     Ok(groups.into_iter().map(Gid::as_raw).collect())
 }
+
+/// Returns the name of a user, if the user database has one.
+#[must_use]
+pub fn user_name(uid: u32) -> Option<String> {
+    Some(User::from_uid(Uid::from_raw(uid)).ok()??.name)
+}

@@ -1,5 +1,6 @@
 //! inotify.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, OwnedFd};
@@ -76,6 +77,44 @@ impl OpenWatch {
     #[must_use]
     pub fn was_opened(&self) -> bool {
         rustix::io::ioctl_fionread(&self.0).is_ok_and(|bytes| bytes > 0)
+    }
+}
+
+/// Like [`OpenWatch`], for many files.
+#[derive(Debug)]
+pub struct OpenWatchSet {
+    watch: OwnedFd,
+    opened: BTreeSet<i32>,
+}
+
+impl OpenWatchSet {
+    /// Creates an empty set.
+    pub fn new() -> Result<Self, Errno> {
+        let watch = inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK)?;
+        Ok(Self {
+            watch,
+            opened: BTreeSet::new(),
+        })
+    }
+
+    /// Adds a file; returns its number.
+    pub fn add(&self, file: impl AsFd) -> Result<i32, Errno> {
+        // With one event per file, the queue cannot overflow.
+        inotify::add_watch(
+            &self.watch,
+            super::path_of(&file),
+            WatchFlags::OPEN | WatchFlags::ONESHOT,
+        )
+    }
+
+    /// Returns whether the file with this number was opened since it was added.
+    pub fn was_opened(&mut self, number: i32) -> bool {
+        let mut buffer = [MaybeUninit::uninit(); 1024];
+        let mut events = inotify::Reader::new(&self.watch, &mut buffer);
+        while let Ok(event) = events.next() {
+            self.opened.insert(event.wd());
+        }
+        self.opened.contains(&number)
     }
 }
 

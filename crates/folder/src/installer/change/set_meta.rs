@@ -1,6 +1,6 @@
 //! Sets the mode and time of an entry in the folder.
 
-use p2p_sync_core::engine::InstallOutcome;
+use p2p_sync_core::engine::{InstallContext, InstallOutcome};
 use p2p_sync_core::tree::{Entry, Fingerprint, Node};
 use p2p_sync_platform::Errno;
 use p2p_sync_platform::fs::{Mode, OFlags};
@@ -50,7 +50,7 @@ impl Installer {
         let is_local = entry.node.is_dir() && self.modes == Modes::Exec;
         let result = match is_local || session.context.unchanged_modes.contains(&intent.path) {
             true => set_dir(&spot, None, entry.mtime_ns, &now),
-            false => set_entry_meta(self, &spot, entry, &now),
+            false => set_entry_meta(self, &spot, entry, &now, session.context),
         };
         let fingerprint = match result {
             Ok(fingerprint) => fingerprint,
@@ -81,6 +81,7 @@ pub(in crate::installer) fn set_entry_meta(
     spot: &Spot<'_>,
     entry: &Entry,
     expect: &Fingerprint,
+    context: &InstallContext,
 ) -> Result<Fingerprint, Errno> {
     #[cfg(test)]
     if installer.refuses_meta {
@@ -100,7 +101,13 @@ pub(in crate::installer) fn set_entry_meta(
             expect,
         ),
         Node::File { .. } => match spot.dir.open_file(spot.name()) {
-            Ok(file) => set_open_file(installer, &file, entry, expect),
+            Ok(file) => set_open_file(
+                installer,
+                &file,
+                entry,
+                expect,
+                context.locked.contains(spot.path),
+            ),
             Err(Errno::ACCESS) => set_unreadable(installer, spot, entry, expect),
             Err(e) => Err(e),
         },
@@ -137,12 +144,16 @@ fn set_open_file(
     file: &Handle,
     entry: &Entry,
     expect: &Fingerprint,
+    is_locked: bool,
 ) -> Result<Fingerprint, Errno> {
     let stat = file.stat()?;
     if !meta::is_moved(expect, &stat.fingerprint()) {
         return Err(Errno::STALE);
     }
-    let mode = meta::changed_mode(installer.modes, stat.mode, entry.mode);
+    let mode = meta::with_lock(
+        meta::changed_mode(installer.modes, stat.mode, entry.mode),
+        is_locked,
+    );
     if stat.links > 1 && meta::only_takes_write(stat.mode, mode) && expect.mtime_ns == entry.mtime_ns {
         // Write access was removed for another hard link of the file, and would be lost for this one too.
         return Ok(stat.fingerprint());
