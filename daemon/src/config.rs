@@ -294,6 +294,7 @@ impl Settings {
             folders: Folders {
                 mode: layer.folder.mode.unwrap_or_default().0,
                 publishes_kept_back: layer.folder.withhold == Some(false),
+                lock_files: layer.lock.files.unwrap_or_default(),
                 ..Folders::default()
             },
             modes: layer.folder.modes.unwrap_or_default(),

@@ -36,6 +36,7 @@ mod progress;
 mod quarantine;
 mod recovery;
 mod request;
+mod samba;
 mod scrub;
 mod server;
 mod service;

@@ -7,7 +7,6 @@
 //! disconnect from peers, (5) stop the scanner, watcher and installer, (6) close the store, (7) mark the
 //! journal clean. After a store or journal failure, steps 3 and 7 are skipped.
 
-mod background;
 mod binding;
 mod error;
 mod grace;
@@ -65,6 +64,7 @@ pub struct Daemon {
     pub(crate) requests: mpsc::Sender<crate::sync::api::LoopRequest>,
     changer: Changer,
     health: Health,
+    documents: Arc<crate::sync::documents::Documents>,
     pub(crate) arrivals: crate::sync::hooks::arrivals::Arrivals,
     status: watch::Receiver<Arc<StatusSnapshot>>,
     notifications: broadcast::Sender<Notification>,
@@ -130,6 +130,9 @@ impl Daemon {
             binding::engine(&options, &config, &opened.journal, &mut opened.store)
         })?;
         engine.guard_mass_changes(options.delete_guard.then_some(DELETE_GUARD));
+        if opened.installer.volume().keeps_modes {
+            engine.enforce_locks();
+        }
         engine.manage_voters(crate::sync::event_loop::VOTER_PROBATION);
         engine.set_mode(shared.as_ref().map(|shared| shared.mode).unwrap_or_default());
         let device = engine.device();
@@ -141,6 +144,7 @@ impl Daemon {
             opened,
             Ends {
                 control: control.downgrade(),
+                requests: requests.downgrade(),
                 control_inbox,
                 requests_inbox,
                 changes,
@@ -150,6 +154,7 @@ impl Daemon {
             },
         )?;
         let health = running.event_loop.health();
+        let documents = Arc::new(running.event_loop.documents());
         let arrivals = running.event_loop.arrivals.clone();
         let service = || socket::service(backend.clone(), &running.event_loop, requests.clone(), &options);
         let served = service().into_served(stopping.clone());
@@ -174,6 +179,7 @@ impl Daemon {
             requests,
             changer,
             health,
+            documents,
             arrivals,
             status: status_view,
             notifications,

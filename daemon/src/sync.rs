@@ -16,6 +16,7 @@ pub(crate) mod history;
 pub mod hooks;
 pub(crate) mod ledger;
 pub mod progress;
+pub(crate) mod samba;
 pub(crate) mod tasks;
 
 pub use p2p_sync_core::engine::{FolderMode, SyncEngine};

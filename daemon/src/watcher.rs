@@ -26,7 +26,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::time::{Instant, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use notify::Event;
 use p2p_sync_core::rel_path::RelPath;
@@ -91,6 +91,8 @@ struct State {
     /// Entries that were moved away, with the time until which only the scan for that hint may report them missing.
     moved: Recent<BootInstant>,
     former_paths: Recent<Vec<RelPath>>,
+    /// When files that were open for writing were last closed.
+    closed: Recent<Duration>,
     evidence: evidence::Evidence,
     /// The time of each path's last hint.
     hinted: Recent<SystemTime>,
@@ -196,6 +198,16 @@ impl FileWatcher {
     #[must_use]
     pub fn is_unfinished(&self, path: &RelPath) -> bool {
         self.shared.lock().coalescer.is_unfinished(path, Instant::now())
+    }
+
+    /// Blocks until all events that the kernel has queued so far are processed.
+    pub(crate) fn drain(&self) {
+        drop(self.drained());
+    }
+
+    /// Returns when a writer last closed a file, as time since boot.
+    pub(crate) fn closed_at(&self, path: &RelPath) -> Option<Duration> {
+        self.shared.lock().closed.get(path).copied()
     }
 
     /// Returns how many directories are watched.

@@ -74,6 +74,7 @@ mod tests {
         "RemoveMember",
         "RemoveWebPassword",
         "RenameDevice",
+        "ReportOpenFiles",
         "Rescan",
         "Restore",
         "RestoreChanges",
@@ -94,6 +95,7 @@ mod tests {
         "TakeIn",
         "UndoMerge",
         "UseRecovery",
+        "WatchReportRequests",
     ];
 
     #[test]

@@ -195,7 +195,7 @@ const DAEMON_LAYERS: Layers = &[
 
 /// The modules of the daemon's `sync`.
 const SYNC_LAYERS: Layers = &[
-    &["progress", "health", "adapters"],
+    &["progress", "health", "adapters", "samba"],
     &["api"],
     &["history", "ledger", "documents", "hooks"],
     &["tasks"],

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use p2p_sync_core::engine::FolderMode;
+use p2p_sync_folder::lock_files::Conventions;
 use p2p_sync_proto::socket_path::folder_hash;
 
 use super::{ConfigError, Layer, PATHS, Settings};
@@ -19,6 +20,8 @@ pub struct Folders {
     pub(crate) mode: FolderMode,
     /// Whether entries of [`Settings::folder`] are published as soon as no rule ignores them.
     pub(crate) publishes_kept_back: bool,
+    /// `[lock] files`.
+    pub(crate) lock_files: Vec<String>,
     /// Whether [`Settings::folder`] is synced. The default path is not if other folders are declared instead.
     pub(crate) has_primary: bool,
     pub(crate) declared: BTreeMap<String, Settings>,
@@ -26,6 +29,13 @@ pub struct Folders {
     pub(crate) registry: PathBuf,
     /// The directory with the states of all further folders.
     pub(crate) states: PathBuf,
+}
+
+impl Folders {
+    pub(crate) fn conventions(&self) -> Conventions {
+        // They were validated when they were read.
+        Conventions::with(&self.lock_files).unwrap_or_default()
+    }
 }
 
 /// Checks a name that a user chose.
@@ -139,6 +149,7 @@ impl Settings {
             state_dir: state_dir.to_owned(),
             folders: Folders {
                 mode,
+                lock_files: self.folders.lock_files.clone(),
                 ..Folders::default()
             },
             ..self.clone()

@@ -58,7 +58,7 @@ pub(super) const KEYS: [(&str, &[&str]); 11] = [
     ("ledger", &["author_quota"]),
     ("notify", &["command", "arrived", "absent_after"]),
     ("metrics", &["listen"]),
-    ("lock", &["automatic", "documents"]),
+    ("lock", &["automatic", "documents", "files"]),
     (
         "web",
         &[
@@ -161,6 +161,8 @@ pub struct Lock {
     pub automatic: Option<bool>,
     /// Whether a document is locked while an office program has it open.
     pub documents: Option<bool>,
+    /// Further conventions for lock files.
+    pub files: Option<Vec<String>>,
 }
 
 /// `[control]`.
@@ -336,6 +338,7 @@ impl Layer {
         fill(&mut self.folder.scrub_interval, lower.folder.scrub_interval);
         fill(&mut self.lock.automatic, lower.lock.automatic);
         fill(&mut self.lock.documents, lower.lock.documents);
+        fill(&mut self.lock.files, lower.lock.files);
         fill(&mut self.control.socket, lower.control.socket);
         fill(&mut self.control.group, lower.control.group);
         fill(&mut self.control.read_only_group, lower.control.read_only_group);
@@ -430,6 +433,7 @@ impl Layer {
             ("folder", "scrub_interval") => self.folder.scrub_interval = Some(text.to_owned()),
             ("lock", "automatic") => self.lock.automatic = Some(boolean()?),
             ("lock", "documents") => self.lock.documents = Some(boolean()?),
+            ("lock", "files") => self.lock.files = Some(list()),
             ("control", "read_only_group") => self.control.read_only_group = Some(text.to_owned()),
             ("control", "group") => self.control.group = Some(text.to_owned()),
             ("network", "listen") => self.network.listen = Some(list()),

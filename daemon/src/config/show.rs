@@ -136,6 +136,7 @@ impl Settings {
             ),
             set("lock.automatic", self.automatic_locks.into()),
             set("lock.documents", self.document_locks.into()),
+            set("lock.files", list(&self.folders.lock_files)),
             Entry {
                 is_open: own_socket,
                 ..path("control.socket", &socket)

@@ -6,6 +6,7 @@ use std::time::Duration;
 use libp2p::multiaddr::Protocol;
 use p2p_sync_folder::free_space::Reserve;
 use p2p_sync_folder::ignore_rules;
+use p2p_sync_folder::lock_files::Conventions;
 
 use super::merge_with::{self, Programs};
 use super::mistakes::Mistakes;
@@ -64,6 +65,11 @@ impl Values {
         let author_quota = mistakes.take(ledger::author_quota(layer.ledger.author_quota.as_deref()));
         let speed_limits = limit::limits(&layer.limit, mistakes);
         let web = super::web::read(&layer.web, environment, mistakes);
+        let lock_files = Conventions::with(layer.lock.files.as_deref().unwrap_or_default());
+        mistakes.take(lock_files.map_err(|why| ConfigError::Value {
+            key: "lock.files",
+            why,
+        }))?;
         ignore?;
         Some(Self {
             name: name?,

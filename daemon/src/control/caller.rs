@@ -100,8 +100,8 @@ fn check(caller: Option<&Caller>, path: &str) -> Result<(), Status> {
         tracing::warn!(call, uid, pid, "Denied a request from a read-only user");
         return Err(reads_only(call));
     }
-    // What is no method changes nothing.
-    if let Some(call) = call {
+    // An unknown method changes nothing. The Samba bridge reports every second, and is logged when it subscribes.
+    if let Some(call) = call.filter(|call| *call != "ReportOpenFiles") {
         tracing::info!(call, uid, pid, "Control request");
     }
     Ok(())

@@ -29,6 +29,7 @@ const BLOCKING: &[&str] = &[
     "JOIN_HELD",
     "MASS_CHANGES",
     "PATH_STUCK",
+    "SAMBA_BRIDGE_DOWN",
     "STATE_LOST",
     "STATE_OLD",
 ];

@@ -203,6 +203,7 @@ mod tests {
             merges: None,
             versions: None,
             health: None,
+            samba: None,
             requests: None,
             stopping: watch::channel(false).1,
         };

@@ -30,6 +30,7 @@ use p2p_sync_proto::v1::page_service_server::PageServiceServer;
 use p2p_sync_proto::v1::progress_service_server::ProgressServiceServer;
 use p2p_sync_proto::v1::quarantine_service_server::QuarantineServiceServer;
 use p2p_sync_proto::v1::recovery_service_server::RecoveryServiceServer;
+use p2p_sync_proto::v1::samba_service_server::SambaServiceServer;
 use p2p_sync_proto::v1::scrub_service_server::ScrubServiceServer;
 use p2p_sync_proto::v1::selection_service_server::SelectionServiceServer;
 use p2p_sync_proto::v1::transfer_service_server::TransferServiceServer;
@@ -56,6 +57,7 @@ use super::deadline::DeadlineLayer;
 use super::service::Rpcs;
 use crate::sync::api::{Backend, LoopRequest, MergeBackend, StatusSnapshot, VersionsBackend};
 use crate::sync::health::Health;
+use crate::sync::samba::Samba;
 pub use refusing::refuse_waiting;
 pub(crate) use router::{Router, Served, Target};
 
@@ -93,6 +95,7 @@ pub struct ControlService {
     requests: Option<tokio::sync::mpsc::Sender<LoopRequest>>,
     access: Access,
     health: Option<Health>,
+    samba: Option<Arc<Samba>>,
     merges: Option<Weak<dyn MergeBackend>>,
     versions: Option<Weak<dyn VersionsBackend>>,
 }
@@ -104,11 +107,17 @@ impl ControlService {
         Self {
             backend,
             health: None,
+            samba: None,
             merges: None,
             versions: None,
             requests: None,
             access,
         }
+    }
+
+    pub(crate) fn with_samba(mut self, samba: Arc<Samba>) -> Self {
+        self.samba = Some(samba);
+        self
     }
 
     /// Enables the health of peers, and the checks that need it.
@@ -185,6 +194,7 @@ impl ControlService {
         let rpcs = Rpcs {
             backend: self.backend,
             health: self.health,
+            samba: self.samba,
             merges: self.merges,
             versions: self.versions,
             requests: self.requests,
@@ -205,6 +215,7 @@ impl ControlService {
             .add_service(InviteServiceServer::new(rpcs.clone()))
             .add_service(ProgressServiceServer::new(rpcs.clone()))
             .add_service(QuarantineServiceServer::new(rpcs.clone()))
+            .add_service(SambaServiceServer::new(rpcs.clone()))
             .add_service(ScrubServiceServer::new(rpcs.clone()))
             .add_service(SelectionServiceServer::new(rpcs.clone()))
             .add_service(TransferServiceServer::new(rpcs.clone()))
@@ -301,6 +312,7 @@ async fn set_health(reporter: &HealthReporter, failed: bool) {
         <QuarantineServiceServer<Rpcs> as NamedService>::NAME,
         <GuardServiceServer<Rpcs> as NamedService>::NAME,
         <UndoServiceServer<Rpcs> as NamedService>::NAME,
+        <SambaServiceServer<Rpcs> as NamedService>::NAME,
         <ScrubServiceServer<Rpcs> as NamedService>::NAME,
         <SelectionServiceServer<Rpcs> as NamedService>::NAME,
         <TransferServiceServer<Rpcs> as NamedService>::NAME,

@@ -13,6 +13,7 @@ use tonic::{Request, Response, Status};
 use super::permission::Requirement;
 use super::status::{from_error, invalid};
 use super::{convert, history, naming, pairing, ticket_addresses, watch};
+use crate::sync::api::history::PathVersion;
 use crate::sync::api::history::Pick;
 use crate::sync::api::{
     Backend, ControlCommand, ControlError, LoopRequest, MergeBackend, PairingCommand, ReplyTo,
@@ -31,6 +32,7 @@ pub(super) struct Rpcs {
     pub(super) merges: Option<std::sync::Weak<dyn MergeBackend>>,
     pub(super) versions: Option<std::sync::Weak<dyn VersionsBackend>>,
     pub(super) health: Option<crate::sync::health::Health>,
+    pub(super) samba: Option<std::sync::Arc<crate::sync::samba::Samba>>,
     /// Takes requests to the event loop; `None` if the service runs without a daemon.
     pub(super) requests: Option<mpsc::Sender<LoopRequest>>,
     /// Becomes true when the daemon stops; ends the watchers.
@@ -279,12 +281,15 @@ impl ControlService for Rpcs {
             })
             .await?;
         let names = self.backend.status.borrow().clone();
+        let dots = page.versions.iter().map(PathVersion::dot).collect();
         let versions = page.versions.into_iter().map(|version| v1::PathVersion {
             merge: merges.iter().find(|merge| merge.version == version.id).cloned(),
             ..history::version(version, &names)
         });
+        let mut versions: Vec<_> = versions.collect();
+        self.name_users(dots, &mut versions).await;
         Ok(Response::new(v1::GetHistoryResponse {
-            versions: versions.collect(),
+            versions,
             more: page.more,
         }))
     }

@@ -2,7 +2,7 @@
 //!
 //! The folder keeps running normally meanwhile, so ending the period at any point is safe.
 
-use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
@@ -10,9 +10,9 @@ use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
 use super::Daemon;
+use crate::sync::api::LoopRequest;
 use crate::sync::api::waiting::{Outgoing, WaitCommand};
-use crate::sync::api::{ControlCommand, LoopRequest};
-use crate::sync::documents;
+use crate::sync::documents::Documents;
 
 /// The longest grace period. The systemd units allow 45 s for the whole shutdown.
 const GRACE: Duration = Duration::from_secs(30);
@@ -23,16 +23,14 @@ const POLL: Duration = Duration::from_millis(25);
 /// Runs a folder's grace period.
 #[derive(Debug, Clone)]
 pub(crate) struct Grace {
-    folder: PathBuf,
-    control: mpsc::WeakSender<ControlCommand>,
+    documents: Arc<Documents>,
     requests: mpsc::Sender<LoopRequest>,
 }
 
 impl Daemon {
     pub(crate) fn grace(&self) -> Grace {
         Grace {
-            folder: self.status.borrow().folder.clone(),
-            control: self.control.downgrade(),
+            documents: self.documents.clone(),
             requests: self.requests.clone(),
         }
     }
@@ -44,7 +42,7 @@ impl Grace {
     pub(crate) async fn run(self, remark: &str) -> bool {
         let mut work = std::pin::pin!(async {
             outgoing(&self.requests, true).await?;
-            documents::release_closed(self.folder, self.control).await;
+            self.documents.release_closed().await;
             deliver(&self.requests).await
         });
         let mut result = timeout(SILENCE, &mut work).await;

@@ -95,6 +95,7 @@ pub(crate) struct Shared {
     pub(crate) mode: FolderMode,
     /// The time between two scrubs; `None` disables them.
     pub(crate) scrub_interval: Option<Duration>,
+    pub(crate) conventions: p2p_sync_folder::lock_files::Conventions,
 }
 
 impl Options {

@@ -18,7 +18,6 @@ use tokio::sync::{broadcast, mpsc, watch};
 use tokio::task::JoinHandle;
 use tracing::error;
 
-use super::background::BackgroundTasks;
 use super::opened::Opened;
 use super::{DaemonError, Options, Shared, TEXTS, network};
 use crate::network::{NetworkCommand, StreamOpener, peer_of};
@@ -26,11 +25,13 @@ use crate::store::{Store, StoreWriter};
 use crate::support::worker::Worker;
 use crate::sync::adapters::{SharedStore, StreamLimits, SwarmStreams};
 use crate::sync::api::{ControlCommand, StatusSnapshot};
+use crate::sync::documents::Documents;
 use crate::sync::event_loop::changing::{Changes, Changing};
 use crate::sync::event_loop::{Activity, Channels, EventLoop, LoopError, Monitor, Services};
 use crate::sync::history::git::committed::Committed;
-use crate::sync::history::{AncestorCache, History, Mergers};
+use crate::sync::history::{AncestorCache, History, Mergers, ancestors};
 use crate::sync::ledger::Ledger;
+use crate::sync::samba::Samba;
 use crate::sync::tasks::install;
 use crate::sync::tasks::scan::{self, CHANGE_BATCHES, ScanTask};
 use crate::sync::tasks::scrub::Scrubber;
@@ -45,6 +46,7 @@ const FETCH_EVENTS: usize = 64;
 /// The ends of channels that the loop takes.
 pub(super) struct Ends {
     pub(super) control: mpsc::WeakSender<ControlCommand>,
+    pub(super) requests: mpsc::WeakSender<crate::sync::api::LoopRequest>,
     pub(super) control_inbox: mpsc::Receiver<ControlCommand>,
     pub(super) requests_inbox: mpsc::Receiver<crate::sync::api::LoopRequest>,
     pub(super) changes: Changes,
@@ -147,6 +149,18 @@ impl Running {
         tokio::spawn(fetch_task.with_device(engine.device()).run());
         let (watcher, hints) = FileWatcher::start(&options.folder);
         let watcher = Arc::new(watcher);
+        let documents = Documents {
+            folder: options.folder.as_path().into(),
+            conventions: device
+                .map(|device| device.conventions.clone())
+                .unwrap_or_default(),
+            samba: Arc::new(Samba::new(&options.state_dir, &watcher)),
+            control: ends.control,
+            requests: ends.requests,
+            is_wanted: Arc::new(options.document_locks.into()),
+            excess: Arc::default(),
+        };
+        opened.installer.set_file_server(documents.samba.clone());
         let rules = Arc::new(options.ignore.read()?);
         let scanner = Scanner::new(
             &options.folder,
@@ -158,6 +172,7 @@ impl Running {
         .with_in_use(opened.in_use.clone())
         .with_checksums(checksums)
         .with_birth_times()
+        .with_conventions(documents.conventions.clone())
         .with_reserve(opened.reserve.clone())
         .with_volume(opened.installer.volume());
         let root = Root::open(&options.folder).map_err(ScanError::Io)?;
@@ -221,8 +236,12 @@ impl Running {
             ask_sender,
         );
         let history = Arc::new(history);
-        let news = ends.notifications.subscribe();
-        let background = BackgroundTasks::start(options, &history, &mergers, news, ends.control);
+        if !mergers.rules.is_empty() {
+            tokio::spawn(ancestors::keep_ancestors(
+                Arc::downgrade(&history),
+                ends.notifications.subscribe(),
+            ));
+        }
         let summaries = network_service.summaries();
         let services = Services {
             damaged_copy: opened.store.damaged_copy(),
@@ -244,7 +263,7 @@ impl Running {
                 now: options.changeable(),
                 reserve: opened.reserve,
                 retention: versions.retention(),
-                document_locks: background.document_locks,
+                document_locks: documents.is_wanted.clone(),
             },
             fetcher,
             lender,
@@ -261,7 +280,8 @@ impl Running {
             degraded,
             is_shared: opened.installer.volume().is_shared,
             is_unfinished: Arc::new(move |path| written_by.is_unfinished(path)),
-            lock_files: background.lock_files,
+            lock_files: documents.clone().spawn(),
+            documents,
             unseen: Arc::new(move || seen_by.waiting()),
             catch_up: Arc::new(move || caught_up_by.catch_up()),
         };

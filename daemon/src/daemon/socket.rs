@@ -54,6 +54,7 @@ pub(super) fn service(
 ) -> ControlService {
     ControlService::new(backend, access(options))
         .with_health(event_loop.health())
+        .with_samba(event_loop.documents().samba)
         .with_merges(event_loop.merge_backend())
         .with_versions(event_loop.versions_backend())
         .with_requests(requests)

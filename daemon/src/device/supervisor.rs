@@ -270,6 +270,7 @@ impl Supervisor {
             notifications: folder.notifications.clone(),
             mode: settings.folders.mode,
             scrub_interval: settings.scrub_interval,
+            conventions: settings.folders.conventions(),
         };
         let options = self.options.clone();
         let daemon = on_temporary_thread(move || Daemon::start_with(options, Some(shared)))?;

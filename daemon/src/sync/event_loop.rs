@@ -10,12 +10,12 @@ pub(crate) mod changing;
 mod choice;
 mod commands;
 mod devices;
+mod documents;
 mod echoes;
 mod ending;
 mod failed;
 mod history;
 mod listening;
-mod lock_files;
 mod merging;
 mod modes;
 mod monitor;
@@ -344,6 +344,8 @@ impl EventLoop {
         act: impl FnOnce(&mut SyncEngine, Now, &dyn StateView),
     ) -> Result<(), LoopError> {
         let engine = &mut self.engine;
+        let samba = &self.services.documents.samba;
+        samba.pass_editors(|editors| engine.set_editors(editors));
         (self.services.view).together(|view| act(engine, clock::now(), view));
         self.drain()
     }
@@ -407,6 +409,7 @@ impl EventLoop {
             Output::Reply { id, reply } => self.reply(id, reply),
             Output::Notify(notification) => {
                 self.note_repository(&notification);
+                self.note_lock_file(&notification);
                 self.arrivals.note(&notification);
                 self.notify(notification);
             }
@@ -502,7 +505,7 @@ impl EventLoop {
                 Ok(())
             }
             ScanEvent::LockFiles(paths) => {
-                self.tell_of_lock_files(&paths);
+                self.report_lock_files(&paths);
                 Ok(())
             }
             ScanEvent::Problems(problems) => {
@@ -531,7 +534,7 @@ impl EventLoop {
         match hint {
             Hint::CaughtUp => return self.caught_up(),
             Hint::Paths(paths) => {
-                self.tell_of_lock_files(&paths);
+                self.report_lock_files(&paths);
                 let paths = self.echoes.keep(paths);
                 if !paths.is_empty() {
                     self.look_at(paths);

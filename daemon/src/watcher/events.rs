@@ -96,6 +96,9 @@ impl State {
             }
             if kind == Kind::Written {
                 self.evidence.written(&path, SystemTime::now());
+            } else if kind == Kind::Closed {
+                self.closed
+                    .insert(path.clone(), p2p_sync_platform::clock::since_boot());
             } else if event.kind == EventKind::Modify(ModifyKind::Name(RenameMode::From)) {
                 self.evidence.moved(&path, now);
                 self.begin_move(&path);

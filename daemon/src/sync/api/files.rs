@@ -4,6 +4,7 @@ use std::io;
 use std::time::SystemTime;
 
 use p2p_sync_core::engine::LockReport;
+use p2p_sync_core::ids::Dot;
 use p2p_sync_core::rel_path::RelPath;
 pub(crate) use p2p_sync_daemon_api::files::{
     Deleted, Listed, MAX_MATCHES, NameFilter, OpenVersion, RestorePreview, Upload, UploadRequest, Uploaded,
@@ -41,6 +42,8 @@ pub(crate) enum FilesCommand {
         limit: usize,
         reply: ReplyTo<Vec<Deleted>>,
     },
+    /// Look up the SMB user who saved each version.
+    SavedBy(Vec<Option<Dot>>, ReplyTo<Vec<Option<String>>>),
     PreviewRestore(Option<RelPath>, SystemTime, ReplyTo<RestorePreview>),
     /// Open a version, or else the current one; one that is larger than so many bytes is described but not retrieved.
     Open(RelPath, Option<Pick>, u64, ReplyTo<OpenVersion>),

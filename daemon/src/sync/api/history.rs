@@ -44,6 +44,17 @@ pub struct PathVersion {
     pub void: bool,
 }
 
+impl PathVersion {
+    /// Returns its item in the ledger, whose number ends its id.
+    pub(crate) fn dot(&self) -> Option<Dot> {
+        Some(Dot {
+            device: self.author?,
+            seq: self.seq?,
+            item: self.id.rsplit('-').next()?.parse().ok()?,
+        })
+    }
+}
+
 /// The place of a version's bytes on this device.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AtHand {

@@ -28,6 +28,8 @@ pub(crate) enum LoopRequest {
     Files(FilesCommand),
     Rules(RulesCommand),
     Wait(WaitCommand),
+    /// Report which of these lock files are this device's: ignored, or published by it.
+    OwnLockFiles(Vec<RelPath>, oneshot::Sender<Vec<RelPath>>),
     /// Report a number that changes whenever a purge makes progress on any device.
     PurgeMark(ReplyTo<u64>),
     /// Pause until this time, in milliseconds since 1970.

@@ -13,7 +13,7 @@ use std::time::Duration;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::clock;
 use p2p_sync_folder::file_set::is_locked;
-use p2p_sync_folder::lock_files::{self, lock_files_of};
+use p2p_sync_folder::lock_files::Conventions;
 use p2p_sync_folder::vfs::Root;
 use p2p_sync_platform::ext::{MetadataExt as _, OsStrExt as _};
 
@@ -40,34 +40,51 @@ fn place(folder: &Path, path: &RelPath) -> PathBuf {
     folder.join(OsStr::from_bytes(path.as_bytes()))
 }
 
-/// Returns the document that a lock file belongs to.
-pub(super) fn document_of(folder: &Path, lock_file: &RelPath) -> Option<RelPath> {
-    let beside = || {
-        let dir = lock_file.parent();
-        let dir = dir.map_or_else(|| folder.to_owned(), |dir| place(folder, &dir));
-        let entries = fs::read_dir(dir).into_iter().flatten().filter_map(Result::ok);
-        let names = entries.map(|entry| entry.file_name());
-        let paths = names.filter_map(|name| lock_file.with_file_name(name.as_bytes()).ok());
-        paths.collect()
-    };
-    lock_files::document_of(lock_file, beside)
+/// Lists the directory of a path.
+pub(super) fn beside(folder: &Path, path: &RelPath) -> Vec<RelPath> {
+    let dir = path
+        .parent()
+        .map_or_else(|| folder.to_owned(), |dir| place(folder, &dir));
+    let entries = fs::read_dir(dir).into_iter().flatten().filter_map(Result::ok);
+    entries
+        .filter_map(|entry| path.with_file_name(entry.file_name().as_bytes()).ok())
+        .collect()
 }
 
-/// Looks whether a program has a document open.
-pub(super) fn look(folder: &Path, document: &RelPath) -> Look {
-    look_as(p2p_sync_platform::users::user_id(), folder, document)
+/// Returns the lock files of a document, and what each says. With a Samba bridge, a client's lock file counts only if its program
+/// does not keep the document open: otherwise the handle is better evidence, because it ends with a crashed client.
+pub(super) fn look(
+    folder: &Path,
+    conventions: &Conventions,
+    document: &RelPath,
+    has_bridge: bool,
+) -> Vec<(RelPath, Look)> {
+    look_as(
+        p2p_sync_platform::users::user_id(),
+        folder,
+        conventions,
+        document,
+        has_bridge,
+    )
 }
 
-fn look_as(user: u32, folder: &Path, document: &RelPath) -> Look {
-    let looks = lock_files_of(document).into_iter().map(|lock_file| {
-        let lock_file = place(folder, &lock_file);
-        match fs::symlink_metadata(&lock_file) {
-            Ok(found) if found.is_file() && is_live(&lock_file, &found, folder, document, user) => Look::Open,
-            Ok(_) => Look::Left,
-            Err(_) => Look::Closed,
-        }
+fn look_as(
+    user: u32,
+    folder: &Path,
+    conventions: &Conventions,
+    document: &RelPath,
+    has_bridge: bool,
+) -> Vec<(RelPath, Look)> {
+    let lock_files = conventions.lock_files_of(document, || beside(folder, document));
+    let looks = lock_files.into_iter().filter_map(|(path, keeps_open)| {
+        let lock_file = place(folder, &path);
+        let found = fs::symlink_metadata(&lock_file).ok()?;
+        let is_open = found.is_file()
+            && (!(has_bridge && keeps_open) || is_of_here(&lock_file, &found))
+            && is_live(&lock_file, &found, folder, document, user);
+        Some((path, if is_open { Look::Open } else { Look::Left }))
     });
-    looks.max().unwrap_or(Look::Closed)
+    looks.collect()
 }
 
 fn is_live(lock_file: &Path, found: &Metadata, folder: &Path, document: &RelPath, user: u32) -> bool {
@@ -97,10 +114,23 @@ mod tests {
 
     use super::*;
 
+    fn look_at(user: u32, folder: &Path, document: &RelPath) -> Look {
+        let looks = look_as(user, folder, &Conventions::default(), document, false);
+        looks
+            .into_iter()
+            .map(|(_, look)| look)
+            .max()
+            .unwrap_or(Look::Closed)
+    }
+
+    fn document_of(folder: &Path, lock_file: &RelPath) -> Option<RelPath> {
+        Conventions::default().document_of(lock_file, || beside(folder, lock_file))
+    }
+
     #[test]
     fn another_users_document_is_open_while_it_has_a_record_lock() {
         let dir = tempfile::tempdir().unwrap();
-        let looks = || look_as(u32::MAX, dir.path(), &RelPath::parse("plan.odt").unwrap());
+        let looks = || look_at(u32::MAX, dir.path(), &RelPath::parse("plan.odt").unwrap());
         let document = File::create(dir.path().join("plan.odt")).unwrap();
         let path = dir.path().join(".~lock.plan.odt#");
         let here = p2p_sync_platform::process::host_name();
@@ -119,7 +149,7 @@ mod tests {
     fn a_lock_file_from_before_the_machine_started_or_of_a_program_that_is_gone_is_only_left() {
         let dir = tempfile::tempdir().unwrap();
         let document = RelPath::parse("plan.odt").unwrap();
-        let looks = || look(dir.path(), &document);
+        let looks = || look_at(p2p_sync_platform::users::user_id(), dir.path(), &document);
         assert_eq!(looks(), Look::Closed);
         let path = dir.path().join(".~lock.plan.odt#");
         fs::write(&path, ",ben,elsewhere,22.12.2026 10:00,file:///home/ben;").unwrap();

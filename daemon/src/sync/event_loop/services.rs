@@ -82,7 +82,8 @@ pub(crate) struct Services {
     pub(crate) degraded: Arc<dyn Fn() -> Option<String> + Send + Sync>,
     /// Returns whether a program is still writing a new file.
     pub(crate) is_unfinished: Arc<dyn Fn(&RelPath) -> bool + Send + Sync>,
-    /// Takes lock files of office programs that came or went.
+    pub(crate) documents: crate::sync::documents::Documents,
+    /// Takes the lock files that may have changed.
     pub(crate) lock_files: mpsc::UnboundedSender<Vec<RelPath>>,
     /// Changed paths that have not been scanned yet.
     pub(crate) unseen: Arc<dyn Fn() -> usize + Send + Sync>,

@@ -119,6 +119,7 @@ impl EventLoop {
             .chain(self.healing_warnings())
             .chain(self.device_warnings())
             .chain(self.damage_warnings())
+            .chain(self.document_warnings())
             .chain(connections)
             .chain(self.services.is_shared.then(shared))
             .chain(upgrades::warnings(&releases, &engine))

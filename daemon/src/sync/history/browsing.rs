@@ -34,6 +34,13 @@ impl History {
                     let list = move |view: &StoreView| listed(view.missing_children(dir.as_ref()));
                     answer(reply, this.query(list)).await;
                 }
+                FilesCommand::SavedBy(dots, reply) => {
+                    answer(
+                        reply,
+                        this.query(move |view| super::events::saved_by(view, &dots)),
+                    )
+                    .await;
+                }
                 FilesCommand::Search(dir, filter, reply) => {
                     answer(reply, this.query(move |view| search(view, dir.as_ref(), &filter))).await;
                 }

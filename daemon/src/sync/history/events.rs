@@ -54,3 +54,10 @@ impl Events {
         version_of(&event, dot, item)
     }
 }
+
+/// Returns the SMB user who saved each version, where one is recorded.
+pub(super) fn saved_by(view: &StoreView, dots: &[Option<Dot>]) -> Vec<Option<String>> {
+    let mut events = Events::default();
+    let mut user = |dot: Dot| events.get(view, dot.device, dot.seq)?.saved_by(dot.item);
+    dots.iter().map(|dot| dot.and_then(&mut user)).collect()
+}

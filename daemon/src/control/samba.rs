@@ -1,0 +1,97 @@
+//! The RPCs of the Samba bridge, and the names of SMB users in a file's history.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use p2p_sync_core::ids::Dot;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_platform::ext::OsStrExt as _;
+use p2p_sync_proto::v1;
+use p2p_sync_proto::v1::samba_service_server::SambaService;
+use tonic::{Request, Response, Status};
+
+use super::history::Reply;
+use super::service::Rpcs;
+use crate::sync::api::LoopRequest;
+use crate::sync::api::files::FilesCommand;
+use crate::sync::samba::{Bridge, OpenFile, Samba};
+
+#[tonic::async_trait]
+impl SambaService for Rpcs {
+    type WatchReportRequestsStream = Reply<v1::WatchReportRequestsResponse>;
+
+    async fn report_open_files(
+        &self,
+        request: Request<v1::ReportOpenFilesRequest>,
+    ) -> Result<Response<v1::ReportOpenFilesResponse>, Status> {
+        let report = request.into_inner();
+        let files = report.files.into_iter().filter_map(|file| {
+            Some(OpenFile {
+                path: RelPath::parse(file.path).ok().filter(|path| !path.is_own())?,
+                user: Some(file.user).filter(|user| !user.is_empty()),
+                is_for_writing: file.for_writing,
+            })
+        });
+        let listed_at = Duration::from_nanos(report.listed_at_ns);
+        Ok(Response::new(v1::ReportOpenFilesResponse {
+            awaits_confirmation: self
+                .samba()?
+                .report(report.shared.then(|| files.collect()), listed_at),
+        }))
+    }
+
+    async fn watch_report_requests(
+        &self,
+        _request: Request<v1::WatchReportRequestsRequest>,
+    ) -> Result<Response<Self::WatchReportRequestsStream>, Status> {
+        let requests = futures::stream::unfold(self.samba()?.requests(), |mut requests| async {
+            requests.changed().await.ok()?;
+            Some((Ok(v1::WatchReportRequestsResponse {}), requests))
+        });
+        let mut stopping = self.stopping.clone();
+        let stopped = async move { drop(stopping.wait_for(|is_stopping| *is_stopping).await) };
+        Ok(Response::new(Box::pin(requests.take_until(stopped))))
+    }
+
+    async fn get_samba_status(
+        &self,
+        _request: Request<v1::GetSambaStatusRequest>,
+    ) -> Result<Response<v1::GetSambaStatusResponse>, Status> {
+        let bridge = self.samba()?.bridge();
+        Ok(Response::new(v1::GetSambaStatusResponse {
+            path: self
+                .backend
+                .status
+                .borrow()
+                .folder
+                .as_os_str()
+                .as_bytes()
+                .to_vec(),
+            uid: p2p_sync_platform::users::user_id(),
+            shared: bridge != Bridge::Unused,
+            bridge_connected: bridge == Bridge::Connected,
+        }))
+    }
+}
+
+impl Rpcs {
+    fn samba(&self) -> Result<&Arc<Samba>, Status> {
+        self.samba
+            .as_ref()
+            .ok_or_else(|| self.unavailable("This control service has no running folder"))
+    }
+
+    /// Names the author of each version that an SMB user saved `USER@DEVICE`.
+    pub(super) async fn name_users(&self, dots: Vec<Option<Dot>>, versions: &mut [v1::PathVersion]) {
+        let request = |reply| LoopRequest::Files(FilesCommand::SavedBy(dots, reply));
+        let Ok(Ok(users)) = self.request(request).await else {
+            return;
+        };
+        for (version, user) in versions.iter_mut().zip(users) {
+            if let Some((author, user)) = version.author.as_mut().zip(user) {
+                author.name = format!("{user}@{}", author.name);
+            }
+        }
+    }
+}

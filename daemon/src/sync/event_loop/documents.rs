@@ -1,0 +1,69 @@
+//! Connects the loop to the task that locks open documents.
+
+use std::sync::atomic::Ordering;
+
+use p2p_sync_core::engine::Notification;
+use p2p_sync_core::ignore::IgnoreRules as _;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_proto::words::counted;
+
+use super::EventLoop;
+use crate::sync::api::Warning;
+use crate::sync::documents::{Documents, LOCKS_MAX};
+use crate::sync::samba::Bridge;
+
+impl EventLoop {
+    pub(crate) fn documents(&self) -> Documents {
+        self.services.documents.clone()
+    }
+
+    /// Passes on the lock files among paths that may have changed.
+    pub(super) fn report_lock_files(&self, paths: &[RelPath]) {
+        let conventions = &self.services.documents.conventions;
+        let paths: Vec<RelPath> = paths
+            .iter()
+            .filter(|path| conventions.is_lock_file(path))
+            .cloned()
+            .collect();
+        if !paths.is_empty() {
+            // The task ends only with the daemon.
+            let _ = self.services.lock_files.send(paths);
+        }
+    }
+
+    /// Reports a synced lock file again when its author is recorded.
+    pub(super) fn note_lock_file(&self, notification: &Notification) {
+        if let Notification::PathPublished { path, .. } | Notification::PathSynced { path, .. } = notification
+        {
+            self.report_lock_files(std::slice::from_ref(path));
+        }
+    }
+
+    pub(super) fn own_lock_files(&self, mut paths: Vec<RelPath>) -> Vec<RelPath> {
+        let is_ignored = |path: &RelPath| {
+            self.rules
+                .as_ref()
+                .is_some_and(|rules| rules.is_ignored(path, false))
+        };
+        paths.retain(|path| is_ignored(path) || self.engine.has_written(path, &self.services.view));
+        paths
+    }
+
+    pub(super) fn document_warnings(&self) -> impl Iterator<Item = Warning> {
+        let documents = &self.services.documents;
+        let bridge = (documents.samba.bridge() == Bridge::Lost).then(|| Warning {
+            code: "SAMBA_BRIDGE_DOWN",
+            message: "The Samba bridge is not reporting, so files that SMB clients open are neither locked nor protected; \
+                      run: sudo systemctl restart p2p-sync-samba".to_owned(),
+        });
+        let excess = documents.excess.load(Ordering::Relaxed) as u64;
+        let overflow = (excess > 0).then(|| Warning {
+            code: "TOO_MANY_OPEN_DOCUMENTS",
+            message: format!(
+                "{} not locked, because this device already holds {LOCKS_MAX} locks",
+                counted(excess, "open file is", "open files are")
+            ),
+        });
+        bridge.into_iter().chain(overflow)
+    }
+}
