@@ -26,7 +26,7 @@ pub(crate) async fn folder(command: Option<&Command>, session: &mut Session<'_>)
                 }
         )
     );
-    if session.out.json || names_it || matches!(command, Some(Command::Web { .. })) {
+    if session.out.json || names_it || matches!(command, Some(Command::Web { .. } | Command::Samba { .. })) {
         return;
     }
     let scope = match command {

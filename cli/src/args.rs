@@ -2,6 +2,7 @@
 
 mod choose;
 mod conflict;
+mod edit;
 mod folder;
 mod groups;
 mod help;
@@ -13,6 +14,7 @@ mod on_demand;
 mod peers;
 mod policy;
 mod quarantine;
+mod samba;
 mod scrub;
 mod value;
 mod versions;
@@ -29,6 +31,7 @@ use p2p_sync_manual::Shell;
 
 pub(crate) use self::choose::ChooseCommand;
 pub(crate) use self::conflict::{ConflictCommand, KeepArgs, MergeArgs};
+pub(crate) use self::edit::EditArgs;
 pub(crate) use self::folder::{AllFolders, FolderCommand, Mode, NewFolder};
 pub(crate) use self::ignore::{IgnoreCommand, Patterns};
 use self::ledger::LOG_HELP;
@@ -42,6 +45,7 @@ pub(crate) use self::on_demand::CatArgs;
 pub(crate) use self::peers::PeersCommand;
 pub(crate) use self::policy::{PolicyCommand, PolicyName};
 pub(crate) use self::quarantine::QuarantineCommand;
+pub(crate) use self::samba::SambaCommand;
 pub(crate) use self::scrub::ScrubArgs;
 use self::value::{duration, past};
 pub(crate) use self::versions::{PruneArgs, PurgeArgs, VersionsCommand};
@@ -357,6 +361,15 @@ Examples:
         /// Reason to record in the ledger
         #[arg(long, requires = "force")]
         reason: Option<String>,
+    },
+    /// Lock a file, run a program on it, and unlock it
+    #[command(after_help = edit::HELP)]
+    Edit(EditArgs),
+    /// Share the folder through Samba, with locks across sites
+    #[command(after_help = samba::HELP)]
+    Samba {
+        #[command(subcommand)]
+        command: SambaCommand,
     },
     /// List active locks
     #[command(after_help = "Examples:

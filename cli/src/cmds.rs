@@ -31,6 +31,7 @@ pub(crate) mod quarantine;
 pub(crate) mod recovery;
 pub(crate) mod rescan;
 pub(crate) mod restore;
+pub(crate) mod samba;
 pub(crate) mod scrub;
 pub(crate) mod status;
 pub(crate) mod transfers;

@@ -21,6 +21,7 @@ mod place;
 mod progress;
 mod queries;
 mod roles;
+mod samba;
 mod view;
 mod when;
 
@@ -435,6 +436,8 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
                 cmds::locks::unlock(session, &path).await
             }
         }
+        Some(Command::Edit(args)) => cmds::locks::edit::run(session, args).await,
+        Some(Command::Samba { command }) => cmds::samba::run(session, command).await,
         Some(Command::Locks { mine, theirs }) => {
             cmds::locks::list(session, (mine || theirs).then_some(mine)).await
         }

@@ -19,7 +19,7 @@ Summary: Peer-to-peer file sync with locks, roles and signed history
 License: (Apache-2.0 OR MIT) AND Apache-2.0 AND BlueOak-1.0.0 AND BSD-2-Clause AND BSD-3-Clause AND BSL-1.0 AND CC0-1.0 AND ISC AND MIT AND MPL-2.0 AND Unicode-3.0 AND Zlib
 Requires(post): /usr/sbin/useradd
 Recommends: acl, systemd
-Suggests: fuse3
+Suggests: fuse3, samba
 
 %description
 Syncs a folder between Linux machines without a server. Devices can work
@@ -52,7 +52,7 @@ if [ -d /run/systemd/system ]; then
     if systemctl --quiet is-enabled p2p-sync.service || systemctl --quiet is-active p2p-sync.service; then
         systemctl restart p2p-sync.socket p2p-sync.service
     fi
-    systemctl try-restart 'p2p-sync@*.service' p2p-sync-relay.service
+    systemctl try-restart 'p2p-sync@*.service' p2p-sync-relay.service p2p-sync-samba.service
     %{for_users try-restart}
 fi
 exit 0
@@ -60,7 +60,7 @@ exit 0
 %preun
 # The units stay enabled, so that they run again if the package is reinstalled.
 if [ "$1" = 0 ] && [ -d /run/systemd/system ]; then
-    systemctl stop p2p-sync.socket p2p-sync.service 'p2p-sync@*.service' p2p-sync-relay.service
+    systemctl stop p2p-sync.socket p2p-sync.service 'p2p-sync@*.service' p2p-sync-relay.service p2p-sync-samba.service
     %{for_users stop}
 fi
 exit 0

@@ -101,3 +101,64 @@ fn a_shutdown_unlocks_only_the_documents_whose_program_has_ended() -> Result<()>
     wait_for(&group[0], "plan.odt", None)?;
     wait_for(&group[0], "notes.odt", Some(&group[1]))
 }
+
+#[test]
+fn a_synced_lock_file_locks_its_document_only_for_its_author() -> Result<()> {
+    let mut group = Group::of(2)?;
+    group[0].configure("[folder]\nmodes = 'exec'\n")?;
+    group[1].configure("[lock]\nfiles = ['{stem}.busy for psd']\n")?;
+    group[0].restart()?;
+    group[1].restart()?;
+    let [anna, ben] = [&group[0], &group[1]];
+    anna.connect(ben)?;
+    let arrives = |path: &str| {
+        wait_until(path, PATIENCE, || {
+            Ok(anna.path(path).metadata().map_err(|error| error.to_string()))
+        })
+    };
+    for (document, lock_file) in [
+        ("house.pln", "house.pln.lck"),
+        ("Flyer.indd", "~flyer~a1(.idlk"),
+        ("cover.psd", "cover.busy"),
+    ] {
+        ben.write(document, document)?;
+        arrives(document)?;
+        ben.write(lock_file, "ben")?;
+        arrives(lock_file)?;
+        wait_for(anna, document, Some(ben))?;
+    }
+    // The lock file stays on both devices, and neither may lock the document again.
+    ben.ctl_ok(["unlock", "house.pln"])?;
+    for (document, lock_file) in [("Flyer.indd", "~flyer~a1(.idlk"), ("cover.psd", "cover.busy")] {
+        fs::remove_file(ben.path(lock_file))?;
+        wait_for(anna, document, None)?;
+    }
+    wait_for(anna, "house.pln", None)
+}
+
+#[test]
+fn edit_holds_a_lock_while_its_program_runs() -> Result<()> {
+    let group = group()?;
+    let [anna, ben] = [&group[0], &group[1]];
+    let other = anna.path("plan.odt").display().to_string();
+    let script = r#"until [ "$(stat -c %a "$0")" = 444 ]; do test -e "$0" || exit; sleep 0.1; done; printf saved > "$1""#;
+    ben.ctl_ok(["edit", "plan.odt", "--", "sh", "-c", script, &other])?;
+    wait_for(anna, "plan.odt", None)?;
+    ensure!(fs::read_to_string(other)? == "saved");
+    for program in ["false", "no-such-program"] {
+        ensure!(ben.ctl_ok(["edit", "plan.odt", "--", program]).is_err());
+        ensure!(locks(ben)?.is_empty());
+    }
+    // A launcher returns at once. A later edit does not release the lock that it leaves.
+    ensure!(
+        ben.ctl_ok(["edit", "plan.odt", "--", "true"])?
+            .contains("may still be open")
+    );
+    ensure!(
+        ben.ctl_ok(["edit", "plan.odt", "--", "touch"])?
+            .contains("already locked")
+    );
+    wait_for(anna, "plan.odt", Some(ben))?;
+    ensure!(anna.ctl_ok(["edit", "plan.odt", "--", "rm"]).is_err() && anna.path("plan.odt").exists());
+    Ok(())
+}

@@ -6,7 +6,10 @@ use super::Command;
 
 /// Each heading with the names of its commands, in display order.
 const GROUPS: &[(&str, &str)] = &[
-    ("Everyday commands", "status peers lock unlock locks open web"),
+    (
+        "Everyday commands",
+        "status peers lock unlock edit locks open web",
+    ),
     (
         "Share folders",
         "folder invite join approve member device recovery leave",
@@ -20,7 +23,7 @@ const GROUPS: &[(&str, &str)] = &[
         "pause resume fetch rescan exclude include choose ignore limit",
     ),
     ("Read files on demand", "mount cat"),
-    ("Configure locking", "policy voters"),
+    ("Configure locking", "policy voters samba"),
     (
         "Monitor and troubleshoot",
         "doctor progress why watch wait scrub journal ledger",

@@ -39,7 +39,14 @@ pub(crate) async fn run(session: &mut Session<'_>) -> Result<(), Stop> {
             .await
     };
     let (findings, exit) = match session.call_on(TIMEOUT, call).await {
-        Ok(response) => (response.findings, Exit::No),
+        Ok(v1::RunChecksResponse { mut findings }) => {
+            let samba = crate::samba::check::findings(session).await;
+            findings.retain(|known| {
+                known.code.is_empty() || samba.iter().all(|finding| finding.code != known.code)
+            });
+            findings.extend(samba);
+            (findings, Exit::No)
+        }
         Err(failure) => (vec![unreachable(&failure)], failure.exit),
     };
     let errors = findings

@@ -1,4 +1,6 @@
-//! `syncctl lock`, `unlock` and `locks`.
+//! `syncctl lock`, `unlock`, `edit` and `locks`.
+
+pub(crate) mod edit;
 
 use std::ffi::OsString;
 use std::time::{Duration, SystemTime};
