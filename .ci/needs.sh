@@ -5,6 +5,7 @@
 
 LINTERS=$CARGO_TARGET_DIR/linters
 WEB_TOOLS=$CARGO_TARGET_DIR/web-tools
+SMB_CLIENT=$CARGO_TARGET_DIR/smb-client
 # Servers are unpacked here, because installing their packages would start them on all interfaces.
 SERVERS=$CARGO_TARGET_DIR/servers
 PREVIOUS_RELEASE=a19c34f
@@ -53,11 +54,17 @@ need_namespaces() {
   unshare --net --mount mount -t tmpfs ci /mnt || skip "needs network and mount namespaces"
 }
 
-need_linters() {
-  need shellcheck python3
+# need_venv DIRECTORY REQUIREMENT...
+need_venv() {
+  need python3
   python3 -c "import ensurepip" 2> /dev/null || install_packages python3-venv
-  [ -x "$LINTERS/bin/pip" ] || python3 -m venv "$LINTERS"
-  "$LINTERS/bin/pip" install --quiet --disable-pip-version-check ruff==0.17.8 mypy==2.5.0
+  [ -x "$1/bin/pip" ] || python3 -m venv "$1"
+  "$1/bin/pip" install --quiet --disable-pip-version-check "${@:2}"
+}
+
+need_linters() {
+  need shellcheck
+  need_venv "$LINTERS" ruff==0.17.8 mypy==2.5.0
 }
 
 need_web_tools() {
@@ -88,6 +95,13 @@ needs() {
     web-scripts) need_web_tools ;;
     tests) want git sqlite3 ;;
     systemd) need_systemd ;;
+    samba)
+      need_systemd
+      # Where services run, installing Samba would start it for the real network.
+      has smbd || [ ! -d /run/systemd/system ] || skip "needs samba"
+      need smbd:samba smbclient
+      need_venv "$SMB_CLIENT" smbprotocol==1.17.0
+      ;;
     netns | resume | disk) need_namespaces ;;
     filesystems) need_filesystems ;;
     nat)
