@@ -127,12 +127,20 @@ fn a_synced_lock_file_locks_its_document_only_for_its_author() -> Result<()> {
         arrives(lock_file)?;
         wait_for(anna, document, Some(ben))?;
     }
+    // A copy of the directory is neither open nor read-only.
+    fs::create_dir(anna.path("copy"))?;
+    for name in ["house.pln", "house.pln.lck"] {
+        fs::copy(anna.path(name), anna.path("copy").join(name))?;
+    }
+    wait_for(anna, "copy/house.pln", None)?;
+    anna.wait_in_sync()?;
     // The lock file stays on both devices, and neither may lock the document again.
     ben.ctl_ok(["unlock", "house.pln"])?;
     for (document, lock_file) in [("Flyer.indd", "~flyer~a1(.idlk"), ("cover.psd", "cover.busy")] {
         fs::remove_file(ben.path(lock_file))?;
         wait_for(anna, document, None)?;
     }
+    wait_for(anna, "copy/house.pln", None)?;
     wait_for(anna, "house.pln", None)
 }
 

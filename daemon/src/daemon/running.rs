@@ -159,6 +159,7 @@ impl Running {
             requests: ends.requests,
             is_wanted: Arc::new(options.document_locks.into()),
             excess: Arc::default(),
+            copies: Arc::default(),
         };
         opened.installer.set_file_server(documents.samba.clone());
         let rules = Arc::new(options.ignore.read()?);

@@ -6,6 +6,7 @@
 //!
 //! If a user deliberately ends the lock on an open document, it is not taken again until the document is reopened.
 
+mod copies;
 mod lookup;
 mod schedule;
 mod step;
@@ -40,6 +41,7 @@ const CLOSING: Duration = Duration::from_secs(3);
 pub(crate) struct Documents {
     pub(crate) folder: Arc<Path>,
     pub(crate) conventions: Conventions,
+    pub(crate) copies: Arc<copies::Copies>,
     pub(crate) samba: Arc<Samba>,
     pub(crate) control: mpsc::WeakSender<ControlCommand>,
     pub(crate) requests: mpsc::WeakSender<LoopRequest>,
@@ -131,7 +133,7 @@ impl Documents {
         let looks = found.into_iter().map(|(files, path)| {
             let looks = files
                 .iter()
-                .filter(|(file, _)| own.contains(file))
+                .filter(|(file, _)| own.contains(file) && !self.copies.contains(file))
                 .map(|(_, look)| *look);
             (path, looks.max().unwrap_or(Look::Closed))
         });
@@ -143,8 +145,11 @@ impl Documents {
     /// Returns the documents to which lock files belong.
     async fn of_lock_files(&self, lock_files: Vec<RelPath>) -> Vec<RelPath> {
         let this = self.clone();
-        let document =
-            move |path: &RelPath| this.conventions.document_of(path, || beside(&this.folder, path));
+        let document = move |path: &RelPath| {
+            let document = this.conventions.document_of(path, || beside(&this.folder, path));
+            this.copies.note(&this.folder, path, document.as_ref());
+            document
+        };
         spawn_blocking(move || lock_files.iter().filter_map(document).collect())
             .await
             .unwrap_or_default()

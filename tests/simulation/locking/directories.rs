@@ -55,3 +55,18 @@ fn a_new_file_stays_a_copy_if_the_holder_has_used_its_name() {
     peers.expect("docs/deleted", None, &[3]);
     peers.expect("docs/taken", Some(5), &[4]);
 }
+
+#[test]
+fn the_newest_of_a_file_servers_saves_gets_the_name() {
+    let mut peers = TestGroup::locked(Role::Editor);
+    peers.report_dirs(OTHER, &[path("docs")]);
+    peers.devices[OTHER].engine.set_editors(Some([].into()));
+    let grant = peers.lock("docs/", 1);
+    peers.edit("docs/new", 2);
+    peers.edit("docs/new", 3);
+    peers.say(vec![Item::LockEnd(LockEnd {
+        grant,
+        reason: EndReason::Released,
+    })]);
+    peers.expect("docs/new", Some(3), &[2]);
+}

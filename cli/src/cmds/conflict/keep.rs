@@ -124,7 +124,10 @@ fn choose<'n>(named: &'n Named, text: &OsStr) -> Result<&'n v1::ConflictVersion,
         let device = version.author.unwrap_or_default();
         let begins = |id: &str| typed.len() >= MIN_ID && id.as_bytes().starts_with(&typed);
         let copy = Path::new(OsStr::from_bytes(&each.copy)).file_name();
+        // The copy of an SMB user's save is named after USER@DEVICE.
+        let byline = format!("(conflict {},", String::from_utf8_lossy(&typed));
         (is_copy(each) && copy == file_name)
+            || (typed.contains(&b'@') && copy.is_some_and(|copy| copy.to_string_lossy().contains(&byline)))
             || begins(&device.id)
             || begins(&version.id)
             || [device.name, device.person]

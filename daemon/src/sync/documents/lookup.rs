@@ -36,7 +36,7 @@ pub(super) enum Look {
     Open,
 }
 
-fn place(folder: &Path, path: &RelPath) -> PathBuf {
+pub(super) fn place(folder: &Path, path: &RelPath) -> PathBuf {
     folder.join(OsStr::from_bytes(path.as_bytes()))
 }
 
@@ -79,8 +79,10 @@ fn look_as(
     let looks = lock_files.into_iter().filter_map(|(path, keeps_open)| {
         let lock_file = place(folder, &path);
         let found = fs::symlink_metadata(&lock_file).ok()?;
+        // Clients write as the daemon's user.
+        let is_of_client = || found.uid() == user && !is_of_here(&lock_file, &found);
         let is_open = found.is_file()
-            && (!(has_bridge && keeps_open) || is_of_here(&lock_file, &found))
+            && !(has_bridge && keeps_open && is_of_client())
             && is_live(&lock_file, &found, folder, document, user);
         Some((path, if is_open { Look::Open } else { Look::Left }))
     });
@@ -164,6 +166,17 @@ mod tests {
         assert_eq!(looks(), Look::Left);
         fs::write(dir.path().join("~$plan.odt"), "ben").unwrap();
         assert_eq!(looks(), Look::Open);
+    }
+
+    #[test]
+    fn a_bridge_overrides_only_the_lock_files_of_its_clients() {
+        let (dir, document) = (tempfile::tempdir().unwrap(), RelPath::parse("plan.dwg").unwrap());
+        fs::write(dir.path().join("plan.dwl"), "ben").unwrap();
+        let look = |user| look_as(user, dir.path(), &Conventions::default(), &document, true)[0].1;
+        assert_eq!(
+            [p2p_sync_platform::users::user_id(), u32::MAX].map(look),
+            [Look::Left, Look::Open]
+        );
     }
 
     #[test]

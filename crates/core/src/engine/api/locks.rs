@@ -29,12 +29,15 @@ impl SyncEngine {
         self.parts.global.editors = files.map(Editors::new);
     }
 
-    /// Returns whether this device published the version that is installed at a path.
+    /// Returns whether this device published the version that is installed at a path, other than by undoing a mass change.
     #[must_use]
     pub fn has_written(&self, path: &RelPath, view: &dyn StateView) -> bool {
-        let replica = &self.parts.global.replica;
-        let row = self.store(view).installed(path);
-        row.is_some_and(|row| row.dots.iter().any(|dot| replica.is_own(dot.device)))
+        let (replica, store) = (&self.parts.global.replica, self.store(view));
+        store.installed(path).is_some_and(|row| {
+            row.dots
+                .iter()
+                .any(|dot| replica.is_own(dot.device) && !store.is_restored(*dot))
+        })
     }
 
     /// Returns the state of locking at this time, in milliseconds since 1970.
