@@ -269,9 +269,9 @@ impl Installer {
         if self.plain {
             return Err(Errno::INVAL);
         }
-        self.own
-            .tmp
-            .rename_with(slot, &spot.dir, spot.name(), RenameFlags::EXCHANGE)
+        // In this order, watchers see the old file leave and then the new one arrive. In the other, Nautilus drops it from its view.
+        spot.dir
+            .rename_with(spot.name(), &self.own.tmp, slot, RenameFlags::EXCHANGE)
     }
 
     /// Returns the path to the user whose data came out of an exchange. The new entry was visible in the folder for an instant,

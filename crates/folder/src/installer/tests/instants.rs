@@ -188,3 +188,17 @@ fn what_is_written_to_a_replaced_file_much_later_is_found_within_seconds() {
     assert_eq!(found.len(), 1);
     assert_eq!(rig.read(&found[0].kept_at.to_string()), "12");
 }
+
+#[test]
+fn a_watcher_sees_the_new_file_arrive_last() {
+    use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
+    let rig = Rig::new();
+    fs::write(rig.path("p"), "old").unwrap();
+    let watch = inotify::init(CreateFlags::NONBLOCK).unwrap();
+    inotify::add_watch(&watch, rig.path(""), WatchFlags::MOVE).unwrap();
+    rig.install_one(rig.put_bytes("p", "new"));
+    let mut buffer = [std::mem::MaybeUninit::uninit(); 1024];
+    let mut events = inotify::Reader::new(&watch, &mut buffer);
+    let last = std::iter::from_fn(|| Some(events.next().ok()?.events())).last();
+    assert_eq!(last, Some(ReadFlags::MOVED_TO));
+}
