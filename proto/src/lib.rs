@@ -12,6 +12,7 @@ mod erased;
 mod health;
 #[cfg_attr(not(internal_docs), doc(hidden))]
 pub mod home_path;
+mod lock;
 mod merge;
 #[cfg_attr(not(internal_docs), doc(hidden))]
 pub mod method;

@@ -61,8 +61,8 @@ class Site:
         run(SDBOOT, "down", self.host)
 
     def locks(self) -> dict[str, str]:
-        """Returns the notes of the explicit locks, by path."""
-        return {lock["paths"][0]["path"]: lock["note"] for lock in self.ctl("locks")["locks"] if lock["note"]}
+        """Returns the notes of the document locks, by path."""
+        return {lock["paths"][0]["path"]: lock["note"] for lock in self.ctl("locks")["locks"] if lock["until"]}
 
     def contents(self, pattern: str) -> dict[str, bytes]:
         try:

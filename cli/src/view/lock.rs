@@ -17,6 +17,7 @@ pub(crate) struct OneJson {
     note: String,
     mine: bool,
     confirmed: bool,
+    automatic: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -65,6 +66,7 @@ pub(crate) fn one(lock: v1::Lock) -> OneJson {
         directory: path.directory,
     };
     OneJson {
+        automatic: lock.is_automatic(),
         paths: lock.paths.iter().map(path).collect(),
         holder: lock.holder.map(DeviceJson::from),
         token: format!("{}.{}", lock.epoch, lock.number),

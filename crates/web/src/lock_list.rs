@@ -3,6 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use maud::{Markup, html};
+use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{device_text, escape};
 use tonic::{Request, Status};
@@ -104,8 +105,13 @@ pub(super) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
 }
 
 fn row(visitor: &Visitor, lock: &v1::Lock) -> Markup {
-    let content = html! { div.title { strong { (paths(lock)) } } (terms(lock)) };
-    let (mood, button) = if lock.mine {
+    let content = html! {
+        div.title { strong { (paths(lock)) } @if lock.is_automatic() { (ui::badge(Mood::Idle, "Automatic")) } }
+        (terms(lock))
+    };
+    let (mood, button) = if lock.note == v1::Lock::SAVE_NOTE {
+        (Mood::Idle, html! {})
+    } else if lock.mine {
         (
             Mood::Busy,
             visitor.form(
@@ -132,6 +138,7 @@ fn voter_row(voter: &v1::Voter) -> Markup {
 pub(super) async fn acquire(site: &Site, form: &Query) -> Result<String, Status> {
     let typed = form.text("path");
     let path = typed.trim_matches('/').as_bytes().to_vec();
+    let is_missing = is_missing(site, &path).await;
     let listing = Request::new(v1::ListPartsRequest { path: path.clone() });
     let directory = typed.ends_with('/') || site.rpcs.list_parts(listing).await.is_ok();
     let hours = DURATIONS
@@ -150,7 +157,23 @@ pub(super) async fn acquire(site: &Site, form: &Query) -> Result<String, Status>
         .await?
         .into_inner()
         .lock;
-    Ok(format!("Locked {}.", paths(&lock.unwrap_or_default())))
+    let name = paths(&lock.unwrap_or_default());
+    Ok(match is_missing {
+        true => ui::warning(&format!(
+            "{name} does not exist; the lock only reserves its name. If this was a typo, unlock it."
+        )),
+        false => format!("Locked {name}."),
+    })
+}
+
+async fn is_missing(site: &Site, path: &[u8]) -> bool {
+    let Ok(path) = RelPath::parse(path) else {
+        return false;
+    };
+    let why = site.rpcs.path_state(path).await;
+    why.is_ok_and(|why| {
+        !why.present && matches!(why.cause(), v1::PathCause::Unknown | v1::PathCause::Deleted)
+    })
 }
 
 pub(super) async fn release(site: &Site, query: &Query) -> Result<String, Status> {

@@ -8,6 +8,7 @@ use tonic::{Request, Status};
 use super::Site;
 use super::query::{Query, link};
 use super::sessions::Visitor;
+use super::ui::{Mood, icon};
 
 /// The locks that are held.
 #[derive(Debug, Default)]
@@ -32,7 +33,9 @@ impl Locks {
     /// Returns the button that locks a file or releases this device's lock on it. `present` is its current version.
     pub(super) fn button(&self, visitor: &Visitor, path: &[u8], present: Option<&v1::PathVersion>) -> Markup {
         let form = |action: &str, fields: Markup| visitor.form(&link(action, "path", path), &fields);
-        match self.covering(path) {
+        // These give way to a manual lock.
+        let yields = |lock: &v1::Lock| lock.note == v1::Lock::SAVE_NOTE || (lock.mine && lock.is_automatic());
+        match self.covering(path).filter(|lock| !yields(lock)) {
             Some(lock) if lock.mine && lock.paths.contains(&file(path)) => {
                 form("/unlock", html! { button.quiet { "Unlock" } })
             }
@@ -53,11 +56,13 @@ impl Locks {
     pub(super) fn on(&self, path: &[u8]) -> Markup {
         html! {
             @if let Some(lock) = self.covering(path) {
-                span.faint {
-                    " locked by "
-                    @if lock.mine { "this device" }
-                    @else if let Some(holder) = &lock.holder { (device_text(holder)) }
-                    @if !lock.note.is_empty() { ": " (escape(lock.note.as_bytes())) }
+                @let holder = lock.holder.as_ref().filter(|_| !lock.mine).map_or("this device".to_owned(), device_text);
+                @let mood = if lock.is_automatic() { Mood::Idle } else if lock.mine { Mood::Busy } else { Mood::Look };
+                span.faint.lock {
+                    span class={ "badge " (mood.class()) } {
+                        (icon("lock")) @if lock.is_automatic() { "auto-" } "locked by " (holder)
+                    }
+                    " " (escape(lock.note.as_bytes()))
                 }
             }
         }

@@ -8,6 +8,7 @@ pub(super) use super::icons::icon;
 
 /// Marks a notice as a failure.
 const FAILURE: &str = "Error: ";
+const WARNING: &str = "Warning: ";
 
 /// The colour and icon of a state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -121,11 +122,16 @@ pub(super) fn failure(status: &Status) -> String {
     format!("{FAILURE}{}", lines.join("\n"))
 }
 
-/// Returns the banner with an action's result, which is a success unless it comes from [`failure`].
+pub(super) fn warning(text: &str) -> String {
+    format!("{WARNING}{text}")
+}
+
+/// Returns the banner with an action's result, which is a success unless it comes from [`failure`] or [`warning`].
 pub(super) fn notice(text: &str) -> Markup {
-    let (mood, role, text) = match text.strip_prefix(FAILURE) {
-        Some(text) => (Mood::Bad, "alert", text),
-        None => (Mood::Well, "status", text),
+    let (mood, role, text) = match (text.strip_prefix(FAILURE), text.strip_prefix(WARNING)) {
+        (Some(text), _) => (Mood::Bad, "alert", text),
+        (_, Some(text)) => (Mood::Look, "alert", text),
+        _ => (Mood::Well, "status", text),
     };
     html! {
         div class={ "notice " (mood.class()) } role=(role) {

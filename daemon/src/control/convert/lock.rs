@@ -20,7 +20,11 @@ pub(in crate::control) fn lock(lock: LockReport, names: &StatusSnapshot) -> v1::
         number: lock.token.n,
         since: Some(time(lock.since_ms)),
         until: lock.until_ms.map(time),
-        note: lock.note,
+        note: match lock.note.as_str() {
+            _ if !lock.durable => v1::Lock::SAVE_NOTE.to_owned(),
+            v1::Lock::SAVE_NOTE => lock.note.trim_matches(['[', ']']).to_owned(),
+            _ => lock.note,
+        },
         mine: lock.is_own,
         confirmed: lock.is_confirmed,
     }
