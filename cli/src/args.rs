@@ -135,6 +135,9 @@ Examples:
     /// Open the web UI in a browser
     #[command(after_help = help::OPEN)]
     Open {
+        /// Show the history of this file or directory
+        #[arg(value_hint = ValueHint::AnyPath)]
+        path: Option<OsString>,
         /// Print the link instead of opening it
         #[arg(long)]
         print: bool,

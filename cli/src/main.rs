@@ -286,7 +286,7 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
         Some(Command::Status) => cmds::status::run(session).await,
         Some(Command::Doctor { scope }) => all_folders::run(session, scope, cmds::doctor::run).await,
         Some(Command::Folder { command }) => cmds::folder::run(session, command).await,
-        Some(Command::Open { print }) => cmds::open::run(session, print).await,
+        Some(Command::Open { path, print }) => cmds::open::run(session, path, print).await,
         Some(Command::Web { command }) => cmds::web::run(session, command).await,
         Some(Command::Peers { all, command }) => match command {
             None => cmds::peers::list(session, all).await,

@@ -92,6 +92,29 @@ fn a_browser_sees_the_group_with_the_address_that_open_prints() -> Result<()> {
 }
 
 #[test]
+fn head_describes_a_download_and_does_not_redeem_a_link() -> Result<()> {
+    let device = Device::started("anna")?;
+    device.write("a\u{200f}&b", "plan")?;
+    let (browser, name) = (Browser::open(&device)?, "a%E2%80%8F%26b");
+    let head = browser.request("HEAD", &format!("/download?path={name}"), "")?;
+    ensure!(
+        head.contains("content-length: 4\r") && head.contains(name) && head.ends_with("\r\n\r\n"),
+        "{head}"
+    );
+    ensure!(
+        browser
+            .request("PUT", "/", "")?
+            .contains("allow: GET, HEAD, POST")
+    );
+    let url = device.ctl_ok(["open", "--print", "a\u{200f}&b"])?;
+    let (_, link) = url.trim().split_once(&browser.host).context("The same server")?;
+    ensure!(!browser.request("HEAD", link, "")?.contains("set-cookie"));
+    let opened = browser.get(link)?;
+    ensure!(opened.contains(&format!("/file?path={name}\r")), "{opened}");
+    Ok(())
+}
+
+#[test]
 fn a_conflict_and_an_old_version_show_their_lines_and_all_of_it_is_text() -> Result<()> {
     const NAME: &str = "<b onclick=x()>&amp;.txt";
     let mut group = Group::of(2)?;

@@ -1,17 +1,19 @@
 //! `syncctl open`: opens the web UI.
 
+use std::ffi::{OsStr, OsString};
 use std::io;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use p2p_sync_platform::ext::CommandExt as _;
+use p2p_sync_platform::ext::{CommandExt as _, OsStrExt as _};
 use p2p_sync_proto::v1::page_service_client::PageServiceClient;
 use p2p_sync_proto::{reason, v1};
+use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use serde::Serialize;
 
-use crate::client::Ambiguity;
+use crate::client::{Ambiguity, folder_of};
 use crate::output::{Stop, escape, prose};
-use crate::{CALL_TIMEOUT, Session};
+use crate::{CALL_TIMEOUT, Session, place};
 
 /// What opens an address on a Linux desktop.
 const OPENER: &str = "xdg-open";
@@ -27,7 +29,11 @@ struct Json<'a> {
     valid_seconds: Option<i64>,
 }
 
-pub(crate) async fn run(session: &mut Session<'_>, print: bool) -> Result<(), Stop> {
+pub(crate) async fn run(session: &mut Session<'_>, path: Option<OsString>, print: bool) -> Result<(), Stop> {
+    let target = match path {
+        Some(path) => parameter(session, &path).await?,
+        None => String::new(),
+    };
     let call = async {
         // A request that names no folder opens the overview of all folders.
         let channel = match session.connect(Ambiguity::List).await {
@@ -40,7 +46,8 @@ pub(crate) async fn run(session: &mut Session<'_>, print: bool) -> Result<(), St
             .await?
             .into_inner())
     };
-    let page = session.in_time(CALL_TIMEOUT, call).await?;
+    let mut page = session.in_time(CALL_TIMEOUT, call).await?;
+    page.url += &target;
     let json = Json {
         schema: "p2psync.open/1",
         url: &page.url,
@@ -66,6 +73,14 @@ pub(crate) async fn run(session: &mut Session<'_>, print: bool) -> Result<(), St
         ));
     }
     Ok(())
+}
+
+/// Returns the parameter that leads to an entry's history. A slash marks a directory.
+async fn parameter(session: &mut Session<'_>, typed: &OsString) -> Result<String, Stop> {
+    let mut path = place::of(session, typed).await?;
+    let folder = folder_of(session.channel().await?, session.timeout(CALL_TIMEOUT)).await?;
+    path.extend(folder.join(OsStr::from_bytes(&path)).is_dir().then_some(b'/'));
+    Ok(format!("&path={}", percent_encode(&path, NON_ALPHANUMERIC)))
 }
 
 /// Has the desktop open an address. The browser outlives this program and its terminal.

@@ -16,6 +16,7 @@ use p2p_sync_proto::{reason, v1};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::time::timeout;
 use tonic::{Request, Response, Status};
 
 use super::folders::{FolderSource, Folders};
@@ -27,6 +28,8 @@ use crate::config::{Origin, Web};
 
 /// The time between two attempts to start. An interface or a certificate may appear after the daemon has started.
 const RETRY: Duration = Duration::from_secs(2);
+/// The time between two checks of the certificate.
+const RECHECK: Duration = Duration::from_hours(1);
 
 /// A device's fixed address for the web UI.
 #[derive(Debug, Clone)]
@@ -133,12 +136,13 @@ impl WebAccess {
 }
 
 async fn retry(shared: Weak<Shared>, mut problem: watch::Receiver<Option<String>>) {
-    while problem.wait_for(Option::is_some).await.is_ok() {
+    while timeout(RECHECK, problem.wait_for(Option::is_some))
+        .await
+        .map_or(true, |waited| waited.is_ok())
+    {
         tokio::time::sleep(RETRY).await;
         let Some(shared) = shared.upgrade() else { return };
-        if shared.problem.borrow().is_some() {
-            shared.apply(&mut *shared.state.lock().await).await;
-        }
+        shared.apply(&mut *shared.state.lock().await).await;
     }
 }
 
@@ -163,6 +167,10 @@ impl Shared {
                 Err(why) => Some(format!("The web UI is not listening on {address}: {why}")),
             },
         };
+        let problem = problem.or_else(|| {
+            let fixed = state.running.as_ref()?.server.fixed.as_ref()?;
+            locked(&fixed.tls).as_ref()?.expiry_warning(SystemTime::now())
+        });
         if self.problem.send_replace(problem.clone()) != problem
             && let Some(problem) = problem
         {

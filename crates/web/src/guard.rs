@@ -132,9 +132,15 @@ fn foreign() -> Refusal {
 }
 
 /// Returns the `Set-Cookie` value for a session. Without `max_age`, the cookie ends when the browser is closed.
-pub(super) fn set_cookie(own: SocketAddr, origin: &Origin, id: &str, max_age: Option<Duration>) -> String {
+pub(super) fn set_cookie(
+    own: SocketAddr,
+    headers: &HeaderMap,
+    origin: &Origin,
+    id: &str,
+    max_age: Option<Duration>,
+) -> String {
     let secure = if origin.is_https { "; Secure" } else { "" };
     let max_age = max_age.map(|age| format!("; Max-Age={}", age.as_secs()));
-    let (name, max_age) = (cookie_name(own), max_age.unwrap_or_default());
+    let (name, max_age) = (cookie_name(own, headers), max_age.unwrap_or_default());
     format!("{name}={id}; Path=/; HttpOnly; SameSite=Strict{secure}{max_age}")
 }

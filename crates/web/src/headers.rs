@@ -18,21 +18,19 @@ pub(super) fn only<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
 }
 
 /// Returns the name of the cookie. Browsers send the cookies of an address to all of its ports, where other daemons may have
-/// pages of their own.
-pub(super) fn cookie_name(own: SocketAddr) -> String {
-    format!("p2p-sync-{}", own.port())
+/// pages of their own. Through a tunnel, only the port in `Host` tells those apart.
+pub(super) fn cookie_name(own: SocketAddr, headers: &HeaderMap) -> String {
+    let port = only(headers, "host").and_then(|host| host.rsplit_once(':')?.1.parse::<u16>().ok());
+    format!("p2p-sync-{}", port.unwrap_or(own.port()))
 }
 
-/// Returns the session's secret.
+/// Returns the session's secret. The cookies of other applications may contain any bytes.
 pub(super) fn cookie(headers: &HeaderMap, own: SocketAddr) -> Option<&str> {
-    let name = cookie_name(own);
-    let lines = headers
-        .get_all("cookie")
-        .iter()
-        .filter_map(|line| line.to_str().ok());
+    let name = cookie_name(own, headers);
+    let lines = headers.get_all("cookie").iter();
     lines
-        .flat_map(|line| line.split(';'))
-        .filter_map(|pair| pair.trim().split_once('='))
+        .flat_map(|line| line.as_bytes().split(|byte| *byte == b';'))
+        .filter_map(|pair| str::from_utf8(pair).ok()?.trim().split_once('='))
         .find_map(|(key, value)| (key == name).then_some(value))
 }
 
@@ -99,6 +97,23 @@ mod tests {
             headers.append(*name, HeaderValue::from_str(value).unwrap());
         }
         headers
+    }
+
+    #[test]
+    fn each_tunnel_has_its_own_cookie_among_those_of_other_applications() {
+        let own = SocketAddr::from(([127, 0, 0, 1], 22080));
+        let all = "user=J\u{fc}rgen; p2p-sync-8001=a; p2p-sync-8002=b; p2p-sync-22080=c";
+        for (host, secret) in [
+            ("localhost:8001", "a"),
+            ("[::1]:8002", "b"),
+            ("[::1]", "c"),
+            ("nas", "c"),
+        ] {
+            assert_eq!(
+                cookie(&headers(&[("host", host), ("cookie", all)]), own),
+                Some(secret)
+            );
+        }
     }
 
     #[test]

@@ -104,14 +104,18 @@ pub(super) async fn submit(
     };
     let id = server.sessions().start(kind, peer.uid, issuer, Instant::now());
     let id = id.map_err(|error| internal(&error))?;
-    let cookie = guard::set_cookie(server.address, origin, &id, max_age);
+    let cookie = guard::set_cookie(server.address, headers, origin, &id, max_age);
     let mut response = to(local_path(&next))?;
     response.headers_mut().insert(SET_COOKIE, header(&cookie)?);
     Ok(response)
 }
 
 /// Returns the page after a sign-out, which also removes the cookie.
-pub(super) fn signed_out(server: &Server, origin: &Origin) -> Result<Response<Body>, Refusal> {
+pub(super) fn signed_out(
+    server: &Server,
+    headers: &HeaderMap,
+    origin: &Origin,
+) -> Result<Response<Body>, Refusal> {
     let mut response = if server.fixed.as_ref().is_some_and(|fixed| fixed.login.is_some()) {
         to(LOGIN)?
     } else {
@@ -120,7 +124,7 @@ pub(super) fn signed_out(server: &Server, origin: &Origin) -> Result<Response<Bo
             &html! { p { "To sign in again, run: " code { "syncctl open" } } },
         )
     };
-    let cookie = guard::set_cookie(server.address, origin, "", Some(Duration::ZERO));
+    let cookie = guard::set_cookie(server.address, headers, origin, "", Some(Duration::ZERO));
     response.headers_mut().insert(SET_COOKIE, header(&cookie)?);
     Ok(response)
 }

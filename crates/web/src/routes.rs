@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use axum::body::Body;
-use axum::http::header::{LOCATION, SET_COOKIE};
-use axum::http::{self, HeaderValue, Method, Response, StatusCode};
+use axum::http::header::{ALLOW, LOCATION, SET_COOKIE};
+use axum::http::{self, HeaderMap, HeaderValue, Method, Response, StatusCode};
 
 use super::dashboard::{self, DASHBOARD};
 use super::files::{Transfer, upload};
@@ -23,7 +23,7 @@ use super::guard::{self, Refusal};
 use super::headers::cookie;
 use super::lifecycle::Subject;
 use super::login::{self, LOGIN};
-use super::query::Query;
+use super::query::{Query, link};
 use super::server::Peer;
 use super::sessions::Visitor;
 use super::{Server, adding, offers, origin, views};
@@ -62,7 +62,12 @@ pub(super) async fn answer(
 }
 
 async fn route(server: &Arc<Server>, peer: &Peer, request: http::Request<Body>) -> Answer {
-    let (head, body) = request.into_parts();
+    let (mut head, body) = request.into_parts();
+    // hyper omits the body.
+    let is_head = head.method == Method::HEAD;
+    if is_head {
+        head.method = Method::GET;
+    }
     let origin = origin::of_request(server, &head.headers)?;
     let target = head.uri.path_and_query().filter(|_| head.method == Method::GET);
     let target = target.map_or("/", |target| target.as_str());
@@ -76,7 +81,9 @@ async fn route(server: &Arc<Server>, peer: &Peer, request: http::Request<Body>) 
         (&Method::GET, "/style.css") => return Ok(typed("text/css; charset=utf-8", STYLE)),
         (&Method::GET, "/live.js") => return Ok(typed("text/javascript; charset=utf-8", SCRIPT)),
         (&Method::GET, "/icon.svg") => return Ok(typed("image/svg+xml", ICON)),
-        (&Method::GET, "/open") => return open(server, peer, &origin, id, name, &query),
+        // The link works only once, so a link checker must not redeem it.
+        (_, "/open") if is_head => return to("/"),
+        (&Method::GET, "/open") => return open(server, peer, &origin, &head.headers, name, &query),
         (&Method::POST, LOGIN) => return login::submit(server, peer, &origin, &head.headers, body).await,
         _ => {}
     }
@@ -96,13 +103,15 @@ async fn route(server: &Arc<Server>, peer: &Peer, request: http::Request<Body>) 
         }
         _ => {
             let why = "Unsupported request method.";
-            return Err(Refusal::new(StatusCode::METHOD_NOT_ALLOWED, why));
+            let mut response = frame::refusal(&Refusal::new(StatusCode::METHOD_NOT_ALLOWED, why));
+            response.headers_mut().insert(ALLOW, header("GET, HEAD, POST")?);
+            return Ok(response);
         }
     };
     match (name, path, &form) {
         (None, "/leave", Some(_)) => {
             server.sessions().leave(&visitor);
-            return login::signed_out(server, &origin);
+            return login::signed_out(server, &head.headers, &origin);
         }
         (None, LOGIN, None) => return to("/"),
         _ => {}
@@ -124,12 +133,12 @@ async fn route(server: &Arc<Server>, peer: &Peer, request: http::Request<Body>) 
     Ok(response)
 }
 
-/// Exchanges the link's token for a session. `current` is the browser's cookie.
+/// Exchanges the link's token for a session. With `path`, it leads to that entry's history.
 fn open(
     server: &Server,
     peer: &Peer,
     origin: &Origin,
-    current: &str,
+    headers: &HeaderMap,
     folder: Option<&str>,
     query: &Query,
 ) -> Answer {
@@ -145,13 +154,21 @@ fn open(
             syncctl open";
         Refusal::new(StatusCode::FORBIDDEN, why)
     })?;
+    let current = cookie(headers, server.address).unwrap_or_default();
     let cookie = guard::set_cookie(
         server.address,
+        headers,
         origin,
         sessions.prefer(current, &id, uid, now),
         None,
     );
-    let mut response = to(&format!("{}/", folder.map(base_of).unwrap_or_default()))?;
+    let view = match query.get("path") {
+        None => "/".to_owned(),
+        Some(path) => path
+            .strip_suffix(b"/")
+            .map_or_else(|| link("/file", "path", path), |dir| link("/log", "path", dir)),
+    };
+    let mut response = to(&(folder.map(base_of).unwrap_or_default() + &view))?;
     response.headers_mut().insert(SET_COOKIE, header(&cookie)?);
     Ok(response)
 }

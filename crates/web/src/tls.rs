@@ -11,9 +11,12 @@ use std::{fmt, fs};
 use p2p_sync_folder::word_file;
 use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, KeyPair, date_time_ymd};
 use rustls::ServerConfig;
+use rustls::client::verify_server_name;
 use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::server::ParsedCertificate;
 use sha2::{Digest as _, Sha256};
+use yasna::models::{GeneralizedTime, UTCTime};
 
 use super::password::write_private;
 use crate::config::Web;
@@ -25,6 +28,8 @@ const DAY: Duration = Duration::from_hours(24);
 const VALID_DAYS: u32 = 820;
 /// A generated certificate is replaced if it is loaded with fewer days left.
 const RENEW_DAYS: u32 = 30;
+/// The longest warning before the expiry of a configured certificate.
+const WARNING_SECONDS: i64 = 14 * 24 * 3600;
 
 /// A certificate with its key.
 #[derive(Clone)]
@@ -32,6 +37,8 @@ pub(super) struct Tls {
     pub(super) config: Arc<ServerConfig>,
     /// SHA-256, as browsers and `openssl x509 -fingerprint` show it.
     pub(super) fingerprint: String,
+    /// The period of validity in Unix seconds, if it can be read.
+    validity: Option<[i64; 2]>,
 }
 
 impl fmt::Debug for Tls {
@@ -62,7 +69,7 @@ impl Tls {
         let mut stored = word_file::read(&path).map_err(|error| unusable(&error))?;
         if let Some(text) = &stored {
             let expiry = expiry(text).ok_or_else(|| unusable(&"damaged, or written by a newer release"))?;
-            if expiry < seconds(now + DAY * RENEW_DAYS) {
+            if expiry < seconds(now + DAY * RENEW_DAYS) || lacks_public_name(text, web) {
                 stored = None;
             }
         }
@@ -80,10 +87,22 @@ impl Tls {
         Self::parse(text.as_bytes(), text.as_bytes()).map_err(|why| unusable(&why))
     }
 
+    /// Returns a warning if the certificate has expired, or if its renewal is overdue.
+    pub(super) fn expiry_warning(&self, now: SystemTime) -> Option<String> {
+        let [start, end] = self.validity?;
+        let left = end - i64::try_from(seconds(now)).ok()?;
+        let date = jiff::Timestamp::from_second(end).ok()?.strftime("%Y-%m-%d");
+        let verb = if left < 0 { "expired" } else { "expires" };
+        // Short-lived certificates are renewed when a third of their time is left.
+        (left < WARNING_SECONDS.min((end - start) / 6))
+            .then(|| format!("The web UI's certificate {verb} on {date}; renew the file in [web] cert"))
+    }
+
     fn parse(cert: &[u8], key: &[u8]) -> Result<Self, String> {
         let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(cert).collect();
         let chain = chain.unwrap_or_default();
         let digest = Sha256::digest(chain.first().ok_or("found no certificate in PEM format")?);
+        let validity = chain.first().and_then(|cert| validity(cert));
         let key = PrivateKeyDer::from_pem_slice(key)
             .map_err(|_| "found no unencrypted private key in PEM format")?;
         let mut config =
@@ -101,8 +120,39 @@ impl Tls {
         Ok(Self {
             config: Arc::new(config),
             fingerprint: pairs.join(":"),
+            validity,
         })
     }
+}
+
+/// Reads `notBefore` and `notAfter` of an X.509 v3 certificate.
+fn validity(cert: &[u8]) -> Option<[i64; 2]> {
+    let field = |der: &[u8], index: usize| {
+        let fields = yasna::parse_der(der, |reader| reader.collect_sequence_of(|field| field.read_der()));
+        fields.ok()?.into_iter().nth(index)
+    };
+    let period = field(&field(cert, 0)?, 4)?;
+    let time = |index| {
+        let der = field(&period, index)?;
+        let short = yasna::decode_der(&der).map(|time: UTCTime| *time.datetime());
+        let time = short.or_else(|_| yasna::decode_der(&der).map(|time: GeneralizedTime| *time.datetime()));
+        Some(time.ok()?.unix_timestamp())
+    };
+    Some([time(0)?, time(1)?])
+}
+
+/// Returns whether a host in `public_urls` is missing from a certificate. Addresses and host names that change by themselves do
+/// not count, because users have to trust each new certificate again.
+fn lacks_public_name(pem: &str, web: &Web) -> bool {
+    let Ok(der) = CertificateDer::from_pem_slice(pem.as_bytes()) else {
+        return false;
+    };
+    let mut names = web
+        .public_urls
+        .iter()
+        .filter_map(|url| ServerName::try_from(url.host.as_str()).ok());
+    ParsedCertificate::try_from(&der)
+        .is_ok_and(|cert| names.any(|name| verify_server_name(&cert, &name).is_err()))
 }
 
 fn seconds(time: SystemTime) -> u64 {
@@ -118,7 +168,11 @@ fn expiry(text: &str) -> Option<u64> {
 /// Returns the text of the file.
 fn generate(web: &Web, now: SystemTime) -> Result<String, rcgen::Error> {
     let mut names = web.own_names();
-    names.extend(web.public_urls.iter().map(|url| url.host.clone()));
+    names.extend(
+        web.public_urls
+            .iter()
+            .map(|url| url.host.trim_end_matches('.').to_owned()),
+    );
     names.extend(super::access::addresses(web).iter().map(ToString::to_string));
     let mut params = CertificateParams::new(names)?;
     let subject = format!("p2p-sync on {}", web.host_name);
@@ -151,6 +205,38 @@ mod tests {
         assert_ne!(load(800).unwrap().fingerprint, first);
         fs::write(dir.path().join(FILE), "p2p-sync web certificate 2\n0\n").unwrap();
         assert!(load(0).unwrap_err().contains("newer release"));
+    }
+
+    #[test]
+    fn a_new_public_name_gets_a_new_certificate_once() {
+        let (dir, mut web) = (tempfile::tempdir().unwrap(), Web::default());
+        let load = |web: &Web| Tls::load(web, dir.path(), SystemTime::now()).unwrap().fingerprint;
+        for host in ["Sync.example.org", "192.0.2.7", "[2001:db8::1]:8"] {
+            let before = load(&web);
+            web.public_urls
+                .extend(crate::config::Origin::of_authority(true, host));
+            let after = load(&web);
+            assert_ne!(before, after, "{host}");
+            assert_eq!(load(&web), after, "{host}");
+        }
+    }
+
+    #[test]
+    fn an_expiring_certificate_is_reported_with_its_date() {
+        // From 2050 on, dates have another encoding.
+        for (day, date) in [(10_000, "1999-08-16"), (30_000, "2054-05-19")] {
+            let made = UNIX_EPOCH + DAY * day;
+            let text = generate(&Web::default(), made).unwrap();
+            let tls = Tls::parse(text.as_bytes(), text.as_bytes()).unwrap();
+            let warning = |days: u32| tls.expiry_warning(made + DAY * days).unwrap_or_default();
+            assert_eq!(warning(800), "");
+            assert!(
+                warning(810).contains(&format!("expires on {date}")),
+                "{}",
+                warning(810)
+            );
+            assert!(warning(830).contains("expired on"));
+        }
     }
 
     #[test]

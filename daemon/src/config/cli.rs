@@ -108,7 +108,7 @@ pub enum Subcommand {
     /// Run a relay server for devices that cannot connect directly
     #[command(
         after_help = "A relay stores no files and belongs to no group. Anyone who knows its address
-can use it, up to 512 devices at a time. It sees which devices communicate,
+can use it, up to 512 folders at a time. It sees which devices communicate,
 when and how much, but cannot read their traffic.
 
 Example:

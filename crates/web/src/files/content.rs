@@ -155,6 +155,14 @@ impl Content {
     }
 }
 
+/// Keeps direction marks, which Hebrew and Arabic names need. Controls and overrides could disguise the extension.
+fn download_name(name: &[u8]) -> String {
+    let is_unsafe =
+        |c: char| c.is_control() || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    let text = str::from_utf8(name).ok().filter(|text| !text.contains(is_unsafe));
+    text.map_or_else(|| escape(name), str::to_owned)
+}
+
 pub(super) async fn download(site: &Site, call: &Call) -> Result<Response<Body>, Refusal> {
     let (path, content) = Content::of(site, &call.query, u64::MAX).await?;
     let (size, tag, asked) = (content.size, format!("\"{}\"", content.tag), &call.transfer);
@@ -170,7 +178,7 @@ pub(super) async fn download(site: &Site, call: &Call) -> Result<Response<Body>,
         ),
     };
     let range = range.unwrap_or(0..size);
-    let name = encoded(escape(path.file_name()).as_bytes());
+    let name = encoded(download_name(path.file_name()).as_bytes());
     let headers = [
         (CONTENT_LENGTH, (range.end - range.start).to_string()),
         (
