@@ -295,6 +295,7 @@ impl Settings {
                 mode: layer.folder.mode.unwrap_or_default().0,
                 publishes_kept_back: layer.folder.withhold == Some(false),
                 lock_files: layer.lock.files.unwrap_or_default(),
+                notifies_desktop: layer.notify.desktop.unwrap_or(true),
                 ..Folders::default()
             },
             modes: layer.folder.modes.unwrap_or_default(),

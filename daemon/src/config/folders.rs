@@ -22,6 +22,8 @@ pub struct Folders {
     pub(crate) publishes_kept_back: bool,
     /// `[lock] files`.
     pub(crate) lock_files: Vec<String>,
+    /// `[notify] desktop`.
+    pub(crate) notifies_desktop: bool,
     /// Whether [`Settings::folder`] is synced. The default path is not if other folders are declared instead.
     pub(crate) has_primary: bool,
     pub(crate) declared: BTreeMap<String, Settings>,
@@ -150,6 +152,7 @@ impl Settings {
             folders: Folders {
                 mode,
                 lock_files: self.folders.lock_files.clone(),
+                notifies_desktop: self.folders.notifies_desktop,
                 ..Folders::default()
             },
             ..self.clone()

@@ -56,7 +56,7 @@ pub(super) const KEYS: [(&str, &[&str]); 11] = [
     ),
     ("versions", &["keep", "keep_deleted", "max_size"]),
     ("ledger", &["author_quota"]),
-    ("notify", &["command", "arrived", "absent_after"]),
+    ("notify", &["command", "arrived", "absent_after", "desktop"]),
     ("metrics", &["listen"]),
     ("lock", &["automatic", "documents", "files"]),
     (
@@ -247,6 +247,8 @@ pub struct Notify {
     pub arrived: Option<Vec<String>>,
     /// How long a member may be offline before there is a warning.
     pub absent_after: Option<String>,
+    /// Whether to show desktop notifications when there is no hook.
+    pub desktop: Option<bool>,
 }
 
 /// `[metrics]`.
@@ -363,6 +365,7 @@ impl Layer {
         fill(&mut self.notify.command, lower.notify.command);
         fill(&mut self.notify.arrived, lower.notify.arrived);
         fill(&mut self.notify.absent_after, lower.notify.absent_after);
+        fill(&mut self.notify.desktop, lower.notify.desktop);
         fill(&mut self.metrics.listen, lower.metrics.listen);
         fill(&mut self.web.listen, lower.web.listen);
         fill(&mut self.web.tls, lower.web.tls);
@@ -455,6 +458,7 @@ impl Layer {
             ("notify", "command") => self.notify.command = Some(list()),
             ("notify", "arrived") => self.notify.arrived = Some(list()),
             ("notify", "absent_after") => self.notify.absent_after = Some(text.to_owned()),
+            ("notify", "desktop") => self.notify.desktop = Some(boolean()?),
             ("metrics", "listen") => self.metrics.listen = Some(text.to_owned()),
             ("versions", "keep_deleted") => self.versions.keep_deleted = Some(boolean()?),
             ("versions", "max_size") => self.versions.max_size = Some(text.to_owned()),

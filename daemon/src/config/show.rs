@@ -163,6 +163,7 @@ impl Settings {
             set("ledger.author_quota", text(&format!("{}B", self.author_quota))),
             set("notify.command", list(&self.notify_command)),
             set("notify.arrived", list(&self.arrived_command)),
+            set("notify.desktop", self.folders.notifies_desktop.into()),
             set(
                 "notify.absent_after",
                 text(&monitoring::duration_text(self.absent_after)),

@@ -127,7 +127,8 @@ impl Supervisor {
         let options =
             settings::options(settings, rebind).map_err(|error| DaemonError::Loop(error.to_string()))?;
         Ok(Self {
-            notifier: Notifier::new(settings.notify_command.clone()),
+            notifier: Notifier::new(settings.notify_command.clone())
+                .or_desktop(settings.folders.notifies_desktop),
             options: Options {
                 socket: None,
                 ..options

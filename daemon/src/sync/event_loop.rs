@@ -14,6 +14,7 @@ mod documents;
 mod echoes;
 mod ending;
 mod failed;
+mod fenced;
 mod history;
 mod listening;
 mod merging;
@@ -142,6 +143,8 @@ pub(crate) struct EventLoop {
     /// The newest files that a program went on writing to after they were replaced.
     displaced: Vec<RelPath>,
     closed_dirs: Vec<RelPath>,
+    /// A conflict copy of a local save, and the holder of the lock that caused it.
+    fenced: Option<(RelPath, String)>,
     /// The number of rejected changes when the folder last equalled the group's.
     reverted: u64,
     /// New files that a program was still writing when they were looked at last.
@@ -199,6 +202,7 @@ impl EventLoop {
             scan_problems: Vec::new(),
             displaced: Vec::new(),
             closed_dirs: Vec::new(),
+            fenced: None,
             reverted: 0,
             unfinished: BTreeSet::new(),
             rule_problems: Vec::new(),
@@ -410,6 +414,7 @@ impl EventLoop {
             Output::Notify(notification) => {
                 self.note_repository(&notification);
                 self.note_lock_file(&notification);
+                self.note_fenced(&notification);
                 self.arrivals.note(&notification);
                 self.notify(notification);
             }

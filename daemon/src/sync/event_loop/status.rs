@@ -120,6 +120,7 @@ impl EventLoop {
             .chain(self.device_warnings())
             .chain(self.damage_warnings())
             .chain(self.document_warnings())
+            .chain(self.fenced_warning())
             .chain(connections)
             .chain(self.services.is_shared.then(shared))
             .chain(upgrades::warnings(&releases, &engine))

@@ -12,6 +12,7 @@ use p2p_sync_core::engine::FolderState;
 use p2p_sync_proto::words::escape_line;
 use tokio::sync::watch;
 
+use super::desktop;
 use crate::config::NOTICE;
 use crate::support::user_program;
 use crate::sync::api::{StatusSnapshot, Warning};
@@ -30,6 +31,8 @@ const WORTH: &[&str] = &[
     "JOIN_HELD",
     "DELETIONS_HELD",
     "LOCK_BROKEN",
+    "SAVED_UNDER_LOCK",
+    crate::sync::api::FILES_WITHHELD,
     DEVICE_ABSENT,
     "MASS_CHANGES",
     "MASS_CHANGE_APPLIED",
@@ -51,6 +54,8 @@ pub async fn tell(status: watch::Receiver<Arc<StatusSnapshot>>, command: Vec<Str
 #[derive(Debug, Clone)]
 pub(crate) struct Notifier {
     command: Vec<String>,
+    /// Whether the desktop gets the notices instead.
+    uses_desktop: bool,
     told: Arc<Mutex<Told>>,
 }
 
@@ -59,8 +64,15 @@ impl Notifier {
     pub(crate) fn new(command: Vec<String>) -> Self {
         Self {
             command,
+            uses_desktop: false,
             told: Arc::default(),
         }
+    }
+
+    /// Uses desktop notifications if they are wanted and there is no hook.
+    pub(crate) fn or_desktop(mut self, is_wanted: bool) -> Self {
+        self.uses_desktop = is_wanted && self.command.is_empty() && desktop::is_available();
+        self
     }
 
     /// Runs the hook for each notice until the folder has stopped. `label` returns the folder's name if there are several.
@@ -70,10 +82,17 @@ impl Notifier {
         label: impl Fn() -> Option<String>,
     ) {
         status.mark_changed();
-        while !self.command.is_empty() && status.changed().await.is_ok() {
+        while (self.uses_desktop || !self.command.is_empty()) && status.changed().await.is_ok() {
             tokio::time::sleep(SETTLE).await;
             let snapshot = status.borrow_and_update().clone();
-            for mut notice in self.notices(&snapshot) {
+            let notices = self.notices(&snapshot);
+            if self.uses_desktop {
+                if desktop::show(&notices, label()).await {
+                    tokio::time::sleep(desktop::INTERVAL).await;
+                }
+                continue;
+            }
+            for mut notice in notices {
                 if let Some(name) = label() {
                     notice.message = format!("folder {name}: {}", notice.message);
                 }
@@ -123,9 +142,11 @@ impl Told {
         let before = std::mem::take(&mut self.warnings);
         let mut news = Vec::new();
         for warning in worth {
-            // Requests, repairs and absences are tracked one by one; of the others the numbers may change.
+            // These are tracked one by one; in the others, numbers may change.
             let name = match warning.code {
-                "JOIN_REQUESTED" | "DAMAGE_REPAIRED" | DEVICE_ABSENT => warning.message.clone(),
+                "JOIN_REQUESTED" | "DAMAGE_REPAIRED" | "SAVED_UNDER_LOCK" | "LOCK_BROKEN" | DEVICE_ABSENT => {
+                    warning.message.clone()
+                }
                 code => code.to_owned(),
             };
             let is_news = match warning.code {

@@ -8,6 +8,7 @@ use crate::engine::SyncEngine;
 use crate::engine::global::editors::{Editor, Editors};
 use crate::engine::io::{CommandId, StateView};
 use crate::engine::locks::status::{Break, BrokenLock, LockStatus, VoterStatus};
+use crate::fold::Fences;
 use crate::ids::DeviceId;
 use crate::lock::quorum;
 use crate::rel_path::RelPath;
@@ -27,6 +28,27 @@ impl SyncEngine {
     /// supersedes this device's conflict copies.
     pub fn set_editors(&mut self, files: Option<BTreeMap<RelPath, Editor>>) {
         self.parts.global.editors = files.map(Editors::new);
+    }
+
+    /// If a conflict copy is a save by this device that another's explicit lock has fenced, returns the name of the holder.
+    #[must_use]
+    pub fn fenced_by(&self, copy: &RelPath, view: &dyn StateView) -> Option<String> {
+        let (global, store) = (&self.parts.global, self.store(view));
+        let want = global.want(copy, store)?;
+        let (path, dot) = want
+            .copy_of
+            .zip(want.dot)
+            .filter(|(_, dot)| global.replica.is_own(dot.device))?;
+        let state = store.path_state(&path)?;
+        state.fenced.iter().find(|save| save.dot == dot)?;
+        let fences = global
+            .locks
+            .above(&path)
+            .into_iter()
+            .chain([&state.fences])
+            .flat_map(Fences::as_slice);
+        let lock = store.read_grant(fences.max_by_key(|fence| fence.token)?.grant)?;
+        (lock.item.durable && lock.holder != global.replica.me).then(|| global.holder_name(&lock).to_owned())
     }
 
     /// Returns whether this device published the version that is installed at a path, other than by undoing a mass change.
