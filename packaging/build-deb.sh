@@ -57,7 +57,7 @@ Maintainer: $maintainer
 Installed-Size: $size
 Depends: $depends
 Recommends: acl, systemd
-Suggests: fuse3, samba (>= 2:4.17)
+Suggests: fuse3, samba (>= 2:4.17), libnotify-bin, xdg-utils, python3-nautilus
 Section: net
 Priority: optional
 Description: peer-to-peer file sync with locks, roles and signed history

@@ -19,7 +19,7 @@ Summary: Peer-to-peer file sync with locks, roles and signed history
 License: (Apache-2.0 OR MIT) AND Apache-2.0 AND BlueOak-1.0.0 AND BSD-2-Clause AND BSD-3-Clause AND BSL-1.0 AND CC0-1.0 AND ISC AND MIT AND MPL-2.0 AND Unicode-3.0 AND Zlib
 Requires(post): /usr/sbin/useradd
 Recommends: acl, systemd
-Suggests: fuse3, samba
+Suggests: fuse3, samba, libnotify, xdg-utils, nautilus-python
 
 %description
 Syncs a folder between Linux machines without a server. Devices can work
@@ -87,6 +87,11 @@ exit 0
 /usr/lib/systemd/*/*
 /usr/lib/sysusers.d/*
 /usr/lib/tmpfiles.d/*
+/usr/share/applications/*
+/usr/share/icons/hicolor/scalable/*/*
+/usr/share/kio/servicemenus/*
+/usr/share/nautilus-python/extensions/*
+/usr/share/Thunar/sendto/*
 /usr/share/bash-completion/completions/*
 /usr/share/fish/vendor_completions.d/*
 /usr/share/zsh/site-functions/*
