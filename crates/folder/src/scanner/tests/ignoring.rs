@@ -153,3 +153,16 @@ fn an_entry_in_place_of_a_hidden_copy_is_reported_when_examined() {
     let found = rig.scan_paths(&names.each_ref().map(String::as_str), Below::All);
     assert_eq!(super::names(&found), [format!("+{}", names[0])]);
 }
+
+#[test]
+fn a_new_empty_journal_is_postponed_and_an_old_one_is_a_file() {
+    let rig = Rig::new();
+    rig.write("app/db-journal", "");
+    fs::create_dir(rig.path("hub")).unwrap();
+    fs::write(rig.path("hub/db-journal"), "").unwrap();
+    let (changes, report) = rig.run(|s, emit| s.scan_all(&rig.stop, emit).and_then(FullScan::finish));
+    let mut found = names(&changes);
+    found.sort();
+    assert_eq!(found, ["+app", "+app/db-journal", "+hub"]);
+    assert!(report.retry.contains(&rel("hub/db-journal")));
+}

@@ -15,22 +15,28 @@ use crate::file_set::{NO_SNAPSHOT, head_at, is_companion, wal};
 use crate::in_use::Purpose;
 
 const OLD_WRITER: &str = "A device with an older release has this database open; the copy here may be incomplete until it is closed there";
-/// How long `git init` may take to complete a bare repository.
+/// How long `git init` may take to complete a bare repository, or SQLite to write its first journal.
 const INIT_MS: u64 = 5_000;
 
 impl Walk<'_> {
-    /// Postpones a new file that may be a lock of `git init --bare`, which takes it before the directory is a repository.
-    pub(super) fn postpones_lock(&mut self, change: &LocalChange) -> bool {
+    /// Postpones a new file that may be a companion of a set that is just being created. `git init --bare` takes locks before the
+    /// directory is a repository, and a database and its first journal are both empty for a moment.
+    pub(super) fn postpones_companion(&mut self, change: &LocalChange) -> bool {
         let is_fresh = |after: &Observed| {
             let written_ms = u64::try_from(after.fingerprint.mtime_ns / 1_000_000).unwrap_or(0);
             self.scanner.root.dir().now().wall_ms.abs_diff(written_ms) < INIT_MS
         };
-        let may_be_lock = matches!(change.path.file_name(), b"config.lock" | b"HEAD.lock")
-            && change.after.as_ref().is_some_and(is_fresh);
-        if may_be_lock {
+        let may_be_lock = matches!(change.path.file_name(), b"config.lock" | b"HEAD.lock");
+        let may_be_sidecar =
+            |after: &Observed| after.fingerprint.size == 0 && Sidecar::by_name(&change.path).is_some();
+        let is_doubtful = change
+            .after
+            .as_ref()
+            .is_some_and(|after| (may_be_lock || may_be_sidecar(after)) && is_fresh(after));
+        if is_doubtful {
             self.report.retry.push(change.path.clone());
         }
-        may_be_lock
+        is_doubtful
     }
 
     /// Handles a path if it is a companion, or was one until it vanished; returns whether it did. Ignore rules do not apply: an

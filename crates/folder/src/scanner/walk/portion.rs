@@ -56,7 +56,8 @@ impl Walk<'_> {
                         synced.add(path.clone());
                     }
                     let change = self.file_change(path, installed.as_ref(), hashed, hashed_since);
-                    let change = change.filter(|change| installed.is_some() || !self.postpones_lock(change));
+                    let change =
+                        change.filter(|change| installed.is_some() || !self.postpones_companion(change));
                     changes.extend(change);
                 }
             }
