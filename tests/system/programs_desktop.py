@@ -43,6 +43,8 @@ def locking_needs_no_terminal(group: Group) -> None:
     (group.work / "save").write_bytes(b"\0second")
     (group.work / "save").rename(paths[1])
     is_shown("You saved a locked file host0 had locked")
+    # A save that is still in place at the unlock would become the file, leaving no conflict.
+    eventually("the holder's version", lambda: paths[1].read_bytes() == b"\0first")
     command = [sys.executable, str(DESKTOP / "emblems.py"), group.devices[2].folder]
     with log.open("a") as output, subprocess.Popen(command, env=environment(2), stdin=subprocess.PIPE, stdout=output):
         is_shown(f'{{"locked": ["{NAME}"], "conflict": [')
