@@ -332,6 +332,7 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
         }) => cmds::member::remove(session, wanted).await,
         Some(Command::Recovery { command }) => match command {
             RecoveryCommand::Show => cmds::recovery::show(session).await,
+            RecoveryCommand::New => cmds::recovery::renew(session).await,
             RecoveryCommand::Use => cmds::recovery::take(session).await,
         },
         Some(Command::Device { command }) => match command {

@@ -74,6 +74,7 @@ mod tests {
         "RemoveMember",
         "RemoveWebPassword",
         "RenameDevice",
+        "RenewRecovery",
         "ReportOpenFiles",
         "Rescan",
         "Restore",

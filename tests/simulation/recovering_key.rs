@@ -1,8 +1,9 @@
 //! The recovery phrase makes a member an owner when the owners are lost or one was stolen.
 
-use p2p_sync_core::access::Role;
+use p2p_sync_core::access::{GrantFlags, Role, Scopes};
 use p2p_sync_core::engine::{
-    Command, CommandError, FolderState, MembersCommand, MembersReply, RecoverySecret, Reply,
+    Command, CommandError, CommandId, FolderState, MembersCommand, MembersReply, Membership, RecoverySecret,
+    Reply,
 };
 
 use crate::test_group::TestGroup;
@@ -114,4 +115,97 @@ fn whom_a_stolen_owner_removed_comes_back_by_the_words_and_removes_it() {
     peers.remove(1, 0, None).expect("the thief is removed");
     peers.pass(60_000);
     assert!(peers.state(0) == FolderState::Removed);
+}
+
+impl TestGroup {
+    /// Creates a replacement phrase, and backs it up.
+    fn renew(&mut self, index: usize) -> Result<RecoverySecret, CommandError> {
+        let now = self.now();
+        let device = &mut self.devices[index];
+        device
+            .engine
+            .renew_recovery(CommandId(u64::MAX - 7), now, device.store.durable());
+        self.flush(index);
+        self.restart(index);
+        let secret = self.secret(index)?;
+        self.members(index, MembersCommand::ForgetRecovery)?;
+        for other in (0..self.devices.len()).filter(|other| *other != index) {
+            self.connect(index, other);
+        }
+        self.pass(10_000);
+        Ok(secret)
+    }
+
+    fn give_role(&mut self, index: usize, role: Role) {
+        let wanted = Membership {
+            role,
+            scopes: Scopes::whole(),
+            flags: GrantFlags::default(),
+        };
+        let device = self.devices[index].id();
+        self.members(
+            0,
+            MembersCommand::ChangeRole {
+                device,
+                wanted,
+                at_once: true,
+            },
+        )
+        .expect("the role changes");
+        self.pass(10_000);
+    }
+}
+
+#[test]
+fn only_an_owner_creates_a_replacement_phrase_and_its_key_is_never_a_member() {
+    let mut peers = TestGroup::three(Role::Editor, Role::Admin);
+    assert_eq!(peers.renew(2), Err(CommandError::NoRecovery));
+    peers.give_role(1, Role::Owner);
+    let (first, second) = (peers.renew(1).unwrap(), peers.renew(1).unwrap());
+    assert_eq!(peers.use_words(2, &first), Err(CommandError::WrongRecovery));
+    peers.use_words(2, &second).expect("an owner");
+    peers.pass(10_000);
+    for index in 0..3 {
+        let members = peers.devices[index].engine.status().peers;
+        assert_eq!(
+            members.iter().map(|it| it.role).collect::<Vec<_>>(),
+            [Some(Role::Owner); 3]
+        );
+    }
+    // Otherwise any owner could take over the group.
+    assert_eq!(peers.remove(2, 0, None), Err(CommandError::Outranked));
+    // Replacing a phrase keeps the owners that it has made.
+    peers.renew(1).unwrap();
+    assert_eq!(peers.role(2), Some(Role::Owner));
+}
+
+#[test]
+fn a_phrase_that_awaits_backup_is_not_replaced() {
+    let mut peers = TestGroup::pair_as(Role::Editor);
+    assert_eq!(peers.secret(0), peers.renew(0));
+}
+
+#[test]
+fn a_former_owner_cannot_return_with_its_replacement_phrase() {
+    for is_removed in [false, true] {
+        let mut peers = TestGroup::three(Role::Editor, Role::Editor);
+        peers.give_role(1, Role::Owner);
+        let secret = peers.renew(1).unwrap();
+        peers.disconnect(0, 1);
+        peers.disconnect(1, 2);
+        if is_removed {
+            peers.remove(0, 1, None).expect("removed");
+        } else {
+            peers.give_role(1, Role::Viewer);
+        }
+        peers.use_words(1, &secret).expect("it knows of no change");
+        peers.connect(0, 1);
+        peers.pass(60_000);
+        assert_eq!(peers.use_words(2, &secret), Err(CommandError::WrongRecovery));
+        let members = peers.devices[0].engine.status().peers;
+        assert_eq!(
+            members.iter().filter(|it| it.role == Some(Role::Owner)).count(),
+            1
+        );
+    }
 }

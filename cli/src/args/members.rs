@@ -200,13 +200,23 @@ Example:
 pub(crate) enum RecoveryCommand {
     /// Show the recovery phrase, and erase it once you have written it down
     #[command(
-        after_help = "Run this in a terminal on the device that created the group. Anyone with the
-phrase can make a member the most senior owner, so store it safely.
+        after_help = "Run this in a terminal on the device that created the phrase. Anyone with the
+phrase can make a member an owner, so store it safely.
 
 Example:
   syncctl recovery show"
     )]
     Show,
+    /// Create a new recovery phrase, if the first one is lost
+    #[command(
+        after_help = "Needs the owner role. The new phrase makes a member an owner, but cannot remove
+this device or more senior owners. It replaces the previous one from this
+command on this device. The group's first phrase stays valid.
+
+Example:
+  syncctl recovery new"
+    )]
+    New,
     /// Make this device an owner with the recovery phrase
     #[command(
         after_help = "Type the phrase or pass it on standard input. Use it on one device only, when

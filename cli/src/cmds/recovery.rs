@@ -8,6 +8,7 @@ use std::io::{BufRead as _, Read as _};
 
 use bip39::{Language, Mnemonic};
 use p2p_sync_proto::v1;
+use p2p_sync_proto::v1::recovery_renewal_service_client::RecoveryRenewalServiceClient;
 use serde::Serialize;
 
 use crate::client::{Channel, Recovery};
@@ -70,6 +71,19 @@ pub(crate) async fn show(session: &mut Session<'_>) -> Result<(), Stop> {
         .bytes(b"Erased the recovery phrase from this device. Keep your copy in a safe place.\n")
 }
 
+pub(crate) async fn renew(session: &mut Session<'_>) -> Result<(), Stop> {
+    let call = async |channel: Channel| {
+        RecoveryRenewalServiceClient::new(channel)
+            .renew_recovery(v1::RenewRecoveryRequest {})
+            .await
+    };
+    session.call_on(CALL_TIMEOUT, call).await?;
+    let json = serde_json::json!({ "schema": "p2psync.recovery-new/1" });
+    session.out.answer(&json, || {
+        "Created a recovery phrase; write it down: syncctl recovery show".to_owned()
+    })
+}
+
 pub(crate) async fn take(session: &mut Session<'_>) -> Result<(), Stop> {
     let secret = from_words(&typed(session)?)?;
     let request = v1::UseRecoveryRequest {
@@ -82,7 +96,7 @@ pub(crate) async fn take(session: &mut Session<'_>) -> Result<(), Stop> {
         role: "owner",
     };
     session.out.answer(&json, || {
-        "This device is now the most senior owner; see: syncctl member list".to_owned()
+        "This device is now an owner; see: syncctl member list".to_owned()
     })
 }
 

@@ -54,6 +54,7 @@ pub use io::*;
 pub use locks::status::{BrokenLock, LockStatus, VoterStatus};
 pub use replica::rebuild::Taken;
 pub use replica::rebuild::backup::Backup;
+pub use replica::recovery_keys::RecoveryStatus;
 pub use replica::rollback::{OwnLogName, OwnLogSize};
 pub use replica::upgrade::capabilities::UpgradeStatus;
 pub use replica::verdict::Verdict;

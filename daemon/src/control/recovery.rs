@@ -1,13 +1,17 @@
 //! Recovery key RPCs. The secret passes through this module and is never logged.
 
+use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{MembersCommand, RecoverySecret};
+use p2p_sync_proto::v1::recovery_renewal_service_server::RecoveryRenewalService;
 use p2p_sync_proto::v1::recovery_service_server::RecoveryService;
 use p2p_sync_proto::{reason, v1};
 use tonic::{Request, Response, Status};
 
+use super::permission::Requirement;
 use super::request;
 use super::service::Rpcs;
 use super::status::invalid;
+use crate::sync::api::{DeviceCommand, LoopRequest};
 
 #[tonic::async_trait]
 impl RecoveryService for Rpcs {
@@ -43,5 +47,20 @@ impl RecoveryService for Rpcs {
         let command = MembersCommand::UseRecovery { secret };
         self.manage(request::change_members(command)).await?;
         Ok(Response::new(v1::UseRecoveryResponse {}))
+    }
+}
+
+#[tonic::async_trait]
+impl RecoveryRenewalService for Rpcs {
+    async fn renew_recovery(
+        &self,
+        _request: Request<v1::RenewRecoveryRequest>,
+    ) -> Result<Response<v1::RenewRecoveryResponse>, Status> {
+        let renewed = self
+            .request(|reply| LoopRequest::Device(DeviceCommand::RenewRecovery(reply)))
+            .await?;
+        let requirement = Requirement::new("create a recovery phrase", Role::Owner);
+        renewed.map_err(|error| requirement.status(&error, self.own_role()))?;
+        Ok(Response::new(v1::RenewRecoveryResponse {}))
     }
 }

@@ -29,6 +29,7 @@ use p2p_sync_proto::v1::merge_service_server::MergeServiceServer;
 use p2p_sync_proto::v1::page_service_server::PageServiceServer;
 use p2p_sync_proto::v1::progress_service_server::ProgressServiceServer;
 use p2p_sync_proto::v1::quarantine_service_server::QuarantineServiceServer;
+use p2p_sync_proto::v1::recovery_renewal_service_server::RecoveryRenewalServiceServer;
 use p2p_sync_proto::v1::recovery_service_server::RecoveryServiceServer;
 use p2p_sync_proto::v1::samba_service_server::SambaServiceServer;
 use p2p_sync_proto::v1::scrub_service_server::ScrubServiceServer;
@@ -223,6 +224,7 @@ impl ControlService {
             .add_service(VersionServiceServer::new(rpcs.clone()))
             .add_service(WaitServiceServer::new(rpcs.clone()))
             .add_service(RecoveryServiceServer::new(rpcs.clone()))
+            .add_service(RecoveryRenewalServiceServer::new(rpcs.clone()))
             .add_service(health);
         let runtime = tokio::runtime::Handle::current();
         Served {
@@ -320,6 +322,7 @@ async fn set_health(reporter: &HealthReporter, failed: bool) {
         <VersionServiceServer<Rpcs> as NamedService>::NAME,
         <WaitServiceServer<Rpcs> as NamedService>::NAME,
         <RecoveryServiceServer<Rpcs> as NamedService>::NAME,
+        <RecoveryRenewalServiceServer<Rpcs> as NamedService>::NAME,
     ];
     for service in services {
         reporter.set_service_status(service, health).await;

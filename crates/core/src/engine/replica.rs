@@ -13,6 +13,7 @@ pub(super) mod member_commands;
 pub(super) mod members;
 pub(super) mod proofs;
 pub(super) mod rebuild;
+pub(super) mod recovery_keys;
 pub(super) mod rollback;
 pub(super) mod upgrade;
 pub(super) mod verdict;

@@ -92,6 +92,7 @@ pub(crate) enum DeviceCommand {
         successor: Option<DeviceId>,
         reply: LeaveReply,
     },
+    RenewRecovery(ReplyTo<()>),
     AutomateVoters {
         is_forced: bool,
         reply: ReplyTo<LockReply>,

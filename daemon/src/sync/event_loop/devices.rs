@@ -33,6 +33,10 @@ impl EventLoop {
                 let id = self.await_reply(Waiting::Lock(reply));
                 self.with_engine(|engine, now, view| engine.set_automatic_voters(id, is_forced, now, view))
             }
+            DeviceCommand::RenewRecovery(reply) => {
+                let id = self.await_reply(Waiting::Done(reply));
+                self.with_engine(|engine, now, view| engine.renew_recovery(id, now, view))
+            }
             DeviceCommand::LockStatus(reply) => {
                 let _ = reply.send(self.engine.lock_status(clock::now().wall_ms));
                 Ok(())

@@ -1,8 +1,9 @@
-//! Leaving the group, and the members that need an upgrade.
+//! Leaving the group, recovery phrases, and the members that need an upgrade.
 
 use crate::engine::SyncEngine;
 use crate::engine::folder::run_state::Phase;
-use crate::engine::io::{CommandId, LeaveError, LeaveReport, StateView};
+use crate::engine::io::{CommandId, LeaveError, LeaveReport, Output, StateView};
+use crate::engine::replica::recovery_keys::{RecoveryKeys, RecoveryStatus};
 use crate::engine::replica::upgrade::capabilities::UpgradeStatus;
 use crate::ids::DeviceId;
 use crate::ledger::annotation::Capabilities;
@@ -47,6 +48,24 @@ impl SyncEngine {
     #[must_use]
     pub fn is_leave_unfinished(&self) -> bool {
         self.parts.folder.state.phase == Phase::Removed && self.parts.global.replica.has_departed()
+    }
+
+    /// Creates a replacement recovery phrase, which [`MembersCommand::ShowRecovery`](crate::engine::MembersCommand::ShowRecovery)
+    /// then returns.
+    pub fn renew_recovery(&mut self, id: CommandId, now: Now, view: &dyn StateView) {
+        self.with(now, view, |parts, cx| {
+            let reply = parts.renew_recovery(cx);
+            cx.emit(Output::Reply { id, reply });
+        });
+    }
+
+    /// Returns the state of the group's recovery phrases; `None` without the group's ledger.
+    #[must_use]
+    pub fn recovery_status(&self) -> Option<RecoveryStatus> {
+        let is_current = !matches!(self.parts.folder.state.phase, Phase::CatchingUp | Phase::Removed);
+        RecoveryKeys(&self.parts.global.replica)
+            .status()
+            .filter(|_| is_current)
     }
 
     /// Returns which members run another release, and whether this device has stopped until it is upgraded.

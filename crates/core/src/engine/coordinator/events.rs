@@ -123,6 +123,7 @@ impl Parts {
                 .join
                 .finish(&self.folder.state, &self.folder.unpublished, cx);
         }
+        self.joining.forget_revoked_recovery(&self.global.replica, cx);
         if change.denied {
             self.global.replica.report_denied(event.header.author, None, cx);
         }

@@ -11,9 +11,11 @@ use crate::engine::context::Context;
 use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{CommandError, MembersCommand, MembersReply, RecoverySecret, Removal, Reply};
 use crate::engine::membership::commands::{MAX_BROKEN, plan_person, plan_removing, plan_role};
+use crate::engine::replica::group::departures::departure_item;
 use crate::engine::replica::member_commands::PlannedRemoval;
+use crate::engine::replica::recovery_keys::{RecoveryKeys, key_pair, new_secret};
 use crate::ids::DeviceId;
-use crate::ledger::{EventKind, Item};
+use crate::ledger::EventKind;
 
 impl Parts {
     /// Handles a command about members.
@@ -89,10 +91,22 @@ impl Parts {
         }))
     }
 
+    /// Creates a replacement recovery key, and stores its secret until it is backed up.
+    pub(in crate::engine) fn renew_recovery(&mut self, cx: &mut Context<'_>) -> Result<Reply, CommandError> {
+        let group = self.folder.state.group_to_change(&self.global)?;
+        let secret = new_secret(cx);
+        let (key, id) = key_pair(&secret);
+        let items = RecoveryKeys(&self.global.replica).key_replacement(group, id, cx.store())?;
+        self.joining.keep_recovery(secret, cx)?;
+        self.publish(EventKind::Admin, items, cx);
+        self.publish_as(&key, EventKind::Admin, vec![departure_item(id)], Vec::new(), cx);
+        Ok(Reply::Done)
+    }
+
     /// Makes this device an owner, with the recovery key. This also makes a removed device a member again.
     fn use_recovery(&mut self, secret: &RecoverySecret, cx: &mut Context<'_>) -> Result<Reply, CommandError> {
-        let (key, grant) = self.global.replica.recovery_grant(secret)?;
-        self.publish_as(&key, EventKind::Admin, vec![Item::Grant(grant)], Vec::new(), cx);
+        let (key, items) = RecoveryKeys(&self.global.replica).recovery_grant(secret)?;
+        self.publish_as(&key, EventKind::Admin, items, Vec::new(), cx);
         // If the removal is known only from events that other devices sent, nothing in this device's ledger ends it.
         if self.folder.state.phase == Phase::Removed {
             self.joining.admitted_again(&self.global, &mut self.folder, cx);

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 
 use super::{Joining, RECOVERY};
 use crate::engine::context::Context;
-use crate::engine::io::{CommandError, MembersReply, Reply};
+use crate::engine::io::{CommandError, MembersReply, RecoverySecret, Reply};
+use crate::engine::replica::Replica;
 use crate::engine::replica::group::Group;
+use crate::engine::replica::recovery_keys::RecoveryKeys;
 use crate::ids::DeviceId;
 
 /// Setting: the name that the user gave this device, which overrides the configured one.
@@ -24,6 +26,33 @@ impl Joining {
     pub(in crate::engine) fn show_recovery(&self) -> Result<Reply, CommandError> {
         let secret = self.recovery.clone().ok_or(CommandError::NoRecovery)?;
         Ok(Reply::Members(MembersReply::Recovery(secret)))
+    }
+
+    /// Stores a new secret, unless that would erase the only copy of another.
+    pub(in crate::engine) fn keep_recovery(
+        &mut self,
+        secret: RecoverySecret,
+        cx: &mut Context<'_>,
+    ) -> Result<(), CommandError> {
+        if self.recovery.is_some() {
+            return Err(CommandError::Invalid(
+                "This device already has a recovery phrase; back it up: syncctl recovery show",
+            ));
+        }
+        cx.pending.set_setting(RECOVERY, Some(secret.as_bytes().to_vec()));
+        self.recovery = Some(secret);
+        Ok(())
+    }
+
+    /// Erases a revoked secret, so that nobody backs it up and relies on it.
+    pub(in crate::engine) fn forget_revoked_recovery(&mut self, replica: &Replica, cx: &mut Context<'_>) {
+        if self
+            .recovery
+            .take_if(|secret| RecoveryKeys(replica).is_revoked(secret))
+            .is_some()
+        {
+            cx.pending.set_setting(RECOVERY, None);
+        }
     }
 
     /// Erases the secret of the recovery key.

@@ -2,13 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use ed25519_dalek::SigningKey;
-
 use super::Replica;
 use super::group::Group;
+use super::recovery_keys::RecoveryKeys;
 use crate::access::{GrantFlags, LiveGrant, Role, Scopes};
 use crate::engine::context::Store;
-use crate::engine::io::{CommandError, Membership, RecoverySecret, Removal};
+use crate::engine::io::{CommandError, Membership, Removal};
 use crate::ids::{DeviceId, GroupId};
 use crate::ledger::{Grant, GrantVia, Invite, Item, Keep, Person, Revoke};
 
@@ -54,7 +53,10 @@ impl Replica {
             grant.role > wanted.role || flags || !grant.scopes.within(&wanted.scopes)
         };
         let lowers = group.current_grants(&device).any(exceeds);
-        let mut items = Vec::new();
+        let is_demoted = |creator: &DeviceId| {
+            *creator == device && (wanted.role != Role::Owner || wanted.scopes != Scopes::whole())
+        };
+        let mut items = RecoveryKeys(self).key_revocations(group, is_demoted, store);
         if lowers {
             let keep = if at_once {
                 Keep::Heads(self.heads_of(&device, None, store))
@@ -113,6 +115,7 @@ impl Replica {
             })
         };
         let mut items: Vec<Item> = removed.iter().map(revoke).collect();
+        items.extend(RecoveryKeys(self).key_revocations(group, |creator| removed.contains(creator), store));
         let mut reissued = Vec::new();
         let mut outcome = self.imagine(&items, store);
         // Revokes in the events of a device that no longer count have no effect any more, so the devices that it had removed
@@ -182,34 +185,6 @@ impl Replica {
             return Err(CommandError::Outranked);
         }
         Ok(Some(items))
-    }
-
-    /// Returns the recovery key, and the Grant by which it makes this device an owner.
-    pub(in crate::engine) fn recovery_grant(
-        &self,
-        secret: &RecoverySecret,
-    ) -> Result<(SigningKey, Grant), CommandError> {
-        let group = self.group.as_ref().ok_or(CommandError::NoGroup)?;
-        if self.own_events_missing() > 0 {
-            return Err(CommandError::OwnEventsMissing);
-        }
-        let key = SigningKey::from_bytes(secret.as_bytes());
-        if group.recovery() != Some(DeviceId::new(key.verifying_key().to_bytes())) {
-            return Err(CommandError::WrongRecovery);
-        }
-        if !group.has_log_of(&self.me) {
-            return Err(CommandError::NotAllowed);
-        }
-        let grant = Grant {
-            device: self.me,
-            role: Role::Owner,
-            name: group.name_of(&self.me).to_owned(),
-            via: GrantVia::Author,
-            scopes: Scopes::whole(),
-            flags: GrantFlags::default(),
-            person: None,
-        };
-        Ok((key, grant))
     }
 
     /// Returns the group's id if this device may create the invite.

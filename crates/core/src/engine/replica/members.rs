@@ -62,9 +62,7 @@ impl Replica {
         let Some(group) = &self.group else {
             return Vec::new();
         };
-        let devices = group
-            .devices()
-            .filter(|device| Some(**device) != group.recovery());
+        let devices = group.devices().filter(|device| !group.is_unlisted(device));
         devices
             .map(|device| {
                 let grants = group.grants(device);
@@ -252,7 +250,8 @@ fn reason_of(group: &Group, end: Dot) -> String {
 /// Notifies the user of the members that a change added and removed.
 pub(in crate::engine) fn notify_member_changes(group: &Group, change: &GroupEffects, cx: &mut Context<'_>) {
     let mut notifications = Vec::new();
-    for device in &change.added {
+    let is_device = |id: &&DeviceId| group.key_creator(id).is_none();
+    for device in change.added.iter().filter(is_device) {
         let name = group.name_of(device).to_owned();
         if let Some(role) = group.role(device)
             && group.members().any(|(member, ..)| member == device)
@@ -264,7 +263,7 @@ pub(in crate::engine) fn notify_member_changes(group: &Group, change: &GroupEffe
             });
         }
     }
-    for device in &change.removed {
+    for device in change.removed.iter().filter(is_device) {
         notifications.push(Notification::MemberRemoved {
             device: *device,
             name: group.name_of(device).to_owned(),
