@@ -301,11 +301,7 @@ impl Sockets {
                 _ => {}
             }
         }
-        let text = format!(
-            "p2p-sync is not running for {}{}",
-            folder.display(),
-            self.last_failure(Some(folder))
-        );
+        let text = format!("p2p-sync is not running for {}", folder.display());
         let quoted = |dir: &Path| shell(dir.as_os_str().as_encoded_bytes());
         let hint = match self.enclosing_folder(folder).filter(|top| top != folder) {
             Some(top) => format!("it is inside a synced folder; use --sync-dir {}", quoted(&top)),
@@ -315,7 +311,10 @@ impl Sockets {
                 quoted(folder)
             ),
         };
-        Err(Failure::new(Exit::Unavailable, NOT_RUNNING, text).hint(hint))
+        Err(self.with_last_failure(
+            Failure::new(Exit::Unavailable, NOT_RUNNING, text).hint(hint),
+            Some(folder),
+        ))
     }
 
     /// Outside any folder: the daemon of `./sync_folder`, the user's first one, or the system service.
@@ -344,10 +343,9 @@ impl Sockets {
             }
         }
         let socket = own.unwrap_or_else(|| self.dirs[0].join(COMMON_NAME));
-        connect(&socket).await.map_err(|mut failure| {
-            failure.message += &self.last_failure(None);
-            failure
-        })
+        connect(&socket)
+            .await
+            .map_err(|failure| self.with_last_failure(failure, None))
     }
 
     /// Returns whether another user's daemon has set up the folder.
@@ -358,8 +356,8 @@ impl Sockets {
         }
     }
 
-    /// Returns the newest error that a daemon recorded, as the end of a sentence; empty if there is none.
-    fn last_failure(&self, folder: Option<&Path>) -> String {
+    /// Adds the newest error that a daemon recorded. One without a folder is about the configuration.
+    fn with_last_failure(&self, mut failure: Failure, folder: Option<&Path>) -> Failure {
         let files = [folder, None]
             .into_iter()
             .flat_map(|folder| self.named(&failure_name(folder)));
@@ -368,11 +366,15 @@ impl Sockets {
                 .symlink_metadata()
                 .ok()
                 .filter(|meta| meta.is_file() && meta.uid() == self.uid)?;
-            Some((meta.modified().ok()?, std::fs::read_to_string(file).ok()?))
+            Some((meta.modified().ok()?, std::fs::read_to_string(&file).ok()?, file))
         });
-        own.max().map_or_else(String::new, |(_, why)| {
-            format!("; last daemon error: {}", why.replace('\n', "; "))
-        })
+        if let Some((_, why, file)) = own.max() {
+            failure.message += &format!("; last daemon error: {}", why.replace('\n', "; "));
+            if file.ends_with(failure_name(None)) {
+                return failure.hint("fix the configuration, then start the daemon again");
+            }
+        }
+        failure
     }
 }
 

@@ -58,7 +58,8 @@ struct VoterJson {
 
 pub(crate) async fn lock(session: &mut Session<'_>, wanted: LockOptions) -> Result<(), Stop> {
     let again = place::again(&wanted.path);
-    let path = resource(session, &wanted.path).await?;
+    let mut path = resource(session, &wanted.path).await?;
+    path.directory = path.directory || is_directory(session, path.path.clone()).await;
     let request = v1::AcquireLockRequest {
         path: Some(path.clone()),
         until: wanted.lasts.map(|lasts| (SystemTime::now() + lasts).into()),
@@ -98,7 +99,7 @@ async fn is_nowhere(session: &Session<'_>, path: Vec<u8>) -> bool {
 }
 
 pub(crate) async fn unlock(session: &mut Session<'_>, path: &OsString) -> Result<(), Stop> {
-    let path = Some(resource(session, path).await?);
+    let path = Some(locked_resource(session, path).await?);
     let request = v1::ReleaseLockRequest { path };
     let call = async |channel: Channel| Locks::new(channel).release_lock(request).await;
     let done = session.call_on(LOCK_TIMEOUT, call).await.map_err(|failure| {
@@ -115,7 +116,7 @@ pub(crate) async fn unlock(session: &mut Session<'_>, path: &OsString) -> Result
 }
 
 pub(crate) async fn force(session: &mut Session<'_>, path: &OsString, reason: String) -> Result<(), Stop> {
-    let path = Some(resource(session, path).await?);
+    let path = Some(locked_resource(session, path).await?);
     let request = v1::BreakLockRequest { path, reason };
     let call = async |channel: Channel| Locks::new(channel).break_lock(request).await;
     let lock = session.call_on(CALL_TIMEOUT, call).await?.lock;
@@ -180,6 +181,26 @@ fn row(lock: &v1::Lock) -> Vec<String> {
         lock.until.map_or_else(|| "-".to_owned(), when::local),
         escape(lock.note.as_bytes()),
     ]
+}
+
+async fn is_directory(session: &Session<'_>, path: Vec<u8>) -> bool {
+    let call = async |channel: Channel| {
+        v1::choose_service_client::ChooseServiceClient::new(channel)
+            .list_parts(v1::ListPartsRequest { path })
+            .await
+    };
+    session.call_on(CALL_TIMEOUT, call).await.is_ok()
+}
+
+/// Like [`resource`], but a directory's lock is found without the slash.
+async fn locked_resource(session: &mut Session<'_>, typed: &OsString) -> Result<v1::LockedPath, Stop> {
+    let typed = resource(session, typed).await?;
+    let locks = queries::locks(session).await.unwrap_or_default().locks;
+    let same = locks
+        .into_iter()
+        .flat_map(|lock| lock.paths)
+        .filter(|it| it.path == typed.path && !typed.directory);
+    Ok(same.min_by_key(|it| it.directory).unwrap_or(typed))
 }
 
 /// Reads what was typed: a slash at the end names a directory with all that is below it.
