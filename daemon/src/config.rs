@@ -5,6 +5,7 @@
 //! configured here: they are stored in the ledger.
 
 mod cli;
+pub(crate) mod editable;
 mod file;
 pub(crate) mod folders;
 mod hooks;

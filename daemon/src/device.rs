@@ -9,6 +9,7 @@ mod error;
 mod folder;
 mod hosts;
 pub(crate) mod last_failure;
+mod overrides;
 pub(crate) mod owner;
 mod plan;
 mod registry;
@@ -205,7 +206,7 @@ impl Device {
     }
 
     fn register(&self, plan: Plan) -> Arc<Folder> {
-        let folder = Arc::new(Folder::new(plan, self));
+        let folder = Arc::new(Folder::new(plan.with_overrides(), self));
         self.folders.send_modify(|folders| {
             folders.push(Arc::clone(&folder));
             folders.sort_by_key(|folder| (!folder.plan.is_primary, folder.plan.name.clone()));

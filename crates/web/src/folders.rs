@@ -1,5 +1,6 @@
 //! The folders that the web UI serves. They are looked up for each request, so changes need no new session.
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Arc;
 
@@ -16,7 +17,18 @@ use super::Site;
 const PREFIX: &str = "/folder/";
 
 /// A device's `FolderService`, and the way to each folder's own services.
+#[tonic::async_trait]
 pub trait FolderSource: FolderService + Debug {
+    /// Returns a folder's editable settings by their configuration keys.
+    fn settings(&self, name: &str) -> Result<BTreeMap<String, String>, Status>;
+
+    /// Changes some of them.
+    async fn edit_settings(
+        &self,
+        name: &str,
+        changes: Request<BTreeMap<String, String>>,
+    ) -> Result<(), Status>;
+
     /// Returns `None` while the folder is starting or between two runs. Never waits.
     fn site(&self, name: &str) -> Option<Arc<Site>>;
 }

@@ -157,7 +157,7 @@ fn min_free(text: Option<&str>) -> Result<Reserve, ConfigError> {
 }
 
 /// Returns what the user typed as multiaddresses.
-fn peers(list: &[String]) -> Result<Vec<String>, ConfigError> {
+pub(super) fn peers(list: &[String]) -> Result<Vec<String>, ConfigError> {
     let address = |text: &String| match address::parse_address(text) {
         Ok(address) => Ok(address.to_string()),
         Err(error) => Err(ConfigError::Value {

@@ -88,6 +88,15 @@ pub enum DaemonError {
         #[source]
         source: std::io::Error,
     },
+    /// The settings that were changed in the web UI cannot be used.
+    #[error("Cannot use the folder's settings in {}", path.display())]
+    Overrides {
+        /// The file.
+        path: PathBuf,
+        /// The cause.
+        #[source]
+        source: std::io::Error,
+    },
     /// A folder of the configuration overlaps one that was added by command.
     #[error("The configured folder {} overlaps the folder {}, and folders cannot be nested. Change the configuration, \
         or undo that change and run: syncctl folder remove", configured.display(), added.display())]

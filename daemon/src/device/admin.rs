@@ -72,6 +72,7 @@ impl Device {
         let (entry, is_resumed) = (plan.entry(), states::id_of_state(plan.state_dir()).is_some());
         // Another daemon or an earlier release may have stopped syncing it.
         block_in_place(|| plan::mark_unsynced(plan.state_dir()))?;
+        block_in_place(|| plan.forget_mode_override())?;
         let folder = self.start_folder(plan, rebind).await?;
         let stored = self.change_registry(|contents| {
             contents

@@ -5,6 +5,7 @@ use std::path::Path;
 use p2p_sync_core::engine::FolderMode;
 use p2p_sync_folder::word_file;
 
+use super::overrides::Overrides;
 use super::registry::{Entry, Registry};
 use super::{FolderError, sandbox};
 use crate::config::Settings;
@@ -31,6 +32,8 @@ pub(crate) struct Plan {
     /// Whether it gets the calls that name no folder, and the requests of strangers.
     pub(crate) is_primary: bool,
     pub(crate) settings: Settings,
+    /// The changes from the web UI, once `settings` includes them.
+    pub(super) overrides: Option<Overrides>,
 }
 
 impl Plan {
@@ -45,6 +48,7 @@ impl Plan {
                 origin: Origin::Configured,
                 is_primary: true,
                 settings: settings.clone(),
+                overrides: None,
             });
         }
         plans.extend(settings.folders.declared.iter().map(|(name, settings)| Self {
@@ -52,6 +56,7 @@ impl Plan {
             origin: Origin::Declared,
             is_primary: false,
             settings: settings.clone(),
+            overrides: None,
         }));
         for entry in &contents.folders {
             let is_configured =
@@ -85,6 +90,7 @@ impl Plan {
             origin: Origin::Added,
             is_primary,
             settings: settings.for_added(&entry.path, &entry.state_dir, mode, is_primary),
+            overrides: None,
         }
     }
 

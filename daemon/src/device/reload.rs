@@ -22,6 +22,7 @@ fn continues(running: &Plan, planned: &Plan) -> bool {
             plan.name.clone(),
             plan.path().to_owned(),
             plan.settings.folders.mode,
+            plan.overrides.clone(),
         )
     };
     identity(running) == identity(planned)
@@ -33,6 +34,8 @@ impl Device {
         let _changing = self.begin_change().await.map_err(|error| error_chain(&error))?;
         let next = locked(&self.settings).reloaded(next);
         let plans = Plan::all(&next, &locked(&self.registry)).map_err(|error| error_chain(&error))?;
+        let plans: Vec<Plan> =
+            tokio::task::block_in_place(|| plans.into_iter().map(Plan::with_overrides).collect());
         let (mut kept, mut ended) = (Vec::new(), Vec::new());
         for folder in self.folders() {
             match plans.iter().find(|plan| continues(&folder.plan, plan)) {

@@ -61,7 +61,7 @@ fn path_of(bytes: Vec<u8>) -> PathBuf {
 }
 
 impl FolderRpcs {
-    fn device(&self) -> Result<Arc<Device>, Status> {
+    pub(super) fn device(&self) -> Result<Arc<Device>, Status> {
         self.device
             .upgrade()
             .ok_or_else(|| from_error(&ControlError::Stopping))
@@ -85,7 +85,7 @@ impl FolderRpcs {
 }
 
 /// Completes a change even if its caller goes away, which would otherwise leave it half done.
-async fn detached<T: Send + 'static>(
+pub(super) async fn detached<T: Send + 'static>(
     change: impl Future<Output = Result<T, FolderError>> + Send + 'static,
 ) -> Result<T, Status> {
     let result = tokio::spawn(change).await;

@@ -1,5 +1,6 @@
 //! The device's control socket, and the sockets named after each folder that older clients look for.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use futures::FutureExt as _;
@@ -156,7 +157,22 @@ impl Device {
     }
 }
 
+#[tonic::async_trait]
 impl FolderSource for FolderRpcs {
+    fn settings(&self, name: &str) -> Result<BTreeMap<String, String>, tonic::Status> {
+        Ok(self.device()?.editable_settings(name)?)
+    }
+
+    async fn edit_settings(
+        &self,
+        name: &str,
+        changes: tonic::Request<BTreeMap<String, String>>,
+    ) -> Result<(), tonic::Status> {
+        crate::control::require_own_user(&changes, "change a folder's mode, retention or addresses")?;
+        let (device, name) = (self.device()?, name.to_owned());
+        super::rpc::detached(async move { device.edit_settings(&name, changes.into_inner()).await }).await
+    }
+
     fn site(&self, name: &str) -> Option<Arc<Site>> {
         Some(self.device.upgrade()?.folder(name).ok()?.current()?.served.site)
     }

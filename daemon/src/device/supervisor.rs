@@ -262,6 +262,7 @@ impl Supervisor {
     fn start(&self) -> Result<Daemon, DaemonError> {
         let (device, folder, place) = (&self.device, &self.folder, self.place()?);
         let settings = &folder.plan.settings;
+        folder.plan.check_overrides()?;
         super::plan::record_mode(&folder.plan)?;
         let shared = Shared {
             attachment: place.attachment.clone(),

@@ -1,0 +1,79 @@
+//! The settings that the web UI can change, as text by key.
+
+use std::collections::BTreeMap;
+
+use super::{ConfigError, MaxSize, Settings, retention, values};
+use crate::support::address::{host_port, parse_address};
+
+pub(crate) const MODE: &str = "folder.mode";
+const KEEP: &str = "versions.keep";
+const MAX_SIZE: &str = "versions.max_size";
+const PEERS: &str = "network.peers";
+const DAY: u64 = 24 * 3_600;
+
+impl Settings {
+    /// Returns the values. Equal settings have equal texts, and [`Self::edit`] reads them back exactly.
+    pub(crate) fn editable(&self) -> BTreeMap<String, String> {
+        let keep = match self.keep_versions.as_secs() {
+            seconds if seconds.is_multiple_of(DAY) => format!("{}d", seconds / DAY),
+            _ => retention::time(self.keep_versions),
+        };
+        let max_size = match self.max_versions {
+            MaxSize::Percent(percent) => format!("{percent}%"),
+            MaxSize::Bytes(bytes) => {
+                let unit = (bytes.trailing_zeros() as usize / 10).min(4);
+                format!(
+                    "{}{}",
+                    bytes >> (10 * unit),
+                    ["B", "KiB", "MiB", "GiB", "TiB"][unit]
+                )
+            }
+        };
+        let peers: Vec<String> = self
+            .peers
+            .iter()
+            .map(|it| shortened(it).unwrap_or_else(|| it.clone()))
+            .collect();
+        let all = [
+            (MODE, self.folders.mode.to_string()),
+            (KEEP, keep),
+            (MAX_SIZE, max_size),
+            (PEERS, peers.join("\n")),
+        ];
+        all.into_iter()
+            .map(|(key, value)| (key.to_owned(), value))
+            .collect()
+    }
+
+    pub(crate) fn edit(&mut self, key: &str, text: &str) -> Result<(), String> {
+        let explain = |error| match error {
+            ConfigError::Value { why, .. } => why,
+            other => other.to_string(),
+        };
+        match key {
+            MODE => {
+                self.folders.mode = text
+                    .parse()
+                    .map_err(|_| format!("{text:?} is not a folder mode"))?;
+            }
+            KEEP => self.keep_versions = retention::keep(Some(text)).map_err(explain)?,
+            MAX_SIZE => self.max_versions = retention::max_size(Some(text)).map_err(explain)?,
+            PEERS => {
+                let list: Vec<String> = text
+                    .split(['\n', ','])
+                    .map(|it| it.trim().to_owned())
+                    .filter(|it| !it.is_empty())
+                    .collect();
+                self.peers = values::peers(&list).map_err(explain)?;
+            }
+            _ => return Err(format!("{key:?} is not a setting of this release")),
+        }
+        Ok(())
+    }
+}
+
+/// Returns a multiaddress as `HOST:PORT`, if that means the same.
+fn shortened(address: &str) -> Option<String> {
+    let address = address.parse().ok()?;
+    Some(host_port(&address)).filter(|text| parse_address(text).is_ok_and(|read| read == address))
+}

@@ -1,0 +1,189 @@
+//! A folder's settings that were changed in the web UI.
+//!
+//! They are JSON in the state directory: `{"version": 1, "settings": {KEY: {"value": TEXT, "replaces": TEXT}}}`. An override
+//! ends when the configured value is no longer the one that it replaced, so the later change wins. **A folder never runs without
+//! its overrides**: it could publish private files or erase old versions.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use p2p_sync_folder::word_file;
+use serde::{Deserialize, Serialize};
+use tokio::task::block_in_place;
+
+use super::plan::{Origin, Plan};
+use super::{Device, FolderError, START_PATIENCE, locked};
+use crate::config::editable::MODE;
+use crate::config::paths::states;
+use crate::daemon::DaemonError;
+
+const VERSION: u64 = 1;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Overrides {
+    version: u64,
+    settings: BTreeMap<String, Override>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Override {
+    value: String,
+    replaces: String,
+}
+
+fn file(state_dir: &Path) -> PathBuf {
+    state_dir.join("overrides.json")
+}
+
+fn failure(state_dir: &Path, source: io::Error) -> DaemonError {
+    DaemonError::Overrides {
+        path: file(state_dir),
+        source,
+    }
+}
+
+impl Overrides {
+    fn read(state_dir: &Path) -> io::Result<Self> {
+        let bytes = match std::fs::read(file(state_dir)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::default()),
+            read => read?,
+        };
+        match serde_json::from_slice::<Self>(&bytes) {
+            Ok(read) if read.version == VERSION => Ok(read),
+            _ => Err(io::Error::other(
+                "it is damaged or from a newer release; to use the configured mode and retention, delete it",
+            )),
+        }
+    }
+
+    fn write(&mut self, state_dir: &Path) -> io::Result<()> {
+        self.version = VERSION;
+        word_file::write(&file(state_dir), serde_json::to_vec_pretty(self)?)
+    }
+}
+
+impl Plan {
+    /// Applies the overrides once. If that fails, [`Self::check_overrides`] keeps the folder from running.
+    pub(super) fn with_overrides(self) -> Self {
+        match self.overrides {
+            Some(_) => self,
+            None => self.overridden().unwrap_or(self),
+        }
+    }
+
+    fn overridden(&self) -> io::Result<Self> {
+        let (mut plan, mut overrides) = (self.clone(), Overrides::read(self.state_dir())?);
+        let (configured, count) = (self.settings.editable(), overrides.settings.len());
+        overrides
+            .settings
+            .retain(|key, it| configured.get(key).is_none_or(|value| *value == it.replaces));
+        if overrides.settings.len() < count {
+            overrides.write(self.state_dir())?;
+        }
+        for (key, Override { value, .. }) in &overrides.settings {
+            plan.settings.edit(key, value).map_err(io::Error::other)?;
+            tracing::info!(folder = self.name, key, value, "Using a setting from the web UI");
+        }
+        plan.overrides = Some(overrides);
+        Ok(plan)
+    }
+
+    /// Fails unless the stored overrides are the applied ones.
+    pub(super) fn check_overrides(&self) -> Result<(), DaemonError> {
+        let stored = Overrides::read(self.state_dir()).map_err(|error| failure(self.state_dir(), error))?;
+        if stored.settings == self.overrides.clone().unwrap_or_default().settings {
+            return Ok(());
+        }
+        Err(failure(
+            self.state_dir(),
+            io::Error::other("it was not applied at the start; check it, and reload the daemon"),
+        ))
+    }
+
+    /// Ends the override of the mode, for a folder that is added again with a mode of its own.
+    pub(super) fn forget_mode_override(&self) -> Result<(), DaemonError> {
+        let forget = |mut overrides: Overrides| match overrides.settings.remove(MODE) {
+            Some(_) => overrides.write(self.state_dir()),
+            None => Ok(()),
+        };
+        Overrides::read(self.state_dir())
+            .and_then(forget)
+            .map_err(|error| failure(self.state_dir(), error))
+    }
+}
+
+impl Device {
+    /// Returns a folder's plan by the current configuration, without overrides.
+    fn configured_plan(&self, name: &str) -> Result<Plan, FolderError> {
+        let (folder, settings) = (self.folder(name)?, locked(&self.settings).clone());
+        let plans = Plan::all(&settings, &locked(&self.registry))?;
+        let plan = plans.into_iter().find(|plan| plan.path() == folder.plan.path());
+        let plan = plan.ok_or_else(|| FolderError::Starting(name.to_owned()))?;
+        Ok(Plan {
+            name: folder.plan.name.clone(),
+            ..plan
+        })
+    }
+
+    pub(super) fn editable_settings(&self, name: &str) -> Result<BTreeMap<String, String>, FolderError> {
+        let mut values = self.configured_plan(name)?.settings.editable();
+        let overrides = self.folder(name)?.plan.overrides.clone().unwrap_or_default();
+        values.extend(overrides.settings.into_iter().map(|(key, it)| (key, it.value)));
+        Ok(values)
+    }
+
+    /// Stores the changes, and restarts the folder with them. Nothing changes if one is invalid.
+    pub(super) async fn edit_settings(
+        self: &Arc<Self>,
+        name: &str,
+        changes: BTreeMap<String, String>,
+    ) -> Result<(), FolderError> {
+        let _changing = self.begin_change().await?;
+        let (folder, current) = (self.folder(name)?, self.editable_settings(name)?);
+        let mut plan = self.configured_plan(name)?;
+        let mut edited = plan.settings.clone();
+        for (key, value) in current.iter().chain(&changes) {
+            edited.edit(key, value).map_err(FolderError::Refused)?;
+        }
+        if edited.editable() == current {
+            return Ok(());
+        }
+        let mode = edited.folders.mode;
+        if mode != folder.plan.settings.folders.mode && states::is_read_only(plan.state_dir()) {
+            return Err(FolderError::Refused(
+                "A read-only directory can only be send-only".to_owned(),
+            ));
+        }
+        // The list of folders has the mode of an added one.
+        let is_listed = plan.origin == Origin::Added && !plan.is_primary;
+        if is_listed {
+            plan.settings.folders.mode = mode;
+        }
+        let pairs = edited
+            .editable()
+            .into_iter()
+            .zip(plan.settings.editable().into_values());
+        let differing = pairs.filter(|((_, value), configured)| value != configured);
+        let mut overrides = Overrides {
+            version: VERSION,
+            settings: differing
+                .map(|((key, value), replaces)| (key, Override { value, replaces }))
+                .collect(),
+        };
+        block_in_place(|| overrides.write(plan.state_dir()))
+            .map_err(|error| failure(plan.state_dir(), error))?;
+        self.change_registry(|contents| {
+            let entries = contents
+                .folders
+                .iter_mut()
+                .filter(|entry| is_listed && entry.path == plan.path());
+            entries.for_each(|entry| entry.mode = mode.to_string());
+        })?;
+        self.stop_folder(&folder).await?;
+        let folder = self.start_declared(plan)?;
+        let _slow = tokio::time::timeout(START_PATIENCE, folder.started()).await;
+        Ok(())
+    }
+}
